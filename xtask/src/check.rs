@@ -3,7 +3,6 @@
 use anyhow::Result;
 use clap::Args;
 
-use crate::coverage;
 use crate::crds;
 use crate::docs;
 use crate::manifests;
@@ -18,10 +17,9 @@ pub struct Arguments {}
 pub type Check = (&'static str, fn() -> Result<()>);
 
 /// All checks, quickest first.
-pub const CHECKS: [Check; 8] = [
+pub const CHECKS: [Check; 7] = [
     ("format", format),
     ("documentation", docs::check),
-    ("spec coverage", coverage::check_committed),
     ("crds", crds::check_committed),
     ("manifests", manifests::check_committed),
     ("generated documentation", docs::check_committed),

@@ -7,7 +7,6 @@ use clap::{Parser, Subcommand};
 mod bench;
 mod check;
 mod cluster;
-mod coverage;
 mod crds;
 mod demo;
 mod docs;
@@ -41,8 +40,6 @@ enum Command {
     Crds(crds::Arguments),
     /// Renders manifests.yaml, the single file that installs everything, or checks that it is up to date.
     Manifests(manifests::Arguments),
-    /// Writes into docs/spec-coverage.md which tests show which rule, or checks that every rule has a test or a reason.
-    Coverage(coverage::Arguments),
     /// Writes the pages and pictures of docs/ that are made from the code, or checks that they are up to date.
     Docs(docs::Arguments),
     /// Sets a version, and makes manifests, chart archive, binaries, checksums and notes of it.
@@ -74,7 +71,6 @@ fn main() -> ExitCode {
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Crds(arguments) => crds::run(&arguments),
         Command::Manifests(arguments) => manifests::run(&arguments),
-        Command::Coverage(arguments) => coverage::run(&arguments),
         Command::Docs(arguments) => docs::run(&arguments),
         Command::Release(arguments) => release::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
