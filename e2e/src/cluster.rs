@@ -271,7 +271,7 @@ fn build_programs() -> Result<PathBuf> {
 fn cargo_build() -> Result<PathBuf> {
     let output = lws_local_cluster::build_programs()
         .arg("--quiet")
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))
         .output()
         .context("cannot start cargo")?;
     let message = String::from_utf8_lossy(&output.stderr);

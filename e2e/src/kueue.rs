@@ -148,7 +148,7 @@ fn configuration(certificates: &Path) -> Value {
 
 /// Its own manifests, with webhooks that lead to this machine.
 fn documents(target: &Target, port: u16) -> Result<Vec<Value>> {
-    let folder = Tools::source_folder(Tool::Kueue)?.join("config/default");
+    let folder = Tools::source_dir(Tool::Kueue)?.join("config/default");
     let folder = folder.display().to_string();
     let arguments = [
         "create",

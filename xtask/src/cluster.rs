@@ -16,7 +16,8 @@ const EXAMPLES: &str = "Examples:
   cargo xtask cluster down --all
 
 The control plane is real (etcd, kube-apiserver, kube-controller-manager, kube-scheduler); nodes and pods are fake
-(KWOK): pods get Ready but run nothing; `--real-node` adds a node that runs containers. The binaries are built once, with Go, into a cache folder: $LWS_CACHE_DIR, else
+(KWOK): pods get Ready but run nothing; `--real-node` adds a node that runs containers. The binaries come from
+$KUBEBUILDER_ASSETS, or are downloaded or built once into a cache directory: $LWS_CACHE_DIR, else
 $XDG_CACHE_HOME/lws, else ~/.cache/lws. KUBECONFIG is never read or changed.";
 
 /// Arguments of `cargo xtask cluster`.
@@ -34,7 +35,7 @@ enum Command {
     Up {
         #[command(flatten)]
         name: Name,
-        /// Version of the control plane: 1.35, 1.36 or 1.37.
+        /// Version of the control plane: 1.34 (prebuilt), 1.35, 1.36 or 1.37.
         #[arg(long, value_name = "VERSION", default_value = "1.37", value_parser = kubernetes)]
         kubernetes: Kubernetes,
         /// Number of fake nodes.

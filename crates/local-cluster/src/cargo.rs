@@ -15,11 +15,13 @@ pub fn cargo() -> Command {
     command
 }
 
-/// Builds the manager and the plugin of kubectl: together, since what they depend on is the same only then.
+/// Returns the command that builds the manager and the plugin when run at the workspace root.
+///
+/// It selects no package, so that features are resolved as for `cargo test` and no dependency is
+/// compiled a second time.
 pub fn build_programs() -> Command {
     let mut command = cargo();
-    command.args(["build", "--package", "lws", "--package", "kubectl-lws"]);
-    command.arg("--bins");
+    command.args(["build", "--bin", "lws-manager", "--bin", "kubectl-lws"]);
     command
 }
 

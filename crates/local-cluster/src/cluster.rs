@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::control_plane::{Component, Layout, Ports};
 use crate::process::{self, ProcessId};
 use crate::state::{Process, State};
-use crate::{Cache, Error, Image, Interrupt, Kubernetes, Progress, Result, Target, Tool, Tools};
+use crate::{Cache, Error, Image, Interrupt, Kubernetes, Progress, Result, Target, Tools};
 use crate::{cache, manager, node};
 
 /// How long a component may take to end by itself.
@@ -123,7 +123,7 @@ impl Cluster {
     /// [`Error::NoCluster`] if there is none.
     pub fn find(name: &str) -> Result<Self> {
         let cache = Cache::from_env()?;
-        let cluster = Self::named(&cache, name, &Tools::unbuilt(&cache))?;
+        let cluster = Self::named(&cache, name)?;
         match cluster.state()? {
             Some(_) => Ok(cluster),
             None => Err(Error::NoCluster(name.to_owned())),
@@ -138,7 +138,7 @@ impl Cluster {
         names_in(&Cache::from_env()?)
     }
 
-    fn named(cache: &Cache, name: &str, tools: &Tools) -> Result<Self> {
+    fn named(cache: &Cache, name: &str) -> Result<Self> {
         let allowed = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '-');
         if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(allowed) {
             return Err(Error::BadName(name.to_owned()));
@@ -147,7 +147,7 @@ impl Cluster {
             folder: cache.clusters().join(name),
         };
         let target = Target {
-            kubectl: tools.path(Tool::Kubectl)?,
+            kubectl: layout.kubectl(),
             _lock: None,
             kubeconfig: layout.kubeconfig("admin"),
             has_account: true,
@@ -164,9 +164,9 @@ impl Cluster {
     fn up_for(options: &Options, owner: Option<ProcessId>) -> Result<Self> {
         let cache = Cache::from_env()?;
         let tools = Tools::ensure(&cache, options.kubernetes, options.progress)?;
-        remove_orphans(&cache, &tools)?;
+        remove_orphans(&cache)?;
         remove_old_logs(&cache.clusters(), LOG_AGE)?;
-        let mut cluster = Self::named(&cache, &options.name, &tools)?;
+        let mut cluster = Self::named(&cache, &options.name)?;
         cluster.interrupt = options.interrupt.clone();
         let _lock = cluster.lock()?;
         let fingerprint = options.fingerprint(&tools)?;
@@ -481,9 +481,9 @@ fn names_in(cache: &Cache) -> Result<Vec<String>> {
 }
 
 /// Stops clusters whose owner was killed before it could.
-fn remove_orphans(cache: &Cache, tools: &Tools) -> Result<()> {
+fn remove_orphans(cache: &Cache) -> Result<()> {
     for name in names_in(cache)? {
-        let Ok(cluster) = Cluster::named(cache, &name, tools) else {
+        let Ok(cluster) = Cluster::named(cache, &name) else {
             continue;
         };
         if cluster
@@ -545,11 +545,10 @@ mod tests {
     #[test]
     fn names_that_could_leave_the_folder_are_refused() {
         let cache = Cache::from_env().unwrap();
-        let tools = Tools::unbuilt(&cache);
         for name in ["", "..", "a/b", "A", "a b", &"a".repeat(MAX_NAME + 1)] {
-            let refused = matches!(Cluster::named(&cache, name, &tools), Err(Error::BadName(_)));
+            let refused = matches!(Cluster::named(&cache, name), Err(Error::BadName(_)));
             assert!(refused, "{name}");
         }
-        assert!(Cluster::named(&cache, "e2e-1", &tools).is_ok());
+        assert!(Cluster::named(&cache, "e2e-1").is_ok());
     }
 }

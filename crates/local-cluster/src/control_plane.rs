@@ -133,6 +133,15 @@ impl Layout {
         self.folder.join("state.json")
     }
 
+    /// Returns the link to the kubectl that matches the cluster.
+    pub(crate) fn kubectl(&self) -> PathBuf {
+        self.bin().join(Tool::Kubectl.name())
+    }
+
+    fn bin(&self) -> PathBuf {
+        self.folder.join("bin")
+    }
+
     pub(crate) fn pki(&self) -> PathBuf {
         self.folder.join("pki")
     }
@@ -167,8 +176,9 @@ impl Layout {
     }
 
     /// Folders that are made anew with each start.
-    pub(crate) fn folders(&self) -> [PathBuf; 5] {
+    pub(crate) fn folders(&self) -> [PathBuf; 6] {
         [
+            self.bin(),
             self.logs(),
             self.pki(),
             self.configs(),

@@ -10,26 +10,37 @@ pub enum Error {
     /// No folder for the per-user cache could be found.
     #[error("no cache folder: set LWS_CACHE_DIR, XDG_CACHE_HOME or HOME")]
     NoCacheFolder,
-    /// The `go` command is absent.
+    /// No suitable Go is installed, and none is pinned for this platform.
     #[error(
-        "Go is not installed: install Go {wanted} or newer (https://go.dev/dl) and put `go` on your PATH; the local control plane is built with it once"
+        "install Go {required} or newer (https://go.dev/dl), or set KUBEBUILDER_ASSETS to a directory with the control plane binaries"
     )]
     GoMissing {
-        /// The version that the modules ask for.
-        wanted: String,
+        /// The version that the module requires.
+        required: String,
     },
-    /// A binary of the control plane could not be built.
-    #[error("building {binary} failed: {reason}; install Go {wanted} or newer and make sure that Go modules can be downloaded (whole output: {})", log.display())]
-    Build {
-        /// The binary.
-        binary: &'static str,
-        /// The last line that `go build` printed.
-        reason: String,
-        /// The version that the modules ask for.
-        wanted: String,
+    /// A tool could not be downloaded or built.
+    #[error("{task} failed; last lines of {}:\n{tail}", log.display())]
+    Install {
+        /// The download or build.
+        task: String,
         /// The file with the whole output.
         log: PathBuf,
+        /// The end of that file.
+        tail: String,
     },
+    /// A downloaded package is not the pinned one.
+    #[error("the SHA-256 of {0} differs from the one in xtask/tools/conda.lock")]
+    Checksum(String),
+    /// A version of Kubernetes has neither a package for this platform nor a Go module.
+    #[error(
+        "Kubernetes {0} is not prebuilt for this platform; set KUBEBUILDER_ASSETS to a directory with its binaries"
+    )]
+    NotPrebuilt(&'static str),
+    /// The provided binaries are of an unsupported version.
+    #[error(
+        "KUBEBUILDER_ASSETS holds {0}, which is not supported; unset it or provide 1.34 to 1.37"
+    )]
+    UnsupportedAssets(String),
     /// A `go.mod` does not say what is needed from it.
     #[error("{} names no version of {module}", path.display())]
     GoModule {

@@ -1,25 +1,28 @@
 //! The versions of Kubernetes that a control plane can be of.
 
-/// A minor version of Kubernetes; which patch release is used stands in the module folder of each.
+/// A minor version of Kubernetes. The patch release is pinned in `xtask/tools`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Kubernetes {
+    /// 1.34.
+    V1_34,
     /// 1.35.
     V1_35,
     /// 1.36.
     V1_36,
-    /// 1.37, whose kubectl and kubelet serve everywhere.
+    /// 1.37.
     #[default]
     V1_37,
 }
 
 impl Kubernetes {
     /// All of them, the oldest first.
-    pub const ALL: [Self; 3] = [Self::V1_35, Self::V1_36, Self::V1_37];
+    pub const ALL: [Self; 4] = [Self::V1_34, Self::V1_35, Self::V1_36, Self::V1_37];
 
     /// As people write it.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
+            Self::V1_34 => "1.34",
             Self::V1_35 => "1.35",
             Self::V1_36 => "1.36",
             Self::V1_37 => "1.37",
@@ -44,12 +47,13 @@ impl Kubernetes {
         self == Self::V1_37
     }
 
-    /// Module folder of its control plane below `xtask/tools`.
-    pub(crate) fn folder(self) -> &'static str {
+    /// Returns the Go module in `xtask/tools` that builds its control plane, if there is one.
+    pub(crate) fn module_dir(self) -> Option<&'static str> {
         match self {
-            Self::V1_35 => "kubernetes-1.35",
-            Self::V1_36 => "kubernetes-1.36",
-            Self::V1_37 => "kubernetes",
+            Self::V1_34 => None,
+            Self::V1_35 => Some("kubernetes-1.35"),
+            Self::V1_36 => Some("kubernetes-1.36"),
+            Self::V1_37 => Some("kubernetes"),
         }
     }
 }

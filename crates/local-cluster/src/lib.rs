@@ -1,7 +1,7 @@
 //! A real control plane with fake nodes on one machine, and a real node where containers can be run.
 //!
 //! [`Cluster::up`] starts etcd, kube-apiserver, kube-controller-manager, kube-scheduler and KWOK as
-//! local processes, from binaries that are built once from the Go modules below `xtask/tools`. Each cluster has a
+//! local processes, from binaries that [`Tools`] downloads or builds once. Each cluster has a
 //! name and a state folder of its own below a per-user cache folder, so that several can run at once.
 //! [`Installation`] puts this project's CRDs and webhooks into a cluster, [`Manager`] runs the manager there as
 //! a local process.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::cache::{self, Cache};
-use crate::{Error, Kubernetes, Progress, Result, Tool, Tools, manager, process, rights};
+use crate::{Error, Progress, Result, Tool, Tools, manager, process, rights};
 
 /// A cluster that something can be installed into: a local one, or one of the user's.
 #[derive(Clone, Debug)]
@@ -35,8 +35,7 @@ impl Target {
         progress: Progress,
     ) -> Result<Self> {
         let cache = Cache::from_env()?;
-        let kubectl =
-            Tools::ensure(&cache, Kubernetes::default(), progress)?.path(Tool::Kubectl)?;
+        let kubectl = Tools::ensure_one(Tool::Kubectl, progress)?;
         let folder = cache.guest();
         let lock = cache::lock_file(&folder.join("lock"))?;
         lock.try_lock().map_err(|_| Error::GuestInUse)?;

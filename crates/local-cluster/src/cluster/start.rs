@@ -1,6 +1,7 @@
 //! Starting a cluster: files, processes one after the other, nodes.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::symlink;
 use std::time::Duration;
 
 use super::{Cluster, Options, names_in};
@@ -8,7 +9,7 @@ use crate::certificates::{self, Authority};
 use crate::control_plane::{self, Component, Layout, Ports, SERVER_NAMES};
 use crate::node::{self, Node, REAL_NODE};
 use crate::state::{Process, State};
-use crate::{Cache, Error, Result, Tools};
+use crate::{Cache, Error, Kubernetes, Result, Tool, Tools};
 use crate::{cache, http, kubeconfig, nodes, ports, process};
 
 /// How often a start is tried when another process took one of its ports.
@@ -79,6 +80,8 @@ impl Cluster {
             .progress
             .step(&format!("cluster {}: starting", self.name));
         self.prepare(state)?;
+        let kubectl = self.layout.kubectl();
+        symlink(tools.path(Tool::Kubectl)?, &kubectl).map_err(Error::file("link", &kubectl))?;
         let mut components = Component::ALL.to_vec();
         if let Some(node) = node {
             node.prepare(&self.name, options.nodes > 0)?;
@@ -94,6 +97,10 @@ impl Cluster {
             ));
             if component == Component::ApiServer && node.is_some() {
                 argv.extend(node::api_server_flags(&self.layout));
+            }
+            if component == Component::ApiServer && options.kubernetes == Kubernetes::V1_34 {
+                // The prebuilt etcd cannot serve streaming lists, and clients would lag by seconds.
+                argv.push("--feature-gates=WatchList=false".to_owned());
             }
             argv.extend(options.flags.get(&component).cloned().unwrap_or_default());
             let env = control_plane::environment(component, &self.layout);

@@ -1,0 +1,163 @@
+//! Installs pinned conda-forge packages into the cache.
+//!
+//! The client is micromamba if it is on `PATH`. Otherwise it is `xtask/tools/conda-extract`, a
+//! small rattler-based program outside the workspace that is compiled only when it is needed.
+
+use std::env::consts::{ARCH, OS};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::{is_on_path, run_logged, sources};
+use crate::cache::{self, Cache};
+use crate::{Error, Progress, Result, cargo};
+
+const CHANNEL: &str = "conda-forge";
+const LOCK_FILE: &str = include_str!("../../../../xtask/tools/conda.lock");
+
+/// One build of a conda package, as pinned in `xtask/tools/conda.lock`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Package {
+    platform: &'static str,
+    name: &'static str,
+    version: &'static str,
+    build: &'static str,
+    extension: &'static str,
+    sha256: &'static str,
+}
+
+impl Package {
+    /// Returns the build that is pinned for this platform, if there is one.
+    pub(super) fn pinned(name: &str) -> Option<Self> {
+        let platform = match (OS, ARCH) {
+            ("linux", "x86_64") => "linux-64",
+            ("linux", "aarch64") => "linux-aarch64",
+            ("macos", "x86_64") => "osx-64",
+            ("macos", "aarch64") => "osx-arm64",
+            _ => return None,
+        };
+        entries()
+            .filter_map(Self::parse)
+            .find(|package| package.platform == platform && package.name == name)
+    }
+
+    fn parse(line: &'static str) -> Option<Self> {
+        let mut fields = line.split_whitespace();
+        Some(Self {
+            platform: fields.next()?,
+            name: fields.next()?,
+            version: fields.next()?,
+            build: fields.next()?,
+            extension: fields.next()?,
+            sha256: fields.next()?,
+        })
+    }
+
+    fn id(self) -> String {
+        format!("{}-{}-{}", self.name, self.version, self.build)
+    }
+
+    /// Returns the path that a binary of the package has once it is installed.
+    pub(super) fn binary(self, cache: &Cache, name: &str) -> PathBuf {
+        cache.binaries(&self.id()).join("bin").join(name)
+    }
+
+    /// Installs the package without its dependencies, which Go binaries do not need.
+    ///
+    /// The directory gets its final name only after verification, so that an interrupted or
+    /// tampered download is never used.
+    pub(super) fn install(self, cache: &Cache, progress: Progress) -> Result<()> {
+        let staging = cache.binaries("staging");
+        cache::remove(&staging)?;
+        let (prefix, log) = (staging.join("prefix"), staging.join("install.log"));
+        let task = format!("installing {} {} from {CHANNEL}", self.name, self.version);
+        if is_on_path("micromamba") {
+            run_logged(&mut self.micromamba(cache, &prefix), task, &log, progress)?;
+            self.verify_record(&prefix)?;
+        } else {
+            run_logged(&mut self.rattler(cache, &prefix), task, &log, progress)?;
+        }
+        let dir = cache.binaries(&self.id());
+        cache::remove(&dir)?;
+        fs::rename(&prefix, dir).map_err(Error::file("rename", &prefix))?;
+        cache::remove(&staging)
+    }
+
+    fn micromamba(self, cache: &Cache, prefix: &Path) -> Command {
+        let root = cache.binaries("micromamba");
+        let mut command = Command::new("micromamba");
+        command
+            .args(["create", "--yes", "--no-deps", "--override-channels"])
+            .args(["--channel", CHANNEL, "--prefix"])
+            .arg(prefix)
+            .arg(format!("{}={}={}", self.name, self.version, self.build))
+            .env("MAMBA_ROOT_PREFIX", &root)
+            .env("XDG_CACHE_HOME", &root)
+            // Otherwise micromamba writes ~/.conda/environments.txt.
+            .env("MAMBA_REGISTER_ENVS", "false");
+        command
+    }
+
+    fn rattler(self, cache: &Cache, prefix: &Path) -> Command {
+        let archive = format!("{}/{}.{}", self.platform, self.id(), self.extension);
+        let mut command = cargo();
+        command
+            .args(["run", "--locked", "--target-dir"])
+            .arg(cache.binaries("conda-extract"))
+            .args(["--", CHANNEL, &archive, self.sha256])
+            .arg(prefix)
+            .current_dir(sources().join("conda-extract"));
+        command
+    }
+
+    /// Compares the pin with the checksum against which micromamba verified the archive.
+    fn verify_record(self, prefix: &Path) -> Result<()> {
+        let record = cache::read(&prefix.join(format!("conda-meta/{}.json", self.id())))?;
+        let record: Value = serde_json::from_str(&record).map_err(|source| Error::Json {
+            what: "the conda package record",
+            source,
+        })?;
+        if record.get("sha256").and_then(Value::as_str) == Some(self.sha256) {
+            Ok(())
+        } else {
+            Err(Error::Checksum(self.id()))
+        }
+    }
+}
+
+fn entries() -> impl Iterator<Item = &'static str> {
+    LOCK_FILE.lines().filter(|line| !line.starts_with('#'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_pin_has_a_checksum() {
+        for line in entries() {
+            assert_eq!(Package::parse(line).unwrap().sha256.len(), 64, "{line}");
+        }
+    }
+
+    #[test]
+    fn package_with_another_checksum_is_rejected() {
+        let package = Package::parse("linux-64 etcd 1.0 h0 conda abc").unwrap();
+        let prefix = tempfile::tempdir().unwrap();
+        fs::create_dir(prefix.path().join("conda-meta")).unwrap();
+        for (record, accepted) in [
+            (r#"{"sha256": "abc"}"#, true),
+            (r#"{"sha256": "abd"}"#, false),
+            ("{}", false),
+        ] {
+            fs::write(prefix.path().join("conda-meta/etcd-1.0-h0.json"), record).unwrap();
+            assert_eq!(
+                package.verify_record(prefix.path()).is_ok(),
+                accepted,
+                "{record}"
+            );
+        }
+    }
+}
