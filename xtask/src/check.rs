@@ -17,14 +17,13 @@ pub struct Arguments {}
 pub type Check = (&'static str, fn() -> Result<()>);
 
 /// All checks, quickest first.
-pub const CHECKS: [Check; 7] = [
+pub const CHECKS: [Check; 6] = [
     ("format", format),
     ("documentation", docs::check),
     ("crds", crds::check_committed),
     ("manifests", manifests::check_committed),
     ("generated documentation", docs::check_committed),
     ("clippy", clippy),
-    ("clippy with planted bugs", clippy_planted),
 ];
 
 /// Runs the command.
@@ -45,22 +44,7 @@ fn clippy() -> Result<()> {
         "clippy",
         "--workspace",
         "--all-targets",
-        "--",
-        "--deny",
-        "warnings",
-    ];
-    repository::run(&mut cargo(&arguments))
-}
-
-/// The planted bugs of the simulated cluster exist with a feature only.
-fn clippy_planted() -> Result<()> {
-    let arguments = [
-        "clippy",
-        "--package",
-        "lws-sim",
-        "--features",
-        "planted",
-        "--all-targets",
+        "--features=lws-e2e/e2e",
         "--",
         "--deny",
         "warnings",

@@ -62,9 +62,7 @@ pub fn tests(selection: &[&str]) -> Command {
 
 /// Prints the objects of a set that runs in the simulated cluster. Built as its tests are, which saves a build.
 pub fn objects() -> Command {
-    let mut command = cargo(&["run", "--quiet", "--profile", "sim", "--package", "lws-sim"]);
-    command.args(["--features", "planted", "--example", "objects"]);
-    command
+    cargo(&["run", "--quiet", "--example", "objects"])
 }
 
 /// Runs `cargo xtask soak`.

@@ -24,3 +24,7 @@ pub mod scenarios;
 pub mod seeds;
 pub mod store;
 pub mod world;
+
+// A run spends most of its time allocating and freeing JSON values.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

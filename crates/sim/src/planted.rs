@@ -1,4 +1,4 @@
-//! Known bugs that can be switched on, to show that the checks catch them. Without the feature `planted` none exists, and all of this is nothing.
+//! Known bugs that can be switched on, to show that the checks catch them.
 
 use jiff::Timestamp;
 use lws_core::cache::Wakes;
@@ -13,7 +13,6 @@ use crate::store::Kind;
 mod gangs;
 mod hash;
 mod roles;
-#[cfg(feature = "planted")]
 mod steps;
 
 pub use gangs::Defect;
@@ -208,53 +207,12 @@ impl Bug {
 /// The bug of a run, if any.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Planted {
-    #[cfg(feature = "planted")]
     bug: Option<Bug>,
-    #[cfg(feature = "planted")]
     flaw: Option<Flaw>,
-    #[cfg(feature = "planted")]
     slip: Option<Slip>,
-    #[cfg(feature = "planted")]
     defect: Option<Defect>,
 }
 
-#[cfg(not(feature = "planted"))]
-#[allow(
-    clippy::unused_self,
-    reason = "the switches exist with the feature only"
-)]
-impl Planted {
-    /// Whether this bug is there.
-    pub fn is(self, _: Bug) -> bool {
-        false
-    }
-
-    pub(crate) fn steps(self, steps: &[Step], _: bool, _: Timestamp) -> Vec<Step> {
-        steps.to_vec()
-    }
-
-    pub(crate) fn request(self, request: Request) -> Request {
-        request
-    }
-
-    pub(crate) fn blur(self, _: &mut GroupSnapshot) {}
-
-    pub(crate) fn blur_set(self, _: &mut Snapshot) {}
-
-    pub(crate) fn clock(self, at: Timestamp) -> Timestamp {
-        at
-    }
-
-    pub(crate) fn deafen(self, _: Kind, _: &mut Wakes) {}
-
-    pub(crate) fn blur_roles(self, _: &mut disaggregatedset::Snapshot) {}
-
-    pub(crate) fn role_steps(self, _: &disaggregatedset::Snapshot, steps: &[Step]) -> Vec<Step> {
-        steps.to_vec()
-    }
-}
-
-#[cfg(feature = "planted")]
 impl Planted {
     /// With this bug.
     pub fn with(bug: Bug) -> Self {

@@ -1,5 +1,4 @@
 //! Every planted bug is caught (tier 11): by the story whose guard it takes out, and by random runs. What fails without the bug as well shows nothing.
-#![cfg(feature = "planted")]
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};

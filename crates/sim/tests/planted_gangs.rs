@@ -1,6 +1,5 @@
 //! Every planted bug of gangs is caught (tier 11): by the story whose guard it takes out, or by random runs. What fails without the bug as well shows
 //! nothing.
-#![cfg(feature = "planted")]
 
 use lws_sim::faults::Faults;
 use lws_sim::gang::seeds::case;

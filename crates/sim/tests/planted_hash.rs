@@ -1,6 +1,5 @@
 //! Every planted bug of Hash identity is caught (tier 11): by the story whose guard it takes out, or by random runs. What fails without the bug as well
 //! shows nothing.
-#![cfg(feature = "planted")]
 
 use lws_sim::faults::Faults;
 use lws_sim::hash::stories::{SEEDS, Story, all};

@@ -1,21 +1,13 @@
 //! Known bugs where pods are scheduled in gangs, and what they do to plans and to what they are made from.
 
-#[cfg(feature = "planted")]
 use std::sync::Arc;
 
-#[cfg(feature = "planted")]
 use jiff::Timestamp;
-#[cfg(feature = "planted")]
 use lws_api::names::annotation;
-#[cfg(feature = "planted")]
 use lws_core::group::GroupSnapshot;
-#[cfg(feature = "planted")]
 use lws_core::intent::{Intent, Kind, Step, Why};
-#[cfg(feature = "planted")]
 use lws_core::leaderworkerset::Snapshot;
-#[cfg(feature = "planted")]
 use lws_core::model::{Owner, PodGroup};
-#[cfg(feature = "planted")]
 use serde_json::{Value, json};
 
 /// A bug.
@@ -75,7 +67,6 @@ impl Defect {
 }
 
 /// The steps of a plan or report as the bug has them.
-#[cfg(feature = "planted")]
 pub(super) fn spoil(defect: Defect, steps: &[Step]) -> Vec<Step> {
     let kept = steps.iter().filter(|step| match defect {
         Defect::NoPodGroups => step.why != Why::PodGroupMissing,
@@ -92,7 +83,6 @@ pub(super) fn spoil(defect: Defect, steps: &[Step]) -> Vec<Step> {
         .collect()
 }
 
-#[cfg(feature = "planted")]
 fn spoil_step(defect: Defect, step: &mut Step) {
     let why = step.why;
     match &mut step.intent {
@@ -113,7 +103,6 @@ fn spoil_step(defect: Defect, step: &mut Step) {
     }
 }
 
-#[cfg(feature = "planted")]
 fn spoil_body(defect: Defect, why: Why, body: &mut Value) {
     if let (Defect::OneTooMany, Why::PodGroupMissing) = (defect, why)
         && let Some(count) = body.pointer_mut("/spec/schedulingPolicy/gang/minCount")
@@ -142,7 +131,6 @@ fn spoil_body(defect: Defect, why: Why, body: &mut Value) {
 }
 
 /// What a group is decided from, as the bug sees it.
-#[cfg(feature = "planted")]
 pub(super) fn blur(defect: Defect, seen: &mut GroupSnapshot) {
     let leader = seen.leader.as_ref().map(|leader| leader.meta.uid.clone());
     match defect {
@@ -154,13 +142,11 @@ pub(super) fn blur(defect: Defect, seen: &mut GroupSnapshot) {
     }
 }
 
-#[cfg(feature = "planted")]
 fn revive(group: &mut Arc<PodGroup>) {
     Arc::make_mut(group).meta.deleted = None;
 }
 
 /// What a set is decided from, as the bug sees it.
-#[cfg(feature = "planted")]
 pub(super) fn blur_set(defect: Defect, seen: &mut Snapshot) {
     let gangs = &mut seen.gangs;
     match defect {

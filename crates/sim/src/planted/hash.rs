@@ -1,21 +1,13 @@
 //! Known bugs in what is done for sets with Hash identity.
 
-#[cfg(feature = "planted")]
 use std::collections::{BTreeMap, BTreeSet};
-#[cfg(feature = "planted")]
 use std::sync::Arc;
 
-#[cfg(feature = "planted")]
 use lws_api::names::label;
-#[cfg(feature = "planted")]
 use lws_core::group::GroupSnapshot;
-#[cfg(feature = "planted")]
 use lws_core::intent::{Intent, Step, Why};
-#[cfg(feature = "planted")]
 use lws_core::leaderworkerset::Snapshot;
-#[cfg(feature = "planted")]
 use lws_core::model::{Pairs, Phase, Pod};
-#[cfg(feature = "planted")]
 use serde_json::json;
 
 /// A bug.
@@ -75,7 +67,6 @@ impl Slip {
 }
 
 /// The steps of a plan as the bug has them.
-#[cfg(feature = "planted")]
 pub(super) fn spoil(slip: Slip, steps: &[Step]) -> Vec<Step> {
     let kept = steps.iter().filter(|step| !is_left_out(slip, step));
     let spoilt = kept.cloned().map(|mut step| {
@@ -85,7 +76,6 @@ pub(super) fn spoil(slip: Slip, steps: &[Step]) -> Vec<Step> {
     spoilt.collect()
 }
 
-#[cfg(feature = "planted")]
 fn is_left_out(slip: Slip, step: &Step) -> bool {
     match slip {
         Slip::NoGroupReady => step.why == Why::GroupReadyDiffers,
@@ -99,7 +89,6 @@ fn is_left_out(slip: Slip, step: &Step) -> bool {
     }
 }
 
-#[cfg(feature = "planted")]
 fn spoil_step(slip: Slip, step: &mut Step) {
     let is_of_leaders = matches!(step.why, Why::LeaderSetMissing | Why::LeaderSetDiffers);
     match &mut step.intent {
@@ -122,7 +111,6 @@ fn spoil_step(slip: Slip, step: &mut Step) {
 }
 
 /// What a group is decided from, as the bug sees it.
-#[cfg(feature = "planted")]
 pub(super) fn blur(slip: Slip, seen: &mut GroupSnapshot) {
     let Some(leader) = &mut seen.leader else {
         return;
@@ -135,7 +123,6 @@ pub(super) fn blur(slip: Slip, seen: &mut GroupSnapshot) {
 }
 
 /// What a set is decided from, as the bug sees it.
-#[cfg(feature = "planted")]
 pub(super) fn blur_set(slip: Slip, seen: &mut Snapshot) {
     let index = |pod: &Pod| pod.meta.label(label::GROUP_INDEX).to_owned();
     let groups = |seen: &Snapshot, holds: fn(&Pod) -> bool| -> BTreeSet<String> {
@@ -161,7 +148,6 @@ pub(super) fn blur_set(slip: Slip, seen: &mut Snapshot) {
     }
 }
 
-#[cfg(feature = "planted")]
 fn share_template(pod: &mut Pod) {
     let labels = pod.meta.labels.iter();
     let mut all: BTreeMap<String, String> = labels

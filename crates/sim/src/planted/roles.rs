@@ -1,17 +1,11 @@
 //! Known bugs in the controller of DisaggregatedSets, and what they do to plans and to what they are made from.
 
-#[cfg(feature = "planted")]
 use std::sync::Arc;
 
-#[cfg(feature = "planted")]
 use lws_api::names::ds_annotation::INITIAL_REPLICAS;
-#[cfg(feature = "planted")]
 use lws_core::disaggregatedset::Snapshot;
-#[cfg(feature = "planted")]
 use lws_core::intent::{Intent, Kind, Propagation, Step, Why};
-#[cfg(feature = "planted")]
 use lws_core::model::Owner;
-#[cfg(feature = "planted")]
 use serde_json::{Value, json};
 
 /// A bug.
@@ -101,7 +95,6 @@ impl Flaw {
 }
 
 /// The steps of a plan or report as the bug has them.
-#[cfg(feature = "planted")]
 pub(super) fn spoil(flaw: Flaw, seen: &Snapshot, steps: &[Step]) -> Vec<Step> {
     let mut drained = false;
     let kept = steps.iter().filter(|step| {
@@ -127,7 +120,6 @@ pub(super) fn spoil(flaw: Flaw, seen: &Snapshot, steps: &[Step]) -> Vec<Step> {
 }
 
 /// Groups that a child has, and those that it gets.
-#[cfg(feature = "planted")]
 fn change(seen: &Snapshot, step: &Step) -> Option<(i64, i64)> {
     let Intent::Patch { target, body, .. } = &step.intent else {
         return None;
@@ -138,7 +130,6 @@ fn change(seen: &Snapshot, step: &Step) -> Option<(i64, i64)> {
     Some((child.replicas().into(), gets))
 }
 
-#[cfg(feature = "planted")]
 fn spoil_step(flaw: Flaw, seen: &Snapshot, step: &mut Step) {
     let changes = change(seen, step);
     let falls = step.why == Why::ChildRolled && changes.is_some_and(|(has, gets)| gets < has);
@@ -198,7 +189,6 @@ fn spoil_step(flaw: Flaw, seen: &Snapshot, step: &mut Step) {
     }
 }
 
-#[cfg(feature = "planted")]
 fn spoil_conditions(flaw: Flaw, seen: &Snapshot, body: &mut Value) {
     let version: u64 = seen.set.meta.resource_version.parse().unwrap_or(0);
     let conditions = body
@@ -216,7 +206,6 @@ fn spoil_conditions(flaw: Flaw, seen: &Snapshot, body: &mut Value) {
 }
 
 /// What a set is decided from, as the bug sees it.
-#[cfg(feature = "planted")]
 pub(super) fn blur(flaw: Flaw, seen: &mut Snapshot) {
     let observations = seen.observations.values_mut().flatten();
     match flaw {

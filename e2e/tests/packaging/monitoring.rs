@@ -218,13 +218,9 @@ fn recorded(dashboard: &Value) -> Vec<Value> {
         .collect()
 }
 
-/// Prometheus itself reads the alerts and the dashboard, and fires when it should. Its checker takes minutes to build.
+/// Prometheus itself reads the alerts and the dashboard, and fires when it should.
 #[test]
 fn ops_met_4_met_7_prometheus_understands_alerts_and_dashboard() {
-    if std::env::var_os("LWS_FULL").is_none() {
-        println!("skipped without LWS_FULL=1");
-        return;
-    }
     let folder = tempfile::tempdir().expect("a folder");
     let text = fs::read_to_string(root().join("config/components/prometheus/dashboard.json"));
     let dashboard: Value = serde_json::from_str(&text.expect("a dashboard")).expect("JSON");
@@ -233,7 +229,7 @@ fn ops_met_4_met_7_prometheus_understands_alerts_and_dashboard() {
     groups.push(json!({"name": "dashboard", "rules": recorded(&dashboard)}));
     // JSON is YAML.
     fs::write(folder.path().join("rules.json"), rules.to_string()).expect("a file");
-    let tests = fs::read(root().join("xtask/tests/packaging/alerts.yaml")).expect("the tests");
+    let tests = fs::read(root().join("e2e/tests/packaging/alerts.yaml")).expect("the tests");
     fs::write(folder.path().join("alerts.yaml"), tests).expect("a file");
     let promtool = tool(Tool::Promtool);
     for arguments in [

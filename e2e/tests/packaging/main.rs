@@ -1,0 +1,8 @@
+//! What operators install, rendered by the tools that they use: kustomize (of kubectl) and Helm.
+
+mod chart;
+mod documents;
+mod image;
+mod kustomize;
+mod monitoring;
+mod same;
