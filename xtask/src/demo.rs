@@ -1,18 +1,21 @@
-//! `cargo xtask demo`: a LeaderWorkerSet at work, before one's eyes.
+//! `cargo xtask demo`: shows group recreation and a DisaggregatedSet rollout on a cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use lws_local_cluster::{
     Cluster, Installation, InstallationOptions, Interrupt, Manager, ManagerOptions, Options,
-    Progress, Target,
+    Progress, Target, Tools,
 };
 
 use crate::demo::uids::{GROUP_LABEL, Uids};
 use crate::{interrupt, repository};
 
+mod rollout;
 mod uids;
 
 const EXAMPLES: &str = "Examples:
@@ -51,12 +54,20 @@ pub struct Arguments {
     webhook_host: String,
 }
 
+impl Arguments {
+    /// Returns whether the demo runs on the user's cluster, which outlives it.
+    fn is_guest(&self) -> bool {
+        self.kubeconfig.is_some() || self.context.is_some()
+    }
+}
+
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {
     let interrupt = interrupt::on_signal()?;
-    let outcome = match (&arguments.kubeconfig, &arguments.context) {
-        (None, None) => on_local_cluster(arguments, &interrupt),
-        (Some(_), _) | (None, Some(_)) => on_guest_cluster(arguments, &interrupt),
+    let outcome = if arguments.is_guest() {
+        on_guest_cluster(arguments, &interrupt)
+    } else {
+        on_local_cluster(arguments, &interrupt)
     };
     match outcome {
         // Ctrl-C while it stays up is how the demo is meant to end; before that it is a failure.
@@ -69,10 +80,16 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 fn on_local_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
     heading("1. A control plane on this machine");
     let mut options = Options::new(CLUSTER);
-    options.progress = Progress::stderr();
+    options.kubernetes = Tools::prebuilt_version()?;
+    // Cargo's progress bar owns the last line of the terminal.
+    options.progress = Progress::Lines;
     options.interrupt = interrupt.clone();
-    let cluster = Cluster::temporary(&options)?;
-    play(&cluster, arguments, interrupt)?;
+    let starting = thread::spawn(move || Cluster::temporary(&options));
+    let manager = repository::build_manager();
+    let cluster = starting
+        .join()
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+    play(&cluster, &manager?, arguments, interrupt)?;
     println!("\nStopping the cluster.");
     cluster.down()?;
     Ok(())
@@ -93,7 +110,7 @@ fn on_guest_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
         "jsonpath={.clusters[0].cluster.server}",
     ])?;
     println!("API server: {server}");
-    let outcome = play(&target, arguments, interrupt);
+    let outcome = play(&target, &repository::build_manager()?, arguments, interrupt);
     println!("\nRemoving from your cluster what the demo made there.");
     let removed = Installation::remove_from(&target);
     outcome?;
@@ -102,15 +119,19 @@ fn on_guest_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
     )
 }
 
-fn play(target: &Target, arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
+fn play(
+    target: &Target,
+    binary: &Path,
+    arguments: &Arguments,
+    interrupt: &Interrupt,
+) -> Result<()> {
     heading("2. CRDs, webhooks and the manager");
-    let binary = repository::build_manager()?;
     let options = InstallationOptions {
         webhook_host: arguments.webhook_host.clone(),
         ..InstallationOptions::default()
     };
     let installation = Installation::install(target, &options)?;
-    let manager = Manager::start(&installation, &ManagerOptions::new(&binary))?;
+    let manager = Manager::start(&installation, &ManagerOptions::new(binary))?;
     manager.wait_until_ready(MANAGER_LIMIT, interrupt)?;
     installation
         .check_webhooks()
@@ -127,7 +148,7 @@ fn play(target: &Target, arguments: &Arguments, interrupt: &Interrupt) -> Result
     wait_until_ready(target, &manager, interrupt)?;
     show(target, "lws,sts,pods,svc")?;
 
-    heading("4. One worker is deleted: its group is made anew, the other is left alone");
+    heading("4. One worker is deleted: its group is recreated, and the other group keeps running");
     let before = Uids::read(target, SET)?;
     println!("$ kubectl delete pod {VICTIM}");
     print!("{}", target.kubectl(&["delete", "pod", VICTIM])?);
@@ -135,18 +156,24 @@ fn play(target: &Target, arguments: &Arguments, interrupt: &Interrupt) -> Result
     let after = Uids::read(target, SET)?;
     print!("\n{}", before.compare(&after));
     before.check_recreated(&after)?;
-    show(target, "lws,pods")?;
+    let plugin = binary.with_file_name("kubectl-lws");
+    show_status(target, &plugin, SET)?;
+
+    heading("5. A DisaggregatedSet rolls out a new image to both of its roles");
+    rollout::show(target, &plugin, &manager, interrupt)?;
 
     if !arguments.exit {
         stay(target, &manager, interrupt)?;
     }
-    target.kubectl(&[
-        "delete",
-        "lws",
-        SET,
-        "--cascade=foreground",
-        "--timeout=120s",
-    ])?;
+    if arguments.is_guest() {
+        target.kubectl(&[
+            "delete",
+            &format!("lws/{SET}"),
+            rollout::SET,
+            "--cascade=foreground",
+            "--timeout=120s",
+        ])?;
+    }
     manager.terminate()?;
     Ok(())
 }
@@ -179,7 +206,7 @@ fn wait_until_replaced(
     before: &Uids,
 ) -> Result<()> {
     let what = format!(
-        "group 0 is not made anew (log of the manager: {})",
+        "group 0 was not recreated (log of the manager: {})",
         manager.log().display()
     );
     interrupt.wait_until(&what, READY_LIMIT, || {
@@ -196,9 +223,20 @@ fn show(target: &Target, kinds: &str) -> Result<()> {
     Ok(())
 }
 
+/// Prints the output of `kubectl lws status`.
+fn show_status(target: &Target, plugin: &Path, name: &str) -> Result<()> {
+    println!("\n$ kubectl lws status {name}");
+    let mut command = Command::new(plugin);
+    repository::run(
+        command
+            .args(["status", name])
+            .env("KUBECONFIG", target.kubeconfig()),
+    )
+}
+
 /// Says how to talk to the cluster and waits for Ctrl-C.
 fn stay(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()> {
-    heading("5. Your turn");
+    heading("6. Your turn");
     println!("In another terminal:\n");
     for line in shell(target) {
         println!("  {line}");
@@ -212,7 +250,7 @@ fn stay(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()>
         if !manager.is_running() {
             bail!("the manager ended; see {}", manager.log().display());
         }
-        std::thread::sleep(Duration::from_millis(200));
+        thread::sleep(Duration::from_millis(200));
     }
     println!();
     Ok(())
