@@ -32,8 +32,8 @@ pub const RESERVED: &str = "e2e.lws/reserved";
 const SHOWN_LINES: usize = 60;
 
 /// Clusters of their own that run at a time. Mostly they wait, but each takes a part of the machine.
-static TURNS: Semaphore = Semaphore::const_new(2);
-const ALL_TURNS: u32 = 2;
+static TURNS: Semaphore = Semaphore::const_new(ALL_TURNS as usize);
+const ALL_TURNS: u32 = 4;
 
 /// A namespace on a cluster, with everything in it watched.
 pub struct Bench {

@@ -1,6 +1,6 @@
 //! The simulated cluster against the real one: the same random requests to both, and after each the same answer and the same objects (tier 6).
 //!
-//! One trace alone: `LWS_TRACE=<seed> cargo test -p lws-e2e --test conformance`.
+//! One trace alone: `LWS_TRACE=<seed> cargo test --features lws-e2e/e2e --test conformance`.
 
 #[path = "conformance/real.rs"]
 mod real;
@@ -25,7 +25,7 @@ fn seeds() -> Vec<u64> {
             .split(',')
             .filter_map(|seed| seed.parse().ok())
             .collect(),
-        Err(_) if std::env::var_os("LWS_FULL").is_some() => (0..TRACES_IN_FULL).collect(),
+        Err(_) if lws_sim::level::is_full() => (0..TRACES_IN_FULL).collect(),
         Err(_) => (0..TRACES).collect(),
     }
 }
@@ -82,7 +82,7 @@ fn report(trace: &Trace, number: usize, lines: &str) -> String {
     let _ = writeln!(text, "After the last one:\n{lines}");
     let _ = writeln!(
         text,
-        "  LWS_TRACE={} cargo test -p lws-e2e --test conformance",
+        "  LWS_TRACE={} cargo test --features lws-e2e/e2e --test conformance",
         trace.seed
     );
     text

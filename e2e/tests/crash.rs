@@ -1,28 +1,40 @@
 //! Managers that are killed in the middle of work.
 
-use std::time::{Duration, Instant};
-
 use anyhow::Result;
-use lws_e2e::{Bench, Kind, Manifest, on_own_cluster};
+use lws_e2e::{Bench, Kind, Manifest, on_own_cluster, until};
+use serde_json::{Value, json};
 
 const SETS: [&str; 5] = ["a", "b", "c", "d", "e"];
+const MAX_CRASHES: usize = 12;
 
-/// Kills and restarts the manager for 30 s; the images are updated in between.
-async fn crash_all_the_time(bench: &Bench) -> Result<()> {
-    let start = Instant::now();
-    let mut is_updated = false;
-    bench.plant().kill_manager()?;
-    while start.elapsed() < Duration::from_secs(30) {
-        let manager = bench.plant().spawn_manager()?;
-        bench.pass(Duration::from_millis(700)).await;
-        if start.elapsed() > Duration::from_secs(5) && !is_updated {
-            // Without a manager there is no admission: this needs a moment in which one serves it.
-            is_updated = update_all(bench).await.is_ok();
-        }
+/// Kills one manager after another as soon as it has written something, and returns how many of
+/// them left a rollout unfinished.
+async fn crash_during_rollouts(bench: &Bench) -> Result<usize> {
+    let is_unfinished = || SETS.iter().any(|set| !bench.world().is_available(set));
+    let log = bench.plant().audit_log();
+    let mut crashes = 0;
+    while crashes < MAX_CRASHES && is_unfinished() {
+        let position = log.position()?;
+        let manager = bench
+            .plant()
+            .spawn_manager_with(|options| options.config = no_election())?;
+        until("the manager writes", async || {
+            let requests = log.since(position)?;
+            let wrote = requests
+                .iter()
+                .any(|request| request.is_ours() && request.is_write());
+            Ok(wrote || !is_unfinished())
+        })
+        .await?;
         manager.kill()?;
+        crashes += usize::from(is_unfinished());
     }
-    bench.plant().start_manager()?;
-    update_all(bench).await
+    Ok(crashes)
+}
+
+/// With leader election, each manager would first wait for its predecessor's Lease to expire.
+fn no_election() -> Value {
+    json!({"leaderElection": {"leaderElect": false}})
 }
 
 async fn update_all(bench: &Bench) -> Result<()> {
@@ -33,12 +45,19 @@ async fn update_all(bench: &Bench) -> Result<()> {
 }
 
 #[tokio::test]
-async fn c27_manager_killed_again_and_again_converges() -> Result<()> {
+async fn rollouts_finish_although_the_manager_keeps_crashing() -> Result<()> {
     on_own_cluster("crash", async |bench| {
         for set in SETS {
             bench.create(Manifest::new(set, 2, 2)).await?;
         }
-        crash_all_the_time(bench).await?;
+        for set in SETS {
+            bench.until_available(set).await?;
+        }
+        update_all(bench).await?;
+        bench.plant().kill_manager()?;
+        let crashes = crash_during_rollouts(bench).await?;
+        assert!(crashes >= 3, "only {crashes} crashes hit a rollout");
+        bench.plant().start_manager_configured(no_election())?;
         for set in SETS {
             bench.until_available(set).await?;
         }

@@ -124,13 +124,17 @@ async fn until_rolled(bench: &Bench, set: &str, limit: u64) -> Result<()> {
 
 #[tokio::test]
 async fn a_rollout_of_6_and_14_keeps_the_bounds_of_both_roles() -> Result<()> {
+    rollout_keeps_bounds([("prefill", 6), ("decode", 14)]).await
+}
+
+#[tokio::test]
+#[ignore = "suite scale: 100 groups"]
+async fn a_rollout_of_30_and_70_keeps_the_bounds_of_both_roles() -> Result<()> {
+    rollout_keeps_bounds([("prefill", 30), ("decode", 70)]).await
+}
+
+async fn rollout_keeps_bounds(sizes: [(&str, i64); 2]) -> Result<()> {
     on_shared_cluster(async |bench| {
-        let is_full = std::env::var_os("LWS_FULL").is_some();
-        let sizes = if is_full {
-            [("prefill", 30), ("decode", 70)]
-        } else {
-            [("prefill", 6), ("decode", 14)]
-        };
         let mark = roll(bench, Roles::new("pd", &sizes)).await?;
         until_rolled(bench, "pd", 900).await?;
         {

@@ -1,4 +1,4 @@
-//! Kueue beside us: its real manager admits groups by quota. With `LWS_FULL=1` only, since it takes minutes to build.
+//! Kueue beside us: its real manager admits groups by quota.
 //!
 //! Groups take 4 CPUs each: 2 for the leader and 1 for each of two workers.
 
@@ -164,11 +164,8 @@ fn check_nothing_is_reverted(world: &World) {
 }
 
 #[tokio::test]
-async fn kue_kq_1_kq_2_kq_3_kq_4_kq_5_kq_7_kq_10_kueue_admits_whole_groups() -> Result<()> {
-    if std::env::var_os("LWS_FULL").is_none() {
-        println!("skipped: Kueue takes minutes to build; LWS_FULL=1 runs this test");
-        return Ok(());
-    }
+#[ignore = "suite kueue: Kueue takes minutes to build"]
+async fn kueue_admits_whole_groups() -> Result<()> {
     on_own_cluster("kueue", async |bench| {
         let start = bench.plant().audit_log().position()?;
         let kueue = Kueue::start(bench, 8).await?;

@@ -25,6 +25,7 @@ fn is_leader(pod: &str) -> bool {
 
 /// Every leader is deleted once, and never more groups are down than the budget allows.
 #[tokio::test]
+#[ignore = "suite scale: 200 groups"]
 async fn rollout_of_200_groups_keeps_its_budget() -> Result<()> {
     on_own_cluster("large", async |bench| {
         let set = Manifest::new("demo", 200, 4).budget(0.into(), "10%".into());

@@ -159,6 +159,7 @@ fn late_writes<'a>(requests: &'a [Request], namespace: &str) -> Result<Vec<&'a R
 }
 
 #[tokio::test]
+#[ignore = "suite failover: waits for the Lease to expire"]
 async fn ops_5_leader_killed_during_a_rollout() -> Result<()> {
     on_own_cluster("killed", async |bench| {
         let (leader, standby) = leader_and_standby(bench, json!({})).await?;
@@ -174,6 +175,7 @@ async fn ops_5_leader_killed_during_a_rollout() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite failover: waits for the Lease to expire"]
 async fn ops_le_7_leader_paused_during_a_rollout_decides_nothing_afterwards() -> Result<()> {
     on_own_cluster("paused", async |bench| {
         let (leader, standby) = leader_and_standby(bench, json!({})).await?;
@@ -236,6 +238,7 @@ async fn ops_6_le_3_le_8_leader_asked_to_stop_hands_over() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite failover: waits for the Lease to expire"]
 async fn ops_7_le_7_leader_without_api_server_ends() -> Result<()> {
     on_own_cluster("unreachable", async |bench| {
         let election = json!({"leaseDuration": "9s", "renewDeadline": "6s", "retryPeriod": "1s"});

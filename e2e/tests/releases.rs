@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use lws_e2e::{Bench, Kind, Manifest, Roles, Verb, on_own_cluster_in};
 use serde_json::json;
 
@@ -37,11 +37,9 @@ async fn until_all_are_available(bench: &Bench) -> Result<()> {
 
 /// Writes into the file that `LWS_RECORD` names, once for each release.
 #[tokio::test]
+#[ignore = "records golden objects; run by hand with LWS_RECORD=FILE"]
 async fn record_what_this_release_makes() -> Result<()> {
-    let Some(path) = std::env::var_os("LWS_RECORD") else {
-        println!("nothing is recorded without LWS_RECORD=<file>");
-        return Ok(());
-    };
+    let path = std::env::var_os("LWS_RECORD").context("LWS_RECORD must name the output file")?;
     on_own_cluster_in(NAMESPACE, "record", async |bench| {
         for manifest in manifests() {
             bench.create(manifest).await?;

@@ -202,6 +202,7 @@ fn bash(commands: &str, cache: &Path) -> Command {
         .args(["-euo", "pipefail", "-c", commands])
         .current_dir(root())
         .env("LWS_CACHE_DIR", cache)
+        .env("TMPDIR", cache)
         .env_remove("KUBECONFIG")
         .stdin(Stdio::null())
         .stdout(Stdio::piped());

@@ -46,7 +46,7 @@ const SHORT: [(&str, &str); 2] = [
 ];
 
 /// Variables of our own tests, which no pod has.
-const SWITCHES: [&str; 2] = ["LWS_FULL", "LWS_TRACE"];
+const SWITCHES: [&str; 3] = ["LWS_CACHE_DIR", "LWS_TEST_LEVEL", "LWS_TRACE"];
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {

@@ -51,16 +51,8 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Every target for a minute, if there is a compiler for libFuzzer.
+/// Runs every target for a minute.
 pub fn all() -> Result<()> {
-    let compiler = std::env::var_os("CXX").unwrap_or_else(|| "c++".into());
-    if Command::new(&compiler).arg("--version").output().is_err() {
-        println!(
-            "  skipped: there is no C++ compiler ({})",
-            compiler.display()
-        );
-        return Ok(());
-    }
     run(&Arguments {
         target: None,
         seconds: 60,
@@ -71,17 +63,10 @@ pub fn all() -> Result<()> {
 /// The program around all targets.
 fn build() -> Result<PathBuf> {
     let wrapper = repository::root().join(PACKAGE).join("rustc-with-coverage");
-    let arguments = [
-        "build",
-        "--profile",
-        "sim",
-        "--package",
-        "lws-fuzz",
-        "--features",
-        "libfuzzer",
-    ];
-    repository::run(cargo(&arguments).env("RUSTC_WORKSPACE_WRAPPER", wrapper.canonicalize()?))?;
-    Ok(repository::target_folder()?.join("sim/lws-fuzz"))
+    let mut command = cargo(&["build", "--bin=lws-fuzz", "--features=lws-fuzz/libfuzzer"]);
+    command.args(repository::OPTIMIZED);
+    repository::run(command.env("RUSTC_WORKSPACE_WRAPPER", wrapper.canonicalize()?))?;
+    Ok(repository::target_folder()?.join("debug/lws-fuzz"))
 }
 
 fn targets() -> Result<Vec<String>> {

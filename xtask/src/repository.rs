@@ -6,6 +6,13 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
+/// Cargo arguments that optimize the code that long simulations and fuzzing spend their time in.
+/// Unlike a separate profile, they reuse the compiled dependencies.
+pub const OPTIMIZED: [&str; 2] = [
+    "--config=profile.dev.package.lws-core.opt-level=2",
+    "--config=profile.dev.package.lws-sim.opt-level=2",
+];
+
 /// Top of the checkout.
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

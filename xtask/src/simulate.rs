@@ -1,11 +1,15 @@
 //! `cargo xtask soak` and `cargo xtask replay`: the simulated cluster by the hour, or a local one, and one run of the simulated one again.
 
+use std::fs;
 use std::process::Command;
 
 use anyhow::Result;
 use clap::Args;
 
 use crate::repository::{self, cargo};
+
+/// The variable that sizes randomized tests: `quick` (the default), `standard` or `full`.
+pub const LEVEL: &str = "LWS_TEST_LEVEL";
 
 const EXAMPLES: &str = "Examples:
   cargo xtask soak --minutes 60 --first 100000    the simulated cluster, from ever new seeds
@@ -51,13 +55,34 @@ pub struct Replay {
     trace: bool,
 }
 
-/// Tests of the simulated cluster. All of them use all cores and print what they came to, so they run one after the other.
-pub fn tests(selection: &[&str]) -> Command {
-    let mut command = cargo(&["test", "--profile", "sim", "--package", "lws-sim"]);
-    command.args(["--features", "planted", "--no-fail-fast"]);
-    command.args(selection);
-    command.args(["--", "--nocapture", "--test-threads", "1"]);
+/// Returns a command that runs simulator tests, optimized and at full size.
+///
+/// Each test uses all cores and prints its own summary, so they run one at a time.
+fn tests(targets: &[String]) -> Command {
+    let mut command = cargo(&["test", "--no-fail-fast"]);
+    command.args(repository::OPTIMIZED).env(LEVEL, "full");
+    command.args(targets.iter().flat_map(|target| ["--test", target]));
+    command.args(["--", "--include-ignored", "--nocapture", "--test-threads=1"]);
     command
+}
+
+/// Returns the simulator's test targets whose source contains `pattern`.
+///
+/// Selecting the package instead would resolve other features and recompile the dependencies.
+fn targets(pattern: &str) -> Result<Vec<String>> {
+    let mut targets = Vec::new();
+    for entry in fs::read_dir(repository::root().join("crates/sim/tests"))? {
+        let path = entry?.path();
+        if path.is_file() && fs::read_to_string(&path)?.contains(pattern) {
+            targets.extend(path.file_stem().map(|name| name.display().to_string()));
+        }
+    }
+    Ok(targets)
+}
+
+/// Returns the command that runs the long simulation.
+pub fn all_tests() -> Result<Command> {
+    Ok(tests(&targets("#[test]")?))
 }
 
 /// Prints the objects of a set that runs in the simulated cluster. Built as its tests are, which saves a build.
@@ -70,7 +95,8 @@ pub fn soak(arguments: &Soak) -> Result<()> {
     if arguments.cluster {
         return soak_cluster(arguments);
     }
-    let mut command = tests(&["--test", "seeds", "no_seed"]);
+    let mut command = tests(&["seeds".to_owned()]);
+    command.arg("no_seed_violates");
     command.env("LWS_SIM_MINUTES", arguments.minutes.to_string());
     command.env("LWS_SIM_FIRST", arguments.first.to_string());
     repository::run(&mut command)
@@ -78,7 +104,7 @@ pub fn soak(arguments: &Soak) -> Result<()> {
 
 fn soak_cluster(arguments: &Soak) -> Result<()> {
     let manager = repository::build_release("lws", "lws-manager")?;
-    let mut command = cargo(&["run", "--quiet", "--package", "lws-soak", "--", "--manager"]);
+    let mut command = cargo(&["run", "--quiet", "--bin", "lws-soak", "--", "--manager"]);
     command.arg(manager);
     for (name, number) in [
         ("--minutes", arguments.minutes),
@@ -92,22 +118,9 @@ fn soak_cluster(arguments: &Soak) -> Result<()> {
 
 /// Runs `cargo xtask replay`.
 pub fn replay(arguments: &Replay) -> Result<()> {
-    let mut command = tests(&[
-        "--test",
-        "seeds",
-        "--test",
-        "scenarios",
-        "--test",
-        "crashes",
-        "--test",
-        "disaggregated",
-        "--test",
-        "gang",
-        "--test",
-        "hash",
-    ]);
+    // Only the runs of a `Plan` can be replayed.
+    let mut command = tests(&targets("Plan {")?);
     command.env("LWS_SIM_CASE", &arguments.case);
-    command.env("LWS_FULL", "1");
     if arguments.trace {
         command.env("LWS_SIM_TRACE", "1");
     }

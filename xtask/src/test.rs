@@ -1,31 +1,33 @@
-//! `cargo xtask test`: everything that must hold before a change is landed. `.ci/run` calls exactly this.
+//! `cargo xtask test`: runs the default suites, as `.ci/run` does, or the named ones.
 
-use std::time::{Duration, Instant};
+mod report;
 
-use anyhow::{Result, bail};
-use clap::Args;
+use std::process::Command;
+
+use anyhow::{Result, bail, ensure};
+use clap::{Args, ValueEnum};
 use lws_local_cluster::{
-    Cache, Cluster, Error, Kubernetes, Options, Progress, Tool, Tools, Wheels, name_in_checkout,
+    Cache, Cluster, Error, Kubernetes, Options, Progress, Tool, Tools, name_in_checkout,
     prepare_real_node,
 };
 
+use self::report::Report;
 use crate::check::CHECKS;
-use crate::fuzz;
-use crate::interrupt;
 use crate::repository::{self, cargo};
-use crate::simulate;
+use crate::{fuzz, interrupt, simulate};
 
 const EXAMPLES: &str = "Examples:
-  cargo xtask test          what a change must pass
-  cargo xtask test --full   with the long parts, what a release must pass; prints their figures
+  cargo xtask test                    the default suites: lint, unit and e2e
+  cargo xtask test --suite failover   one suite
+  cargo xtask test --full             every suite
 
-Runs format, clippy, drift of generated files, unit tests, and the tests on a local control plane. What it needs beside
-Rust and Go it builds itself, once (see `cargo xtask cluster --help`).";
+Missing tools are downloaded or built once (see `cargo xtask cluster --help`).";
 
-const TEST_THREADS: &str = "4";
-/// The cluster that most tests share, one a checkout.
+/// End-to-end tests mostly wait for the cluster, so more of them run than there are cores.
+const E2E_THREADS: &str = "8";
+/// The cluster that most tests of a checkout share.
 const CLUSTER: &str = "e2e";
-/// What is tested on older versions of Kubernetes, too: modules of the tests on the shared cluster.
+/// Modules of the shared-cluster tests that also run on older versions of Kubernetes.
 const SMOKE: [&str; 10] = [
     "admission::",
     "autoscaling::",
@@ -43,203 +45,165 @@ const SMOKE: [&str; 10] = [
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// Also run the long parts.
-    #[arg(long)]
+    /// Run this suite instead of the default ones. Can be repeated.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    suite: Vec<Suite>,
+    /// Run every suite.
+    #[arg(long, conflicts_with = "suite")]
     full: bool,
 }
 
-/// How a step ended.
-struct Report {
-    heading: &'static str,
-    time: Duration,
-    passed: bool,
+#[derive(Clone, Copy, ValueEnum)]
+enum Suite {
+    /// Formatting, clippy, documentation and drift of generated files (default).
+    Lint,
+    /// `cargo test` with a larger share of the simulator (default).
+    Unit,
+    /// Packaging, and every feature on a real control plane with fake nodes (default).
+    E2e,
+    /// The release binary and groups in real containers. Needs root on Linux.
+    RealNode,
+    /// Leader election while managers and the API server are killed or paused.
+    Failover,
+    /// Rollouts of 100 and 200 groups.
+    Scale,
+    /// The main features on Kubernetes 1.34, 1.35 and 1.36.
+    OlderKubernetes,
+    /// Admission of groups by a real Kueue.
+    Kueue,
+    /// All simulator seeds and mutants, and its comparison with a real control plane.
+    Simulation,
+    /// Every fuzz target for one minute. Needs a C++ compiler.
+    Fuzz,
 }
 
-/// Runs the command. A failed step does not keep the others from running, except that nothing runs on a cluster
-/// without a manager.
+/// Runs the selected suites. A failed step does not stop the others.
 pub fn run(arguments: &Arguments) -> Result<()> {
-    let mut reports = Vec::new();
-    for (heading, check) in CHECKS {
-        step(&mut reports, heading, check);
+    let suites = match arguments.suite.as_slice() {
+        [] if arguments.full => Suite::value_variants(),
+        [] => &[Suite::Lint, Suite::Unit, Suite::E2e],
+        named => named,
+    };
+    let mut report = Report::new(interrupt::on_signal()?);
+    for suite in suites {
+        suite.run(&mut report);
     }
-    step(&mut reports, "unit tests", || unit_tests(arguments.full));
-    step(&mut reports, "simulated cluster", || {
-        simulations(arguments.full)
-    });
-    if arguments.full {
-        step(&mut reports, "fuzzing", fuzz::all);
-    }
-    if step(&mut reports, "manager and plugin", || {
-        repository::build_manager().map(drop)
-    }) {
-        step(&mut reports, "tests on a local control plane", || {
-            cluster_tests(arguments.full)
-        });
-        if arguments.full {
-            step(&mut reports, "smoke tests on Kubernetes 1.36", || {
-                smoke_tests(Kubernetes::V1_36)
-            });
-            step(&mut reports, "smoke tests on Kubernetes 1.35", || {
-                smoke_tests(Kubernetes::V1_35)
-            });
-        }
-    }
-    print!("{}", summary(&reports));
-    if reports.iter().any(|report| !report.passed) {
-        bail!("not all steps passed");
-    }
+    print!("{report}");
+    ensure!(report.passed(), "not all steps passed");
     Ok(())
 }
 
-/// Runs one step and notes how it ended; true if it passed.
-fn step(
-    reports: &mut Vec<Report>,
-    heading: &'static str,
-    action: impl FnOnce() -> Result<()>,
-) -> bool {
-    println!("\n== {heading}");
-    let start = Instant::now();
-    let outcome = action();
-    if let Err(error) = &outcome {
-        println!("FAILED: {error:#}");
+impl Suite {
+    fn run(self, report: &mut Report) {
+        let newest = Kubernetes::default();
+        match self {
+            Self::Lint => {
+                for (name, check) in CHECKS {
+                    report.step(name, |_| check());
+                }
+            }
+            Self::Unit => report.step("unit tests and simulator", |report| {
+                report.tests(cargo(&["test", "--no-fail-fast"]).env(simulate::LEVEL, "standard"))
+            }),
+            Self::E2e => {
+                report.step("packaging", |report| {
+                    report.tests(&mut e2e(&["packaging"])?)
+                });
+                report.step("e2e on a shared cluster", |report| {
+                    let mut tests = e2e(&["shared_cluster", "conformance"])?;
+                    on_shared_cluster(report, newest, &mut tests)
+                });
+                report.step("e2e on dedicated clusters", |report| {
+                    on_own_clusters(report, &[])
+                });
+            }
+            Self::RealNode => report.step("real node", |report| {
+                prepare_real_node(Progress::stderr())?;
+                on_own_clusters(report, &["--ignored", "real_node::"])
+            }),
+            Self::Failover => report.step("failover", |report| {
+                on_own_clusters(report, &["--ignored", "leader::"])
+            }),
+            Self::Scale => report.step("scale", |report| {
+                let mut tests = e2e(&["shared_cluster", "own_cluster"])?;
+                tests.args(["--ignored", "large::", "rollout::"]);
+                on_shared_cluster(report, newest, &mut tests)
+            }),
+            Self::OlderKubernetes => {
+                for version in Kubernetes::ALL.into_iter().filter(|v| *v != newest) {
+                    report.step(&format!("Kubernetes {}", version.name()), |report| {
+                        on_shared_cluster(report, version, e2e(&["shared_cluster"])?.args(SMOKE))
+                    });
+                }
+            }
+            Self::Kueue => report.step("Kueue", |report| {
+                Tools::ensure_one(Tool::Kueue, Progress::stderr())?;
+                on_own_clusters(report, &["--ignored", "kueue::"])
+            }),
+            Self::Simulation => {
+                report.step("long simulation", |report| {
+                    report.tests(&mut simulate::all_tests()?)
+                });
+                report.step("planner properties", |report| {
+                    let mut tests = cargo(&["test", "--lib", "planner::tests::properties"]);
+                    report.tests(tests.env(simulate::LEVEL, "full"))
+                });
+                report.step("simulator conformance", |report| {
+                    let mut tests = e2e(&["conformance"])?;
+                    on_shared_cluster(report, newest, tests.env(simulate::LEVEL, "full"))
+                });
+            }
+            Self::Fuzz => report.step("fuzzing", |_| fuzz::all()),
+        }
     }
-    let passed = outcome.is_ok();
-    reports.push(Report {
-        heading,
-        time: start.elapsed(),
-        passed,
-    });
-    passed
 }
 
-fn unit_tests(full: bool) -> Result<()> {
-    cargo_test(
-        &[
-            "--workspace",
-            "--exclude",
-            "lws-e2e",
-            "--exclude",
-            "lws-sim",
-        ],
-        full,
-    )
-}
-
-fn simulations(full: bool) -> Result<()> {
-    let mut command = simulate::tests(&[]);
-    if full {
-        command.env("LWS_FULL", "1");
-    }
-    repository::run(&mut command)
-}
-
-fn cluster_tests(full: bool) -> Result<()> {
-    prepare_containers(Progress::stderr())?;
-    if full {
-        Tools::ensure_one(Tool::Kueue, Progress::stderr())?;
-    }
-    on_cluster(Kubernetes::default(), || {
-        cargo_test(&["--package", "lws-e2e"], full)
-    })
-}
-
-fn smoke_tests(version: Kubernetes) -> Result<()> {
-    on_cluster(version, || {
-        let mut command = cargo(&["test", "--package", "lws-e2e", "--test", "shared_cluster"]);
+/// Builds end-to-end test targets and returns the command that runs them.
+///
+/// Building first keeps the compiler from competing with a cluster. Arguments that are added to
+/// the command go to the test harness.
+fn e2e(targets: &[&str]) -> Result<Command> {
+    let command = |last: &str| {
+        let mut command = cargo(&["test", "--features=lws-e2e/e2e", "--no-fail-fast"]);
+        command.args(targets.iter().flat_map(|target| ["--test", target]));
+        command.arg(last).env("RUST_TEST_THREADS", E2E_THREADS);
         command
-            .args(["--no-fail-fast", "--"])
-            .args(SMOKE)
-            .env("RUST_TEST_THREADS", TEST_THREADS)
-            .env("LWS_KUBERNETES", version.name());
-        repository::run(&mut command)
-    })
+    };
+    repository::build_manager()?;
+    repository::run(&mut command("--no-run"))?;
+    Ok(command("--"))
 }
 
-/// Builds the tests before the cluster starts, so that it does not compete with a compiler for the machine.
-fn on_cluster(version: Kubernetes, tests: impl FnOnce() -> Result<()>) -> Result<()> {
-    repository::run(&mut cargo(&["test", "--package", "lws-e2e", "--no-run"]))?;
+fn on_own_clusters(report: &mut Report, filter: &[&str]) -> Result<()> {
+    // The tests would install the tools too, but without showing progress.
+    Tools::ensure(
+        &Cache::from_env()?,
+        Kubernetes::default(),
+        Progress::stderr(),
+    )?;
+    report.tests(e2e(&["own_cluster"])?.args(filter))
+}
+
+fn on_shared_cluster(report: &mut Report, version: Kubernetes, tests: &mut Command) -> Result<()> {
     let mut options = Options::new(&name_in_checkout(CLUSTER));
     options.kubernetes = version;
     options.progress = Progress::stderr();
-    options.interrupt = interrupt::on_signal()?;
+    options.interrupt = report.interrupt.clone();
     stop_leftover(&options.name)?;
     let cluster = Cluster::temporary(&options)?;
-    let outcome = tests();
+    let outcome = report.tests(tests.env("LWS_KUBERNETES", version.name()));
     cluster.down()?;
     outcome
 }
 
-/// Fetches what the tests on a real node need, and says which of them are skipped.
-fn prepare_containers(progress: Progress) -> Result<()> {
-    match prepare_real_node(progress) {
-        Err(Error::NoContainers(reason)) => {
-            println!("  tests on a real node are skipped: {reason}");
-            return Ok(());
-        }
-        outcome => outcome?,
-    }
-    match Wheels::RAY.ensure(&Cache::from_env()?, progress) {
-        Err(error @ Error::Wheels { .. }) => {
-            println!("  the Ray job on a real node is skipped: {error}");
-        }
-        outcome => drop(outcome?),
-    }
-    Ok(())
-}
-
-/// Stops the cluster that single test programs left for their next run: here every run starts on a new one.
+/// Stops the cluster that a directly started test left running, so that every run starts clean.
 fn stop_leftover(name: &str) -> Result<()> {
     match Cluster::find(name) {
         Ok(cluster) if cluster.is_in_use()? => {
-            bail!("`cargo xtask test` runs already in this checkout")
+            bail!("`cargo xtask test` is already running in this checkout")
         }
         Ok(cluster) => Ok(cluster.down()?),
         Err(Error::NoCluster(_)) => Ok(()),
         Err(error) => Err(error.into()),
-    }
-}
-
-fn cargo_test(arguments: &[&str], full: bool) -> Result<()> {
-    let mut command = cargo(&["test"]);
-    command.args(arguments).arg("--no-fail-fast");
-    // Tests of a cluster mostly wait for it: more of them at a time than there are cores.
-    command.env("RUST_TEST_THREADS", TEST_THREADS);
-    if full {
-        command.env("LWS_FULL", "1");
-    }
-    repository::run(&mut command)
-}
-
-fn summary(reports: &[Report]) -> String {
-    let mut lines = vec![String::new(), "== summary".to_owned()];
-    for Report {
-        heading,
-        time,
-        passed,
-    } in reports
-    {
-        let outcome = if *passed { "passed" } else { "FAILED" };
-        lines.push(format!(
-            "{outcome}  {:>6.1} s  {heading}",
-            time.as_secs_f64()
-        ));
-    }
-    let total: Duration = reports.iter().map(|report| report.time).sum();
-    lines.push(format!("        {:>6.1} s  total\n", total.as_secs_f64()));
-    lines.join("\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn failed_step_is_told_and_noted() {
-        let mut reports = Vec::new();
-        assert!(step(&mut reports, "good", || Ok(())));
-        assert!(!step(&mut reports, "bad", || bail!("no")));
-        let text = summary(&reports);
-        assert!(text.contains("passed     0.0 s  good"), "{text}");
-        assert!(text.contains("FAILED     0.0 s  bad"), "{text}");
     }
 }

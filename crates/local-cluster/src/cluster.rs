@@ -279,7 +279,12 @@ impl Cluster {
         match self.state() {
             Ok(state) => {
                 for process in state.iter().flat_map(|state| state.processes.iter().rev()) {
-                    process.stop(STOP_LIMIT)?;
+                    // The control plane's data is discarded, so it needs no graceful shutdown.
+                    if Component::ALL.contains(&process.component) {
+                        process.id.kill(process.component.name())?;
+                    } else {
+                        process.stop(STOP_LIMIT)?;
+                    }
                 }
             }
             // Nothing is known of its processes, so none may be stopped.

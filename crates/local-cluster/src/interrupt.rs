@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use crate::{Error, Result};
 
 /// How often a condition is looked at while waiting for it.
-const POLL: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(250);
 
 /// A flag that ends every wait of this crate with [`Error::Interrupted`]. By default it is never set.
 #[derive(Clone, Debug, Default)]

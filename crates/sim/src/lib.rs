@@ -15,6 +15,7 @@ pub mod exhaustive;
 pub mod faults;
 pub mod gang;
 pub mod hash;
+pub mod level;
 pub mod planted;
 pub mod properties;
 pub mod random;

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use lws_core::intent::Why;
 
 use crate::disaggregated::Dips;
+use crate::level;
 use crate::seeds::{Failed, check};
 use crate::world::{Setup, World};
 
@@ -270,6 +271,7 @@ pub fn run(
     let started = Instant::now();
     let plan = plan.narrowed(std::env::var(CASE).ok().as_deref());
     let trace = std::env::var_os(TRACE).is_some();
+    let stride = level::stride(plan.runs);
     let next = AtomicU64::new(0);
     let failures: Mutex<Vec<Failed>> = Mutex::new(Vec::new());
     let is_over = || {
@@ -279,7 +281,7 @@ pub fn run(
     let work = || {
         let mut summary = Summary::default();
         while !is_over() {
-            let number = next.fetch_add(1, Ordering::Relaxed);
+            let number = next.fetch_add(stride, Ordering::Relaxed);
             if number >= plan.runs {
                 break;
             }

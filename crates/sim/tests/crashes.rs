@@ -115,11 +115,6 @@ fn template(more: Value) -> Wanted {
     small(json!({"leaderWorkerTemplate": more}))
 }
 
-/// These run only with `LWS_FULL=1`.
-fn is_full() -> bool {
-    std::env::var_os("LWS_FULL").is_some()
-}
-
 #[test]
 fn a_set_comes_up() {
     crash_everywhere("comes up", Wanted::default(), &[]);
@@ -155,10 +150,8 @@ fn a_group_of_a_hash_set_is_recreated() {
 }
 
 #[test]
+#[ignore = "suite simulation: thousands of crash points"]
 fn other_things_happen_to_hash_sets() {
-    if !is_full() {
-        return;
-    }
     let evicted = [Deed::Group(1, 0, Blow::Event(Event::Fail))];
     let hash = || identified(small(json!({})));
     crash_everywhere("hash leader evicted", hash(), &evicted);
@@ -176,10 +169,8 @@ fn other_things_happen_to_hash_sets() {
 }
 
 #[test]
+#[ignore = "suite simulation: thousands of crash points"]
 fn rollouts_of_other_sets() {
-    if !is_full() {
-        return;
-    }
     crash_everywhere("rolls with surge", surging(2), &[image("v2")]);
     crash_everywhere("rolls alone with surge", surging(1), &[image("v2")]);
     let kept = Wanted {
@@ -228,10 +219,8 @@ fn rollouts_of_other_sets() {
 }
 
 #[test]
+#[ignore = "suite simulation: thousands of crash points"]
 fn incidents_of_other_sets() {
-    if !is_full() {
-        return;
-    }
     let unique = small(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     crash_everywhere("unique subdomains", unique, &[delete_pod("demo-0")]);
     let waits = small(json!({"startupPolicy": "LeaderReady"}));

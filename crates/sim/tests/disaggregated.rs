@@ -1,26 +1,18 @@
-//! DisaggregatedSets. `LWS_FULL=1` makes twenty thousand random runs, `LWS_SIM_SEEDS=<n>` so many of each kind from `LWS_SIM_FIRST` on.
+//! Random runs, step tables and scenarios of DisaggregatedSets.
 
 use lws_sim::disaggregated::rehearsed::{as_rehearsed, rehearsed};
 use lws_sim::disaggregated::seeds::{case, rolling, stack};
 use lws_sim::disaggregated::stories::{SEEDS, all};
 use lws_sim::disaggregated::tables::tables;
+use lws_sim::level::{is_full, number, runs};
 use lws_sim::runner::{Plan, Summary, WHYS_OF_ROLES, conclude, run};
 use lws_sim::world::{Crash, Point, Setup, World};
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
-fn is_full() -> bool {
-    number("LWS_FULL").is_some()
-}
-
 fn plan(name: &'static str, ci: u64, full: u64) -> Plan {
-    let runs = if is_full() { full } else { ci };
     Plan {
         name,
         first: number("LWS_SIM_FIRST").unwrap_or(0),
-        runs: number("LWS_SIM_SEEDS").unwrap_or(runs),
+        runs: runs(ci, full),
         told: is_full(),
         ..Plan::default()
     }
@@ -38,7 +30,7 @@ fn make(
 
 #[test]
 fn no_seed_violates_a_property() {
-    make(plan("roles", 250, 20_000), case, |_, _| Ok(()));
+    make(plan("roles", 80, 20_000), case, |_, _| Ok(()));
 }
 
 /// Seeds that a property was violated in once.

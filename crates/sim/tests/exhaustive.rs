@@ -1,7 +1,8 @@
-//! Every order of what can happen in small clusters, up to a depth (tier 4). `LWS_FULL=1` goes deeper.
+//! Every order of what can happen in small clusters, up to a depth that depends on the level.
 
 use lws_sim::actors::user::{Deed, Wanted, delete_pod, force_delete_pod, image, key, scale};
 use lws_sim::exhaustive::{Bound, explore};
+use lws_sim::level::Level;
 use lws_sim::store::{Cascade, Kind};
 use lws_sim::world::Setup;
 use serde_json::json;
@@ -20,9 +21,12 @@ fn explore_all(
             .collect(),
         ..Setup::default()
     };
-    let is_full = std::env::var_os("LWS_FULL").is_some();
     let bound = Bound {
-        depth: if is_full { full } else { ci },
+        depth: match Level::current() {
+            Level::Quick => ci - 3,
+            Level::Standard => ci - 1,
+            Level::Full => full,
+        },
         crashes,
     };
     match explore(&setup, deeds, bound) {

@@ -1,13 +1,10 @@
-//! Sets that are scheduled in gangs. `LWS_FULL=1` makes ten thousand random runs, `LWS_SIM_SEEDS=<n>` so many from `LWS_SIM_FIRST` on.
+//! Random runs and scenarios with gang scheduling.
 
 use lws_sim::gang::seeds::case;
 use lws_sim::gang::stories::{SEEDS, all};
+use lws_sim::level::{is_full, number, runs};
 use lws_sim::runner::{Plan, Summary, WHYS_OF_GANGS, conclude, run};
 use lws_sim::world::{Setup, World};
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
 
 fn make(
     plan: Plan,
@@ -21,13 +18,11 @@ fn make(
 
 #[test]
 fn no_seed_violates_a_property() {
-    let is_full = number("LWS_FULL").is_some();
-    let runs = if is_full { 10_000 } else { 400 };
     let plan = Plan {
         name: "gang",
         first: number("LWS_SIM_FIRST").unwrap_or(0),
-        runs: number("LWS_SIM_SEEDS").unwrap_or(runs),
-        told: is_full,
+        runs: runs(100, 10_000),
+        told: is_full(),
         ..Plan::default()
     };
     make(plan, case, |_, _| Ok(()));

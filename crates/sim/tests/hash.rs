@@ -1,29 +1,17 @@
-//! Sets with Hash identity: random runs, rollouts, and stories. `LWS_SIM_SEEDS=<n>` makes so many random runs from `LWS_SIM_FIRST` on, `LWS_FULL=1` ten
-//! thousand.
+//! Random runs, rollouts and scenarios with Hash identity.
 
 use lws_sim::hash::stories::{SEEDS, all};
 use lws_sim::hash::{case, ends_once, rolling};
+use lws_sim::level::{is_full, number, runs};
 use lws_sim::runner::{Plan, WHYS_OF_HASH, conclude, run};
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
-fn runs(ci: u64, full: u64) -> u64 {
-    if number("LWS_FULL").is_some() {
-        full
-    } else {
-        ci
-    }
-}
 
 #[test]
 fn no_seed_of_hash_sets_violates_a_property() {
     let plan = Plan {
         name: "hash",
         first: number("LWS_SIM_FIRST").unwrap_or(0),
-        runs: number("LWS_SIM_SEEDS").unwrap_or_else(|| runs(600, 10_000)),
-        told: number("LWS_FULL").is_some(),
+        runs: runs(160, 10_000),
+        told: is_full(),
         ..Plan::default()
     };
     let (mut summary, failures) = run(plan, case, |_, _| Ok(()));

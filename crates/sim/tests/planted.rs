@@ -77,6 +77,7 @@ fn by_rollout(bug: Bug) -> Option<String> {
 }
 
 #[test]
+#[ignore = "suite simulation: searches many seeds for each mutant"]
 fn every_story_fails_without_its_guard() {
     let mut needless = Vec::new();
     for scenario in all() {
@@ -91,6 +92,7 @@ fn every_story_fails_without_its_guard() {
 }
 
 #[test]
+#[ignore = "suite simulation: searches many seeds for each mutant"]
 fn every_planted_bug_is_caught() {
     let next = AtomicUsize::new(0);
     let missed = Mutex::new(Vec::new());

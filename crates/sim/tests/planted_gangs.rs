@@ -56,6 +56,7 @@ fn by_chance(defect: Defect) -> Option<String> {
 }
 
 #[test]
+#[ignore = "suite simulation: searches many seeds for each mutant"]
 fn every_story_fails_without_its_guard() {
     let mut needless = Vec::new();
     for story in all() {
@@ -69,6 +70,7 @@ fn every_story_fails_without_its_guard() {
 }
 
 #[test]
+#[ignore = "suite simulation: searches many seeds for each mutant"]
 fn every_planted_bug_is_caught() {
     let stories = all();
     let mut missed = Vec::new();

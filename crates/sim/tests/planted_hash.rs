@@ -55,6 +55,7 @@ fn by_rollout(slip: Slip) -> Option<String> {
 }
 
 #[test]
+#[ignore = "suite simulation: searches many seeds for each mutant"]
 fn every_story_fails_without_its_guard() {
     let mut needless = Vec::new();
     for story in all() {
@@ -67,6 +68,7 @@ fn every_story_fails_without_its_guard() {
 }
 
 #[test]
+#[ignore = "suite simulation: searches many seeds for each mutant"]
 fn every_planted_bug_is_caught() {
     let stories = all();
     let mut missed = Vec::new();

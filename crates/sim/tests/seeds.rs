@@ -1,26 +1,15 @@
-//! Random runs. `LWS_SIM_SEEDS=<n>` makes so many from `LWS_SIM_FIRST` on, `LWS_SIM_MINUTES=<n>` as many as fit, `LWS_FULL=1` twenty thousand.
+//! Random runs. `LWS_SIM_FIRST` sets the first seed, and `LWS_SIM_MINUTES` runs as many as fit.
 
 use std::time::Duration;
 
 use lws_sim::actors::user::Deed;
 use lws_sim::hash;
+use lws_sim::level::{is_full, number, runs};
 use lws_sim::runner::{Plan, conclude, run};
 use lws_sim::seeds::{case, ends_once, rolling};
 
-const CI: u64 = 2_000;
+const CI: u64 = 400;
 const FULL: u64 = 20_000;
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
-fn runs(ci: u64, full: u64) -> u64 {
-    if number("LWS_FULL").is_some() {
-        full
-    } else {
-        ci
-    }
-}
 
 #[test]
 fn no_seed_violates_a_property() {
@@ -30,10 +19,10 @@ fn no_seed_violates_a_property() {
         first: number("LWS_SIM_FIRST").unwrap_or(0),
         runs: match minutes {
             Some(_) => u64::MAX,
-            None => number("LWS_SIM_SEEDS").unwrap_or_else(|| runs(CI, FULL)),
+            None => runs(CI, FULL),
         },
         limit: minutes.map(|minutes| Duration::from_secs(60 * minutes)),
-        told: minutes.is_some() || number("LWS_FULL").is_some(),
+        told: minutes.is_some() || is_full(),
     };
     conclude("seeds", run(plan, case, |_, _| Ok(())));
 }
@@ -43,7 +32,7 @@ fn no_seed_violates_a_property() {
 fn no_seed_with_an_autoscaler_and_absent_nodes_violates_a_property() {
     let plan = Plan {
         name: "autoscaled",
-        runs: runs(200, 2_000),
+        runs: runs(80, 2_000),
         ..Plan::default()
     };
     let autoscaled = |seed: u64| {
@@ -65,7 +54,7 @@ fn no_seed_with_an_autoscaler_and_absent_nodes_violates_a_property() {
 fn a_rollout_ends_every_leader_once() {
     let plan = Plan {
         name: "rollouts",
-        runs: runs(200, 2_000),
+        runs: runs(80, 2_000),
         ..Plan::default()
     };
     let outcome = run(plan, rolling, |_, world| ends_once(world));

@@ -33,7 +33,8 @@ fn cluster(seed: u64, trace: &Trace) -> Simulated {
 
 #[test]
 fn outcomes_of_traces_do_not_depend_on_the_order_of_steps() {
-    for trace in (0..120).map(Trace::of) {
+    let stride = usize::try_from(lws_sim::level::stride(120)).unwrap();
+    for trace in (0..120).step_by(stride).map(Trace::of) {
         let clusters = [1, 2].map(|seed| cluster(seed, &trace));
         let found = difference(&trace, clusters);
         assert!(found.is_none(), "{}", found.unwrap_or_default());

@@ -211,9 +211,9 @@ impl World {
     }
 }
 
-/// More of them with `LWS_FULL`.
+/// More of them in the simulation suite.
 fn seeds() -> impl Iterator<Item = (u64, Dice)> {
-    let is_full = std::env::var_os("LWS_FULL").is_some();
+    let is_full = std::env::var("LWS_TEST_LEVEL").is_ok_and(|level| level == "full");
     let many = if is_full { 6_000 } else { 400 };
     (1..=many).map(|seed| (seed, Dice(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(seed))))
 }

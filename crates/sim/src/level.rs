@@ -1,0 +1,51 @@
+//! The size of randomized tests, selected by `LWS_TEST_LEVEL`.
+
+/// How much a test explores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Level {
+    /// Plain `cargo test`.
+    Quick,
+    /// `cargo xtask test`.
+    Standard,
+    /// `cargo xtask test --suite simulation`.
+    Full,
+}
+
+impl Level {
+    /// Reads the level from the environment.
+    ///
+    /// # Panics
+    /// If the variable has an unknown value.
+    pub fn current() -> Self {
+        match std::env::var("LWS_TEST_LEVEL").as_deref() {
+            Ok("quick") | Err(_) => Self::Quick,
+            Ok("standard") => Self::Standard,
+            Ok("full") => Self::Full,
+            Ok(other) => panic!("LWS_TEST_LEVEL must be quick, standard or full, not {other:?}"),
+        }
+    }
+}
+
+/// Returns whether the long simulation is running.
+pub fn is_full() -> bool {
+    Level::current() == Level::Full
+}
+
+/// Returns the number of seeds to run: `LWS_SIM_SEEDS` if it is set, otherwise that of the level.
+pub fn runs(standard: u64, full: u64) -> u64 {
+    number("LWS_SIM_SEEDS").unwrap_or(if is_full() { full } else { standard })
+}
+
+/// Returns the distance between the runs of a plan that are executed.
+///
+/// The quick level samples large plans. Seven is below the number of seeds per scenario, so every
+/// scenario still runs, and it shares no factor with the number of crash points per request.
+pub fn stride(runs: u64) -> u64 {
+    let is_sampled = Level::current() == Level::Quick && number("LWS_SIM_SEEDS").is_none();
+    if is_sampled && runs > 20 { 7 } else { 1 }
+}
+
+/// Reads a numeric environment variable.
+pub fn number(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
+}
