@@ -83,7 +83,7 @@ pub async fn run(
     tokio::join!(gather(queued, posts, closed), poster.post_all(due, &fence));
 }
 
-/// Joins notices to `posts`. It does not wait for the API server until [`QUEUE`] of them do, since what belongs together is told by when it came.
+/// Turns notices into `posts`, deduplicated and rate-limited.
 async fn gather(
     mut queued: mpsc::Receiver<Notice>,
     posts: mpsc::Sender<Post>,
@@ -97,18 +97,17 @@ async fn gather(
             .next_deadline()
             .map_or_else(|| Instant::now() + IDLE, |deadline| started + deadline);
         tokio::select! {
-            Some(notice) = queued.recv() => sink.offer(notice, started.elapsed()),
+            Some(notice) = queued.recv() => send(sink.offer(notice, started.elapsed()), &posts).await,
             () = sleep_until(deadline) => send(sink.due(started.elapsed()), &posts).await,
             () = &mut closed => break,
         }
     }
     while let Ok(notice) = queued.try_recv() {
-        sink.offer(notice, started.elapsed());
+        send(sink.offer(notice, started.elapsed()), &posts).await;
     }
-    send(sink.all(started.elapsed()), &posts).await;
 }
 
-async fn send(due: Vec<Post>, posts: &mpsc::Sender<Post>) {
+async fn send(due: impl IntoIterator<Item = Post>, posts: &mpsc::Sender<Post>) {
     for post in due {
         // The other end is read as long as there is this one.
         let _ = posts.send(post).await;
@@ -142,7 +141,7 @@ impl Poster {
         posts
             .for_each_concurrent(AT_A_TIME, async |post| {
                 if let Err(error) = self.insist(&post, fence).await {
-                    tracing::warn!(reason = post.reason, object = %post.regarding.target.key, error, "event not posted");
+                    tracing::warn!(reason = post.notice.reason, object = %post.notice.regarding.target.key, error, "event not posted");
                 }
             })
             .await;
@@ -207,22 +206,22 @@ impl Poster {
             count: i32::try_from(post.count).unwrap_or(i32::MAX),
             last_observed_time: happened.clone(),
         });
-        let controller = reporting_controller(post.regarding.target.kind);
+        let controller = reporting_controller(post.notice.regarding.target.kind);
         Event {
             metadata: self.metadata(
-                &post.regarding.target.key.namespace,
-                &post.regarding.target.key.name,
+                &post.notice.regarding.target.key.namespace,
+                &post.notice.regarding.target.key.name,
                 post.id,
             ),
             event_time: Some(happened),
             reporting_controller: Some(controller.to_owned()),
             reporting_instance: Some(self.instance(controller)),
-            action: Some(post.action.as_str().to_owned()),
-            reason: Some(post.reason.to_owned()),
-            type_: Some(post.severity.as_str().to_owned()),
-            note: Some(post.note.clone()),
-            regarding: Some(reference(&post.regarding)),
-            related: post.related.as_ref().map(reference),
+            action: Some(post.notice.action.as_str().to_owned()),
+            reason: Some(post.notice.reason.to_owned()),
+            type_: Some(post.notice.severity.as_str().to_owned()),
+            note: Some(post.notice.note.clone()),
+            regarding: Some(reference(&post.notice.regarding)),
+            related: post.notice.related.as_ref().map(reference),
             series,
             ..Event::default()
         }
@@ -308,7 +307,6 @@ mod tests {
     use kube::client::Body;
     use lws_core::intent::{Kind, Target};
     use lws_core::model::ObjectKey;
-    use lws_core::notice::sink::HOLD;
     use lws_core::notice::{Action, Severity};
     use serde_json::Value;
     use tokio::sync::oneshot;
@@ -335,18 +333,20 @@ mod tests {
             id: 7,
             count,
             age: Duration::from_secs(9),
-            regarding: regarding(),
-            related: Some(Reference {
-                target: Target {
-                    kind: Kind::Pod,
-                    key: ObjectKey::new("ns", "demo-0"),
-                },
-                uid: "u2".into(),
-            }),
-            severity: Severity::Warning,
-            reason: "FailedCreate",
-            action: Action::Create,
-            note: "words".into(),
+            notice: Notice {
+                regarding: regarding(),
+                related: Some(Reference {
+                    target: Target {
+                        kind: Kind::Pod,
+                        key: ObjectKey::new("ns", "demo-0"),
+                    },
+                    uid: "u2".into(),
+                }),
+                severity: Severity::Warning,
+                reason: "FailedCreate",
+                action: Action::Create,
+                note: "words".into(),
+            },
         }
     }
 
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn krs_65_notices_wait_a_second_and_what_is_left_at_the_end_is_posted() {
+    async fn events_are_posted_at_once_and_flushed_at_shutdown() {
         let (poster, mut server) = poster();
         let (notices, queued) = channel(metrics());
         let (close, closed) = oneshot::channel::<()>();
@@ -467,7 +467,7 @@ mod tests {
         let start = Instant::now();
         notices.send(notice("first"));
         answer(&mut server, 201).await;
-        assert_eq!(start.elapsed(), HOLD);
+        assert_eq!(start.elapsed(), Duration::ZERO);
         notices.send(notice("second"));
         close.send(()).expect("runs");
         let (_, _, sent) = answer(&mut server, 201).await;

@@ -256,6 +256,7 @@ impl Parts {
             store,
             gateway,
             notices,
+            create_failures: controller::CreateFailures::new(clients.requests.clone()),
             metrics: metrics.clone(),
         };
         let controllers = spawn(&report, reconcile(Arc::new(context), leading, stop));

@@ -506,13 +506,9 @@ impl Store {
         plan.remember(&mut self.state().cache, group, is_complete, now);
     }
 
-    /// What a pass of a set leaves for the next one: what was applied (KRS-57), and when the status was written.
-    pub fn remember(&self, set: &Uid, applied: Option<Applied>, reported: Option<Timestamp>) {
-        let cache = &mut self.state().cache;
-        cache.remember_applied(set.clone(), applied);
-        if let Some(reported) = reported {
-            cache.remember_reported(set.clone(), reported);
-        }
+    /// Remembers what was last applied to the leader workload of a set.
+    pub fn remember(&self, set: &Uid, applied: Option<Applied>) {
+        self.state().cache.remember_applied(set.clone(), applied);
     }
 
     /// SLC-5: remembers which children of a DisaggregatedSet it was told are left alone.

@@ -7,6 +7,11 @@ data:
   resource.customizations.health.leaderworkerset.x-k8s.io_LeaderWorkerSet: &health |
     local health = {status = "Progressing", message = "Waiting for the manager"}
     local status = obj.status or {}
+    for _, condition in ipairs(status.conditions or {}) do
+      if condition.type == "Stalled" and condition.status == "True" and condition.observedGeneration == obj.metadata.generation then
+        return {status = "Degraded", message = condition.message}
+      end
+    end
     if status.observedGeneration ~= obj.metadata.generation then
       return health
     end

@@ -13,7 +13,6 @@ use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Client, Config};
-use lws_core::notice::sink::STEP_HOLD;
 use lws_local_cluster::Certificates;
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -222,11 +221,6 @@ impl Bench {
     /// Waits until nothing has changed for a while, counted from now on.
     pub async fn settled(&self) -> Result<()> {
         self.quiet_for(QUIET).await
-    }
-
-    /// Waits until nothing has changed for so long that the manager has also posted its events of what went before.
-    pub async fn settled_and_told(&self) -> Result<()> {
-        self.quiet_for(STEP_HOLD + QUIET).await
     }
 
     /// Waits until nothing has changed for a time, counted from now on.

@@ -174,7 +174,7 @@ async fn c05_name_of_sixty_characters_fails_quietly() -> Result<()> {
             assert!(world.has(Kind::StatefulSet, &name));
             let set = world.set(&name);
             assert_eq!(set.number("/status/readyReplicas"), 0);
-            assert_eq!(set.true_conditions(), ["Progressing"]);
+            assert_eq!(set.true_conditions(), ["Progressing", "Reconciling"]);
         }
         let requests = log.since(position)?;
         let writes = requests

@@ -43,7 +43,7 @@ async fn ops_upg_6_what_an_older_crd_does_not_keep_is_not_written_again_and_agai
 
 /// Asserts that the manager asks for nothing but its Lease.
 async fn silent_for(bench: &Bench, time: Duration) -> Result<()> {
-    bench.settled_and_told().await?;
+    bench.settled().await?;
     let log = bench.plant().audit_log();
     let position = log.position()?;
     bench.pass(time).await;

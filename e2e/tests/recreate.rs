@@ -380,7 +380,7 @@ fn assert_retained(bench: &Bench, before: &[Uids; 2]) {
     }
     assert!(world.has_event("Warning", "ReplicaRestartBudgetExceeded", "group 0"));
     let set = world.set("demo");
-    assert_eq!(set.true_conditions(), ["Degraded"]);
+    assert_eq!(set.true_conditions(), ["Degraded", "Stalled"]);
     for condition in ["Available", "Progressing", "UpdateInProgress", "Degraded"] {
         let reason = set.condition_entry(condition).map(|entry| &entry["reason"]);
         let expected = json!("ReplicaRestartBudgetExceeded");

@@ -106,11 +106,13 @@ async fn heals(group: &str, resource: &str, noun: &str) -> Result<()> {
             (1..30).contains(&refused),
             "{refused} attempts in {BLOCKED:?}"
         );
-        assert!(!bench.world().is_available("demo"));
-        let told = noun.is_empty()
-            || bench
-                .world()
-                .has_event("Warning", "FailedCreate", "blocked by the test");
+        assert_eq!(
+            bench.world().set("demo").true_conditions(),
+            ["Progressing", "Reconciling", "ReplicaFailure"]
+        );
+        let told = bench
+            .world()
+            .has_event("Warning", "FailedCreate", "blocked by the test");
         block.lift().await?;
         assert!(told, "refusals of a {noun} are told");
         bench.until_available("demo").await?;
@@ -123,7 +125,7 @@ async fn heals(group: &str, resource: &str, noun: &str) -> Result<()> {
 
 #[tokio::test]
 async fn c27_refused_revisions_heal() -> Result<()> {
-    heals("apps", "controllerrevisions", "").await
+    heals("apps", "controllerrevisions", "revision").await
 }
 
 #[tokio::test]

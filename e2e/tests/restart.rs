@@ -41,7 +41,7 @@ async fn c16_restart_and_reencoded_revision_roll_nothing() -> Result<()> {
             .create(&PostParams::default(), &reencoded)
             .await?;
         bench.plant().start_manager()?;
-        bench.settled_and_told().await?;
+        bench.settled().await?;
         let world = bench.world();
         assert_eq!(
             world.all_uids("demo"),

@@ -15,6 +15,7 @@ mod fake_nodes;
 mod foreign;
 mod gang;
 mod hash;
+mod helm;
 mod identity;
 mod names;
 mod placement;

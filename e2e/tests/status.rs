@@ -1,6 +1,9 @@
 //! Conditions and numbers over the life of a set.
 
+use std::time::Duration;
+
 use anyhow::Result;
+use futures::future::try_join_all;
 use lws_e2e::{Bench, Kind, Manifest, Object, Roles, on_shared_cluster};
 use serde_json::json;
 
@@ -85,7 +88,7 @@ async fn c24_conditions_follow_what_happens() -> Result<()> {
             };
             let settled = bench.world().set("demo").clone();
             assert!(
-                settled.is("UpdateInProgress") && settled.is("Progressing"),
+                settled.is("UpdateInProgress") == (group > 0) && settled.is("Progressing"),
                 "{settled:?}"
             );
             bench.make_group_ready("demo", group).await?;
@@ -97,6 +100,7 @@ async fn c24_conditions_follow_what_happens() -> Result<()> {
             last.collect::<Vec<_>>(),
             [
                 &vec!["Progressing".to_owned(), "UpdateInProgress".to_owned()],
+                &vec!["Progressing".to_owned()],
                 &vec!["Available".to_owned()]
             ]
         );
@@ -179,4 +183,91 @@ async fn argo_cd_shows_the_health_of_sets() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+#[tokio::test]
+async fn new_objects_have_an_unobserved_generation() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        let roles = Roles::new("pd", &[("prefill", 0), ("decode", 0)]);
+        for object in [Manifest::new("demo", 0, 1).json(), roles.into()] {
+            let created = bench.create(object).await?;
+            assert_eq!(created.at("/status/observedGeneration"), &json!(0));
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn counts_follow_each_group() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        bench.create(Manifest::new("demo", 3, 1).manual()).await?;
+        bench
+            .until("all pods exist", |world| world.names(Kind::Pod).len() == 3)
+            .await?;
+        for group in 0..3 {
+            bench.make_group_ready("demo", group).await?;
+            // The margin is for busy machines. The benchmark measures the lag.
+            bench
+                .until_in(Duration::from_secs(8), "the group is counted", |world| {
+                    world.set("demo").number("/status/readyReplicas") == group + 1
+                })
+                .await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn ten_failed_groups_have_ten_events() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        bench.create(Manifest::new("demo", 10, 1)).await?;
+        bench.until_available("demo").await?;
+        let pods: Vec<_> = (0..10).map(|group| format!("demo-{group}")).collect();
+        try_join_all(pods.iter().map(|pod| bench.restart(pod, "c"))).await?;
+        bench
+            .until("each group has its event", |world| {
+                let events = world.events("RecreateGroup");
+                let is_named = |pod: &String| events.iter().any(|event| event.contains(pod));
+                events.len() == 10 && pods.iter().all(is_named)
+            })
+            .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn exceeded_quota_is_a_replica_failure() -> Result<()> {
+    let cases = [
+        ("Ordinal", "Shared", "--hard=pods=3"),
+        ("Hash", "Shared", "--hard=pods=1"),
+        ("Ordinal", "UniquePerReplica", "--hard=services=1"),
+        ("Ordinal", "Shared", "--hard=count/statefulsets.apps=2"),
+    ];
+    let runs = cases.map(|(identity, subdomain, limit)| {
+        on_shared_cluster(async move |bench| {
+            bench.kubectl(&["create", "quota", "small", limit]).await?;
+            bench
+                .kubectl(&["wait", "quota/small", "--for=jsonpath={.status.used}"])
+                .await?;
+            let network = json!({"subdomainPolicy": subdomain});
+            let spec = json!({"groupIdentity": identity, "networkConfig": network});
+            bench.create(Manifest::new("demo", 2, 2).spec(spec)).await?;
+            bench
+                .until("the quota is reported", |world| {
+                    let failure = world.set("demo").condition_entry("ReplicaFailure");
+                    failure.is_some_and(|failure| failure.to_string().contains("exceeded quota"))
+                        && world.set("demo").is("Reconciling")
+                })
+                .await?;
+            bench.scale("demo", 0).await?;
+            bench
+                .until("the condition is removed", |world| {
+                    world.set("demo").true_conditions() == ["Available"]
+                })
+                .await
+        })
+    });
+    try_join_all(runs).await.map(drop)
 }

@@ -44,7 +44,7 @@ async fn c36_unlabelled_and_foreign_objects_cause_no_errors() -> Result<()> {
         let scraper = Scraper::bound(target)?;
         bench.create(Manifest::new("demo", 1, 1)).await?;
         bench.until_available("demo").await?;
-        bench.settled_and_told().await?;
+        bench.settled().await?;
         let before = scraper.samples(port).await?;
         let (log, position) = (
             bench.plant().manager_log().len(),

@@ -2,6 +2,7 @@
 //!
 //! The three steps of a reconcile (observe, plan, perform) are in [`sets`], [`groups`] and [`disaggregated_sets`]. A panic in one is an error of that key alone (KRS-51).
 
+mod create_failures;
 mod disaggregated_sets;
 mod groups;
 mod sets;
@@ -20,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::Span;
 
+pub use self::create_failures::CreateFailures;
 use crate::events::Notices;
 use crate::gateway::Gateway;
 use crate::identity;
@@ -38,6 +40,8 @@ pub struct Context {
     pub gateway: Gateway,
     /// Where events go.
     pub notices: Notices,
+    /// Why children of sets are missing.
+    pub create_failures: CreateFailures,
     /// What is counted.
     pub metrics: Arc<Metrics>,
 }

@@ -40,6 +40,7 @@ pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
             Root {
                 required: &[],
                 rules: rules::leader_worker_set(),
+                defaults_status: true,
             },
         )?,
         publish::<DisaggregatedSet>(
@@ -47,6 +48,7 @@ pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
             Root {
                 required: &["spec"],
                 rules: Vec::new(),
+                defaults_status: true,
             },
         )?,
         publish::<DisaggregatedSetRoleScaler>(
@@ -54,6 +56,7 @@ pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
             Root {
                 required: &[],
                 rules: Vec::new(),
+                defaults_status: false,
             },
         )?,
     ])
@@ -63,6 +66,7 @@ pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
 struct Root {
     required: &'static [&'static str],
     rules: Vec<Rule>,
+    defaults_status: bool,
 }
 
 /// CRD-10: the schemas of embedded templates.
@@ -129,6 +133,22 @@ fn complete_root(schema: &mut Value, root: Root) {
         json!({"type": "string", "description": "Kind of this object."}),
     );
     properties.insert("metadata".into(), json!({"type": "object"}));
+    if let (Some(status), true) = (properties.get_mut("status"), root.defaults_status) {
+        default_observed_generation(status);
+    }
+}
+
+/// Makes a new object report generation 0 as observed. Without the field, kstatus (Helm, Flux)
+/// treats the object as ready until the controller first writes its status.
+fn default_observed_generation(status: &mut Value) {
+    for (pointer, default) in [
+        ("", json!({"observedGeneration": 0})),
+        ("/properties/observedGeneration", json!(0)),
+    ] {
+        if let Some(Value::Object(schema)) = status.pointer_mut(pointer) {
+            schema.insert("default".into(), default);
+        }
+    }
 }
 
 /// Walks a schema and corrects what kube derives differently from what Kubernetes publishes.

@@ -463,7 +463,8 @@ pub struct ClaimRetentionPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderWorkerSetStatus {
-    /// Available, Progressing, UpdateInProgress, Degraded and WorkloadSchedulingCreated.
+    /// Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled, ReplicaFailure
+    /// and WorkloadSchedulingCreated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

@@ -9,6 +9,7 @@
 pub mod admission;
 pub mod build;
 pub mod cache;
+pub mod conditions;
 pub mod disaggregatedset;
 pub mod gang;
 mod gate;

@@ -2,9 +2,6 @@
 
 pub mod sink;
 
-use std::borrow::Cow;
-use std::sync::Arc;
-
 use crate::intent::{Kind, Target};
 use crate::model::{Lws, ObjectKey, Pod, Uid};
 
@@ -116,55 +113,6 @@ impl Reference {
     }
 }
 
-/// The text of an event. Texts that differ in one name only are joined (ORD-115), so such a text keeps that name apart.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Note {
-    /// A text without a name to join on.
-    Text(String),
-    /// `<one> <name><tail>`, or for several `<many> <name>, <name> and <n> more<tail>`.
-    Named {
-        /// Text before one name.
-        one: Cow<'static, str>,
-        /// Text before several names.
-        many: Cow<'static, str>,
-        /// The name.
-        name: Arc<str>,
-        /// Text after the name or names.
-        tail: String,
-    },
-}
-
-impl Note {
-    /// The text for this one event.
-    pub fn text(&self) -> String {
-        match self {
-            Self::Text(text) => text.clone(),
-            Self::Named {
-                one, name, tail, ..
-            } => format!("{one} {name}{tail}"),
-        }
-    }
-
-    /// The same note followed by more words.
-    #[must_use]
-    pub fn followed_by(self, words: &str) -> Self {
-        match self {
-            Self::Text(text) => Self::Text(text + words),
-            Self::Named {
-                one,
-                many,
-                name,
-                tail,
-            } => Self::Named {
-                one,
-                many,
-                name,
-                tail: tail + words,
-            },
-        }
-    }
-}
-
 /// An event that a plan wants posted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Notice {
@@ -179,9 +127,7 @@ pub struct Notice {
     /// Action.
     pub action: Action,
     /// Text.
-    pub note: Note,
-    /// It tells of one step among many, and must not keep the object from telling how they end (KRS-65).
-    pub is_routine: bool,
+    pub note: String,
 }
 
 impl Notice {
@@ -190,7 +136,7 @@ impl Notice {
         regarding: impl Into<Reference>,
         reason: &'static str,
         action: Action,
-        note: impl Into<Note>,
+        note: impl Into<String>,
     ) -> Self {
         Self {
             regarding: regarding.into(),
@@ -199,7 +145,6 @@ impl Notice {
             reason,
             action,
             note: note.into(),
-            is_routine: false,
         }
     }
 
@@ -208,7 +153,7 @@ impl Notice {
         regarding: impl Into<Reference>,
         reason: &'static str,
         action: Action,
-        note: impl Into<Note>,
+        note: impl Into<String>,
     ) -> Self {
         Self {
             severity: Severity::Warning,
@@ -223,29 +168,10 @@ impl Notice {
         self
     }
 
-    /// One step among many.
-    #[must_use]
-    pub fn routine(mut self) -> Self {
-        self.is_routine = true;
-        self
-    }
-
     /// The same event with `: <words>` appended, as failures are told.
     #[must_use]
     pub fn because(mut self, words: &str) -> Self {
-        self.note = self.note.followed_by(&format!(": {words}"));
+        self.note = format!("{}: {words}", self.note);
         self
-    }
-}
-
-impl From<String> for Note {
-    fn from(text: String) -> Self {
-        Self::Text(text)
-    }
-}
-
-impl From<&str> for Note {
-    fn from(text: &str) -> Self {
-        Self::Text(text.to_owned())
     }
 }

@@ -395,7 +395,7 @@ impl Run {
             }
             (Accept::Staying { foreign, .. }, Ownership::Foreign) => {
                 self.outcome.notices.push((**foreign).clone());
-                self.fail(step, exists(foreign.note.text()));
+                self.fail(step, exists(foreign.note.clone()));
             }
             // Without our label it may never show in the cache, so its version is not waited for.
             (Accept::Serving { selector, .. }, Ownership::Foreign) if serves(&object, selector) => {

@@ -528,14 +528,9 @@ impl Memory {
             let uid = snapshot.lws.meta.uid.clone();
             let steps = bugs.steps(&report.steps, true, at);
             judge(Decision::Report(snapshot, &steps));
-            let wakes = [plan.plan.wake_after, report.wake_after];
-            plan.plan.wake_after = wakes.into_iter().flatten().min();
             work.run = Run::new(steps);
             work.first = Some(outcome);
-            self.cache.remember_applied(uid.clone(), report.applied);
-            if let Some(reported) = report.reported {
-                self.cache.remember_reported(uid, reported);
-            }
+            self.cache.remember_applied(uid, report.applied);
             return false;
         }
         if let (Decided::Roles(snapshot, plan), true, false) =

@@ -322,7 +322,10 @@ fn crd_10_no_placeholder_and_no_default_object_is_left() {
         walk(&schema(file), "", &mut |path, schema| {
             let format = schema["format"].as_str().unwrap_or_default();
             assert!(!format.starts_with("lws-"), "{file} {path}");
-            assert!(!schema["default"].is_object(), "{file} {path}");
+            assert!(
+                !schema["default"].is_object() || path.trim_start_matches('.') == "status",
+                "{file} {path}"
+            );
         });
     }
 }

@@ -39,7 +39,7 @@ pub use self::plan::{GroupPlan, plan};
 use crate::build::group_size;
 use crate::intent::{Plan, PlanError};
 use crate::model::{Lws, Pod};
-use crate::notice::{Action, Note, Notice};
+use crate::notice::{Action, Notice};
 use crate::ownership::Expected;
 
 /// A live group: its leader is ours, neither terminating nor exhausted, and its set wants it.
@@ -73,7 +73,7 @@ impl Group<'_> {
     }
 
     /// An event about a failed create, on the set, with the leader as related object.
-    fn failed_create(&self, note: impl Into<Note>) -> Notice {
+    fn failed_create(&self, note: impl Into<String>) -> Notice {
         Notice::warning(self.lws.as_ref(), "FailedCreate", Action::Create, note)
             .related(self.leader.as_ref())
     }

@@ -12,7 +12,7 @@ use crate::admission::SchedulerProvider;
 use crate::gang::{Fault, Level, Membership, Reason, carried, ensure_pod_group, of_group};
 use crate::intent::{Plan, Why};
 use crate::model::StatefulSet;
-use crate::notice::{Action, Note, Notice};
+use crate::notice::{Action, Notice};
 
 /// A group whose PodGroups are not good gets neither a place nor workers.
 pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
@@ -68,7 +68,7 @@ fn native(group: &Group<'_>, scheduling: &Scheduling, plan: &mut Plan) -> Result
 }
 
 /// NAT-60: the set's condition is the set controller's; what is wrong here is told in an event.
-pub(super) fn notice(group: &Group<'_>, reason: Reason, note: impl Into<Note>) -> Notice {
+pub(super) fn notice(group: &Group<'_>, reason: Reason, note: impl Into<String>) -> Notice {
     Notice::warning(group.lws.as_ref(), reason.as_str(), Action::Create, note)
         .related(group.leader.as_ref())
 }

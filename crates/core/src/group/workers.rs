@@ -1,6 +1,5 @@
 //! The worker StatefulSet of a group (ORD-80 steps 10–21, ORD-81 … ORD-84).
 
-use std::borrow::Cow;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use super::{Group, error, foreign, placement, scheduling, wake};
 use crate::build::worker_set::{GroupTemplate, worker_set, worker_set_name};
 use crate::intent::{Accept, Intent, Kind, Plan, PlanError, Step, Target, Why};
 use crate::model::{ObjectKey, Pod, StatefulSet};
-use crate::notice::{Action, Note, Notice};
+use crate::notice::{Action, Notice};
 use crate::ownership::{Ownership, judge};
 
 const SOON: Duration = Duration::from_secs(1);
@@ -146,14 +145,12 @@ fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
         },
         claim: false,
     };
-    let created = for_leader(
-        "Created worker statefulset for leader pod",
-        "Created worker statefulset for leader pods",
-        leader,
+    let created = format!(
+        "Created worker statefulset for leader pod {}",
+        leader.key().name
     );
     let notice = Notice::normal(lws.as_ref(), "GroupsProgressing", Action::Create, created)
-        .related(leader.as_ref())
-        .routine();
+        .related(leader.as_ref());
     Step::new(Why::WorkerSetMissing, intent)
         .then(notice)
         .or_else(failure(group))
@@ -164,11 +161,9 @@ fn key(group: &Group<'_>) -> ObjectKey {
 }
 
 fn failure(group: &Group<'_>) -> Notice {
-    let one = "Failed to create worker statefulset for leader pod";
-    group.failed_create(for_leader(
-        one,
-        "Failed to create worker statefulset for leader pods",
-        group.leader,
+    group.failed_create(format!(
+        "Failed to create worker statefulset for leader pod {}",
+        group.leader.key().name
     ))
 }
 
@@ -178,15 +173,6 @@ fn foreign_set(group: &Group<'_>) -> String {
         key(group),
         group.leader.key().name
     )
-}
-
-fn for_leader(one: &'static str, many: &'static str, leader: &Pod) -> Note {
-    Note::Named {
-        one: Cow::Borrowed(one),
-        many: Cow::Borrowed(many),
-        name: leader.key().name.clone(),
-        tail: String::new(),
-    }
 }
 
 /// ORD-80 step 18, PT-17.

@@ -6,6 +6,19 @@ use crate::intent::Kind;
 use crate::model::{Lws, Pod};
 use crate::notice::{Action, Notice, Reference};
 
+/// The start of the message about a Service that cannot be written.
+pub(super) const SERVICE_NOT_CREATED: &str = "Failed to create headless service for error";
+
+/// Reports that a revision could not be created. The reason is appended.
+pub(super) fn revision_not_created(lws: &Lws) -> Notice {
+    Notice::warning(
+        lws,
+        "FailedCreate",
+        Action::Create,
+        "Failed to create revision",
+    )
+}
+
 /// A revision was created.
 pub(super) fn creating_revision(
     lws: &Lws,
@@ -28,9 +41,7 @@ pub(super) fn creating_revision(
 /// The leader workload was created.
 pub(super) fn created_leaders(lws: &Lws, kind: Kind, revision: Reference) -> Notice {
     let text = format!("Created leader {} {}", word(kind), lws.key().name);
-    Notice::normal(lws, "GroupsProgressing", Action::Create, text)
-        .related(revision)
-        .routine()
+    Notice::normal(lws, "GroupsProgressing", Action::Create, text).related(revision)
 }
 
 /// The leader workload could not be created; the reason is appended.
@@ -60,12 +71,7 @@ fn word(kind: Kind) -> String {
 
 /// A Service could not be created; the reason is appended.
 pub(super) fn service_not_created(lws: &Lws) -> Notice {
-    Notice::warning(
-        lws,
-        "FailedCreate",
-        Action::Create,
-        "Failed to create headless service for error",
-    )
+    Notice::warning(lws, "FailedCreate", Action::Create, SERVICE_NOT_CREATED)
 }
 
 /// ORD-135: why a foreign leader workload stands in the way.

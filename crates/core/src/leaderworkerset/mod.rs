@@ -7,6 +7,7 @@ mod events;
 pub mod exchange;
 mod groups;
 pub(crate) mod hash;
+mod health;
 mod meaning;
 mod observe;
 mod ordinal;
@@ -20,6 +21,7 @@ mod scheduling;
 mod status;
 mod workload;
 
+pub use health::{CreateFailure, incomplete_owners};
 pub use observe::{Snapshot, observe};
 pub use plan::{SetPlan, plan};
 pub use report::{Report, report};

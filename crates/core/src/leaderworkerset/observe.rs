@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::Timestamp;
-
+use super::CreateFailure;
 use super::scheduling::Gangs;
 use crate::cache::{Applied, Cache};
 use crate::model::{Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid};
@@ -34,8 +33,8 @@ pub struct Snapshot {
     pub revisions: Vec<Arc<Revision>>,
     /// What was applied last to the leader set.
     pub applied: Option<Applied>,
-    /// When its status was written last from here.
-    pub reported: Option<Timestamp>,
+    /// Why a child is missing. The manager fills this in from events, which are not cached.
+    pub create_failure: Option<CreateFailure>,
     /// Who schedules, and the objects that tell it of gangs; only looked for when `spec.scheduling` is set.
     pub gangs: Gangs,
 }
@@ -72,7 +71,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),
         applied: cache.applied(&lws.meta.uid).cloned(),
-        reported: cache.reported(&lws.meta.uid),
+        create_failure: None,
         gangs: Gangs::observe(&lws, cache),
         lws,
     })

@@ -82,9 +82,10 @@ impl<'a> Pass<'a> {
             },
             claim: false,
         };
-        self.plan
-            .steps
-            .push(Step::new(Why::RevisionMissing, intent).then(notice));
+        let step = Step::new(Why::RevisionMissing, intent)
+            .then(notice)
+            .or_else(events::revision_not_created(self.lws));
+        self.push(step.if_failed(IfFailed::Report));
     }
 
     pub fn revision_reference(&self) -> Reference {

@@ -1,12 +1,9 @@
 //! What follows a plan: the status of the set, and once a rollout is over, the end of what it left behind (ORD-20 steps 14 and 15).
 //!
 //! Decides from the snapshot of the plan and from what became of its steps. The status is written only if it changed, also after a failure (ORD-23);
-//! nothing is removed after one. A burst of changes that are mere numbers is one write.
-
-use std::time::Duration;
+//! nothing is removed after one.
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -14,19 +11,13 @@ use super::observe::Snapshot;
 use super::pass::write_counts;
 use super::plan::{Basis, Counted, SetPlan};
 use super::workload::Workload;
-use super::{events, hash, status};
+use super::{events, hash, health, status};
 use crate::cache::Applied;
 use crate::intent::{Intent, Kind, Propagation, Step, Subresource, Target, Why};
 use crate::model::{Deployment, Revision, StatefulSet, wire};
 use crate::notice::Notice;
 use crate::restart_counts::RestartCounts;
 use crate::run::Outcome;
-
-/// Shortest time between two statuses that differ in nothing but numbers: autoscalers of Kubernetes look at them every 15 s.
-const NUMBERS_PERIOD: Duration = Duration::from_secs(15);
-/// The same where somebody waits for them: people when fewer groups are ready, and the DisaggregatedSet of a role, which takes the steps of a rollout
-/// by them.
-const URGENT_NUMBERS_PERIOD: Duration = Duration::from_secs(1);
 
 /// What is to be done after a plan.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,10 +26,6 @@ pub struct Report {
     pub steps: Vec<Step>,
     /// KRS-57: what the leader set is known to be after the pass.
     pub applied: Option<Applied>,
-    /// When the status is written, if it is.
-    pub reported: Option<Timestamp>,
-    /// Numbers that are held back are written after this time.
-    pub wake_after: Option<Duration>,
 }
 
 /// ORD-20 steps 14 and 15, after the steps of `plan` came to `outcome`.
@@ -51,7 +38,7 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
         .as_ref()
         .and_then(|workload| outcome.answers.get(workload.step?)?.as_ref());
     let is_clean = plan.plan.errors.is_empty() && outcome.is_complete();
-    let state = match &basis.counted {
+    let mut state = match &basis.counted {
         Counted::Ordinal(counted) => {
             let replicas = answer.map_or(counted.replicas, replicas);
             status::of_groups(&counted.groups, counted.budget, replicas)
@@ -63,17 +50,15 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
             answer.and_then(deployment),
         ),
     };
+    let notices = plan.plan.notices.iter().chain(&outcome.notices);
+    health::diagnose(&mut state, snapshot, &basis.revision_key, notices);
     let mut decided = status::decide(&snapshot.lws, &state, is_clean, now);
     let conditions = &mut decided.status.conditions;
+    health::set_conditions(conditions, &state, snapshot.lws.meta.generation, now);
     let prepared = basis.prepared.as_ref();
     let fault = prepared.and_then(|of| of.tell(&snapshot.lws, outcome, conditions, now));
     let is_update_done = is_clean && state.is_update_done;
-    let wake_after = hold(snapshot, &decided.status, now);
-    let mut steps = Vec::new();
-    if wake_after.is_none() {
-        steps.extend(write_status(snapshot, basis, outcome, decided, fault));
-    }
-    let reported = (!steps.is_empty()).then_some(now);
+    let mut steps = Vec::from_iter(write_status(snapshot, basis, outcome, decided, fault));
     if is_update_done {
         // A write of the status changes the version that the counts were read from; they go in the pass that it wakes.
         let counts = if steps.is_empty() {
@@ -89,26 +74,7 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
     Report {
         steps,
         applied: known(snapshot, plan, basis, outcome, answer),
-        reported,
-        wake_after,
     }
-}
-
-/// How long a change of mere numbers waits, so that a burst of them is one write: while many groups get ready, each of them changes the status. What
-/// conditions say is never held back, nor is the first status that this process writes.
-fn hold(snapshot: &Snapshot, status: &LeaderWorkerSetStatus, now: Timestamp) -> Option<Duration> {
-    if !status::differs_in_numbers_only(&snapshot.lws.status, status) {
-        return None;
-    }
-    // A clock that was set back has no say.
-    let passed = Duration::try_from(now.duration_since(snapshot.reported?)).ok()?;
-    let is_role = snapshot.lws.meta.disaggregated_set_key().is_some();
-    let period = if is_role || status.ready_replicas < snapshot.lws.status.ready_replicas {
-        URGENT_NUMBERS_PERIOD
-    } else {
-        NUMBERS_PERIOD
-    };
-    period.checked_sub(passed).filter(|rest| !rest.is_zero())
 }
 
 /// ORD-109.
@@ -146,6 +112,7 @@ fn write_status(
             .map(|(reason, text)| events::conditions_changed(lws, reason, text)),
     );
     step.on_success.extend(fault);
+    step.on_success.extend(health::pod_failure_event(snapshot));
     Some(step)
 }
 

@@ -11,15 +11,10 @@ use serde_json::{Value, json};
 
 use super::groups::Group;
 use super::rollout::Budget;
+use crate::conditions::{Cause, put};
 use crate::model::Lws;
 
-/// Condition types that exclude each other when True (ORD-107).
-const EXCLUSIVE: [(&str, &str); 2] = [
-    ("Available", "Progressing"),
-    ("Available", "UpdateInProgress"),
-];
-
-const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
+pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more replicas";
 
 /// ORD-103: sums over the groups of a set.
@@ -94,7 +89,7 @@ impl Sums {
 pub(super) struct Wanted {
     kind: &'static str,
     is_true: bool,
-    reason: &'static str,
+    pub reason: &'static str,
     message: &'static str,
 }
 
@@ -168,9 +163,6 @@ fn wanted(sums: Sums, budget: Budget) -> Vec<Wanted> {
 
 /// ORD-107: sets one condition; tells whether that changed anything.
 fn set(conditions: &mut Vec<Condition>, wanted: Wanted, generation: i64, now: Timestamp) -> bool {
-    if wanted.is_true {
-        exclude(conditions, wanted.kind, generation, now);
-    }
     let new = Condition {
         type_: wanted.kind.to_owned(),
         status: if wanted.is_true { "True" } else { "False" }.to_owned(),
@@ -182,37 +174,21 @@ fn set(conditions: &mut Vec<Condition>, wanted: Wanted, generation: i64, now: Ti
     put(conditions, new)
 }
 
-/// Puts a condition in the place of the one of its type, whose time it keeps if the status stays; tells whether that changed anything.
-pub(super) fn put(conditions: &mut Vec<Condition>, mut new: Condition) -> bool {
-    let Some(old) = conditions
-        .iter_mut()
-        .find(|condition| condition.type_ == new.type_)
-    else {
-        conditions.push(new);
-        return true;
-    };
-    if old.status == new.status {
-        new.last_transition_time = old.last_transition_time.clone();
-    }
-    let changed = *old != new;
-    *old = new;
-    changed
-}
-
-/// ORD-107: what cannot be True together with `kind` becomes False and keeps its reason and message.
-fn exclude(conditions: &mut [Condition], kind: &str, generation: i64, now: Timestamp) {
-    let excluded = |other: &str| {
-        EXCLUSIVE
-            .iter()
-            .any(|(a, b)| (*a == kind && *b == other) || (*b == kind && *a == other))
-    };
-    for other in conditions
-        .iter_mut()
-        .filter(|other| other.status == "True" && excluded(&other.type_))
-    {
-        "False".clone_into(&mut other.status);
-        other.observed_generation = Some(generation);
-        other.last_transition_time = Time(now);
+/// Turns the stored conditions that no longer apply false. They keep their reason.
+fn clear_others(conditions: &mut [Condition], current: &[Wanted], now: Timestamp) {
+    for condition in conditions {
+        let message = match condition.type_.as_str() {
+            kind if current.iter().any(|current| current.kind == kind) => continue,
+            "Available" => "The desired replicas are not all available and up to date",
+            "Progressing" => "No replicas are progressing",
+            "UpdateInProgress" => NOT_UPDATING.message,
+            _ => continue,
+        };
+        message.clone_into(&mut condition.message);
+        if condition.status != "False" {
+            "False".clone_into(&mut condition.status);
+            condition.last_transition_time = Time(now);
+        }
     }
 }
 
@@ -233,6 +209,10 @@ pub(super) struct State {
     pub conditions: Vec<Wanted>,
     /// ORD-106: older revisions are of no use any more.
     pub is_update_done: bool,
+    /// Why a child cannot be created or updated.
+    pub failure: Option<Cause>,
+    /// Why the desired state cannot be reached without a user.
+    pub stalled: Option<Cause>,
 }
 
 /// ORD-100 … ORD-106: the state of an Ordinal set. `replicas` are those that the leader set reports.
@@ -246,6 +226,8 @@ pub(super) fn of_groups(groups: &[Group], budget: Budget, replicas: i32) -> Stat
         is_degraded: sums.exhausted > 0,
         conditions: wanted(sums, budget),
         is_update_done: sums.is_update_done(budget),
+        failure: None,
+        stalled: None,
     }
 }
 
@@ -266,6 +248,7 @@ pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -
     for condition in &state.conditions {
         changed |= set(&mut conditions, *condition, generation, now);
     }
+    clear_others(&mut conditions, &state.conditions, now);
     for condition in &mut conditions {
         condition.observed_generation = Some(generation);
     }
@@ -294,25 +277,6 @@ pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -
         },
     };
     Decided { status, event }
-}
-
-/// Whether nothing changes but how many groups are in which state.
-pub(super) fn differs_in_numbers_only(
-    old: &LeaderWorkerSetStatus,
-    new: &LeaderWorkerSetStatus,
-) -> bool {
-    let LeaderWorkerSetStatus {
-        conditions,
-        ready_replicas: _,
-        updated_replicas: _,
-        replicas: _,
-        hpa_pod_selector,
-        observed_generation,
-    } = old;
-    old != new
-        && *conditions == new.conditions
-        && *hpa_pod_selector == new.hpa_pod_selector
-        && *observed_generation == new.observed_generation
 }
 
 /// ORD-102: set once, so that a selector that somebody relies on never changes.

@@ -66,7 +66,7 @@ fn failure(class: Class) -> Failure {
 }
 
 fn texts(outcome: &Outcome) -> Vec<String> {
-    outcome.notices.iter().map(|n| n.note.text()).collect()
+    outcome.notices.iter().map(|n| n.note.clone()).collect()
 }
 
 #[test]

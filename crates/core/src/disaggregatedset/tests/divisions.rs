@@ -279,7 +279,7 @@ fn dsr_srl_17_a_division_that_waits_for_a_broken_group_is_told() {
     observation.as_mut().expect("it can be read").groups[0].is_ready = false;
     let plan = planned(&seen);
     assert_eq!(reasons(&plan), ["RevisionDrainBlocked"]);
-    let note = plan.plan.notices[0].note.text();
+    let note = plan.plan.notices[0].note.clone();
     assert!(note.contains(&*old), "{note}");
 }
 

@@ -257,7 +257,6 @@ fn dsr_slc_5_children_without_slice_are_told_of_and_left() {
     assert!(
         plan.plan.notices[0]
             .note
-            .text()
             .contains("nginx-disagg-69150551-decode")
     );
     assert_eq!(plan.plan.steps.len(), 2, "slice 0 is created beside them");

@@ -50,7 +50,7 @@ impl Done {
             .notices
             .iter()
             .chain(&self.outcome.notices)
-            .map(|n| format!("{}: {}", n.reason, n.note.text()))
+            .map(|n| format!("{}: {}", n.reason, n.note))
             .collect()
     }
 

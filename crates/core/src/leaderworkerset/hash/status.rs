@@ -38,6 +38,8 @@ pub(in crate::leaderworkerset) fn state(
         is_degraded: facts.is_degraded(),
         conditions: facts.conditions(),
         is_update_done: facts.is_available(),
+        failure: None,
+        stalled: None,
     }
 }
 

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
+use crate::conditions::put;
 use crate::gang::{Fault, Reason};
-use crate::leaderworkerset::status;
 use crate::model::{Lws, Uid};
 use crate::notice::{Action, Notice};
 use crate::run::Outcome;
@@ -51,7 +51,7 @@ impl Prepared {
             last_transition_time: Time(now),
         };
         let stored = lws.status.conditions.iter().find(|of| of.type_ == KIND);
-        status::put(conditions, condition);
+        put(conditions, condition);
         let is_news = conditions.iter().find(|of| of.type_ == KIND) != stored;
         (is_news && verdict.is_err()).then(|| Notice::warning(lws, reason, Action::Create, message))
     }

@@ -131,7 +131,7 @@ const TABLE: [Row; 14] = [
         "nNNN",
         &[],
         (3, 4),
-        "Available=F Degraded=F Progressing=T UpdateInProgress=T",
+        "Available=F Degraded=F Progressing=T UpdateInProgress=F",
     ),
     row(
         "Progressing=T UpdateInProgress=T",
@@ -266,10 +266,10 @@ fn ord_104_reasons_and_messages() {
             "Degraded True ReplicaRestartBudgetExceeded: Automatic recovery is stopped for one or more replicas",
         ]
     );
-    // By exclusivity: reason and message stay.
+    // A condition that turns false keeps its reason, but not its message.
     assert_eq!(
         told("N-", &[], "Available=T")[0],
-        "Available False OldAvailable: old Available"
+        "Available False OldAvailable: The desired replicas are not all available and up to date"
     );
 }
 
@@ -305,6 +305,11 @@ fn ord_107_lws_api_23_26_storing_a_condition() {
             changes,
             "{before} {new:?}"
         );
+        let current = match new {
+            UPDATING => vec![UPDATING, PROGRESSING],
+            _ => vec![AVAILABLE, new],
+        };
+        clear_others(&mut conditions, &current, LATER);
         assert_eq!(shown(&conditions), after);
         assert!(
             !set(&mut conditions, new, 2, LATER),
@@ -329,7 +334,11 @@ fn ord_107_transition_time_moves_with_the_status_only() {
         ),
         (created, Some(2))
     );
-    set(&mut conditions, PROGRESSING, 3, LATER);
+    let mut lws = set_with(conditions);
+    lws.meta.generation = 3;
+    let conditions = decide(&lws, &[], budget(2, 0), 0, true, LATER)
+        .status
+        .conditions;
     assert_eq!(
         (
             conditions[0].last_transition_time.0,

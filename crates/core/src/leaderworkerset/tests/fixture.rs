@@ -42,7 +42,7 @@ pub(crate) fn bare(lws: Lws) -> Snapshot {
         stateful_sets: Default::default(),
         revisions: Vec::new(),
         applied: None,
-        reported: None,
+        create_failure: None,
         gangs: Default::default(),
     }
 }
@@ -204,7 +204,7 @@ impl Pass {
                     "{} {} {}",
                     notice.severity.as_str(),
                     notice.reason,
-                    notice.note.text()
+                    notice.note
                 )
             })
             .collect()

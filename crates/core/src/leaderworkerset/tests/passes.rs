@@ -186,7 +186,7 @@ fn ord_23_failures_skip_what_depends_on_them_and_freeze_no_status() {
     );
 
     let revision = pass_with(&bare(set()), refused("ControllerRevision"));
-    assert!(revision.outcome.stopped && revision.outcome.answers.iter().all(Option::is_none));
+    assert!(!revision.outcome.stopped && revision.outcome.answers.iter().all(Option::is_none));
 }
 
 #[test]

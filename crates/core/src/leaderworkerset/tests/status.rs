@@ -1,10 +1,11 @@
 use std::sync::Arc;
 
-use jiff::Timestamp;
-use lws_api::names::ds_label;
+use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{NOW, add_group, body, demo_with, key_of, leader, pass, running, settled};
+use super::fixture::{
+    NOW, add_group, body, demo_with, key_of, leader, pass, pass_with, refused, running, settled,
+};
 use crate::leaderworkerset::{Snapshot, plan, report};
 use crate::run::Outcome;
 
@@ -133,47 +134,78 @@ fn ord_100_replicas_are_those_of_the_answer() {
 }
 
 #[test]
-fn ord_109_mere_numbers_wait_for_others_and_nothing_else_does() {
-    let of_set = |metadata: Value, patch: Value, reported: Option<i64>| {
-        let mut snapshot = settled(demo_with(json!({"metadata": metadata})), (2, 0), "NN");
-        let mut set = (*snapshot.lws).clone();
-        let mut status = json!(set.status);
-        json_patch::merge(&mut status, &patch);
-        set.status = serde_json::from_value(status).unwrap();
-        snapshot.lws = Arc::new(set);
-        snapshot.reported = reported.map(|milli| Timestamp::from_millisecond(milli).unwrap());
-        let report = pass(&snapshot).report;
-        let is_written = report.reported == Some(NOW);
-        assert_eq!(is_written, !report.steps.is_empty());
-        (is_written, report.wake_after.map(|wait| wait.as_millis()))
-    };
-    let of = |patch, reported| of_set(json!({}), patch, reported);
-    let numbers = || json!({"readyReplicas": 1});
-    assert_eq!(of(json!({}), Some(0)), (false, None), "nothing changed");
-    assert_eq!(of(numbers(), None), (true, None), "the first one");
-    for (reported, written, wait) in [
-        (0, false, Some(15_000)),
-        (-400, false, Some(14_600)),
-        (-15_000, true, None),
-        (-99_000, true, None),
-        (1, true, None),
+fn changed_counts_are_written_at_once() {
+    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    Arc::make_mut(&mut snapshot.lws).status.ready_replicas = 1;
+    assert_eq!(pass(&snapshot).status()["readyReplicas"], 2);
+}
+
+/// Returns the types of the true conditions that deployment tools read.
+fn health(status: &Value) -> Vec<&str> {
+    let conditions = status["conditions"].as_array().unwrap().iter();
+    conditions
+        .filter(|condition| condition["status"] == "True")
+        .filter_map(|condition| condition["type"].as_str())
+        .filter(|kind| ["Available", "ReplicaFailure", "Reconciling", "Stalled"].contains(kind))
+        .collect()
+}
+
+#[test]
+fn set_is_reconciling_until_available_or_stalled() {
+    for (groups, partition, exhausted, expected) in [
+        ("", 0, None, "Reconciling"),
+        ("Nn", 0, None, "Reconciling"),
+        ("ON", 0, None, "Reconciling"),
+        ("NN", 0, None, "Available"),
+        ("ON", 1, None, "Available"),
+        ("OO", 2, None, "Available"),
+        ("Nn", 0, Some(1), "Stalled"),
+        ("On", 0, Some(1), "Stalled"),
+        ("oN", 1, Some(0), "Stalled"),
+        // The rollout or the scale-down removes the exhausted group.
+        ("oO", 0, Some(0), "Reconciling"),
+        ("Nnn", 0, Some(2), "Reconciling"),
     ] {
-        assert_eq!(of(numbers(), Some(reported)), (written, wait), "{reported}");
+        let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
+        let set = demo_with(json!({"spec": {"rolloutStrategy": strategy}}));
+        let mut snapshot = running(set, (2, partition), groups);
+        if let Some(index) = exhausted {
+            let meta = json!({"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}});
+            Arc::make_mut(&mut snapshot.leaders[index]).meta.annotations =
+                crate::model::Meta::ours(&serde_json::from_value(meta).unwrap()).annotations;
+        }
+        assert_eq!(health(&pass(&snapshot).status()), [expected], "{groups}");
     }
-    for patch in [
-        json!({"replicas": 7, "observedGeneration": 0}),
-        json!({"readyReplicas": 1, "conditions": []}),
-        json!({"hpaPodSelector": ""}),
+}
+
+#[test]
+fn rejected_children_are_a_replica_failure() {
+    let new = super::fixture::bare(demo_with(json!({})));
+    let mut ready = running(demo_with(json!({})), (2, 0), "NN");
+    ready.service = None;
+    for (snapshot, kind) in [
+        (&new, "ControllerRevision"),
+        (&new, "StatefulSet"),
+        (&ready, "Service"),
     ] {
-        assert_eq!(of(patch.clone(), Some(0)), (true, None), "{patch}");
+        let status = pass_with(snapshot, refused(kind)).status();
+        assert_eq!(health(&status), ["ReplicaFailure", "Reconciling"], "{kind}");
     }
-    let role = || json!({"labels": {ds_label::NAME: "serving"}});
-    for (reported, written, wait) in [(-400, false, Some(600)), (-1000, true, None)] {
-        let of_role = of_set(role(), numbers(), Some(reported));
-        assert_eq!(of_role, (written, wait), "of a role: {reported}");
-        let lost = of(json!({"readyReplicas": 3}), Some(reported));
-        assert_eq!(lost, (written, wait), "fewer are ready: {reported}");
-    }
+}
+
+#[test]
+fn varying_error_messages_do_not_rewrite_the_status() {
+    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    snapshot.service = None;
+    let status = pass_with(&snapshot, refused("Service")).status();
+    Arc::make_mut(&mut snapshot.lws).status = serde_json::from_value(status).unwrap();
+    let again = pass_with(&snapshot, |request| {
+        let mut failure = refused("Service")(request)?;
+        failure.message = "request 2 denied".to_owned();
+        Some(failure)
+    });
+    assert!(again.follow_up().is_empty());
+    assert_eq!(health(&pass(&snapshot).status()), ["Available"]);
 }
 
 #[test]

@@ -144,8 +144,8 @@ fn hash_72_what_was_true_before_becomes_false() {
     let progressing = snapshot(2, Some(deployment("2/1/2", true)), live(2));
     assert_eq!(
         shown(&conditions(&progressing, &["UpdateInProgress"])),
-        "Degraded=F Progressing=T UpdateInProgress=T",
-        "unchanged until the set is available"
+        "Degraded=F Progressing=T UpdateInProgress=F",
+        "updated groups need not be ready"
     );
 }
 
