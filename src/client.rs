@@ -62,18 +62,42 @@ pub async fn connect(kubeconfig: &str, metrics: &Metrics) -> Result<Clients, Cli
     })
 }
 
-async fn config(kubeconfig: &str) -> Result<Config, ClientError> {
-    let options = KubeConfigOptions::default();
-    if !kubeconfig.is_empty() {
-        return Ok(
-            Config::from_custom_kubeconfig(Kubeconfig::read_from(kubeconfig)?, &options).await?,
-        );
-    }
-    let is_named = std::env::var_os("KUBECONFIG").is_some_and(|path| !path.is_empty());
-    match Config::incluster() {
-        Ok(config) if !is_named => Ok(config),
-        Ok(_) | Err(_) => Ok(Config::from_kubeconfig(&options).await?),
-    }
+async fn config(path: &str) -> Result<Config, KubeconfigError> {
+    let is_named =
+        !path.is_empty() || std::env::var_os("KUBECONFIG").is_some_and(|path| !path.is_empty());
+    let (mut config, explicit) = match Config::incluster() {
+        Ok(config) if !is_named => (config, None),
+        Ok(_) | Err(_) => {
+            let kubeconfig = match path {
+                "" => Kubeconfig::read()?,
+                path => Kubeconfig::read_from(path)?,
+            };
+            let explicit = proxy_url(&kubeconfig, kubeconfig.current_context.as_ref());
+            let options = KubeConfigOptions::default();
+            (
+                Config::from_custom_kubeconfig(kubeconfig, &options).await?,
+                explicit,
+            )
+        }
+    };
+    let env = |name: &str| std::env::var(name).ok();
+    config.proxy_url = lws_core::proxy::select(&config.cluster_url, explicit.as_deref(), env)
+        .map_err(KubeconfigError::ParseProxyUrl)?;
+    Ok(config)
+}
+
+/// Returns the `proxy-url` of the cluster that `context` uses.
+fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&String>) -> Option<String> {
+    let context = kubeconfig
+        .contexts
+        .iter()
+        .find(|named| Some(&named.name) == context)?;
+    let name = &context.context.as_ref()?.cluster;
+    let cluster = kubeconfig
+        .clusters
+        .iter()
+        .find(|named| named.name == *name)?;
+    cluster.cluster.as_ref()?.proxy_url.clone()
 }
 
 fn client(

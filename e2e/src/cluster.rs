@@ -257,7 +257,7 @@ pub fn build_manager() -> Result<PathBuf> {
 }
 
 /// The plugin of kubectl as it is now, next to the running test.
-pub(crate) fn build_plugin() -> Result<PathBuf> {
+pub fn build_plugin() -> Result<PathBuf> {
     Ok(build_programs()?.join(PLUGIN))
 }
 

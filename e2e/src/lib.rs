@@ -30,7 +30,7 @@ pub use bench::{
     Bench, RESERVED, on_new_installation, on_own_cluster, on_own_cluster_in, on_shared_cluster,
     until, with_own_turn,
 };
-pub use cluster::{Plant, build_manager, shown_max_unavailable};
+pub use cluster::{Plant, build_manager, build_plugin, shown_max_unavailable};
 pub use kueue::{Kueue, QUEUE, TOPOLOGY_QUEUE, is_admitted};
 pub use manifest::Manifest;
 pub use object::{Kind, Object};

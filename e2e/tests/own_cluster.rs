@@ -1,6 +1,7 @@
 //! Tests that stop managers, change webhook configurations or count requests. Each has a cluster of its own.
 
 mod certificates;
+mod connection;
 mod crash;
 mod gang_off;
 mod idle;

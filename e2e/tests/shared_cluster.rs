@@ -29,3 +29,4 @@ mod rollout;
 mod scale;
 mod schema;
 mod status;
+mod validate;

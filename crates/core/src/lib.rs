@@ -22,6 +22,7 @@ pub mod lease;
 pub mod model;
 pub mod notice;
 pub mod ownership;
+pub mod proxy;
 mod quantity;
 pub mod queue;
 pub mod restart_counts;

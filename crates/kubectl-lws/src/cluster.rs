@@ -48,21 +48,52 @@ impl Connection {
     }
 
     async fn config(&self) -> Result<Config> {
+        let (mut config, explicit) = match self.load_kubeconfig().await {
+            // A pod has no kubeconfig. Elsewhere its absence is the error to report.
+            Err(error) if self.context.is_none() && self.kubeconfig.is_none() => {
+                (Config::incluster().or(Err(error))?, None)
+            }
+            loaded => loaded?,
+        };
+        let env = |name: &str| std::env::var(name).ok();
+        config.proxy_url = lws_core::proxy::select(&config.cluster_url, explicit.as_deref(), env)
+            .context("invalid proxy URL")?;
+        Ok(config)
+    }
+
+    /// Returns the selected context's configuration and its `proxy-url`.
+    async fn load_kubeconfig(&self) -> Result<(Config, Option<String>)> {
+        let kubeconfig = self
+            .kubeconfig
+            .as_ref()
+            .map_or_else(Kubeconfig::read, Kubeconfig::read_from)?;
         let options = KubeConfigOptions {
-            context: self.context.clone(),
+            context: self
+                .context
+                .clone()
+                .or_else(|| kubeconfig.current_context.clone()),
             ..KubeConfigOptions::default()
         };
-        if let Some(path) = &self.kubeconfig {
-            let kubeconfig = Kubeconfig::read_from(path)?;
-            return Ok(Config::from_custom_kubeconfig(kubeconfig, &options).await?);
-        }
-        match Config::from_kubeconfig(&options).await {
-            Ok(config) => Ok(config),
-            // In a pod there is none. Elsewhere its absence is what matters.
-            Err(error) if self.context.is_none() => Config::incluster().or(Err(error.into())),
-            Err(error) => Err(error.into()),
-        }
+        let explicit = proxy_url(&kubeconfig, options.context.as_ref());
+        Ok((
+            Config::from_custom_kubeconfig(kubeconfig, &options).await?,
+            explicit,
+        ))
     }
+}
+
+/// Returns the `proxy-url` of the cluster that `context` uses.
+fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&String>) -> Option<String> {
+    let context = kubeconfig
+        .contexts
+        .iter()
+        .find(|named| Some(&named.name) == context)?;
+    let name = &context.context.as_ref()?.cluster;
+    let cluster = kubeconfig
+        .clusters
+        .iter()
+        .find(|named| named.name == *name)?;
+    cluster.cluster.as_ref()?.proxy_url.clone()
 }
 
 /// The kinds that commands work on.

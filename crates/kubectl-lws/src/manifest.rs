@@ -85,12 +85,40 @@ fn text(file: &Path) -> io::Result<String> {
 
 /// The objects of ours in a text.
 pub fn parse(text: &str) -> Result<Vec<Manifest>> {
-    let documents: Vec<Value> = serde_saphyr::from_multiple(text)?;
-    documents
+    let mut options = serde_saphyr::Options::default();
+    // kubectl reads YAML 1.1, where `0755` is octal, and keeps the last of two equal keys.
+    options.legacy_octal_numbers = true;
+    options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;
+    let json: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(text)
         .into_iter()
-        .map(ours)
-        .filter_map(Result::transpose)
-        .collect()
+        .collect();
+    let mut documents = match json {
+        Ok(documents) => documents,
+        Err(_) => serde_saphyr::from_multiple_with_options(text, options)?,
+    };
+    documents.iter_mut().for_each(normalize_numbers);
+    let objects = documents.into_iter().flat_map(|mut document| {
+        let items = document.get_mut("items").and_then(Value::as_array_mut);
+        items.map(std::mem::take).unwrap_or_else(|| vec![document])
+    });
+    objects.map(ours).filter_map(Result::transpose).collect()
+}
+
+/// Turns whole numbers such as `2.0` and `1e3` into integers, as kubectl sends them.
+fn normalize_numbers(value: &mut Value) {
+    match value {
+        Value::Number(number) if number.is_f64() => {
+            if let Some(Ok(integer)) = number
+                .as_f64()
+                .map(|float| float.to_string().parse::<i64>())
+            {
+                *number = integer.into();
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(normalize_numbers),
+        Value::Object(fields) => fields.values_mut().for_each(normalize_numbers),
+        _ => {}
+    }
 }
 
 fn ours(object: Value) -> Result<Option<Manifest>> {
@@ -156,6 +184,14 @@ metadata: {name: c, namespace: prod}
         );
         let error = read(&[examples]).unwrap_err().to_string();
         assert!(error.starts_with("no LeaderWorkerSet"), "{error}");
+    }
+
+    #[test]
+    fn scalars_are_read_as_kubectl_reads_them() {
+        let text = "{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet,
+            spec: [0755, 0o644, '0755', 2.0, 0.5, yes, {a: 1, a: 2}]}";
+        let expected = serde_json::json!([493, 420, "0755", 2, 0.5, true, {"a": 2}]);
+        assert_eq!(parse(text).unwrap()[0].object["spec"], expected);
     }
 
     #[test]

@@ -3,7 +3,9 @@
 //! A rollout is paused by the user's own partition, so that any tool can see it and undo it. Sets with Hash identity have no partition, and a
 //! DisaggregatedSet rolls its roles itself: neither can be paused. There is no history and no undo, since old revisions are not kept.
 
-use std::time::Duration;
+mod verify;
+
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use futures::{Stream, StreamExt, pin_mut};
@@ -17,6 +19,7 @@ use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, watch_object};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
+use lws_core::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
 
 use crate::cli::Found;
@@ -27,6 +30,9 @@ use crate::output;
 pub const FIELD_MANAGER: &str = "kubectl-lws";
 /// Annotation that `kubectl rollout restart` uses for other kinds.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+
+/// How long the status may contradict the pods before it counts as stale.
+const STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// Commands of `kubectl lws rollout`.
 #[derive(clap::Subcommand)]
@@ -90,20 +96,30 @@ pub enum Progress {
     Done(String),
     /// It is on the way, or waits.
     Going(String),
+    /// It cannot complete without a user.
+    Stalled(String),
 }
 
-impl Progress {
-    fn text(&self) -> &str {
-        match self {
-            Self::Done(text) | Self::Going(text) => text,
-        }
-    }
+/// Returns the failure that the conditions report for the current generation.
+fn failure(set: &impl ResourceExt, conditions: &[Condition]) -> Option<Progress> {
+    let message = |kind| {
+        let condition = find_true(conditions, kind)?;
+        let is_current = condition.observed_generation == set.meta().generation;
+        is_current.then(|| format!("{}: {}", set.name_any(), condition.message))
+    };
+    let retried = message(REPLICA_FAILURE).filter(|_| !is_true(conditions, "Available"));
+    message(STALLED)
+        .map(Progress::Stalled)
+        .or(retried.map(Progress::Going))
 }
 
 /// How the rollout of a LeaderWorkerSet stands.
 pub fn progress(set: &LeaderWorkerSet) -> Progress {
     let name = set.name_any();
     let status = set.status.clone().unwrap_or_default();
+    if let Some(failure) = failure(set, &status.conditions) {
+        return failure;
+    }
     if status.observed_generation < set.metadata.generation.unwrap_or_default() {
         return Progress::Going(format!(
             "Waiting for the controller to see the change of {name}"
@@ -147,6 +163,9 @@ pub fn progress(set: &LeaderWorkerSet) -> Progress {
 pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
     let name = set.name_any();
     let status = set.status.clone().unwrap_or_default();
+    if let Some(failure) = failure(set, &status.conditions) {
+        return failure;
+    }
     if status.observed_generation < set.metadata.generation.unwrap_or_default() {
         return Progress::Going(format!(
             "Waiting for the controller to see the change of {name}"
@@ -181,9 +200,7 @@ pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
 }
 
 fn is_true(conditions: &[Condition], kind: &str) -> bool {
-    conditions
-        .iter()
-        .any(|condition| condition.type_ == kind && condition.status == "True")
+    find_true(conditions, kind).is_some()
 }
 
 /// What pausing takes: the partition to set, or why there is nothing to set.
@@ -206,7 +223,11 @@ pub fn pause(set: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32
                 .partition
         })
         .unwrap_or_default();
-    if !is_true(&status.conditions, "UpdateInProgress") {
+    // Until the last leader is ready, a higher partition recreates leaders from the old revision.
+    let revisions = leaders.and_then(|set| set.status.as_ref());
+    let is_finishing = own == 0
+        && revisions.is_some_and(|status| status.current_revision != status.update_revision);
+    if !is_true(&status.conditions, "UpdateInProgress") && !is_finishing {
         let all = set.spec.replicas();
         // ORD-124: under a higher partition updated groups would be rebuilt from the old revision. Surge groups count as updated.
         let holds_back = status.updated_replicas < all.max(status.replicas);
@@ -247,6 +268,17 @@ fn partition_patch(set: &LeaderWorkerSet, partition: i32) -> Value {
         "metadata": {"uid": set.metadata.uid, "resourceVersion": set.metadata.resource_version},
         "spec": {"rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": {"partition": partition}}},
     })
+}
+
+/// Fails if a partition would keep groups from restarting.
+fn ensure_not_paused(set: &LeaderWorkerSet) -> Result<()> {
+    let (name, partition) = (set.name_any(), set.spec.partition());
+    if partition > 0 && set.spec.group_identity() == GroupIdentity::Ordinal {
+        bail!(
+            "it is paused at partition {partition}; run `kubectl lws rollout resume {name}` first"
+        );
+    }
+    Ok(())
 }
 
 /// The merge patch that changes every template.
@@ -373,6 +405,7 @@ async fn restart_now(cluster: &Cluster, name: &Named) -> Result<Found> {
         Kind::LeaderWorkerSet => {
             let sets = sets(cluster);
             let set = sets.get(&name.name).await.with_context(failed)?;
+            ensure_not_paused(&set).with_context(failed)?;
             let patch = Patch::Merge(restart(&set, now));
             sets.patch(&name.name, &parameters(), &patch)
                 .await
@@ -399,14 +432,7 @@ async fn follow(
     watch: bool,
     timeout: Option<Duration>,
 ) -> Result<Found> {
-    let told = async {
-        match name.kind {
-            Kind::LeaderWorkerSet => follow_in(sets(cluster), name, watch, progress).await,
-            Kind::DisaggregatedSet => {
-                follow_in(role_sets(cluster), name, watch, progress_of_roles).await
-            }
-        }
-    };
+    let told = follow_and_verify(cluster, name, watch);
     match timeout {
         None => told.await,
         Some(limit) => match tokio::time::timeout(limit, told).await {
@@ -419,13 +445,57 @@ async fn follow(
     }
 }
 
-/// Prints every change of the progress until it is done.
+/// Follows the status, and reports success only if the pods confirm it.
+async fn follow_and_verify(cluster: &Cluster, name: &Named, watch: bool) -> Result<Found> {
+    let mut contradicted = Duration::ZERO;
+    loop {
+        let done = match name.kind {
+            Kind::LeaderWorkerSet => follow_in(sets(cluster), name, watch, progress).await?,
+            Kind::DisaggregatedSet => {
+                follow_in(role_sets(cluster), name, watch, progress_of_roles).await?
+            }
+        };
+        let Some(done) = done else {
+            return Ok(Found::Good);
+        };
+        let start = Instant::now();
+        let Some(shortfall) = verify::shortfall(cluster, name).await? else {
+            output::print(&format!("{done}\n"))?;
+            return Ok(Found::Good);
+        };
+        if contradicted >= STALE_AFTER {
+            bail!(
+                "the status of {name} is stale: {shortfall}; check the manager with `kubectl lws doctor`"
+            );
+        }
+        if contradicted.is_zero() {
+            output::print(&format!(
+                "Waiting for the manager to update the status: {shortfall}\n"
+            ))?;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        contradicted += start.elapsed();
+    }
+}
+
+/// Prints a rollout that is under way, fails on a stalled one, and returns the summary of a
+/// complete one.
+fn show(progress: &Progress) -> Result<Option<String>> {
+    match progress {
+        Progress::Done(summary) => return Ok(Some(summary.clone())),
+        Progress::Going(text) => output::print(&format!("{text}\n"))?,
+        Progress::Stalled(cause) => bail!("the rollout is stalled: {cause}"),
+    }
+    Ok(None)
+}
+
+/// Prints every change of the progress, and returns the summary if the rollout completes.
 async fn follow_in<K>(
     api: Api<K>,
     name: &Named,
     watch: bool,
     progress: fn(&K) -> Progress,
-) -> Result<Found>
+) -> Result<Option<String>>
 where
     K: kube::Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
 {
@@ -434,12 +504,14 @@ where
         .await
         .with_context(|| format!("cannot read {name}"))?;
     let first = progress(&first);
-    output::print(&format!("{}\n", first.text()))?;
-    if !watch {
-        return Ok(Found::Good);
+    let done = show(&first)?;
+    if done.is_some() || !watch {
+        return Ok(done);
     }
     let changes = watch_object(api, &name.name).default_backoff();
-    follow_changes(changes, name, first, progress).await
+    follow_changes(changes, name, first, progress)
+        .await
+        .map(Some)
 }
 
 /// Goes on where the watch fails, since it recovers by itself; not where the API server refuses it, since that lasts.
@@ -448,9 +520,9 @@ async fn follow_changes<K>(
     name: &Named,
     mut last: Progress,
     progress: fn(&K) -> Progress,
-) -> Result<Found> {
+) -> Result<String> {
     pin_mut!(changes);
-    while let Progress::Going(_) = last {
+    loop {
         let set = match changes.next().await.context("the watch ended")? {
             Ok(set) => set.with_context(|| format!("{name} is gone"))?,
             Err(error) => {
@@ -466,12 +538,13 @@ async fn follow_changes<K>(
             }
         };
         let next = progress(&set);
-        if next != last {
-            output::print(&format!("{}\n", next.text()))?;
+        if next != last
+            && let Some(done) = show(&next)?
+        {
+            return Ok(done);
         }
         last = next;
     }
-    Ok(Found::Good)
 }
 
 /// What the API server said, if it is that which failed the watch.

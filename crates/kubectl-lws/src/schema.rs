@@ -1,32 +1,76 @@
-//! What an API server finds before it asks any webhook: members that do not exist, and values that the schema of the CRD refuses. The words are its own.
+//! Validates an object against its CRD as the API server does: defaults, strict decoding, the
+//! structural schema and CEL rules.
+
+mod rules;
+
+use std::collections::HashSet;
+use std::sync::LazyLock;
 
 use anyhow::{Context, Result};
-use lws_api::crd;
-use serde_json::{Map, Value};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_api::crd::{self, PublishedCrd};
+use regex::Regex;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
 
 use crate::cluster::Kind;
 
-/// Members that have no schema of ours at the top of an object.
-const OF_EVERY_OBJECT: [&str; 3] = ["apiVersion", "kind", "metadata"];
+static CRDS: LazyLock<serde_json::Result<Vec<PublishedCrd>>> = LazyLock::new(crd::all);
 
-/// Why the object is refused before any webhook is asked.
+fn schema_of(kind: Kind) -> Result<&'static Value> {
+    let name = Value::from(kind.to_string());
+    let crds = CRDS.as_ref().context("the schemas cannot be read")?;
+    crds.iter()
+        .find(|crd| crd.definition.pointer("/spec/names/kind") == Some(&name))
+        .and_then(|crd| {
+            crd.definition
+                .pointer("/spec/versions/0/schema/openAPIV3Schema")
+        })
+        .with_context(|| format!("there is no schema of {kind}"))
+}
+
+/// Returns the unknown fields of the object, or else its violations of the structural schema.
 ///
 /// # Errors
 /// When this program has no schema of the kind.
 pub fn refusal(kind: Kind, object: &Value) -> Result<Option<String>> {
-    let crds = crd::all().context("the schemas cannot be read")?;
-    let kind = kind.to_string();
-    let crd = crds
-        .iter()
-        .find(|crd| crd.definition.pointer("/spec/names/kind") == Some(&Value::from(kind.as_str())))
-        .with_context(|| format!("there is no schema of {kind}"))?;
-    let schema = crd
-        .definition
-        .pointer("/spec/versions/0/schema/openAPIV3Schema")
-        .with_context(|| format!("{kind} has no schema"))?;
     let mut faults = Faults::default();
-    faults.object("", schema, object);
+    faults.object("", schema_of(kind)?, &defaulted(kind, object)?);
     Ok(faults.words())
+}
+
+/// Returns the CEL rules that a defaulted object violates; with `old`, as an update.
+pub fn violated_rules(kind: Kind, object: &Value, old: Option<&Value>) -> Result<Option<String>> {
+    let mut faults = Faults::default();
+    rules::check("", schema_of(kind)?, object, old, &mut faults.refused)?;
+    Ok(faults.words())
+}
+
+/// Returns the object with the defaults of its CRD and without known fields that are null.
+pub fn defaulted(kind: Kind, object: &Value) -> Result<Value> {
+    let mut object = object.clone();
+    apply_defaults(schema_of(kind)?, &mut object);
+    Ok(object)
+}
+
+fn apply_defaults(schema: &Value, value: &mut Value) {
+    for item in value.as_array_mut().into_iter().flatten() {
+        apply_defaults(&schema["items"], item);
+    }
+    let Value::Object(fields) = value else {
+        return;
+    };
+    fields.retain(|name, field| !field.is_null() || field_schema(schema, name).is_none());
+    for (name, property) in present(&schema["properties"]) {
+        if let Some(default) = property.get("default") {
+            fields.entry(name).or_insert_with(|| default.clone());
+        }
+    }
+    for (name, field) in fields {
+        if let Some(schema) = field_schema(schema, name) {
+            apply_defaults(schema, field);
+        }
+    }
 }
 
 #[derive(Default)]
@@ -59,8 +103,13 @@ impl Faults {
         match value {
             Value::Object(_) => self.object(path, schema, value),
             Value::Array(entries) => {
-                for (at, entry) in entries.iter().enumerate() {
-                    self.value(&format!("{path}[{at}]"), &schema["items"], entry);
+                let mut keys = HashSet::new();
+                for (index, entry) in entries.iter().enumerate() {
+                    let path = format!("{path}[{index}]");
+                    self.value(&path, &schema["items"], entry);
+                    if let Some(key) = list_key(schema, entry).and_then(|key| keys.replace(key)) {
+                        self.refused.push(format!("{path}: Duplicate value: {key}"));
+                    }
                 }
             }
             _ => {}
@@ -68,31 +117,85 @@ impl Faults {
     }
 
     fn object(&mut self, path: &str, schema: &Value, value: &Value) {
-        let below = |name: &str| match path {
-            "" => name.to_owned(),
-            path => format!("{path}.{name}"),
-        };
-        let others = &schema["additionalProperties"];
-        for (name, value) in present(value) {
-            let known = member(&schema["properties"], name);
-            if path.is_empty() && OF_EVERY_OBJECT.contains(&name) {
-                continue;
-            } else if known.is_object() {
-                self.value(&below(name), known, value);
-            } else if others.is_object() {
-                self.value(&below(name), others, value);
-            } else {
-                self.unknown.push(below(name));
+        for (name, field) in value.as_object().into_iter().flatten() {
+            let path = child_path(path, name);
+            match (path.as_str(), field_schema(schema, name)) {
+                ("metadata", _) => self.metadata(field),
+                // The status is decoded strictly, but then dropped.
+                ("status", Some(schema)) => {
+                    let before = self.refused.len();
+                    self.value(&path, schema, field);
+                    self.refused.truncate(before);
+                }
+                (_, Some(schema)) => self.value(&path, schema, field),
+                (_, None) if schema["x-kubernetes-preserve-unknown-fields"] == true => {}
+                (_, None) => self.unknown.push(path),
             }
         }
-        let required = schema["required"].as_array().into_iter().flatten();
-        for name in required.filter_map(Value::as_str) {
-            let known = member(&schema["properties"], name);
-            if member(value, name).is_null() && known["default"].is_null() {
+        for name in entries(&schema["required"]).filter_map(Value::as_str) {
+            if member(value, name).is_null() {
                 self.refused
-                    .push(format!("{}: Required value", below(name)));
+                    .push(format!("{}: Required value", child_path(path, name)));
             }
         }
+    }
+
+    /// Checks `metadata`, which the CRD does not describe, by decoding it field by field.
+    fn metadata(&mut self, metadata: &Value) {
+        for (name, field) in present(metadata) {
+            let path = child_path("metadata", name);
+            let mut field = field.clone();
+            if let Value::Object(map) = &mut field {
+                map.retain(|_, value| !value.is_null());
+            }
+            match ObjectMeta::deserialize(json!({name: field})) {
+                Ok(decoded) => self.dropped(path, &field, json!(decoded).get(name)),
+                Err(error) => self.refused.push(format!("{path}: Invalid value: {error}")),
+            }
+        }
+    }
+
+    /// Records the fields of `value` that decoding dropped as unknown.
+    fn dropped(&mut self, path: String, value: &Value, decoded: Option<&Value>) {
+        let Some(decoded) = decoded else {
+            return self.unknown.push(path);
+        };
+        for (name, field) in present(value) {
+            self.dropped(child_path(&path, name), field, decoded.get(name));
+        }
+        for (index, item) in entries(value).enumerate() {
+            self.dropped(format!("{path}[{index}]"), item, decoded.get(index));
+        }
+    }
+}
+
+fn child_path(path: &str, name: &str) -> String {
+    match path {
+        "" => name.to_owned(),
+        path => format!("{path}.{name}"),
+    }
+}
+
+fn field_schema<'a>(schema: &'a Value, name: &str) -> Option<&'a Value> {
+    schema["properties"]
+        .get(name)
+        .or(schema.get("additionalProperties"))
+}
+
+fn entries(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Returns what identifies `item`, if the items of its list must be unique.
+fn list_key(list_schema: &Value, item: &Value) -> Option<Value> {
+    match list_schema["x-kubernetes-list-type"].as_str()? {
+        "set" => Some(item.clone()),
+        "map" => {
+            let keys =
+                entries(&list_schema["x-kubernetes-list-map-keys"]).filter_map(Value::as_str);
+            Some(keys.map(|key| (key, member(item, key).clone())).collect())
+        }
+        _ => None,
     }
 }
 
@@ -131,15 +234,46 @@ fn fault(path: &str, schema: &Value, value: &Value) -> Option<String> {
             "Unsupported value: {value}: supported values: {known}"
         ));
     }
-    let number = value.as_i64()?;
-    let limit = match (schema["minimum"].as_i64(), schema["maximum"].as_i64()) {
-        (Some(least), _) if number < least => format!("greater than or equal to {least}"),
-        (_, Some(most)) if number > most => format!("less than or equal to {most}"),
-        _ => return None,
-    };
+    let expected = unmet_constraint(schema, value)?;
+    let shown = value
+        .as_array()
+        .map_or_else(|| value.to_string(), |items| items.len().to_string());
     Some(format!(
-        "Invalid value: {value}: {path} in body should be {limit}"
+        "Invalid value: {shown}: {path} in body should {expected}"
     ))
+}
+
+/// Describes the bound, pattern or format that `value` does not meet.
+fn unmet_constraint(schema: &Value, value: &Value) -> Option<String> {
+    let bound = |keyword: &str| member(schema, keyword).as_i64();
+    let size = |size: usize, min, max, unit| {
+        let size = i64::try_from(size).ok()?;
+        match (bound(min), bound(max)) {
+            (Some(min), _) if size < min => Some(format!("have at least {min} {unit}")),
+            (_, Some(max)) if size > max => Some(format!("have at most {max} {unit}")),
+            _ => None,
+        }
+    };
+    match value {
+        Value::Array(items) => size(items.len(), "minItems", "maxItems", "items"),
+        Value::String(text) => size(text.chars().count(), "minLength", "maxLength", "characters")
+            .or_else(|| {
+                let pattern = Regex::new(schema["pattern"].as_str()?).ok()?;
+                (!pattern.is_match(text)).then(|| format!("match '{pattern}'"))
+            }),
+        _ => match (value.as_i64()?, bound("minimum"), bound("maximum")) {
+            (number, Some(min), _) if number < min => {
+                Some(format!("be greater than or equal to {min}"))
+            }
+            (number, _, Some(max)) if number > max => {
+                Some(format!("be less than or equal to {max}"))
+            }
+            (number, ..) if schema["format"] == "int32" && i32::try_from(number).is_err() => {
+                Some("fit in 32 bits".to_owned())
+            }
+            _ => None,
+        },
+    }
 }
 
 /// The type of a value in the words of a schema.
@@ -147,7 +281,7 @@ fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
-        Value::Number(number) if number.is_f64() => "number",
+        Value::Number(number) if !number.is_i64() => "number",
         Value::Number(_) => "integer",
         Value::String(_) => "string",
         Value::Array(_) => "array",
@@ -157,8 +291,6 @@ fn kind(value: &Value) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn refused(spec: Value) -> Option<String> {
@@ -208,6 +340,23 @@ mod tests {
             ),
         ] {
             assert_eq!(refused(spec).unwrap_or_default(), denial);
+        }
+    }
+
+    #[test]
+    fn rules_see_the_old_object() {
+        let set = |identity: &str, size: i64| {
+            let group = json!({"size": size, "subGroupPolicy": {"subGroupSize": 4}});
+            json!({"spec": {"groupIdentity": identity, "leaderWorkerTemplate": group}})
+        };
+        for (new, old, is_valid) in [
+            (set("Hash", 8), None, true),
+            (set("Hash", 6), None, false),
+            (set("Hash", 6), Some(set("Hash", 6)), true),
+            (set("Hash", 8), Some(set("Ordinal", 8)), false),
+        ] {
+            let violated = violated_rules(Kind::LeaderWorkerSet, &new, old.as_ref()).unwrap();
+            assert_eq!(violated.is_none(), is_valid, "{new}: {violated:?}");
         }
     }
 

@@ -90,16 +90,28 @@ pub struct Judgement {
 /// When the schemas cannot be read.
 pub fn judge(manifest: &Manifest, old: Option<&Value>, assumed: Assumed) -> Result<Judgement> {
     let environment = assumed.environment();
-    let object = complete(manifest);
+    let object = schema::defaulted(manifest.kind, &complete(manifest))?;
+    let old = old
+        .map(|old| schema::defaulted(manifest.kind, old))
+        .transpose()?;
+    let old = old.as_ref();
     let findings = match manifest.kind {
         Kind::LeaderWorkerSet => admission::lws::validate(&object, old, &environment),
         Kind::DisaggregatedSet => admission::disaggregatedset::validate(&object, old, &environment),
     };
-    let found = (!findings.is_empty()).then(|| findings.to_string());
+    let metadata = admission::lws::validate_metadata(&object);
+    let found = [&findings, &metadata]
+        .into_iter()
+        .find(|found| !found.is_empty());
+    // Most CEL rules repeat a check of the webhook, whose message also shows the value.
+    let denial = match schema::refusal(manifest.kind, &object)?.or(found.map(ToString::to_string)) {
+        None => schema::violated_rules(manifest.kind, &object, old)?,
+        denial => denial,
+    };
     Ok(Judgement {
         kind: manifest.kind,
         name: manifest.name().to_owned(),
-        denial: schema::refusal(manifest.kind, &object)?.or(found),
+        denial,
         warnings: findings.warnings().to_vec(),
     })
 }

@@ -90,8 +90,9 @@ fn kc_rollout_status_of_a_set() {
         ),
     ] {
         let progress = progress(&set(patch.clone()));
+        let (Progress::Done(shown) | Progress::Going(shown) | Progress::Stalled(shown)) = &progress;
         assert_eq!(
-            (matches!(progress, Progress::Done(_)), progress.text()),
+            (matches!(progress, Progress::Done(_)), shown.as_str()),
             (is_done, text),
             "{patch}"
         );
@@ -128,13 +129,10 @@ fn kc_rollout_status_goes_on_where_the_watch_fails() {
         let changes = stream::iter([first, Ok(Some(set(json!({}))))]);
         let going = Progress::Going(String::new());
         let told = follow_changes(changes, &"llm".parse().unwrap(), going, progress).now_or_never();
-        told.unwrap().map_err(|error| error.to_string())
+        told.unwrap().map(drop).map_err(|error| error.to_string())
     };
-    assert_eq!(
-        follow(Err(watcher::Error::NoResourceVersion)),
-        Ok(Found::Good)
-    );
-    assert_eq!(follow(refused(503)), Ok(Found::Good));
+    assert_eq!(follow(Err(watcher::Error::NoResourceVersion)), Ok(()));
+    assert_eq!(follow(refused(503)), Ok(()));
     for code in [401, 403] {
         let denied = "cannot watch LeaderWorkerSet llm: no".to_owned();
         assert_eq!(follow(refused(code)), Err(denied), "{code}");
@@ -233,4 +231,31 @@ fn kc_rollout_timeouts() {
     assert_eq!(duration("90s"), Ok(Duration::from_secs(90)));
     assert_eq!(duration("10m"), Ok(Duration::from_secs(600)));
     assert!(duration("-1s").is_err() && duration("soon").is_err());
+}
+
+#[test]
+fn restart_of_a_paused_set_asks_to_resume() {
+    assert!(ensure_not_paused(&set(json!({}))).is_ok());
+    for paused_at in [1, 4] {
+        let error = ensure_not_paused(&set(json!({"spec": partition(paused_at)}))).unwrap_err();
+        assert!(error.to_string().contains("rollout resume llm"), "{error}");
+    }
+}
+
+#[test]
+fn pause_is_refused_while_the_last_leader_starts() {
+    let mut leaders = leaders(0);
+    let status = json!({"replicas": 4, "currentRevision": "a", "updateRevision": "b"});
+    leaders.status = serde_json::from_value(status).unwrap();
+    assert!(pause(&set(json!({})), Some(&leaders)).is_err());
+}
+
+#[test]
+fn status_fails_only_if_the_current_generation_is_stalled() {
+    for (generation, fails) in [(1, false), (2, true)] {
+        let mut stalled = condition("Stalled", "True");
+        stalled["observedGeneration"] = generation.into();
+        let progress = progress(&set(json!({"status": {"conditions": [stalled]}})));
+        assert_eq!(matches!(progress, Progress::Stalled(_)), fails);
+    }
 }

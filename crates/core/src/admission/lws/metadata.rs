@@ -5,7 +5,9 @@ use serde_json::Value;
 use super::rollout::surge;
 use super::subject::{Field, Subject};
 use crate::admission::findings::Findings;
-use crate::admission::formats::{is_dns1035_label, is_label_value, is_qualified_name};
+use crate::admission::formats::{
+    is_dns1035_label, is_dns1123_subdomain, is_label_value, is_qualified_name,
+};
 use crate::admission::json::Json;
 
 /// What Kubernetes allows for keys and values of all annotations together.
@@ -25,6 +27,29 @@ pub(super) fn check_object(metadata: Json<'_>, findings: &mut Findings) {
                 .required("a LeaderWorkerSet lives in a namespace"),
         );
     }
+    check_common(&metadata, findings);
+}
+
+/// Validates the metadata of any custom resource as the API server does.
+pub fn validate_metadata(object: &Value) -> Findings {
+    let mut findings = Findings::default();
+    let metadata = Field {
+        json: Json::of(object).at("metadata"),
+        path: "metadata".to_owned(),
+    };
+    let name = metadata.member("name");
+    let text = match (name.json.text(), metadata.json.at("generateName").text()) {
+        ("", prefix) => prefix.trim_end_matches('-'),
+        (name, _) => name,
+    };
+    if !is_dns1123_subdomain(text) {
+        findings.push(name.invalid("must be a lowercase RFC 1123 subdomain"));
+    }
+    check_common(&metadata, &mut findings);
+    findings
+}
+
+fn check_common(metadata: &Field<'_>, findings: &mut Findings) {
     check_labels(metadata.member("labels"), findings);
     check_annotations(metadata.member("annotations"), findings);
     check_owners(metadata.member("ownerReferences"), findings);

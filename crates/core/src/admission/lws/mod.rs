@@ -21,6 +21,7 @@ use super::Environment;
 use super::findings::Findings;
 use super::json::Json;
 pub use defaults::default;
+pub use metadata::validate_metadata;
 pub(super) use rollout::Budget;
 pub(super) use subject::{Field, Subject};
 

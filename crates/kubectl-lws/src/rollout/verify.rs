@@ -1,0 +1,77 @@
+//! Compares a status that reports a complete rollout with the pods.
+//!
+//! While the manager is down, the status keeps its last value however many groups fail.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use kube::api::{Api, ListParams};
+use lws_api::names::{ds_label, label};
+use lws_core::model::{Pod, wire};
+
+use super::sets;
+use crate::cluster::{Cluster, Kind, Named};
+use crate::output;
+
+/// Describes how the pods fall short of the desired groups, if they do.
+pub(super) async fn shortfall(cluster: &Cluster, name: &Named) -> Result<Option<String>> {
+    match compare(cluster, name).await {
+        Err(kube::Error::Api(status)) if status.code == 403 => {
+            output::complain(&format!(
+                "warning: cannot check the status against the pods: {}",
+                status.message
+            ));
+            Ok(None)
+        }
+        result => result.with_context(|| format!("cannot read the pods of {name}")),
+    }
+}
+
+async fn compare(cluster: &Cluster, name: &Named) -> kube::Result<Option<String>> {
+    let labeled = |key| ListParams::default().labels(&format!("{key}={}", name.name));
+    let (sets, selector) = match name.kind {
+        Kind::LeaderWorkerSet => (
+            vec![sets(cluster).get(&name.name).await?],
+            labeled(label::NAME),
+        ),
+        Kind::DisaggregatedSet => {
+            let selector = labeled(ds_label::NAME);
+            (sets(cluster).list(&selector).await?.items, selector)
+        }
+    };
+    let api: Api<wire::Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let pods: Vec<Pod> = api
+        .list(&selector)
+        .await?
+        .into_iter()
+        .map(Pod::from)
+        .collect();
+    let mut sets = sets
+        .iter()
+        .filter(|set| set.metadata.deletion_timestamp.is_none());
+    Ok(sets.find_map(|set| {
+        let name = set.metadata.name.as_deref()?;
+        let desired = usize::try_from(set.spec.replicas()).ok()?;
+        let ready = ready_groups(name, &pods);
+        (ready < desired).then(|| format!("only {ready} of {desired} groups of {name} are ready"))
+    }))
+}
+
+fn ready_groups(set: &str, pods: &[Pod]) -> usize {
+    let mut groups: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
+    for pod in pods.iter().filter(|pod| pod.meta.label(label::NAME) == set) {
+        if pod.is_running_and_ready() && !pod.meta.is_terminating() {
+            groups
+                .entry(pod.meta.label(label::GROUP_INDEX))
+                .or_default()
+                .push(pod);
+        }
+    }
+    let complete = groups.values().filter(|ready| {
+        let count = u32::try_from(ready.len()).unwrap_or(u32::MAX);
+        ready
+            .iter()
+            .any(|pod| pod.is_leader() && pod.group_size().unwrap_or(1) <= count)
+    });
+    complete.count()
+}

@@ -1,0 +1,100 @@
+//! Evaluates the CEL rules (`x-kubernetes-validations`) of a schema.
+
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+
+use anyhow::{Result, anyhow};
+use cel::objects::OptionalValue;
+use cel::{Context, Env, Program};
+use serde_json::Value;
+
+use super::{child_path, entries, field_schema, member, present};
+
+static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::stdlib()));
+/// Compiled rules by their source. Parsing takes much longer than evaluating.
+static PROGRAMS: LazyLock<Mutex<HashMap<String, Program>>> = LazyLock::new(Mutex::default);
+
+/// Appends the violated rules of `value` and its fields to `errors`. As in the API server, rules
+/// that use `oldSelf` are skipped without an `old` value unless they declare it optional.
+pub(super) fn check(
+    path: &str,
+    schema: &Value,
+    value: &Value,
+    old: Option<&Value>,
+    errors: &mut Vec<String>,
+) -> Result<()> {
+    for rule in entries(&schema["x-kubernetes-validations"]) {
+        if !holds(rule, value, old)? {
+            let field = format!("{path}{}", rule["fieldPath"].as_str().unwrap_or_default());
+            let message = rule["message"].as_str().unwrap_or("failed rule");
+            errors.push(format!(
+                "{}: Invalid value: {message}",
+                field.trim_start_matches('.')
+            ));
+        }
+    }
+    for (name, field) in present(value) {
+        if let Some(schema) = field_schema(schema, name) {
+            let old = old.and_then(|old| old.get(name));
+            check(&child_path(path, name), schema, field, old, errors)?;
+        }
+    }
+    for (index, item) in entries(value).enumerate() {
+        let key = super::list_key(schema, item);
+        let mut old_items = old.into_iter().flat_map(entries);
+        let old = old_items.find(|old| key.is_some() && super::list_key(schema, old) == key);
+        check(
+            &format!("{path}[{index}]"),
+            member(schema, "items"),
+            item,
+            old,
+            errors,
+        )?;
+    }
+    Ok(())
+}
+
+fn holds(rule: &Value, value: &Value, old: Option<&Value>) -> Result<bool> {
+    let source = rule["rule"].as_str().unwrap_or_default();
+    let mut context = Context::with_env(ENV.clone());
+    match old.map(to_cel) {
+        old if rule["optionalOldSelf"] == true => {
+            let old = old.map_or_else(OptionalValue::none, OptionalValue::of);
+            context.add_variable_from_value("oldSelf", cel::Value::Opaque(Arc::new(old)));
+        }
+        Some(old) => context.add_variable_from_value("oldSelf", old),
+        None if source.contains("oldSelf") => return Ok(true),
+        None => {}
+    }
+    context.add_variable_from_value("self", to_cel(value));
+    let mut programs = PROGRAMS.lock().unwrap_or_else(PoisonError::into_inner);
+    if !programs.contains_key(source) {
+        let program = ENV
+            .compile(source)
+            .map_err(|error| anyhow!("cannot compile a CRD rule: {error}"))?;
+        programs.insert(source.to_owned(), program);
+    }
+    // The API server also rejects an object for which a rule cannot be evaluated.
+    let result = programs
+        .get(source)
+        .map(|program| program.execute(&context));
+    Ok(matches!(result, Some(Ok(cel::Value::Bool(true)))))
+}
+
+/// Converts JSON. Unlike the serde conversion, this makes all integers signed, as Kubernetes does.
+fn to_cel(value: &Value) -> cel::Value {
+    match value {
+        Value::Null => cel::Value::Null,
+        Value::Bool(flag) => cel::Value::Bool(*flag),
+        Value::Number(number) => match number.as_i64() {
+            Some(integer) => cel::Value::Int(integer),
+            None => cel::Value::Float(number.as_f64().unwrap_or_default()),
+        },
+        Value::String(text) => text.as_str().into(),
+        Value::Array(items) => items.iter().map(to_cel).collect::<Vec<_>>().into(),
+        Value::Object(_) => present(value)
+            .map(|(name, field)| (name.to_owned(), to_cel(field)))
+            .collect::<HashMap<_, _>>()
+            .into(),
+    }
+}
