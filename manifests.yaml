@@ -8884,6 +8884,8 @@ spec:
                 x.scaling.mode != 'External')).all(x, !has(x.spec) || (has(x.spec.replicas)
                 && x.spec.replicas > 0))
           status:
+            default:
+              observedGeneration: 0
             description: What the controller observed.
             properties:
               conditions:
@@ -8934,6 +8936,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
+                default: 0
                 description: Generation of the set that this status was made from.
                 format: int64
                 type: integer
@@ -17551,11 +17554,13 @@ spec:
             - leaderWorkerTemplate
             type: object
           status:
+            default:
+              observedGeneration: 0
             description: What the controllers observed.
             properties:
               conditions:
-                description: Available, Progressing, UpdateInProgress, Degraded and
-                  WorkloadSchedulingCreated.
+                description: Available, Progressing, UpdateInProgress, Degraded, Reconciling,
+                  Stalled, ReplicaFailure and WorkloadSchedulingCreated.
                 items:
                   properties:
                     lastTransitionTime:
@@ -17605,6 +17610,7 @@ spec:
                 description: Label selector of the leader pods, for a HorizontalPodAutoscaler.
                 type: string
               observedGeneration:
+                default: 0
                 description: Generation of the set that this status was made from.
                 format: int64
                 type: integer

@@ -8716,6 +8716,8 @@ spec:
                 x.subRoles.size() == 0) && (!has(x.scaling) || x.scaling.mode != 'External')).all(x,
                 !has(x.spec) || (has(x.spec.replicas) && x.spec.replicas > 0))
           status:
+            default:
+              observedGeneration: 0
             description: What the controller observed.
             properties:
               conditions:
@@ -8766,6 +8768,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
+                default: 0
                 description: Generation of the set that this status was made from.
                 format: int64
                 type: integer

@@ -8564,12 +8564,14 @@ spec:
             - leaderWorkerTemplate
             type: object
           status:
+            default:
+              observedGeneration: 0
             description: What the controllers observed.
             properties:
               conditions:
                 description: >-
-                  Available, Progressing, UpdateInProgress, Degraded and
-                  WorkloadSchedulingCreated.
+                  Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
+                  ReplicaFailure and WorkloadSchedulingCreated.
                 items:
                   properties:
                     lastTransitionTime:
@@ -8619,6 +8621,7 @@ spec:
                 description: Label selector of the leader pods, for a HorizontalPodAutoscaler.
                 type: string
               observedGeneration:
+                default: 0
                 description: Generation of the set that this status was made from.
                 format: int64
                 type: integer

@@ -24,6 +24,7 @@ async fn release(bench: &Bench, object: impl Into<Value>, flags: &[&str]) -> Res
         .args(flags)
         .env("KUBECONFIG", bench.plant().target().kubeconfig())
         .env("KUBECACHEDIR", chart.join(".cache"))
+        .envs(["CACHE", "CONFIG", "DATA"].map(|kind| (format!("HELM_{kind}_HOME"), &chart)))
         .env("HELM_NO_PLUGINS", "1")
         .output()
         .await?;

@@ -35,7 +35,7 @@ fn ord_20_21_first_pass_creates_everything_in_order() {
     assert_eq!(pass.parameters(), (0, 2));
     assert_eq!(pass.follow_up(), ["patch LeaderWorkerSet status_differs"]);
     let status = pass.status();
-    assert_eq!(status["conditions"].as_array().unwrap().len(), 2);
+    assert_eq!(status["conditions"].as_array().unwrap().len(), 3);
     assert_eq!(
         (
             &status["conditions"][0]["type"],

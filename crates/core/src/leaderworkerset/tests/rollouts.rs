@@ -37,7 +37,10 @@ fn ord_36_ord_50_template_change_starts_a_rollout() {
         .iter()
         .map(|c| c["type"].clone())
         .collect();
-    assert_eq!(types, ["UpdateInProgress", "Progressing", "Degraded"]);
+    assert_eq!(
+        types,
+        ["UpdateInProgress", "Progressing", "Degraded", "Reconciling"]
+    );
 }
 
 #[test]
