@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -79,11 +80,15 @@ impl DisaggregatedSetSpec {
         self.slices.unwrap_or(1)
     }
 
-    /// How a changed target meets a running rollout (SCP-1).
-    pub fn during_rollout(&self) -> DuringRollout {
+    /// Returns when a scale-down takes effect during a rollout.
+    pub fn scale_down_policy(&self) -> ScaleDownPolicy {
         self.scaling_policy
             .as_ref()
-            .and_then(|policy| policy.during_rollout)
+            .and_then(|policy| match policy.during_rollout {
+                // The API server defaults the current field, so it cannot take precedence.
+                Some(DuringRollout::AdvanceRollout) => Some(ScaleDownPolicy::Immediate),
+                Some(DuringRollout::RolloutCoupled) | None => policy.scale_down_during_rollout,
+            })
             .unwrap_or_default()
     }
 
@@ -152,7 +157,7 @@ impl Role {
 }
 
 /// A share of the groups of a role.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["name"], "x-kubernetes-validations" = rules::sub_roles()))]
 pub struct SubRole {
@@ -170,6 +175,14 @@ pub struct SubRole {
     /// Where the number of replicas comes from; absent: from replicas.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling: Option<Scaling>,
+    /// Groups that a rollout may add to this sub-role: a number, or a percentage of its replicas
+    /// (rounded up). Defaults to the role's maxSurge.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_surge: Option<IntOrString>,
+    /// Groups of this sub-role that may be unavailable in a rollout: a number, or a percentage of
+    /// its replicas (rounded down). Defaults to the role's maxUnavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_unavailable: Option<IntOrString>,
 }
 
 impl SubRole {
@@ -237,25 +250,42 @@ pub struct EmbeddedMetadata {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ScalingPolicy {
-    /// RolloutCoupled: a rollout only grows the new revision, and a smaller number waits for its end. AdvanceRollout: the
-    /// newest number counts at once.
+    /// Deferred: the new revision is scaled down after the rollout. Immediate: it is scaled down
+    /// during the rollout, as far as availability allows.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(extend("default" = "RolloutCoupled"))]
+    #[schemars(extend("default" = "Deferred"))]
+    pub scale_down_during_rollout: Option<ScaleDownPolicy>,
+    /// Deprecated, and not part of upstream v1.0.0: use scaleDownDuringRollout. AdvanceRollout
+    /// means Immediate and takes precedence.
+    #[serde(
+        deserialize_with = "empty_as_absent",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub during_rollout: Option<DuringRollout>,
 }
 
-/// How a changed number of replicas meets a running rollout.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The deprecated spelling of [`ScaleDownPolicy`], which stored objects may still have.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum DuringRollout {
+    /// Has no effect.
+    RolloutCoupled,
+    /// Means [`ScaleDownPolicy::Immediate`].
+    AdvanceRollout,
+}
+
+/// When a scale-down takes effect during a rollout.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[schemars(transform = undescribed)]
+pub enum ScaleDownPolicy {
     /// A smaller number waits for the end of the rollout.
     #[default]
-    RolloutCoupled,
+    Deferred,
     /// The newest number counts at once.
-    AdvanceRollout,
+    Immediate,
 }
 
 /// How slices are kept apart in the cluster.
@@ -340,7 +370,7 @@ mod tests {
         let spec: DisaggregatedSetSpec =
             serde_json::from_value(json!({"roles": [{"name": "prefill"}]})).unwrap();
         assert_eq!(spec.slices(), 1);
-        assert_eq!(spec.during_rollout(), DuringRollout::RolloutCoupled);
+        assert_eq!(spec.scale_down_policy(), ScaleDownPolicy::Deferred);
         assert_eq!(
             (spec.placement_type(), spec.placement_topology()),
             (PlacementType::None, "")
@@ -354,16 +384,30 @@ mod tests {
     }
 
     #[test]
+    fn deprecated_scaling_policy_survives_defaulting() {
+        for (deprecated, current, expected) in [
+            ("AdvanceRollout", "Deferred", ScaleDownPolicy::Immediate),
+            ("RolloutCoupled", "Deferred", ScaleDownPolicy::Deferred),
+            ("RolloutCoupled", "Immediate", ScaleDownPolicy::Immediate),
+        ] {
+            let policy = json!({"duringRollout": deprecated, "scaleDownDuringRollout": current});
+            let spec: DisaggregatedSetSpec =
+                serde_json::from_value(json!({"scalingPolicy": policy})).unwrap();
+            assert_eq!(spec.scale_down_policy(), expected, "{policy}");
+        }
+    }
+
+    #[test]
     fn ds_present_members_win() {
         let spec: DisaggregatedSetSpec = serde_json::from_value(json!({
             "roles": [{"name": "a", "subRoles": [{"name": "b", "replicas": 0, "scaling": {"mode": "External"}}]}],
             "slices": 3,
-            "scalingPolicy": {"duringRollout": "AdvanceRollout"},
+            "scalingPolicy": {"scaleDownDuringRollout": "Immediate"},
             "placementPolicy": {"type": "ExclusiveSlice", "topology": "example.com/rack"},
         }))
         .unwrap();
         assert_eq!(spec.slices(), 3);
-        assert_eq!(spec.during_rollout(), DuringRollout::AdvanceRollout);
+        assert_eq!(spec.scale_down_policy(), ScaleDownPolicy::Immediate);
         assert_eq!(
             (spec.placement_type(), spec.placement_topology()),
             (PlacementType::ExclusiveSlice, "example.com/rack")

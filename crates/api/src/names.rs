@@ -136,6 +136,8 @@ pub mod ds_label {
 pub mod ds_annotation {
     /// Intended groups of the role in that revision, on a child set.
     pub const INITIAL_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-replicas";
+    /// JSON map on a DisaggregatedSet from `role` or `role/subRole` to its last `maxUnavailable`.
+    pub const MAX_UNAVAILABLE: &str = "disaggregatedset.x-k8s.io/max-unavailable";
     /// The revision value that a child set stands for.
     pub const CONTENT_HASH: &str = "disaggregatedset.x-k8s.io/content-hash";
     /// Which values the revisions of a set are (REV-6).

@@ -9,6 +9,7 @@
 pub mod actors;
 pub mod api;
 pub mod candidate;
+pub mod capacity;
 pub mod conformance;
 pub mod disaggregated;
 pub mod exhaustive;

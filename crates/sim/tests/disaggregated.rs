@@ -56,7 +56,7 @@ fn a_rollout_keeps_what_the_budgets_keep() {
 fn a_rollout_takes_the_steps_of_its_table() {
     let plan = plan("roles-rehearsed", 100, 1_500);
     let summary = make(plan, rehearsed, as_rehearsed);
-    assert!(summary.dips.dips > 0 || summary.runs < 100);
+    assert_eq!(summary.dips.dips, 0);
 }
 
 #[test]

@@ -165,7 +165,7 @@ pub fn by_role<'a>(children: impl IntoIterator<Item = &'a Child>) -> BTreeMap<&'
     roles
 }
 
-/// ROL-9: revisions by the newest of their children, newest first; of equally old ones the greater name first.
+/// ROL-9: revisions by the newest of their children, newest first; of equally old ones the smaller name first.
 pub fn newest_first<'a>(
     children: impl IntoIterator<Item = &'a Child>,
 ) -> Vec<(&'a str, Vec<&'a Child>)> {
@@ -180,7 +180,7 @@ pub fn newest_first<'a>(
             .filter_map(|child| child.lws.meta.created)
             .max()
     };
-    list.sort_by(|(a, of_a), (b, of_b)| (newest(of_b), b).cmp(&(newest(of_a), a)));
+    list.sort_by(|(a, of_a), (b, of_b)| (newest(of_b), a).cmp(&(newest(of_a), b)));
     list
 }
 
@@ -301,6 +301,6 @@ mod tests {
             .into_iter()
             .map(|(name, _)| name)
             .collect();
-        assert_eq!(names, ["a", "c", "b"]);
+        assert_eq!(names, ["a", "b", "c"]);
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn scaling(set: &Ds, child: &Child, replicas: u64) -> Notice {
 /// PLN-19.
 pub(super) fn bootstrap_surge(set: &Ds, slice: u32, roles: &[String]) -> Notice {
     let note = format!(
-        "Slice {slice}: one more group above the surge limit, since there is no first one yet or old ones do not serve: {}",
+        "Slice {slice}: the rollout cannot proceed within maxSurge, so one extra group is created for: {}",
         roles.join(", ")
     );
     Notice::warning(set, "BootstrapSurge", Action::Bootstrap, note)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::children::{Child, Children};
 use super::executor::{self, Ready, Slice, rollout_of};
+use super::max_unavailable::MaxUnavailable;
 use super::planner::{Rehearsal, rehearse};
 use super::revision::Target;
 use super::scalers;
@@ -99,7 +100,10 @@ pub fn foresee_from_rest(old: &Ds, new: &Ds) -> Result<Vec<Fate>, Unclear> {
         let is_there = index < slices(old);
         let there = before.iter().filter(|_| is_there);
         let children = there.map(|role| at_rest(&revision(old), role)).collect();
-        let slice = slice(new, &revision(new), &after, children);
+        let slice = Slice {
+            max_unavailable: MaxUnavailable::of(&before).into(),
+            ..slice(new, &revision(new), &after, children)
+        };
         fate(index, slices(new), &slice)
     });
     Ok(fates.collect())
@@ -136,9 +140,10 @@ fn resolved(
 
 fn slice(set: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<executor::Child>) -> Slice {
     Slice {
-        policy: set.spec.during_rollout(),
+        policy: set.spec.scale_down_policy(),
         revision: revision.into(),
         roles: roles.to_vec(),
+        max_unavailable: MaxUnavailable::recorded(set).into(),
         children,
     }
 }
@@ -147,7 +152,13 @@ fn slice(set: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<executor:
 fn seen(child: &Child) -> Result<executor::Child, Unclear> {
     let ready = u64::try_from(child.lws.status.ready_replicas).unwrap_or_default();
     let ready = ready.min(child.replicas().into());
-    let mut seen = child.for_executor(Some(lasting(ready)));
+    // The status does not say which groups are unready. Assume the newest, as after a scale-up.
+    let unready = u64::from(child.replicas()) - ready;
+    let mut seen = child.for_executor(Some(Ready {
+        unready,
+        unready_tail: unready,
+        ..lasting(ready)
+    }));
     if let Some(issued) = child.issued() {
         if ready < seen.spec {
             return Err(Unclear::Unready(seen.name));
@@ -163,7 +174,7 @@ fn lasting(groups: u64) -> Ready {
     Ready {
         raw: groups,
         committed: groups,
-        unready: 0,
+        ..Ready::default()
     }
 }
 
@@ -324,7 +335,7 @@ mod tests {
         };
         assert_eq!(*from, [1, 2]);
         assert_eq!(rehearsal.scenes.last().unwrap().target, [1, 2]);
-        assert_eq!(rehearsal.lowest, [1, 1]);
+        assert_eq!(rehearsal.lowest, [0, 0]);
     }
 
     #[test]

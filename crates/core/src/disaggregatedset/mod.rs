@@ -6,6 +6,7 @@ pub mod children;
 mod events;
 pub mod executor;
 pub mod foresight;
+pub mod max_unavailable;
 mod observe;
 mod plan;
 pub mod planner;

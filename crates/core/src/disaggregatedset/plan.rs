@@ -17,9 +17,10 @@ use serde_json::json;
 
 use self::patches::Patches;
 use super::children::Child;
+use super::max_unavailable::MaxUnavailable;
 use super::observe::Snapshot;
 use super::scalers::{self, Scalers};
-use super::targets::{self, LeafKey, Wanted};
+use super::targets::{self, LeafKey, RoleTarget, Wanted};
 use super::{events, revision};
 use crate::build;
 use crate::intent::{
@@ -80,13 +81,14 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         return pass.without_status();
     }
     pass.remove_slices();
-    let set_step = pass.mark();
     let scalers = Scalers::of(&snapshot.set, &snapshot.scalers);
     if !pass.reconcile_scalers(&scalers) {
         return pass.without_status();
     }
     let wanted = targets::wanted(&snapshot.set.spec, |leaf| scalers.replicas(leaf));
-    match targets::targets(&snapshot.set.spec, &wanted) {
+    let targets = targets::targets(&snapshot.set.spec, &wanted);
+    let set_step = pass.annotate(targets.as_deref());
+    match targets {
         Some(targets) => pass.plan_slices(&targets, now),
         // REC-6.
         None => pass.plan.wake_after = Some(UNFINISHED_WAIT),
@@ -213,15 +215,23 @@ impl<'a> Pass<'a> {
         self.plan.steps.extend(steps);
     }
 
-    /// REV-6.
-    fn mark(&mut self) -> Option<usize> {
+    /// Updates the set's own annotations in one patch, and returns the index of that step.
+    fn annotate(&mut self, roles: Option<&[RoleTarget]>) -> Option<usize> {
         let snapshot = self.snapshot;
         let set = self.set();
-        if !revision::is_to_be_marked(set, &snapshot.children, &snapshot.target) {
+        let mut annotations = serde_json::Map::new();
+        if revision::is_to_be_marked(set, &snapshot.children, &snapshot.target) {
+            annotations.insert(ds_annotation::REVISION_HASH_VERSION.into(), "v2".into());
+        }
+        if let Some(value) =
+            roles.and_then(|roles| MaxUnavailable::update(set, roles, &snapshot.children))
+        {
+            annotations.insert(ds_annotation::MAX_UNAVAILABLE.into(), value.into());
+        }
+        if annotations.is_empty() {
             return None;
         }
-        let body =
-            json!({"metadata": {"annotations": {ds_annotation::REVISION_HASH_VERSION: "v2"}}});
+        let body = json!({"metadata": {"annotations": annotations}});
         let intent = Intent::Patch {
             target: target_of(Kind::DisaggregatedSet, &set.meta),
             uid: set.meta.uid.clone(),

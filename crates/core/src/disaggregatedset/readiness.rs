@@ -8,6 +8,7 @@ mod workload;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, ds_label};
 
 use self::workload::Workload;
@@ -82,9 +83,44 @@ impl Observation {
     /// Wanted groups that do not serve, however many surge groups do (ORD-52).
     pub fn unready(&self) -> u32 {
         let is_wanted = |group: &Group| group.ordinal.is_none_or(|at| at < self.replicas);
-        let serves = |group: &&Group| group.is_ready && is_wanted(group);
+        let is_ending = |pod: &Arc<Pod>| pod.meta.is_terminating() || pod.is_exhausted();
+        let serves =
+            |group: &&Group| group.is_ready && is_wanted(group) && !group.pods().any(is_ending);
         let serving = count(self.groups.iter().filter(serves));
         self.replicas.saturating_sub(serving)
+    }
+
+    /// Counts the unready groups that a scale-down removes before it reaches a ready one.
+    ///
+    /// A StatefulSet removes the highest ordinals first, and a ReplicaSet its unready leaders.
+    pub fn unready_tail(&self, identity: GroupIdentity) -> u32 {
+        if !self.is_acknowledged {
+            return 0;
+        }
+        let groups = self.groups.iter();
+        let kept = match identity {
+            GroupIdentity::Ordinal => {
+                let ready = groups
+                    .filter(|group| group.is_ready)
+                    .filter_map(|group| group.ordinal);
+                ready
+                    .filter(|ordinal| *ordinal < self.replicas)
+                    .max()
+                    .map_or(0, |highest| highest + 1)
+            }
+            GroupIdentity::Hash => count(groups.filter(|group| group.leader.ready)),
+        };
+        self.replicas.saturating_sub(kept)
+    }
+
+    /// Checks that every pod exists and waits for a node. A missing pod may be bound already.
+    pub fn is_unscheduled(&self) -> bool {
+        let waits =
+            |pod: &Arc<Pod>| pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_over();
+        count(self.groups.iter()) == self.replicas
+            && self.groups.iter().all(|group| {
+                group.leader.group_size() == Some(count(group.pods())) && group.pods().all(waits)
+            })
     }
 }
 

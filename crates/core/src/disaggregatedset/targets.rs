@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode};
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
 use super::sub_roles::Counts;
@@ -96,14 +96,23 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// PLN 9.1: of a role that is no longer current.
-    pub const GONE: Self = Self {
-        surge: 1,
-        unavailable: 0,
+    /// The budget of a role that sets none, or whose limits both resolve to 0.
+    pub const DEFAULT: Self = Self {
+        surge: 0,
+        unavailable: 1,
     };
 
-    /// API-4, SRL-2: percentages count of `replicas`. What is no number counts as 0, since validation lets none through.
+    /// Resolves the budget of a role. Percentages refer to `replicas`.
     pub fn of(spec: Option<&LeaderWorkerSetSpec>, replicas: u64) -> Self {
+        Self::of_leaf(spec, None, replicas)
+    }
+
+    /// Resolves a budget in which a sub-role may override each limit. Malformed values count as 0.
+    pub fn of_leaf(
+        spec: Option<&LeaderWorkerSetSpec>,
+        sub_role: Option<&SubRole>,
+        replicas: u64,
+    ) -> Self {
         let strategy = spec.and_then(|spec| spec.rollout_strategy.as_ref());
         let limits = strategy.and_then(|strategy| strategy.rolling_update_configuration.as_ref());
         let of = u32::try_from(replicas).unwrap_or(u32::MAX);
@@ -112,11 +121,13 @@ impl Budget {
                 u64::from(resolved(value, of, round).unwrap_or_default())
             })
         };
-        let surge = number(limits.and_then(|of| of.max_surge.as_ref()), 0, Round::Up);
-        let unavailable = limits.and_then(|of| of.max_unavailable.as_ref());
+        let surge = sub_role.and_then(|of| of.max_surge.as_ref());
+        let surge = number(surge.or_else(|| limits?.max_surge.as_ref()), 0, Round::Up);
+        let unavailable = sub_role.and_then(|of| of.max_unavailable.as_ref());
+        let unavailable = unavailable.or_else(|| limits?.max_unavailable.as_ref());
         let unavailable = number(unavailable, 1, Round::Down);
         if surge == 0 && unavailable == 0 {
-            return Self::GONE;
+            return Self::DEFAULT;
         }
         Self { surge, unavailable }
     }
@@ -167,13 +178,13 @@ pub fn unresolved(wanted: &[Wanted]) -> Vec<Arc<str>> {
 pub fn targets(spec: &DisaggregatedSetSpec, wanted: &[Wanted]) -> Option<Vec<RoleTarget>> {
     let roles = spec.roles.iter().zip(wanted);
     let roles = roles.map(|(role, wanted)| {
-        let leaves = wanted.leaves.iter().map(|leaf| {
+        let leaves = wanted.leaves.iter().enumerate().map(|(index, leaf)| {
             let replicas = leaf.replicas?;
             Some(LeafTarget {
                 key: leaf.key.clone(),
                 replicas,
                 is_external: leaf.is_external,
-                budget: Budget::of(role.spec.as_ref(), replicas),
+                budget: Budget::of_leaf(role.spec.as_ref(), role.sub_roles().get(index), replicas),
             })
         });
         Some(RoleTarget {

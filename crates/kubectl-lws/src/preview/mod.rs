@@ -6,6 +6,7 @@
 mod fetch;
 mod render;
 mod report;
+mod slice_warnings;
 
 use std::path::PathBuf;
 

@@ -158,7 +158,7 @@ pub struct Slice {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleStep {
-    /// `ordinary`, `bootstrap`, `fallback` or `growOnly`.
+    /// `ordinary`, `release`, `bootstrap`, `fallback` or `growOnly`.
     pub kind: &'static str,
     /// Groups of all old revisions.
     pub old: Vec<u64>,
@@ -293,7 +293,11 @@ impl Report {
 
     fn foretell_slices(&mut self, fates: Result<Vec<Fate>, foresight::Unclear>) {
         match fates {
-            Ok(fates) => self.slices = fates.into_iter().map(Slice::of).collect(),
+            Ok(fates) => {
+                self.warnings
+                    .extend(super::slice_warnings::warnings(&fates));
+                self.slices = fates.into_iter().map(Slice::of).collect();
+            }
             Err(unclear) => self.unclear = Some(unclear.to_string()),
         }
     }
@@ -420,6 +424,7 @@ impl RoleStep {
         Self {
             kind: match kind {
                 planner::Kind::Ordinary => "ordinary",
+                planner::Kind::Release => "release",
                 planner::Kind::Bootstrap => "bootstrap",
                 planner::Kind::Fallback => "fallback",
                 planner::Kind::GrowOnly => "growOnly",
@@ -586,8 +591,8 @@ mod tests {
                 slice.to.as_slice(),
                 slice.lowest_serving.as_slice()
             ),
-            ([1, 2].as_slice(), [1, 2].as_slice(), [1, 1].as_slice())
+            ([1, 2].as_slice(), [1, 2].as_slice(), [0, 0].as_slice())
         );
-        assert_eq!(slice.steps.len(), 5);
+        assert_eq!(slice.steps.len(), 4);
     }
 }

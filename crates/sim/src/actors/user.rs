@@ -72,6 +72,8 @@ pub enum Deed {
     Rows(usize),
     /// Nothing is done before everything has settled.
     Settle,
+    /// Waits until the DisaggregatedSet or LeaderWorkerSet has reported Available, even under faults.
+    UntilAvailable,
     /// Time passes.
     Wait(u64),
     /// Our watches of a kind stand still for so many seconds.

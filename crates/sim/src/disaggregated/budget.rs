@@ -23,10 +23,10 @@ pub struct Row {
 
 impl Row {
     /// A role that is no longer current.
-    pub fn gone(name: &str) -> Self {
+    pub fn gone(name: &str, unavailable: i64) -> Self {
         Self {
             name: name.to_owned(),
-            surge: 1,
+            unavailable,
             ..Self::default()
         }
     }
@@ -47,9 +47,16 @@ pub struct Revision {
     pub raw: Vec<i64>,
     /// Ready groups that stay.
     pub committed: Vec<i64>,
+    /// Unready groups that a scale-down removes first.
+    pub unready_tail: Vec<i64>,
 }
 
 impl Revision {
+    /// Returns how many ready groups of a role the step can remove.
+    fn lost(&self, step: &Step, role: usize) -> i64 {
+        (at(&self.spec, role) - at(&step.left, role) - at(&self.unready_tail, role)).max(0)
+    }
+
     fn runs(&self) -> bool {
         self.spec.iter().any(|groups| *groups > 0)
     }
@@ -58,7 +65,7 @@ impl Revision {
 /// A slice in a rollout.
 #[derive(Clone, Debug, Default)]
 pub struct Slice {
-    /// AdvanceRollout.
+    /// Immediate.
     pub advances: bool,
     /// The roles.
     pub rows: Vec<Row>,
@@ -80,10 +87,6 @@ pub struct Step {
 }
 
 type Part = fn(&Revision) -> &[i64];
-
-fn spec(revision: &Revision) -> &[i64] {
-    &revision.spec
-}
 
 fn raw(revision: &Revision) -> &[i64] {
     &revision.raw
@@ -152,56 +155,50 @@ impl Slice {
             .unwrap_or(0)
     }
 
-    /// PLN-7.
-    fn is_protected(&self, role: usize) -> bool {
-        self.old.iter().filter(|old| old.runs()).any(|old| {
-            let mut required = self.roles().filter(|role| at(&old.baseline, *role) > 0);
-            let replaces_nothing =
-                required.all(|role| self.rows.get(role).is_none_or(|row| row.wanted == 0));
-            replaces_nothing && at(&old.baseline, role) > 0
-        })
+    /// Checks whether the target drops a role of the revision and adds another.
+    fn is_renamed(&self, old: &Revision) -> bool {
+        let sizes = || self.rows.iter().zip(&old.baseline);
+        old.runs()
+            && sizes().any(|(row, size)| row.wanted == 0 && *size > 0)
+            && sizes().any(|(row, size)| row.wanted > 0 && *size == 0)
     }
 
-    /// PLN-6.
-    fn unreplaced(&self, role: usize) -> i64 {
-        if !self.is_protected(role) {
-            return 0;
+    fn renamed(&self) -> impl Iterator<Item = &Revision> {
+        self.old.iter().filter(|old| self.is_renamed(old))
+    }
+
+    /// Checks whether a budget lets a role go down completely. That of a removed role counts only
+    /// while new pods are unschedulable.
+    fn allows_outage(&self, active: &Revision) -> bool {
+        let is_stuck = self.rows.iter().any(|row| row.waits);
+        self.rows
+            .iter()
+            .zip(&active.baseline)
+            .any(|(row, size)| match row.wanted {
+                0 => is_stuck && (1..=row.unavailable.max(1)).contains(size),
+                desired => *size > 0 && row.unavailable >= desired,
+            })
+    }
+
+    /// Returns the groups of a role that must stay ready, with `more` of them given up.
+    fn floor(&self, active: &Revision, role: usize, more: i64) -> i64 {
+        let row = &self.rows[role];
+        if row.wanted > 0 || !self.is_renamed(active) {
+            let floor = row.wanted - row.unavailable;
+            return if floor > 1 { floor - more } else { floor };
         }
+        let is_new = |role: usize| self.renamed().any(|old| at(&old.baseline, role) == 0);
+        let successors = || {
+            self.rows
+                .iter()
+                .enumerate()
+                .filter(|(role, row)| row.wanted > 0 && is_new(*role))
+        };
+        let size = at(&active.baseline, role);
         let usable = self.target_usable();
-        let live = self
-            .roles()
-            .filter(|role| self.rows.get(*role).is_some_and(|row| row.wanted > 0));
-        let wanted = self.wanted();
-        let least = live.reduce(|least, next| {
-            let is_less =
-                at(&usable, next) * at(&wanted, least) < at(&usable, least) * at(&wanted, next);
-            if is_less { next } else { least }
-        });
-        let size = self.serving_size(role);
-        least.map_or(0, |least| {
-            let of = at(&wanted, least);
-            let done = at(&usable, least).min(of);
-            size - (size * done).div_euclid(of)
-        })
-    }
-
-    /// PLN-5: `F`, with so many more groups allowed to be missing.
-    pub fn floor(&self, role: usize, more: i64) -> i64 {
-        let Some(row) = self.rows.get(role) else {
-            return 0;
-        };
-        let size = if self.advances {
-            row.wanted
-        } else {
-            self.serving_size(role).min(row.wanted)
-        };
-        let kept = size.max(self.unreplaced(role));
-        let floor = (kept - row.unavailable).max(0);
-        if more > 0 && floor > 1 {
-            (kept - row.unavailable - more).max(0)
-        } else {
-            floor
-        }
+        let replaced = successors().map(|(role, row)| size * at(&usable, role) / row.wanted);
+        let must_drain = successors().all(|(_, row)| row.surge == 0);
+        size - replaced.min().unwrap_or(0) - row.unavailable.max(must_drain.into()) - more
     }
 
     /// Judges a step. What it takes is counted.
@@ -230,7 +227,10 @@ impl Slice {
                 |role: &usize| at(&active.baseline, *role) > 0 && at(&active.spec, *role) > 0;
             self.roles().filter(runs).map(|role| at(&step.left, role))
         };
-        if required().all(|left| left == 0) || required().all(|left| left > 0) {
+        if self.allows_outage(active)
+            || required().all(|left| left == 0)
+            || required().all(|left| left > 0)
+        {
             Ok(())
         } else {
             Err(format!(
@@ -252,7 +252,11 @@ impl Slice {
             let mut least = (at(&active.baseline, role) - at(&reach, role))
                 .max(0)
                 .min(has);
-            if self.advances {
+            if step.grown == self.new.spec && self.is_stalled() {
+                least = least.min(has - 1);
+            }
+            let grows = |role| at(&self.wanted(), role) > self.serving_size(role);
+            if self.advances || self.roles().any(grows) {
                 let row = self.rows.get(role).cloned().unwrap_or_default();
                 let all = self.old_groups(role) + at(&self.new.spec, role);
                 least = least.min(has - (all - row.wanted - row.surge).max(0));
@@ -266,45 +270,36 @@ impl Slice {
         Ok(())
     }
 
-    /// PLN-3, PLN-13.
+    /// Checks that each role keeps its floor of ready groups, and of serving ones.
     fn is_safe(&self, active: &Revision, step: &Step, more: i64) -> bool {
-        let parked = || self.old.iter().filter(|old| old.name != active.name);
-        let required = |role: usize| at(&active.baseline, role) > 0;
-        let whole = self
-            .roles()
-            .filter(|role| required(*role))
-            .all(|role| at(&step.left, role) > 0);
-        let usable = if_full(&active.baseline, &active.committed, &active.committed);
-        let taken = |role: usize| at(&active.spec, role) - at(&step.left, role);
-        let kept = |role: usize| (at(&usable, role) - taken(role)).max(0);
-        let stays = whole
-            && !self
-                .roles()
-                .any(|role| required(role) && at(&step.left, role) > 0 && kept(role) == 0);
-        let wanted = self.wanted();
-        let others = |role: usize, full: Part, counts: Part| -> i64 {
-            let of = |old: &Revision| at(&if_full(&old.baseline, full(old), counts(old)), role);
-            parked().map(of).sum::<i64>()
-                + at(&if_full(&wanted, full(&self.new), counts(&self.new)), role)
+        if self.roles().all(|role| active.lost(step, role) == 0) {
+            return true;
+        }
+        let mut after = active.clone();
+        for (role, groups) in after.committed.iter_mut().enumerate() {
+            *groups = (*groups - active.lost(step, role)).max(0);
+        }
+        let target = Revision {
+            baseline: self.wanted(),
+            ..self.new.clone()
         };
-        let own = |role: usize, full: Part, counts: Part| {
-            at(
-                &if_full(&active.baseline, full(active), counts(active)),
-                role,
-            )
-        };
-        self.roles().all(|role| {
-            let floor = self.floor(role, more);
-            let replaced = others(role, committed, committed);
-            let observed = others(role, raw, raw) + own(role, raw, raw);
-            let own_replaced = others(role, spec, committed);
-            let own_observed = others(role, spec, raw) + own(role, spec, raw);
-            let left = if stays { kept(role) } else { 0 };
-            let is_untouched = taken(role) == 0 && left > 0;
-            let usable_holds = is_untouched || replaced + left >= observed.min(floor);
-            let own_left = (at(&active.committed, role) - taken(role)).max(0);
-            let own_holds = taken(role) == 0 || own_replaced + own_left >= own_observed.min(floor);
-            usable_holds && own_holds
+        let parked = self.old.iter().filter(|old| old.name != active.name);
+        let all: Vec<&Revision> = parked.chain([&after, &target]).collect();
+        self.rows.iter().enumerate().all(|(role, row)| {
+            let counted = || {
+                all.iter()
+                    .filter(|of| row.wanted > 0 || self.is_renamed(of))
+            };
+            let usable =
+                |of: &Revision, part: Part| at(&if_full(&of.baseline, part(of), part(of)), role);
+            let ready = |part: Part| counted().map(|of| at(part(of), role)).sum::<i64>();
+            let serving = |part: Part| counted().map(|of| usable(of, part)).sum::<i64>();
+            let floor = self.floor(active, role, more);
+            let is_untouched = active.lost(step, role) == 0;
+            let keeps_serving = self.allows_outage(active)
+                || (is_untouched && usable(&after, committed) > 0)
+                || serving(committed) >= serving(raw).min(floor);
+            keeps_serving && (is_untouched || ready(committed) >= ready(raw).min(floor))
         })
     }
 
@@ -316,7 +311,11 @@ impl Slice {
             let Some(row) = self.rows.get(role) else {
                 continue;
             };
-            if gets < has && !(self.advances && !drains && has > row.wanted) {
+            let is_trim = self.serving_size(role) == 0
+                && self.renamed().next().is_some()
+                && at(&self.target_usable(), role) == 0;
+            let may_shrink = is_trim || (self.advances && has > row.wanted);
+            if gets < has && (drains || !may_shrink) {
                 return Err(format!(
                     "D-5: role {} of the target shrinks: {step:?} of {self:?}",
                     row.name
@@ -337,7 +336,7 @@ impl Slice {
                 baseline.max(row.wanted)
             };
             let old = self.old_groups(role);
-            let may_bootstrap = !drains && (has == 0 || self.advances || self.waits_for_broken());
+            let may_bootstrap = !drains && (has == 0 || self.is_target_ready());
             let highest = (base + row.surge).max(old + has) + i64::from(may_bootstrap);
             if old + gets > highest || gets > row.wanted {
                 return Err(format!(
@@ -349,25 +348,25 @@ impl Slice {
         Ok(())
     }
 
-    /// D-L1: the target serves as far as it goes, and of an old revision something does not.
-    fn waits_for_broken(&self) -> bool {
-        let serves = |revision: &Revision| {
-            let mut roles = self.roles();
-            roles.all(|role| at(&revision.committed, role) >= at(&revision.spec, role))
-        };
-        serves(&self.new) && !self.old.iter().all(serves)
+    fn is_target_ready(&self) -> bool {
+        self.new.committed == self.new.spec
     }
 
-    /// A step may leave a role with fewer groups than its own budget keeps only where a revision misses one of its roles, so that the rest of it serves
-    /// nobody (PLN-2), or a pod finds no place (PLN-20).
+    /// Checks whether waiting for the target's groups cannot move the rollout on.
+    fn is_stalled(&self) -> bool {
+        let mut roles = self.rows.iter().zip(&self.new.spec);
+        self.is_target_ready() || roles.any(|(row, groups)| row.wanted > 0 && *groups == 0)
+    }
+
+    /// Counts the steps that go below a role's budget, which only unschedulable pods justify.
     fn count(&self, step: &Step, active: &Revision, dips: &mut Dips) -> Result<(), String> {
         dips.drains += 1;
         let depths = self.rows.iter().enumerate().map(|(role, row)| {
             let committed = |old: &Revision| at(&old.committed, role);
             let ready = self.old.iter().map(committed).sum::<i64>() + committed(&self.new);
-            let taken = at(&active.spec, role) - at(&step.left, role);
+            let taken = active.lost(step, role);
             let left = ready - taken.min(committed(active));
-            let kept = row.wanted.min(self.serving_size(role)) - row.unavailable;
+            let kept = row.wanted - row.unavailable;
             if ready < kept { 0 } else { kept - left }
         });
         let deepest = depths.max().unwrap_or(0);
@@ -376,8 +375,7 @@ impl Slice {
         }
         dips.dips += 1;
         dips.deepest = dips.deepest.max(u64::try_from(deepest).unwrap_or(0));
-        let is_missing = |role| at(&active.baseline, role) > 0 && at(&active.spec, role) == 0;
-        if self.roles().any(is_missing) || self.rows.iter().any(|row| row.waits) {
+        if self.rows.iter().any(|row| row.waits) {
             Ok(())
         } else {
             Err(format!(

@@ -126,15 +126,6 @@ pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, 
     }
 }
 
-/// Pods that have a place.
-pub fn placed(store: &Store) -> usize {
-    let pods = store.list(Kind::Pod).map(|(_, pod)| pod);
-    let has_place = |pod: &&Arc<Value>| {
-        pod["spec"].get("nodeName").is_some() && text(pod, "/status/phase") != Some("Failed")
-    };
-    pods.filter(has_place).count()
-}
-
 /// Makes a move. `bound`: new pods have a place at once.
 pub fn perform(store: &mut Store, key: &Key, step: Move, bound: bool, now: Timestamp) {
     let set = below(key, Kind::StatefulSet, "");

@@ -294,7 +294,14 @@ fn changed(
     let rises = groups(child) > groups(before);
     let falls = groups(child) < groups(before);
     let advances =
-        seen.set.spec.during_rollout() == lws_api::disaggregatedset::DuringRollout::AdvanceRollout;
+        seen.set.spec.scale_down_policy() == lws_api::disaggregatedset::ScaleDownPolicy::Immediate;
+    // A rename may trim its new roles under either policy.
+    let is_new_role = !seen.children.in_slice(slice(child)).any(|old| {
+        old.revision() != seen.target.revision
+            && old.role() == label(child, labels::ROLE)
+            && old.replicas() > 0
+            && !old.is_terminating()
+    });
     let was_seen = seen.children.list.iter().any(|seen| {
         *seen.lws.meta.resource_version
             == *text(before, "/metadata/resourceVersion").unwrap_or_default()
@@ -303,7 +310,9 @@ fn changed(
         let text = format!("{key} is changed in another version than was seen");
         return Err(violated("S-2", text));
     }
-    if (is_old && rises) || (!is_old && rolls && falls && !advances && !has_sub_roles(child)) {
+    if (is_old && rises)
+        || (!is_old && rolls && falls && !advances && !is_new_role && !has_sub_roles(child))
+    {
         return Err(violated(
             "D-5",
             format!("{key} goes from {} to {}", groups(before), groups(child)),

@@ -42,8 +42,8 @@ pub enum Below {
 pub struct Ground {
     /// What is below the children.
     pub below: Below,
-    /// So many pods find a place.
-    pub room: Option<usize>,
+    /// The cluster may be too small for the budgets, so a rollout need not finish.
+    pub may_stall: bool,
     /// The controller of DisaggregatedSets looks only when everybody else is at rest, so that what it asked for is ready.
     pub patient: bool,
     /// Nobody takes a ready group away but us: what the budgets keep is there at any time.
@@ -76,6 +76,8 @@ impl Ground {
             Kind::RoleScaler,
             Kind::LeaderWorkerSet,
             Kind::StatefulSet,
+            Kind::Deployment,
+            Kind::ReplicaSet,
             Kind::ControllerRevision,
             Kind::Service,
             Kind::Pod,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::disaggregatedset::{DuringRollout, Role, ScalingMode};
+use lws_api::disaggregatedset::{Role, ScaleDownPolicy, ScalingMode};
 use lws_core::disaggregatedset::Snapshot;
 use lws_core::disaggregatedset::children::Child;
 
@@ -56,7 +56,7 @@ fn limits(role: &Role, replicas: i64) -> (i64, i64) {
     let surge = of(limits.and_then(|of| of.max_surge.as_ref()), 0, 99);
     let unavailable = of(limits.and_then(|of| of.max_unavailable.as_ref()), 1, 0);
     if surge == 0 && unavailable == 0 {
-        (1, 0)
+        (0, 1)
     } else {
         (surge, unavailable)
     }
@@ -104,14 +104,19 @@ pub fn slice(seen: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
         .map(|(name, of)| revision(seen, name, of, &names))
         .collect();
     let mut old = old?;
-    old.sort_by(|a, b| (b.created, &b.name).cmp(&(a.created, &a.name)));
+    old.sort_by(|a, b| (b.created, &a.name).cmp(&(a.created, &b.name)));
     let new = revision(seen, &seen.target.revision, &target, &names)?;
-    let is_coupled = spec.during_rollout() == DuringRollout::RolloutCoupled;
+    let is_coupled = spec.scale_down_policy() == ScaleDownPolicy::Deferred;
+    let recorded = seen
+        .set
+        .meta
+        .annotation(lws_api::names::ds_annotation::MAX_UNAVAILABLE);
+    let recorded: serde_json::Value = serde_json::from_str(recorded).unwrap_or_default();
     let mut rows = Vec::new();
     for (index, name) in names.iter().enumerate() {
         let role = spec.roles.iter().find(|role| role.name == **name);
         let Some(role) = role else {
-            rows.push(Row::gone(name));
+            rows.push(Row::gone(name, recorded[*name].as_i64().unwrap_or(1)));
             continue;
         };
         let mut wanted = desired(seen, role)?;
@@ -166,6 +171,7 @@ fn revision(
                 &mut revision.spec,
                 &mut revision.raw,
                 &mut revision.committed,
+                &mut revision.unready_tail,
             ] {
                 list.push(0);
             }
@@ -179,6 +185,11 @@ fn revision(
         let initial = child.initial_replicas().map_or(spec, i64::from);
         revision.baseline.push(initial.max(spec));
         revision.spec.push(spec);
+        revision.unready_tail.push(
+            observation
+                .unready_tail(child.lws.spec.group_identity())
+                .into(),
+        );
         revision.raw.push(observation.raw().into());
         revision.committed.push(observation.committed().into());
     }

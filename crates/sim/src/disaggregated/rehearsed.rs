@@ -1,5 +1,5 @@
-//! Rollouts of random sizes and budgets, beside the table that the planner has of them, and the dips that it permits. From some somebody takes a role
-//! away as they begin: what is left of the old revision serves nobody then, and goes at once.
+//! Compares rollouts of random sizes and budgets with their previews. In some, a user scales one
+//! old role to zero first.
 
 use lws_core::disaggregatedset::planner::{Rehearsal, Role as Planned, Rollout, rehearse};
 
@@ -90,7 +90,7 @@ pub fn rehearsed(seed: u64) -> (&'static str, Setup) {
     ("rehearsed", patient(seed, deeds))
 }
 
-/// Whether a run of [`rehearsed`] took the steps of the planner's table, and has as many dips.
+/// Whether a run of [`rehearsed`] took the steps of the planner's table.
 ///
 /// # Errors
 /// What it did instead.
@@ -125,30 +125,5 @@ pub fn as_rehearsed(seed: u64, world: &World) -> Result<(), String> {
     if rows.get(start..) != Some(wanted.as_slice()) {
         return Err(format!("{rows:?} instead of {wanted:?}"));
     }
-    let (expected, counted) = (dips(&drawn, &played), world.roles.dips.dips);
-    if expected == counted {
-        Ok(())
-    } else {
-        Err(format!("{counted} dips instead of {expected}: {rows:?}"))
-    }
-}
-
-/// Steps of a table after which a role has fewer groups than its own budget keeps.
-fn dips(drawn: &Drawn, played: &Rehearsal) -> u64 {
-    let mut before = (drawn.before(), vec![0; drawn.sizes.len()]);
-    let mut dips = 0;
-    for scene in &played.scenes {
-        let old = scene.old.first().cloned().unwrap_or_default();
-        let after = (old, scene.target.clone());
-        let mut roles = drawn.sizes.iter().zip(&drawn.budgets).enumerate();
-        let is_dip = roles.any(|(role, (size, budget))| {
-            let kept = number(*size).saturating_sub(number(budget.1));
-            let of = |counts: &[u64]| counts.get(role).copied().unwrap_or(0);
-            let (had, left) = (of(&before.0) + of(&before.1), of(&after.0) + of(&before.1));
-            had >= kept && left < kept
-        });
-        dips += u64::from(is_dip);
-        before = after;
-    }
-    dips
+    Ok(())
 }

@@ -61,7 +61,7 @@ impl Rest<'_> {
             .children()
             .any(|child| self.waits_for_survivors(&child));
         let is_stopped = self.is_broken() || waits;
-        if is_stopped || (ground.room.is_some() && !holds(self.set, "Available")) {
+        if is_stopped || (ground.may_stall && !holds(self.set, "Available")) {
             return self.stopped_in_time();
         }
         for slice in self.slices() {
@@ -114,12 +114,14 @@ impl Rest<'_> {
         })
     }
 
-    /// ROL-5: under `RolloutCoupled` a role that is scaled from outside does not shrink beside old groups. New groups of it that never become ready stop
+    /// ROL-5: under `Deferred` a role that is scaled from outside does not shrink beside old groups. New groups of it that never become ready stop
     /// the rollout, as D-L2 has it, even if its scaler wants none by now.
     fn wanted_beside_old(&self, slice: &str, role: &Value) -> i64 {
         let wanted = self.wanted(role);
         let is_external = role["scaling"]["mode"] == "External";
-        if !is_external || self.set["spec"]["scalingPolicy"]["duringRollout"] == "AdvanceRollout" {
+        if !is_external
+            || self.set["spec"]["scalingPolicy"]["scaleDownDuringRollout"] == "Immediate"
+        {
             return wanted;
         }
         let groups = |child: &Child<'_>| number(child.object, "/spec/replicas");
@@ -267,6 +269,10 @@ impl Rest<'_> {
                 continue;
             }
             let of = (label(child.object, labels::REVISION), slice);
+            // Ready groups count for their own role, so they may outlive the other roles.
+            if self.has_ready_group(of) {
+                continue;
+            }
             kinds.insert((of, runs));
             if kinds.contains(&(of, !runs)) {
                 return Err(violated(
@@ -276,6 +282,13 @@ impl Rest<'_> {
             }
         }
         Ok(())
+    }
+
+    fn has_ready_group(&self, revision_and_slice: (&str, &str)) -> bool {
+        self.store.list(Kind::Pod).any(|(_, pod)| {
+            (label(pod, labels::REVISION), label(pod, labels::SLICE)) == revision_and_slice
+                && is_ready(pod)
+        })
     }
 
     /// D-L2: what never becomes ready does not count; what it may take away was judged when it was taken.

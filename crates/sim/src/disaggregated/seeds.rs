@@ -6,6 +6,7 @@ use super::tables::{change, create};
 use super::wanted::{self, Change, Role, Wanted};
 use super::{Below, Ground};
 use crate::actors::user::Deed;
+use crate::capacity::Capacity;
 use crate::faults::Faults;
 use crate::random::Random;
 use crate::store::Cascade;
@@ -46,7 +47,7 @@ fn wanted_of(family: &str, random: &mut Random) -> Wanted {
                 role.external = random.chance(700);
             }
         }
-        "advancing" => set.policy = "AdvanceRollout",
+        "advancing" => set.policy = "Immediate",
         "divided" => {
             let counts = [groups(random, 2), groups(random, 2)];
             if let Some(role) = set.roles.first_mut() {
@@ -71,10 +72,12 @@ pub fn case(seed: u64) -> (&'static str, Setup) {
     let set = wanted_of(family, &mut random);
     let mut faults = Faults::some(&mut random);
     let mut deeds = vec![create(&set), Deed::Wait(2), change(Change::Images("v2"))];
+    let mut capacity = Capacity::Unlimited;
     let mut ground = Ground::default();
     match family {
         "crowded" => {
-            ground.room = Some(room(&set) + usize::try_from(random.below(2)).unwrap_or(0));
+            ground.may_stall = true;
+            capacity = Capacity::Nodes(room(&set) + usize::try_from(random.below(2)).unwrap_or(0));
             faults.monkey = 0;
             faults.edit = 0;
         }
@@ -102,6 +105,7 @@ pub fn case(seed: u64) -> (&'static str, Setup) {
         fault_steps: 500 + random.below(1_200),
         processes: 1 + usize::from(random.chance(300)),
         ground: Some(ground),
+        capacity,
         ..Setup::default()
     };
     (family, setup)

@@ -125,7 +125,7 @@ fn rollouts() -> Vec<Story> {
             name: "ds_orphan_role",
             setup: || {
                 steady(
-                    &pair((1, 3), (0, 1)),
+                    &pair((2, 3), (0, 1)),
                     [images("v2"), Deed::Wait(2), images("v3")],
                 )
             },
@@ -165,10 +165,8 @@ fn rollouts() -> Vec<Story> {
                     of_role.map(|(_, groups)| *groups).sum()
                 };
                 let mut rows = world.roles.course.iter();
-                match rows.find(|row| sum(row, "a") > 3 || sum(row, "b") > 4) {
-                    Some(row) => Err(format!(
-                        "D-4: more than a bootstrap group too many: {row:?}"
-                    )),
+                match rows.find(|row| sum(row, "a") > 2 || sum(row, "b") > 4) {
+                    Some(row) => Err(format!("D-4: more groups than replicas: {row:?}")),
                     None => Ok(()),
                 }
             },

@@ -121,7 +121,7 @@ fn template(
         name,
         roles: names,
         before: roles(sizes, budget),
-        policy: "RolloutCoupled",
+        policy: "Deferred",
         deeds: vec![change(Change::Images("v2"))],
         rows,
     }
@@ -153,9 +153,7 @@ fn templates() -> Vec<Table> {
             "T03",
             &[("a", 1), ("b", 2)],
             (0, 1),
-            &[
-                "1/2 0/0", "1/1 0/0", "1/1 0/1", "1/1 1/1", "0/0 1/1", "0/0 1/2",
-            ],
+            &["1/2 0/0", "0/1 0/0", "0/1 1/1", "0/0 1/1", "0/0 1/2"],
         ),
         template(
             "T07",
@@ -171,8 +169,8 @@ fn templates() -> Vec<Table> {
             &[("a", 1), ("b", 5)],
             (0, 1),
             &[
-                "1/5 0/0", "1/4 0/0", "1/4 0/1", "1/4 1/1", "1/3 1/1", "1/3 1/2", "1/2 1/2",
-                "1/2 1/3", "1/1 1/3", "1/1 1/4", "0/0 1/4", "0/0 1/5",
+                "1/5 0/0", "0/4 0/0", "0/4 1/1", "0/3 1/1", "0/3 1/2", "0/2 1/2", "0/2 1/3",
+                "0/1 1/3", "0/1 1/4", "0/0 1/4", "0/0 1/5",
             ],
         ),
         template(
@@ -197,7 +195,7 @@ fn templates() -> Vec<Table> {
 }
 
 fn resized() -> Vec<Table> {
-    let coupled = "RolloutCoupled";
+    let coupled = "Deferred";
     let images = || change(Change::Images("v2"));
     let with = |name, sizes: &[(&'static str, i64)], names, deeds, rows| Table {
         name,
@@ -218,7 +216,8 @@ fn resized() -> Vec<Table> {
                 change(Change::Replicas(1, 8)),
             ],
             &[
-                "2/4 0/0", "2/4 1/1", "1/3 2/2", "1/2 2/3", "1/1 3/4", "0/0 3/5", "0/0 4/8",
+                "2/4 0/0", "2/4 1/1", "2/4 2/2", "2/4 2/3", "2/4 3/4", "1/4 3/5", "1/3 3/5",
+                "1/3 4/6", "1/2 4/6", "1/2 4/7", "1/1 4/7", "1/1 4/8", "0/0 4/8",
             ],
         ),
         with(
@@ -267,8 +266,8 @@ fn resized() -> Vec<Table> {
             vec![change(Change::Rename(1, "c"))],
             &[
                 "2/0/2 0/0/0",
-                "2/0/1 1/2/0",
-                "1/0/1 1/2/0",
+                "2/0/2 1/1/0",
+                "1/0/1 1/1/0",
                 "1/0/1 2/2/0",
                 "0/0/0 2/2/0",
             ],
@@ -307,7 +306,7 @@ fn interrupted() -> Vec<Table> {
     vec![
         of(
             "M06",
-            "RolloutCoupled",
+            "Deferred",
             vec![images("v2"), Deed::Rows(5), images("v3")],
             &[
                 "3/3 2/2 0/0",
@@ -324,13 +323,13 @@ fn interrupted() -> Vec<Table> {
         ),
         of(
             "M09",
-            "RolloutCoupled",
+            "Deferred",
             vec![images("v2"), Deed::Rows(5), images("v1")],
             &["3/3 2/2", "3/3 1/1", "4/4 1/1", "4/4 0/0"],
         ),
         of(
             "M11",
-            "RolloutCoupled",
+            "Deferred",
             shrunk(7),
             &[
                 "4/4 0/0", "4/4 1/1", "3/3 1/1", "3/3 2/2", "2/2 2/2", "2/2 3/3", "0/0 3/3",
@@ -339,7 +338,7 @@ fn interrupted() -> Vec<Table> {
         ),
         of(
             "M12",
-            "AdvanceRollout",
+            "Immediate",
             shrunk(7),
             &[
                 "4/4 0/0", "4/4 1/1", "3/3 1/1", "3/3 2/2", "2/2 2/2", "2/2 3/3", "0/0 3/3",

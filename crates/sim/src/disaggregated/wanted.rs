@@ -71,7 +71,7 @@ pub struct Wanted {
     pub roles: Vec<Role>,
     /// Its slices.
     pub slices: i64,
-    /// `duringRollout`.
+    /// `scaleDownDuringRollout`.
     pub policy: &'static str,
 }
 
@@ -81,7 +81,7 @@ impl Wanted {
         Self {
             roles: roles.into(),
             slices: 1,
-            policy: "RolloutCoupled",
+            policy: "Deferred",
         }
     }
 
@@ -90,7 +90,7 @@ impl Wanted {
         let roles: Vec<Value> = self.roles.iter().map(Role::manifest).collect();
         json!({
             "apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "metadata": {},
-            "spec": {"roles": roles, "slices": self.slices, "scalingPolicy": {"duringRollout": self.policy}},
+            "spec": {"roles": roles, "slices": self.slices, "scalingPolicy": {"scaleDownDuringRollout": self.policy}},
         })
     }
 }
@@ -120,7 +120,7 @@ pub enum Change {
     Scale(u64, i64),
     /// The budget of a role.
     Budget(u64, Value, Value),
-    /// `duringRollout`.
+    /// `scaleDownDuringRollout`.
     Policy(&'static str),
 }
 
@@ -187,7 +187,7 @@ impl Change {
                     json!({"maxSurge": surge, "maxUnavailable": unavailable});
             }
             Self::Policy(policy) => {
-                return spec(&json!({"scalingPolicy": {"duringRollout": policy}}));
+                return spec(&json!({"scalingPolicy": {"scaleDownDuringRollout": policy}}));
             }
         }
         is_accepted(&roles).then_some(())?;
@@ -213,9 +213,9 @@ pub fn budget(random: &mut Random) -> (Value, Value) {
 /// How changes of the number of groups meet a rollout.
 pub fn policy(random: &mut Random) -> &'static str {
     if random.chance(700) {
-        "RolloutCoupled"
+        "Deferred"
     } else {
-        "AdvanceRollout"
+        "Immediate"
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::actors::kubelet::{self, Event};
 use crate::actors::user::Deed;
 use crate::actors::{deployment, garbage, namespace, stateful_set};
+use crate::capacity::Capacity;
 use crate::disaggregated::children;
 use crate::properties::{Violation, Writing};
 use crate::replica::{Flight, Memory, Watch, Work};
@@ -37,6 +38,7 @@ impl World {
         match self.deeds.front() {
             Some(Deed::Settle) | None => {}
             Some(_) if self.now < self.wait_until => {}
+            Some(Deed::UntilAvailable) if !self.is_available() => {}
             Some(Deed::Rows(rows)) if self.roles.course.len() < *rows => {}
             Some(_) => actions.push((Arc::new(Action::Deed), 1)),
         }
@@ -178,7 +180,7 @@ impl World {
 
     /// The StatefulSet controller backs off after a failed create, and containers take their time to end.
     fn is_waiting(&self, action: &Action) -> bool {
-        if self.is_out_of_reach(action) {
+        if self.is_out_of_reach(action) || self.lacks_capacity(action) {
             return true;
         }
         if let Action::Kubelet(key, Event::End) = action {
@@ -202,6 +204,28 @@ impl World {
         self.failed_creates
             .get(&set)
             .is_some_and(|(_, until)| *until > self.now)
+    }
+
+    fn is_available(&self) -> bool {
+        let mut sets = self
+            .store
+            .list(Kind::DisaggregatedSet)
+            .chain(self.store.list(Kind::LeaderWorkerSet));
+        sets.next()
+            .is_some_and(|(_, set)| kubelet::holds(set, "Available"))
+    }
+
+    fn lacks_capacity(&self, action: &Action) -> bool {
+        let capacity = self.setup.capacity;
+        match action {
+            Action::Kubelet(_, Event::Bind) => !capacity.binds(&self.store),
+            Action::Child(_, children::Move::Raise(_)) => !capacity.admits(&self.store),
+            Action::Sets(stateful_set::Write::Create(key, _))
+            | Action::Leaders(deployment::Write::Generate(key, _)) => {
+                key.kind == Kind::Pod && !capacity.admits(&self.store)
+            }
+            _ => false,
+        }
     }
 
     pub(super) fn perform(&mut self, action: Action) -> Result<(), Violation> {
@@ -234,7 +258,7 @@ impl World {
             Action::Empty(write) => self.empty(write),
             Action::Kubelet(key, event) => self.kubelet(&key, event),
             Action::Child(key, step) => {
-                let is_bound = self.ground().is_none_or(|ground| ground.room.is_none());
+                let is_bound = self.setup.capacity == Capacity::Unlimited;
                 children::perform(&mut self.store, &key, step, is_bound, at(self.now));
             }
             Action::Schedule(step) => self.schedule(step),

@@ -202,7 +202,7 @@ impl World {
             Deed::Work(groups) => return self.bring_work(groups),
             Deed::Places(places) => return super::gangs::furnish(&mut self.store, &places),
             Deed::Change(change) => return self.change(&change),
-            Deed::Settle | Deed::Rows(_) => return,
+            Deed::Settle | Deed::UntilAvailable | Deed::Rows(_) => return,
         };
     }
 

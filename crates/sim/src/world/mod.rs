@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 use crate::actors::kubelet::Event;
 use crate::actors::user::Deed;
 use crate::actors::{deployment, garbage, namespace, scheduler, stateful_set};
+use crate::capacity::Capacity;
 use crate::disaggregated::{self, Ground, children};
 use crate::faults::Faults;
 use crate::gang;
@@ -86,6 +87,8 @@ pub struct Setup {
     pub ending: u64,
     /// Pods of groups from this index on are held by a scheduling gate that is not ours.
     pub gated_from: Option<i64>,
+    /// Limit on the number of pods.
+    pub capacity: Capacity,
     /// Who leads is decided by the real election.
     pub election: bool,
     /// The world is one of DisaggregatedSets.
@@ -133,6 +136,7 @@ impl Default for Setup {
             trace: false,
             ending: 0,
             gated_from: None,
+            capacity: Capacity::Unlimited,
             election: false,
             ground: None,
             hash: false,

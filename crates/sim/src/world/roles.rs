@@ -29,11 +29,10 @@ impl World {
             }
             Below::Real => {
                 actions.extend(self.moves_of_stateful_sets());
+                actions.extend(self.moves_of_leaders());
             }
         }
-        let has_room = ground
-            .room
-            .is_none_or(|room| children::placed(&self.store) < room);
+        let has_room = self.setup.capacity.binds(&self.store);
         for (key, pod) in self.store.list(Kind::Pod) {
             match children::kubelet(key, pod, has_room) {
                 Ok(Some(event)) => actions.push((Action::Kubelet(key.clone(), event), 5)),

@@ -193,8 +193,8 @@ fn ds_api_2_schema_limits_and_defaults() {
             json!({"type": "integer", "format": "int32", "default": 1, "minimum": 1, "maximum": 100}),
         ),
         (
-            "spec.scalingPolicy.duringRollout",
-            json!({"type": "string", "default": "RolloutCoupled", "enum": ["RolloutCoupled", "AdvanceRollout"]}),
+            "spec.scalingPolicy.scaleDownDuringRollout",
+            json!({"type": "string", "default": "Deferred", "enum": ["Deferred", "Immediate"]}),
         ),
         (
             "spec.placementPolicy.type",

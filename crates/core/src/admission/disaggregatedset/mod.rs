@@ -47,6 +47,7 @@ pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> 
         check_role(name, role, context, &mut scalers, &mut findings);
     }
     check_slices(&spec, &roles, &mut findings);
+    warnings::check_scaling_policy(spec.json, &mut findings);
     let with_spec = || roles.iter().filter(|role| role.has_spec());
     for role in with_spec() {
         names::check_budget(name, spec.json, role, &mut findings);

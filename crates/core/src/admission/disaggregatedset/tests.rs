@@ -76,6 +76,46 @@ fn ds_api_3_a_role_without_spec() {
 }
 
 #[test]
+fn sub_role_budget_is_validated_together_with_inherited_values() {
+    let external =
+        |unavailable: &str| json!({"scaling": {"mode": "External"}, "maxUnavailable": unavailable});
+    for (surge, unavailable, mut sub_role, denied) in [
+        (0, json!(1), json!({"replicas": 4, "maxSurge": 1}), None),
+        (
+            0,
+            json!(1),
+            json!({"replicas": 4, "maxUnavailable": 0}),
+            Some("maxUnavailable"),
+        ),
+        (
+            0,
+            json!(1),
+            json!({"replicas": 0, "maxUnavailable": 0}),
+            None,
+        ),
+        (
+            1,
+            json!(0),
+            json!({"replicas": 3, "maxUnavailable": "50%"}),
+            None,
+        ),
+        (0, json!("25%"), json!({"replicas": 2}), None),
+        (1, json!(0), json!({"maxSurge": 0}), Some("maxUnavailable")),
+        (0, json!(1), json!({"maxSurge": -1}), Some("maxSurge")),
+        (0, json!(1), external("10%"), None),
+        (0, json!(1), external("0%"), Some("maxUnavailable")),
+    ] {
+        sub_role["name"] = json!("long");
+        let mut patch = rollout(1, json!(surge), unavailable);
+        patch["subRoles"] = json!([sub_role, {"name": "short", "replicas": 2}]);
+        let findings = created(&role(patch));
+        let paths: Vec<_> = findings.iter().map(|found| found.path.clone()).collect();
+        let expected = denied.map(|field| format!("spec.roles[0].subRoles[0].{field}"));
+        assert_eq!(paths, Vec::from_iter(expected), "{sub_role}");
+    }
+}
+
+#[test]
 fn ds_v_1_rollout_type() {
     let of = |kind: Value| spec(json!({"rolloutStrategy": {"type": kind}}));
     assert_eq!(

@@ -6,6 +6,13 @@ use lws_api::names::ds_label;
 
 use super::role::{Role, replicas};
 use crate::admission::findings::Findings;
+use crate::admission::json::Json;
+
+pub(super) fn check_scaling_policy(spec: Json<'_>, findings: &mut Findings) {
+    if spec.at("scalingPolicy").at("duringRollout").is_present() {
+        findings.warn("spec.scalingPolicy.duringRollout is deprecated: remove it, and set scaleDownDuringRollout to Deferred or Immediate".to_owned());
+    }
+}
 
 pub(super) fn check(set: &str, role: &Role<'_>, findings: &mut Findings) {
     let (name, replicas) = (role.name(), replicas(role.json().at("spec")));

@@ -13,8 +13,9 @@ mod transition;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::disaggregatedset::DuringRollout;
+use lws_api::disaggregatedset::ScaleDownPolicy;
 
+use super::max_unavailable::MaxUnavailable;
 use super::planner::Violation;
 use super::sub_roles::{CountsError, Move, Routing};
 use super::targets::RoleTarget;
@@ -24,11 +25,13 @@ pub(super) use transition::rollout_of;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slice {
     /// How changed targets meet a running rollout.
-    pub policy: DuringRollout,
+    pub policy: ScaleDownPolicy,
     /// The target revision, as the children's label shows it.
     pub revision: Arc<str>,
     /// The current roles, in the order of the spec.
     pub roles: Vec<RoleTarget>,
+    /// The recorded budgets, which apply to removed roles.
+    pub max_unavailable: Arc<MaxUnavailable>,
     /// The owned children of the slice, of all revisions.
     pub children: Vec<Child>,
 }
@@ -67,6 +70,10 @@ pub struct Ready {
     pub committed: u64,
     /// Wanted groups that are not among them.
     pub unready: u64,
+    /// Unready groups that a scale-down removes before it reaches a ready one.
+    pub unready_tail: u64,
+    /// Every pod exists and none is bound to a node.
+    pub is_unscheduled: bool,
 }
 
 /// One write.

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use lws_api::disaggregatedset::DuringRollout;
+use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::revisions::{ByRole, Revisions};
-use super::{Child, Slice};
+use super::{Child, Ready, Slice};
 use crate::disaggregatedset::planner::{self, Groups, Share};
 use crate::disaggregatedset::sub_roles::{Counts, Routing};
 use crate::disaggregatedset::targets::{Budget, LeafKey, LeafTarget};
@@ -40,9 +40,9 @@ pub(super) fn plan_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<Pl
             let known: BTreeSet<&Arc<str>> = counts.iter().map(|(name, _)| name).collect();
             let gone = sub_roles(revisions, &role.role).into_iter();
             let gone = gone.filter(|name| !known.contains(name));
-            roles.extend(gone.map(|name| PlanRole::gone(&role.role, Some(name), target)));
+            roles.extend(gone.map(|name| PlanRole::gone(slice, &role.role, Some(name), target)));
             if has_undivided(revisions, &role.role) {
-                roles.push(PlanRole::gone(&role.role, None, None));
+                roles.push(PlanRole::gone(slice, &role.role, None, None));
             }
         }
     }
@@ -51,10 +51,10 @@ pub(super) fn plan_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<Pl
     let gone: BTreeSet<&Arc<str>> = old.copied().filter(|role| !known.contains(role)).collect();
     for role in gone {
         if has_undivided(revisions, role) {
-            roles.push(PlanRole::gone(role, None, None));
+            roles.push(PlanRole::gone(slice, role, None, None));
         }
         let shares = sub_roles(revisions, role).into_iter();
-        roles.extend(shares.map(|name| PlanRole::gone(role, Some(name), None)));
+        roles.extend(shares.map(|name| PlanRole::gone(slice, role, Some(name), None)));
     }
     roles
 }
@@ -85,24 +85,30 @@ fn wanted(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
         child.map_or(0, |child| child.spec_of(leaf.key.sub_role.as_ref()))
     };
     match slice.policy {
-        DuringRollout::RolloutCoupled if leaf.is_external => {
+        ScaleDownPolicy::Deferred if leaf.is_external => {
             let old = revisions.old.iter().map(|old| has(&old.by_role)).sum();
             planner::wanted_beside_old(leaf.replicas, has(&revisions.target), old)
         }
-        DuringRollout::RolloutCoupled | DuringRollout::AdvanceRollout => leaf.replicas,
+        ScaleDownPolicy::Deferred | ScaleDownPolicy::Immediate => leaf.replicas,
     }
 }
 
 impl<'a> PlanRole<'a> {
     /// A role or sub-role that is no longer wanted.
-    fn gone(role: &Arc<str>, sub_role: Option<Arc<str>>, target: Option<&'a Child>) -> Self {
+    fn gone(
+        slice: &Slice,
+        role: &Arc<str>,
+        sub_role: Option<Arc<str>>,
+        target: Option<&'a Child>,
+    ) -> Self {
+        let key = LeafKey {
+            role: role.clone(),
+            sub_role,
+        };
         Self {
-            key: LeafKey {
-                role: role.clone(),
-                sub_role,
-            },
             desired: 0,
-            budget: Budget::GONE,
+            budget: slice.max_unavailable.budget(&key),
+            key,
             target,
         }
     }
@@ -119,6 +125,10 @@ impl<'a> PlanRole<'a> {
             surge: self.budget.surge,
             unavailable: self.budget.unavailable,
             is_unschedulable: waits && target.spec > target.committed,
+            is_unscheduled: self
+                .target
+                .and_then(|child| child.ready)
+                .is_some_and(|ready| ready.is_unscheduled),
             target,
         })
     }
@@ -189,7 +199,11 @@ impl Child {
         let (raw, committed, unready) = match (sub_role, self.divided()) {
             (Some(name), Some(routing)) => {
                 let (raw, committed) = routing.ready(name);
-                (raw, committed, spec.saturating_sub(raw))
+                (
+                    raw,
+                    committed,
+                    spec.saturating_sub(committed).min(ready.unready),
+                )
             }
             (None, None) => (ready.raw, ready.committed, ready.unready),
             (Some(_), None) | (None, Some(_)) => (0, 0, 0),
@@ -199,6 +213,17 @@ impl Child {
             raw,
             committed: committed.min(spec),
             unready: unready.min(spec),
+            unready_tail: self.unready_tail_of(sub_role, ready).min(spec),
         })
+    }
+
+    /// Returns a sub-role's part of the child's unready tail, at least.
+    fn unready_tail_of(&self, sub_role: Option<&Arc<str>>, ready: Ready) -> u64 {
+        let Some((name, routing)) = sub_role.zip(self.divided()) else {
+            return ready.unready_tail;
+        };
+        let unready = self.spec_of(sub_role).saturating_sub(routing.ready(name).0);
+        // The unready groups outside the tail may all belong to this sub-role.
+        unready.saturating_sub(ready.unready.saturating_sub(ready.unready_tail))
     }
 }

@@ -34,7 +34,7 @@ impl Old<'_> {
 }
 
 impl<'a> Revisions<'a> {
-    /// REC-7.1, ROL-9: a revision is as old as its newest child; of equally old ones that of the greater name counts as newer.
+    /// REC-7.1, ROL-9: a revision is as old as its newest child; of equally old ones that of the smaller name counts as newer.
     pub fn of(slice: &'a Slice) -> Self {
         let mut target = Vec::new();
         let mut old: BTreeMap<&Arc<str>, Vec<&Child>> = BTreeMap::new();
@@ -55,7 +55,7 @@ impl<'a> Revisions<'a> {
             .collect();
         let age = |old: &Old<'a>| {
             let created = old.children.iter().map(|child| child.created).max();
-            (created, old.revision)
+            (created, std::cmp::Reverse(old.revision))
         };
         old.sort_by(|one, other| age(other).cmp(&age(one)));
         Self {

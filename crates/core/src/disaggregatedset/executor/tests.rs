@@ -37,7 +37,7 @@ fn child(revision: &str, role: &str, initial: u64, spec: u64) -> Child {
         ready: Some(Ready {
             raw: spec,
             committed: spec,
-            unready: 0,
+            ..Ready::default()
         }),
         has_unschedulable_pod: false,
         routing: None,
@@ -64,7 +64,8 @@ fn undivided(spec: u64, initial: u64) -> Routing {
 
 fn slice(revision: &str, roles: &[(&str, u64)], children: Vec<Child>) -> Slice {
     Slice {
-        policy: DuringRollout::RolloutCoupled,
+        policy: ScaleDownPolicy::Deferred,
+        max_unavailable: Arc::default(),
         revision: revision.into(),
         roles: roles
             .iter()
@@ -204,7 +205,7 @@ impl Slice {
                         child.ready = Some(Ready {
                             raw: scale.to,
                             committed: scale.to,
-                            unready: 0,
+                            ..Ready::default()
                         });
                     }
                 }
@@ -368,7 +369,7 @@ fn dsr_rol_6_the_baseline_of_the_target_follows_what_is_wanted() {
             is_told: true,
         }),
     };
-    assert_eq!(asked.acts, [scale("1-a", 4, 3), grown]);
+    assert_eq!(asked.acts, [grown]);
     let children = vec![child("1", "a", 4, 4), child("2", "a", 4, 1)];
     let asked = pass(&slice("2", &[("a", 3)], children));
     assert_eq!(asked.acts, [baseline("2-a", 3), scale("1-a", 4, 2)]);
@@ -415,7 +416,7 @@ fn dsr_rol_7_nothing_moves_while_an_observation_is_pending() {
 }
 
 #[test]
-fn dsr_rol_9_of_equally_old_revisions_the_greater_name_goes_first() {
+fn smaller_revision_name_drains_first_on_equal_times() {
     let mut children = vec![
         child("1", "a", 2, 1),
         child("2", "a", 2, 1),
@@ -423,7 +424,7 @@ fn dsr_rol_9_of_equally_old_revisions_the_greater_name_goes_first() {
     ];
     children[1].created = children[0].created;
     let asked = pass(&slice("3", &[("a", 2)], children));
-    assert_eq!(asked.acts, [scale("2-a", 1, 0)]);
+    assert_eq!(asked.acts, [scale("1-a", 1, 0)]);
 }
 
 #[test]
@@ -449,11 +450,11 @@ fn dsr_rol_11_a_blocked_rollout_says_for_whom_it_waits() {
 
 #[test]
 fn dsr_rol_12_the_steps_that_go_beyond_a_budget_are_told() {
-    let roles = [("a", 1), ("b", 5)];
+    let roles = [("a", 2), ("b", 5)];
     let children = vec![
-        child("1", "a", 1, 1),
+        child("1", "a", 2, 2),
         child("1", "b", 5, 4),
-        child("2", "a", 1, 0),
+        child("2", "a", 2, 0),
         child("2", "b", 5, 1),
     ];
     let mut bootstrap = slice("2", &roles, children);
@@ -463,6 +464,12 @@ fn dsr_rol_12_the_steps_that_go_beyond_a_budget_are_told() {
             unavailable: 1,
         };
     }
+    bootstrap.child("1-a").ready = Some(Ready {
+        raw: 1,
+        committed: 1,
+        unready: 1,
+        ..Ready::default()
+    });
     let asked = pass(&bootstrap);
     let roles = vec!["a".to_owned()];
     assert_eq!(asked.acts, [scale("2-a", 0, 1)]);
@@ -483,7 +490,7 @@ fn dsr_rol_12_the_steps_that_go_beyond_a_budget_are_told() {
     fallback.child("2-b").ready = Some(Ready {
         raw: 2,
         committed: 2,
-        unready: 0,
+        ..Ready::default()
     });
     assert_eq!(pass(&fallback).acts, []);
     fallback.child("2-a").has_unschedulable_pod = true;

@@ -234,7 +234,7 @@ impl Transition<'_> {
                 revision: old.revision.clone(),
                 roles: drained.unwrap_or_default(),
             }),
-            (Kind::Ordinary | Kind::Fallback | Kind::GrowOnly, _) => None,
+            (Kind::Ordinary | Kind::Release | Kind::Fallback | Kind::GrowOnly, _) => None,
         });
     }
 

@@ -16,6 +16,7 @@ use crate::build::child_set::{self, ChildSet, rollout_budget};
 use crate::disaggregatedset::children::Child;
 use crate::disaggregatedset::events;
 use crate::disaggregatedset::executor::{self, Act, Event, Ready, Rest, Scale, Slice};
+use crate::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::disaggregatedset::targets::{Budget, RoleTarget};
 use crate::intent::{Accept, IfFailed, Intent, Kind, PlanError, Step, Target, Why};
 use crate::notice::Notice;
@@ -26,12 +27,14 @@ const UNSCHEDULABLE: SignedDuration = SignedDuration::from_secs(60);
 impl<'a> Pass<'a> {
     /// REC-7: slices are independent of each other.
     pub(super) fn plan_slices(&mut self, targets: &[RoleTarget], now: Timestamp) {
+        let max_unavailable = Arc::new(MaxUnavailable::recorded(self.set()));
         for slice in 0..self.snapshot.slices() {
             let children: Vec<&Child> = self.snapshot.children.in_slice(slice).collect();
             let asked = executor::pass(&Slice {
-                policy: self.set().spec.during_rollout(),
+                policy: self.set().spec.scale_down_policy(),
                 revision: self.snapshot.target.revision.as_str().into(),
                 roles: targets.to_vec(),
+                max_unavailable: max_unavailable.clone(),
                 children: children.iter().map(|child| self.seen(child, now)).collect(),
             });
             if asked.is_unfinished {
@@ -91,6 +94,8 @@ impl<'a> Pass<'a> {
             raw: seen.raw().into(),
             committed: seen.committed().into(),
             unready: seen.unready().into(),
+            unready_tail: seen.unready_tail(child.lws.spec.group_identity()).into(),
+            is_unscheduled: seen.is_unscheduled(),
         });
         executor::Child {
             has_unschedulable_pod: waits
@@ -309,7 +314,7 @@ fn why(replicas: Option<Scale>) -> Why {
 
 /// API-4 as the child gets it (SCP-2), of a current role and the groups that it is to have, or of one that is gone.
 fn budget(role: Option<(&Role, u64)>) -> (u32, u32) {
-    let Budget { surge, unavailable } = role.map_or(Budget::GONE, |(role, wanted)| {
+    let Budget { surge, unavailable } = role.map_or(Budget::DEFAULT, |(role, wanted)| {
         Budget::of(role.spec.as_ref(), wanted)
     });
     (groups(surge), groups(unavailable))

@@ -1,10 +1,8 @@
 //! ROL-17: a step is judged once more before it is applied, by what holds after it and not by how it was found.
 
-use lws_api::disaggregatedset::DuringRollout;
-
 use super::view::{Row, View};
 use super::window::Window;
-use super::{Kind, Rollout, Step, drain, growth, step};
+use super::{Kind, Rollout, Step, drain, growth, shrink, step};
 
 /// What is wrong with a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,7 +32,10 @@ pub enum Violation {
 
 /// ROL-17: the first rule that `step` breaks.
 pub fn check(rollout: &Rollout, step: &Step) -> Result<(), Violation> {
-    let view = View::of(rollout, step.active);
+    let mut view = View::of(rollout, step.active);
+    if step.kind == Kind::Fallback {
+        step::lower_floors(&mut view);
+    }
     let roles = view.rows.len();
     let has_old = step.old.len() == roles || step.active.is_none() && step.old.is_empty();
     if !has_old || step.target.len() != roles {
@@ -92,12 +93,10 @@ impl Judged<'_> {
 
     /// The target shrinks only while no old revision does, down to what is wanted and only where the policy says so.
     fn keeps_direction(&self) -> bool {
-        let may_shrink = match self.view.policy {
-            DuringRollout::RolloutCoupled => false,
-            DuringRollout::AdvanceRollout => !self.drains(),
-        };
         let keeps = |(row, count): (&Row, u64)| {
-            count >= row.target.spec || may_shrink && row.target.spec > row.role.desired
+            let lowest =
+                shrink::scaled_down(self.rollout.policy, row).min(shrink::trimmed(self.view, row));
+            count >= row.target.spec || (!self.drains() && count >= lowest)
         };
         self.old().all(|(row, count)| count <= row.active.spec) && self.target().all(keeps)
     }
@@ -115,7 +114,7 @@ impl Judged<'_> {
     fn keeps_window(&self) -> bool {
         let phase = |(row, count): (&Row, u64)| {
             let progress = count.max(row.target.spec);
-            (growth::phase_target(row), progress)
+            (growth::phase_target(self.view, row), progress)
         };
         let sizes: Vec<(u64, u64)> = self.target().map(phase).collect();
         let window = Window::over(sizes.iter().copied());
@@ -134,13 +133,11 @@ impl Judged<'_> {
     fn lowest_in(&self, window: Option<Window>, row: &Row) -> u64 {
         let reach = window.map_or(0, |window| window.reach(row.baseline));
         let held = row.baseline.saturating_sub(reach).min(row.active.spec);
-        match self.view.policy {
-            DuringRollout::RolloutCoupled => held,
-            DuringRollout::AdvanceRollout => {
-                let excess = row.all_spec().saturating_sub(row.ceiling());
-                held.min(row.active.spec.saturating_sub(excess))
-            }
-        }
+        let ahead = self
+            .view
+            .excess(row)
+            .max((self.step.kind == Kind::Release).into());
+        held.min(row.active.spec.saturating_sub(ahead))
     }
 
     /// PLN-16.
@@ -149,16 +146,14 @@ impl Judged<'_> {
             let required = |row: &Row| row.baseline > 0 && row.active.spec > 0;
             self.old().filter(move |(row, _)| required(row))
         };
-        left().all(|(_, count)| count == 0) || left().all(|(_, count)| count > 0)
+        self.view.allows_outage
+            || left().all(|(_, count)| count == 0)
+            || left().all(|(_, count)| count > 0)
     }
 
     /// PLN-13, PLN-20, PLN-22.
     fn keeps_available(&self) -> bool {
-        let mut view = self.view.clone();
-        if self.step.kind == Kind::Fallback {
-            step::lower_floors(&mut view);
-        }
-        let keeps_old = self.step.old.is_empty() || drain::is_safe(&view, &self.step.old);
+        let keeps_old = self.step.old.is_empty() || drain::is_safe(self.view, &self.step.old);
         let shrunk = self.target().map(|(row, count)| count.min(row.target.spec));
         let shrunk: Vec<u64> = shrunk.collect();
         let as_active = View::of_target(self.rollout);
@@ -167,9 +162,10 @@ impl Judged<'_> {
 
     fn is_what_it_says(&self) -> bool {
         let has_old = self.view.rows.iter().any(|row| row.old_spec > 0);
-        let makes_room = || self.old().any(|(row, count)| step::makes_room(row, count));
+        let makes_room = || step::makes_room(self.view, &self.step.old);
         match self.step.kind {
             Kind::Ordinary => true,
+            Kind::Release => !self.grows() && !self.shrinks(),
             Kind::Bootstrap => !self.drains() && !self.shrinks(),
             Kind::Fallback => !self.grows() && !self.shrinks() && makes_room(),
             Kind::GrowOnly => !has_old,

@@ -1,7 +1,5 @@
 //! Drain of the active revision (PLN-13 … PLN-17).
 
-use lws_api::disaggregatedset::DuringRollout;
-
 use super::view::{Row, View};
 use super::window::Window;
 
@@ -18,27 +16,27 @@ pub(super) fn drained(view: &View) -> Vec<u64> {
     }
 }
 
-/// PLN-13: what the reduction takes away may be missed. Every removed group counts as if it had been Ready.
+/// Checks that a scale-down leaves every role at its floor, or no worse off than it is.
 pub(super) fn is_safe(view: &View, counts: &[u64]) -> bool {
     let pairs = || view.rows.iter().zip(counts);
-    if pairs().all(|(row, count)| *count >= row.active.spec) {
+    if pairs().all(|(row, count)| row.active.lost_at(*count) == 0) {
         return true;
     }
     let left = usable_left(view, counts);
     pairs().zip(left).all(|((row, count), left)| {
-        let removed = row.active.spec.saturating_sub(*count);
+        let removed = row.active.lost_at(*count);
         let own_left = row.own_replacement + row.active.committed.saturating_sub(removed);
         let keeps_usable =
             removed == 0 && left > 0 || row.replacement() + left >= row.observed.min(row.floor);
         let keeps_own = removed == 0 || own_left >= row.own_observed.min(row.floor);
-        keeps_usable && keeps_own
+        (view.allows_outage || keeps_usable) && keeps_own
     })
 }
 
 /// PLN-13 `Z`: usable Ready groups of the active revision after the reduction; a revision that loses a role loses all of them.
 fn usable_left(view: &View, counts: &[u64]) -> Vec<u64> {
     let left = |(row, count): (&Row, &u64)| {
-        let removed = row.active.spec.saturating_sub(*count);
+        let removed = row.active.lost_at(*count);
         row.active_usable.saturating_sub(removed)
     };
     let left: Vec<u64> = view.rows.iter().zip(counts).map(left).collect();
@@ -59,7 +57,11 @@ pub(super) fn lowest_safe(view: &View) -> Vec<u64> {
         return nothing;
     }
     let needs = view.rows.iter().map(|row| {
-        let kept = row.observed.min(row.floor);
+        let kept = if view.allows_outage {
+            0
+        } else {
+            row.observed.min(row.floor)
+        };
         kept.saturating_sub(row.replacement())
     });
     let needs: Vec<u64> = needs.collect();
@@ -75,15 +77,16 @@ pub(super) fn lowest_safe(view: &View) -> Vec<u64> {
     lowest.collect()
 }
 
-/// PLN-14: the lowest count that leaves `needed` of `ready` groups if only Ready ones go.
+/// Returns the lowest count that is sure to leave `needed` of the `ready` groups.
 fn keep(row: &Row, ready: u64, needed: u64) -> u64 {
     if needed == 0 {
         return 0;
     }
-    row.active.spec.saturating_sub(ready.saturating_sub(needed))
+    let removable = row.active.unready_tail + ready.saturating_sub(needed);
+    row.active.spec.saturating_sub(removable)
 }
 
-/// PLN-15: no role drains far ahead of the others; under `AdvanceRollout` what is above the ceiling may.
+/// Keeps each role from draining far ahead of the others, except for its excess.
 fn hold_window(view: &View, counts: &mut [u64]) {
     let drained = |(row, count): (&Row, &mut u64)| {
         let gone = row.baseline.saturating_sub(*count);
@@ -94,15 +97,8 @@ fn hold_window(view: &View, counts: &mut [u64]) {
         let before = *count;
         let reach = window.map_or(0, |window| window.reach(row.baseline));
         let held = before.max(row.baseline.saturating_sub(reach));
-        *count = held.min(row.active.spec);
-        match view.policy {
-            DuringRollout::RolloutCoupled => {}
-            DuringRollout::AdvanceRollout => {
-                let excess = row.all_spec().saturating_sub(row.ceiling());
-                let released = row.active.spec.saturating_sub(excess);
-                *count = (*count).min(before.max(released));
-            }
-        }
+        let released = row.active.spec.saturating_sub(view.excess(row));
+        *count = held.min(row.active.spec).min(before.max(released));
     }
 }
 
@@ -110,7 +106,7 @@ fn hold_window(view: &View, counts: &mut [u64]) {
 fn keep_complete(view: &View, counts: &mut [u64]) {
     let is_left = |row: &Row| row.baseline > 0 && row.active.spec > 0;
     let mut pairs = view.rows.iter().zip(counts.iter());
-    if pairs.all(|(row, count)| !is_left(row) || *count == 0) {
+    if view.allows_outage || pairs.all(|(row, count)| !is_left(row) || *count == 0) {
         return;
     }
     for (row, count) in view.rows.iter().zip(counts) {

@@ -12,14 +12,12 @@ pub(super) struct Limit {
     pub hard: u64,
 }
 
-/// PLN-10, PLN-11 per role; `surge` says how many groups more a role may have.
-pub(super) fn limits(view: &View, surge: impl Fn(&Row) -> u64) -> Vec<Limit> {
-    let sizes = view.rows.iter();
-    let largest = sizes.map(size).max().unwrap_or_default();
-    let waits_for_ready = view.rows.iter().any(|row| row.unreplaced > 0);
+/// Returns the limits of each role.
+pub(super) fn limits(view: &View) -> Vec<Limit> {
+    let largest = view.rows.iter().map(size).max().unwrap_or_default();
     let limit = |row: &Row| Limit {
-        phase: phase_target(row),
-        hard: hard_limit(row, surge(row), largest, waits_for_ready),
+        phase: phase_target(view, row),
+        hard: hard_limit(view, row, largest),
     };
     view.rows.iter().map(limit).collect()
 }
@@ -40,22 +38,30 @@ fn size(row: &Row) -> u64 {
     row.baseline.max(row.role.desired)
 }
 
-/// PLN-10: complete parked revisions reduce what the target needs now; each role still gets a first group.
-pub(super) fn phase_target(row: &Row) -> u64 {
+/// Returns the size that the target needs to replace the active revision, at least one group.
+pub(super) fn phase_target(view: &View, row: &Row) -> u64 {
     let desired = row.role.desired;
-    let needed = desired.saturating_sub(row.parked_usable);
+    // Only the target's groups replace a renamed role, so parked ones do not help there.
+    let parked = if view.rename.is_some() {
+        0
+    } else {
+        row.parked_usable
+    };
+    let needed = desired.saturating_sub(parked);
     needed.max(desired.min(1)).max(row.target.spec)
 }
 
-/// PLN-11.
-fn hard_limit(row: &Row, surge: u64, largest: u64, waits_for_ready: bool) -> u64 {
-    let room = (row.surge_base + surge).saturating_sub(row.old_spec);
-    let paced = if row.old_spec > 0 || waits_for_ready {
-        room.min(row.target.committed + pending(size(row), surge + row.role.unavailable, largest))
-    } else {
-        room
+fn hard_limit(view: &View, row: &Row, largest: u64) -> u64 {
+    let room = row.ceiling().saturating_sub(row.old_spec);
+    let pending = pending(size(row), row.role.surge + row.role.unavailable, largest);
+    let paced = match view.rename.filter(|_| row.is_successor) {
+        Some(rename) => rename
+            .limit(row)
+            .min(rename.replaced(row.role.desired) + pending),
+        None if row.old_spec > 0 => row.target.committed + pending,
+        None => room,
     };
-    row.role.desired.min(paced).max(row.target.spec)
+    row.role.desired.min(room).min(paced).max(row.target.spec)
 }
 
 /// PLN-11 `pend`: groups that may be on the way at a time, in proportion to the size of the role.

@@ -1,19 +1,20 @@
 //! The rollout planner (reconcile-disaggregatedset sections 8.1 and 9): which counts the old revisions and the target have next.
 //!
 //! Decides for one slice, from the numbers in a [`Rollout`] alone; names, objects and time are the caller's. Every vector has one entry per plan role
-//! (ROL-4); a role without a child counts as zero. Old counts never rise; target counts fall only under `AdvanceRollout`.
+//! (ROL-4); a role without a child counts as zero. Old counts never rise; target counts fall only in `shrink`.
 
 mod check;
 mod drain;
 mod growth;
 mod rehearsal;
+mod rename;
 mod selection;
 mod shrink;
 mod step;
 mod view;
 mod window;
 
-use lws_api::disaggregatedset::DuringRollout;
+use lws_api::disaggregatedset::ScaleDownPolicy;
 
 pub use check::{Violation, check};
 pub use rehearsal::{Rehearsal, Scene, rehearse};
@@ -32,8 +33,17 @@ pub struct Role {
     pub unavailable: u64,
     /// ROL-13: a pod of the target waits for room since long.
     pub is_unschedulable: bool,
+    /// Every pod of the target exists and none is bound, so removing groups discards no work.
+    pub is_unscheduled: bool,
     /// Groups of the target revision (`N`).
     pub target: Groups,
+}
+
+impl Role {
+    /// Checks whether the budget lets every group of the role be unavailable.
+    fn allows_outage(self) -> bool {
+        (1..=self.unavailable).contains(&self.desired)
+    }
 }
 
 /// Groups of one role in one revision.
@@ -47,6 +57,20 @@ pub struct Groups {
     pub committed: u64,
     /// Wanted groups that do not serve.
     pub unready: u64,
+    /// Unready groups that a scale-down removes before it reaches a ready one.
+    pub unready_tail: u64,
+}
+
+impl Groups {
+    /// Returns how many ready groups a scale-down to `replicas` removes at most.
+    fn lost_at(self, replicas: u64) -> u64 {
+        self.spec.saturating_sub(replicas + self.unready_tail)
+    }
+
+    /// Checks whether ready groups are uncommitted only because a write is still propagating.
+    fn is_settling(self) -> bool {
+        self.committed + self.unready < self.spec
+    }
 }
 
 /// What an old revision has of one role.
@@ -69,14 +93,14 @@ impl Share {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rollout {
     /// How changes of the target are taken while old revisions exist.
-    pub policy: DuringRollout,
+    pub policy: ScaleDownPolicy,
     /// The roles, in plan order.
     pub roles: Vec<Role>,
     /// Old revisions, newest first (ROL-9), with their shares per role.
     pub old: Vec<Vec<Share>>,
 }
 
-/// ROL-5: what is wanted of a role with an External leaf under `RolloutCoupled`, which does not shrink beside old groups.
+/// ROL-5: what is wanted of a role with an External leaf under `Deferred`, which does not shrink beside old groups.
 pub fn wanted_beside_old(desired: u64, target_spec: u64, old_spec: u64) -> u64 {
     if old_spec > 0 {
         desired.max(target_spec)
@@ -90,6 +114,8 @@ pub fn wanted_beside_old(desired: u64, target_spec: u64, old_spec: u64) -> u64 {
 pub enum Kind {
     /// PLN-18: within the budgets.
     Ordinary,
+    /// Within the budgets, but one group ahead of the other roles, which avoids a bootstrap.
+    Release,
     /// PLN-19: one group more than the budget, since a role has none yet, or old ones do not serve.
     Bootstrap,
     /// PLN-20: one group less than the floor, since new pods find no room.

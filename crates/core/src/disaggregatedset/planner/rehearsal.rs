@@ -3,7 +3,7 @@
 //! Assumes that what is wanted stays the same and that every group is Ready one step after it was asked for; in a cluster steps are the same, but
 //! take longer.
 
-use super::view::View;
+use super::view::{Row, View};
 use super::{Decision, Groups, Kind, Role, Rollout, Share, Step, decide};
 
 /// All steps of a rollout.
@@ -13,6 +13,10 @@ pub struct Rehearsal {
     pub scenes: Vec<Scene>,
     /// Per role the fewest groups that serve at a time, the start included.
     pub lowest: Vec<u64>,
+    /// Indexes of the roles whose `maxUnavailable` lets the whole slice stop serving.
+    pub outage_roles: Vec<usize>,
+    /// Groups that the rollout needs at its peak beyond the slice's size and `maxSurge`.
+    pub extra_groups: u64,
 }
 
 /// What is there after a step.
@@ -68,8 +72,38 @@ impl Rollout {
     }
 
     fn serving(&self) -> Vec<u64> {
-        let rows = View::of(self, None).rows;
-        rows.iter().map(|row| row.replacement()).collect()
+        let mut serving = vec![0; self.roles.len()];
+        for revision in self.old_revisions().iter().chain([&self.target_revision()]) {
+            for (sum, groups) in serving
+                .iter_mut()
+                .zip(revision.usable(|groups| groups.committed))
+            {
+                *sum += groups;
+            }
+        }
+        serving
+    }
+
+    fn old_size(&self) -> u64 {
+        let size = |shares: &Vec<Share>| shares.iter().map(|share| share.baseline()).sum();
+        self.old.iter().map(size).max().unwrap_or_default()
+    }
+
+    fn replicas(&self) -> u64 {
+        View::of(self, None).rows.iter().map(Row::all_spec).sum()
+    }
+
+    fn outage_roles(&self) -> Vec<usize> {
+        if self
+            .target_revision()
+            .usable(|groups| groups.committed)
+            .any(|groups| groups > 0)
+        {
+            return Vec::new();
+        }
+        let rows = View::of(self, None).rows.into_iter().enumerate();
+        let rows = rows.filter(|(_, row)| row.old_spec > 0 && row.role.allows_outage());
+        rows.map(|(index, _)| index).collect()
     }
 
     fn scene(&self, kind: Kind) -> Scene {
@@ -89,7 +123,7 @@ impl Groups {
             spec,
             raw: spec,
             committed: spec,
-            unready: 0,
+            ..Self::default()
         }
     }
 
@@ -98,7 +132,7 @@ impl Groups {
             spec,
             raw: self.raw.min(spec),
             committed: self.committed.min(spec),
-            unready: self.unready.min(spec),
+            ..*self
         };
     }
 }
@@ -108,12 +142,30 @@ pub fn rehearse(mut rollout: Rollout) -> Rehearsal {
     let mut rehearsal = Rehearsal {
         scenes: Vec::new(),
         lowest: rollout.serving(),
+        outage_roles: rollout.outage_roles(),
+        extra_groups: 0,
     };
+    if !rehearsal.outage_roles.is_empty() {
+        // Whether the gap occurs can depend on which new group becomes ready first.
+        rehearsal.lowest.fill(0);
+    }
+    let desired: u64 = rollout.roles.iter().map(|role| role.desired).sum();
+    let surge: u64 = rollout.roles.iter().map(|role| role.surge).sum();
+    let capacity = rollout
+        .replicas()
+        .max(desired + surge)
+        .max(rollout.old_size() + surge);
+    if decide(&rollout) == Decision::Blocked {
+        rollout.settle();
+    }
     for _ in 0..rollout.longest() {
         let Decision::Step(step) = decide(&rollout) else {
             break;
         };
         rollout.take(&step);
+        rehearsal.extra_groups = rehearsal
+            .extra_groups
+            .max(rollout.replicas().saturating_sub(capacity));
         let scene = rollout.scene(step.kind);
         for (lowest, serving) in rehearsal.lowest.iter_mut().zip(&scene.serving) {
             *lowest = (*lowest).min(*serving);
@@ -141,7 +193,7 @@ mod tests {
 
     #[test]
     fn dsr_t02_rehearsed_without_an_outage() {
-        let Rehearsal { scenes, lowest } = play(&[1, 1], &[1, 1], (1, 0));
+        let Rehearsal { scenes, lowest, .. } = play(&[1, 1], &[1, 1], (1, 0));
         let scene = |old: [u64; 2], target: [u64; 2]| Scene {
             kind: Kind::Ordinary,
             old: vec![old.to_vec()],
@@ -156,7 +208,7 @@ mod tests {
     fn dsr_section_10_lowest_capacity_of_the_worked_rollouts() {
         for (before, after, budget, steps, lowest) in [
             (vec![1, 1], vec![1, 1], (0, 1), 2, vec![0, 0]),
-            (vec![1, 2], vec![1, 2], (0, 1), 5, vec![1, 1]),
+            (vec![1, 2], vec![1, 2], (0, 1), 4, vec![0, 0]),
             (vec![1, 2], vec![1, 2], (1, 0), 4, vec![1, 2]),
             (vec![3, 7], vec![3, 7], (0, 1), 14, vec![2, 6]),
             (vec![3, 7], vec![3, 7], (1, 0), 14, vec![3, 7]),

@@ -1,6 +1,6 @@
 //! Which step a slice takes (ROL-8 … ROL-11): one old revision at a time may change.
 
-use lws_api::disaggregatedset::DuringRollout;
+use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::{Kind, Rollout, Share, Step, step};
 
@@ -49,36 +49,34 @@ fn candidates(rollout: &Rollout) -> Vec<usize> {
 
 /// ROL-11.
 fn select(rollout: &Rollout, candidates: &[usize]) -> Option<Step> {
-    let mut only_shrinks = None;
+    let mut shrinking = None;
     for active in candidates {
         match step::ordinary(rollout, Some(*active)) {
-            Some(step) if moves_on(rollout, &step) => return Some(step),
-            Some(step) => only_shrinks = only_shrinks.or(Some(step)),
+            Some(step) if !shrinks_target(rollout, &step) => return Some(step),
+            Some(step) => shrinking = shrinking.or(Some(step)),
             None => {}
         }
     }
     let first = |offer: fn(&Rollout, usize) -> Option<Step>| {
         candidates.iter().find_map(|active| offer(rollout, *active))
     };
-    only_shrinks
-        .or_else(|| first(|rollout, active| step::bootstrap(rollout, Some(active))))
+    shrinking
+        .or_else(|| first(step::trim))
+        .or_else(|| first(step::release))
+        .or_else(|| first(step::bootstrap))
         .or_else(|| first(step::fallback))
 }
 
-/// Whether a step drains or grows, and does not only shrink the target.
-fn moves_on(rollout: &Rollout, step: &Step) -> bool {
-    let active = step.active.and_then(|index| rollout.old.get(index));
-    let mut old = active.into_iter().flatten().zip(&step.old);
+fn shrinks_target(rollout: &Rollout, step: &Step) -> bool {
     let mut target = rollout.roles.iter().zip(&step.target);
-    old.any(|(share, count)| *count < share.groups.spec)
-        || target.any(|(role, count)| *count > role.target.spec)
+    target.any(|(role, count)| *count < role.target.spec)
 }
 
-/// ROL-8: under `AdvanceRollout` the target may have no group too many either.
+/// ROL-8: under `Immediate` the target may have no group too many either.
 fn has_final_counts(rollout: &Rollout) -> bool {
     rollout.roles.iter().all(|role| match rollout.policy {
-        DuringRollout::RolloutCoupled => role.target.spec >= role.desired,
-        DuringRollout::AdvanceRollout => role.target.spec == role.desired,
+        ScaleDownPolicy::Deferred => role.target.spec >= role.desired,
+        ScaleDownPolicy::Immediate => role.target.spec == role.desired,
     })
 }
 
@@ -90,7 +88,7 @@ fn is_ready(rollout: &Rollout) -> bool {
 /// ROL-10: no old replicas are left.
 fn converge(rollout: &Rollout) -> Option<Step> {
     match rollout.policy {
-        DuringRollout::RolloutCoupled => Some(Step {
+        ScaleDownPolicy::Deferred => Some(Step {
             kind: Kind::GrowOnly,
             active: None,
             old: Vec::new(),
@@ -98,6 +96,6 @@ fn converge(rollout: &Rollout) -> Option<Step> {
                 .map(|role| role.desired.max(role.target.spec))
                 .collect(),
         }),
-        DuringRollout::AdvanceRollout => step::ordinary(rollout, None),
+        ScaleDownPolicy::Immediate => step::ordinary(rollout, None),
     }
 }

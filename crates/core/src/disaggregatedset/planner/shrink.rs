@@ -1,37 +1,60 @@
-//! Shrinking the target while a rollout runs (PLN-22, `AdvanceRollout` only).
+//! Shrinks the target while a rollout runs.
+
+use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::Rollout;
 use super::drain;
 use super::view::{Row, View};
 
-/// Counts of the target after the reduction, for the roles that have more than is wanted; `None` where none may be taken away safely.
-///
-/// What the same step lets grow gives no Ready credit.
-pub(super) fn shrunk(rollout: &Rollout, view: &View) -> Option<Vec<u64>> {
-    let as_active = View::of_target(rollout);
-    let lowest = drain::lowest_safe(&as_active);
-    let goals = view.rows.iter().zip(lowest).map(|(row, lowest)| {
-        if is_above(row) {
-            goal(row).max(lowest)
-        } else {
-            row.target.spec
-        }
-    });
-    let goals: Vec<u64> = goals.collect();
-    drain::is_safe(&as_active, &goals).then_some(goals)
-}
-
-/// Whether the target has more of the role than is wanted.
-pub(super) fn is_above(row: &Row) -> bool {
-    row.target.spec > row.role.desired
-}
-
-fn goal(row: &Row) -> u64 {
+/// Returns the size that the `Immediate` policy reduces a role of the target to.
+pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &Row) -> u64 {
     let desired = row.role.desired;
-    let wanted = if row.old_spec == 0 {
+    if policy == ScaleDownPolicy::Deferred || row.target.spec <= desired {
+        row.target.spec
+    } else if row.old_spec == 0 {
         desired
     } else {
-        (desired + row.role.surge).saturating_sub(row.old_spec)
+        bounded(row, (desired + row.role.surge).saturating_sub(row.old_spec))
+    }
+}
+
+/// Returns the size that a role of the target is trimmed to while a rename of all roles cannot
+/// start serving. Its surplus may hold the quota that another role's first group needs.
+pub(super) fn trimmed(view: &View, row: &Row) -> u64 {
+    let shares_role = view
+        .rows
+        .iter()
+        .any(|row| row.role.desired > 0 && row.old_size > 0);
+    match view.rename {
+        Some(rename) if row.is_successor && !rename.is_serving() && !shares_role => {
+            bounded(row, rename.room(row))
+        }
+        Some(_) | None => row.target.spec,
+    }
+}
+
+/// Raises `goal` so that groups that may be loading, and are needed later, are kept.
+fn bounded(row: &Row, goal: u64) -> u64 {
+    let desired = row.role.desired;
+    let kept = if row.role.is_unscheduled {
+        desired.min(1)
+    } else {
+        desired
     };
-    wanted.max(desired.min(1)).min(row.target.spec)
+    goal.max(kept).min(row.target.spec)
+}
+
+/// Returns the target's counts as close to `goal` as availability allows.
+pub(super) fn towards(
+    rollout: &Rollout,
+    view: &View,
+    goal: impl Fn(&Row) -> u64,
+) -> Option<Vec<u64>> {
+    if view.rows.iter().all(|row| goal(row) == row.target.spec) {
+        return None;
+    }
+    let as_active = View::of_target(rollout);
+    let lowest = view.rows.iter().zip(drain::lowest_safe(&as_active));
+    let counts: Vec<u64> = lowest.map(|(row, lowest)| goal(row).max(lowest)).collect();
+    drain::is_safe(&as_active, &counts).then_some(counts)
 }

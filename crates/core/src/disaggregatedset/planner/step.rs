@@ -1,103 +1,153 @@
-//! The steps that one candidate offers (PLN-18 … PLN-20).
-
-use lws_api::disaggregatedset::DuringRollout;
+//! The steps that are possible for one choice of the active revision.
 
 use super::view::{Row, View};
 use super::{Kind, Rollout, Step, drain, growth, shrink};
 
-/// PLN-18: drain and growth within the budgets.
+/// Drains and grows within the budgets.
 pub(super) fn ordinary(rollout: &Rollout, active: Option<usize>) -> Option<Step> {
     let view = View::of(rollout, active);
     let old = drain::drained(&view);
-    let mut target = growth::within(&view, &growth::limits(&view, |row| row.role.surge));
-    let may_shrink = match rollout.policy {
-        DuringRollout::RolloutCoupled => false,
-        DuringRollout::AdvanceRollout => old == active_counts(&view),
-    };
-    if may_shrink && let Some(shrunk) = shrink::shrunk(rollout, &view) {
-        let above = view.rows.iter().map(shrink::is_above);
-        for ((count, goal), is_above) in target.iter_mut().zip(shrunk).zip(above) {
-            if is_above {
-                *count = goal;
+    let mut target = growth::within(&view, &growth::limits(&view));
+    let goal = |row: &Row| shrink::scaled_down(rollout.policy, row);
+    if old == active_counts(&view)
+        && let Some(shrunk) = shrink::towards(rollout, &view, goal)
+    {
+        for ((count, shrunk), row) in target.iter_mut().zip(shrunk).zip(&view.rows) {
+            if shrunk < row.target.spec {
+                *count = shrunk;
             }
         }
     }
     changed(&view, Kind::Ordinary, active, old, target)
 }
 
-/// PLN-19: a group above the budget for roles that cannot get their first one otherwise, or whose old ones do not serve. Asked when no ordinary step is
-/// left.
-pub(super) fn bootstrap(rollout: &Rollout, active: Option<usize>) -> Option<Step> {
-    let view = View::of(rollout, active);
-    let limits = growth::limits(&view, |row| row.role.surge);
-    let mut rows = view.rows.iter().zip(&limits);
-    if !rows.any(|(row, limit)| is_stuck(&view, row, *limit)) {
+/// Removes surplus groups of the target that block a rename.
+pub(super) fn trim(rollout: &Rollout, active: usize) -> Option<Step> {
+    let view = View::of(rollout, Some(active));
+    let target = shrink::towards(rollout, &view, |row| shrink::trimmed(&view, row))?;
+    changed(
+        &view,
+        Kind::Ordinary,
+        Some(active),
+        active_counts(&view),
+        target,
+    )
+}
+
+/// Drains one group ahead of the other roles to make room for a role that would bootstrap.
+///
+/// The budgets are the user's limits and the window is not, so the window gives way first.
+pub(super) fn release(rollout: &Rollout, active: usize) -> Option<Step> {
+    let grown = bootstrap(rollout, active)?.target;
+    let view = View::of(rollout, Some(active));
+    let rows = || {
+        view.rows
+            .iter()
+            .zip(&grown)
+            .map(|(row, count)| (row, *count > row.target.spec))
+    };
+    let is_successor_stuck = rows().any(|(row, is_stuck)| is_stuck && row.is_successor);
+    let old = rows().enumerate().find_map(|(index, (row, is_stuck))| {
+        let helps = is_stuck || (is_successor_stuck && row.replaced_size > 0);
+        let left = row.active.spec.checked_sub(1)?;
+        let mut old = active_counts(&view);
+        *old.get_mut(index)? = left;
+        (helps && (left > 0 || view.allows_outage) && drain::is_safe(&view, &old)).then_some(old)
+    })?;
+    changed(
+        &view,
+        Kind::Release,
+        Some(active),
+        old,
+        target_counts(&view),
+    )
+}
+
+/// Adds one group above `maxSurge` to the roles for which waiting would not help.
+pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
+    if rollout
+        .old
+        .iter()
+        .flatten()
+        .any(|share| share.groups.is_settling())
+    {
         return None;
     }
-    let widened = growth::limits(&view, one_more);
-    let rows = view.rows.iter().zip(limits).zip(widened);
-    let limits = rows.map(|((row, limit), widened)| {
-        if is_stuck(&view, row, limit) {
-            widened
-        } else {
-            limit
+    let view = View::of(rollout, Some(active));
+    // A target that lacks a role cannot serve, so only that role needs a group. Otherwise a
+    // group that is still starting may yet allow a drain.
+    let is_ready = |row: &Row| row.target.committed >= row.target.spec.max(row.role.desired.min(1));
+    let is_target_ready = view.rows.iter().all(is_ready);
+    let mut limits = growth::limits(&view);
+    for (row, limit) in view.rows.iter().zip(&mut limits) {
+        if limit.hard == row.target.spec && (row.target.spec == 0 || is_target_ready) {
+            limit.hard += 1;
         }
-    });
-    let target = growth::within(&view, &limits.collect::<Vec<_>>());
-    let old = active_counts(&view);
-    changed(&view, Kind::Bootstrap, active, old, target)
+    }
+    let target = growth::within(&view, &limits);
+    changed(
+        &view,
+        Kind::Bootstrap,
+        Some(active),
+        active_counts(&view),
+        target,
+    )
 }
 
-/// A role that needs a group, has none yet (or holds up a larger target), and that the budget forbids to grow.
-fn is_stuck(view: &View, row: &Row, limit: growth::Limit) -> bool {
-    let has = row.target;
-    // D-L1: the whole target serves, and old groups that do not hold it up: a drain may take others of their revision (PLN-13).
-    let has_broken = view.rows.iter().any(|row| row.old_unready > 0)
-        && view
-            .rows
-            .iter()
-            .all(|row| row.target.committed >= row.target.spec);
-    let is_full = match view.policy {
-        DuringRollout::RolloutCoupled => false,
-        DuringRollout::AdvanceRollout => row.all_spec() == row.ceiling(),
-    };
-    let holds_up = (has_broken || is_full) && has.committed >= has.spec;
-    row.role.surge + row.role.unavailable > 0
-        && limit.phase > has.spec
-        && limit.hard == has.spec
-        && (has.spec == 0 || holds_up)
-}
-
-/// PLN-19: the surge that lets one group more in.
-fn one_more(row: &Row) -> u64 {
-    let over = row.all_spec().saturating_sub(row.surge_base);
-    row.role.surge.max(over) + 1
-}
-
-/// PLN-20: one group of availability given up, where the groups above the ceiling take the room that the target's pods wait for. Asked when
-/// nothing else is left.
+/// Gives up one group of availability when groups above `maxSurge` cannot be scheduled.
 pub(super) fn fallback(rollout: &Rollout, active: usize) -> Option<Step> {
     let mut view = View::of(rollout, Some(active));
     lower_floors(&mut view);
     let old = drain::drained(&view);
-    let mut pairs = view.rows.iter().zip(&old);
-    if !pairs.any(|(row, count)| makes_room(row, *count)) {
+    if !makes_room(&view, &old) {
         return None;
     }
-    let target = view.rows.iter().map(|row| row.target.spec).collect();
-    changed(&view, Kind::Fallback, Some(active), old, target)
+    changed(
+        &view,
+        Kind::Fallback,
+        Some(active),
+        old,
+        target_counts(&view),
+    )
 }
 
-/// PLN-20: floors above 1 give way by one.
+/// Lowers the floors for a fallback. Serving stops only if a role's budget covers all its groups.
 pub(super) fn lower_floors(view: &mut View) {
-    for row in view.rows.iter_mut().filter(|row| row.floor > 1) {
-        row.floor -= 1;
+    let covers_role =
+        |row: &Row| row.active.spec > 0 && (1..=row.role.unavailable).contains(&row.replaced_size);
+    let is_serving = view.rename.is_some_and(|rename| rename.is_serving());
+    if !view.allows_outage && view.rows.iter().any(covers_role) {
+        view.allows_outage = true;
+        return;
+    }
+    for row in &mut view.rows {
+        let lowest = u64::from(!is_serving || row.replaced_size == 0);
+        if row.floor > lowest {
+            row.floor -= 1;
+        }
     }
 }
 
-/// PLN-20: the count drains a role above its ceiling whose pods find no room.
-pub(super) fn makes_room(row: &Row, count: u64) -> bool {
-    row.role.is_unschedulable && row.all_spec() > row.ceiling() && count < row.active.spec
+/// Checks whether draining to `counts` frees capacity for unschedulable groups above `maxSurge`.
+pub(super) fn makes_room(view: &View, counts: &[u64]) -> bool {
+    let rows = || view.rows.iter();
+    let allowed: u64 = rows().map(|row| row.role.desired + row.role.surge).sum();
+    let is_rename_stuck = rows().any(|row| row.role.is_unschedulable)
+        && rows().map(Row::all_spec).sum::<u64>() > allowed;
+    let mut drained = rows()
+        .zip(counts)
+        .filter(|(row, count)| **count < row.active.spec);
+    drained.any(|(row, _)| {
+        if row.replaced_size > 0 {
+            is_rename_stuck && row.role.unavailable > 0
+        } else {
+            row.role.is_unschedulable && row.all_spec() > row.ceiling()
+        }
+    })
+}
+
+fn target_counts(view: &View) -> Vec<u64> {
+    view.rows.iter().map(|row| row.target.spec).collect()
 }
 
 fn active_counts(view: &View) -> Vec<u64> {

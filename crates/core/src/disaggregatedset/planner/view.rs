@@ -1,274 +1,272 @@
-//! What one candidate sees (PLN-1 … PLN-7): per role the groups that are there, those that replace them, and the floor.
+//! Derives the per-role sums, floors and ceilings that apply while one old revision drains.
 
-use lws_api::disaggregatedset::DuringRollout;
+use lws_api::disaggregatedset::ScaleDownPolicy;
 
-use super::window::{Progress, Window};
+use super::rename::Rename;
 use super::{Groups, Role, Rollout, Share};
 
-/// A revision with an entry for every plan role.
-#[derive(Clone, Debug, Default)]
+/// A revision with an entry for every role.
+#[derive(Clone, Debug)]
 pub(super) struct Revision {
-    /// Intended sizes; a role is required where this is above 0.
+    /// Intended sizes. The revision requires the roles whose size is above 0.
     pub baselines: Vec<u64>,
-    /// Its groups.
+    /// Current groups.
     pub groups: Vec<Groups>,
 }
 
 impl Revision {
     fn old(shares: &[Share], roles: usize) -> Self {
-        let shares = padded(shares, roles);
-        Self {
-            baselines: shares.iter().map(|share| share.baseline()).collect(),
-            groups: shares.iter().map(|share| share.groups).collect(),
-        }
-    }
-
-    fn empty(roles: usize) -> Self {
-        Self {
-            baselines: vec![0; roles],
-            groups: vec![Groups::default(); roles],
-        }
+        let shares = (0..roles).map(|role| shares.get(role).copied().unwrap_or_default());
+        let (baselines, groups) = shares.map(|share| (share.baseline(), share.groups)).unzip();
+        Self { baselines, groups }
     }
 
     fn has_replicas(&self) -> bool {
         self.groups.iter().any(|groups| groups.spec > 0)
     }
 
-    /// PLN-1: every required role has some, and one is required.
-    fn is_full(&self, count: fn(&Groups) -> u64) -> bool {
-        let has_some = |(groups, _): (&Groups, &u64)| count(groups) > 0;
+    /// Returns the counts, or zeros if a required role has none: such a revision cannot serve.
+    pub fn usable(&self, count: fn(&Groups) -> u64) -> impl Iterator<Item = u64> {
         let required = self.groups.iter().zip(&self.baselines);
         let mut required = required.filter(|(_, size)| **size > 0).peekable();
-        required.peek().is_some() && required.all(has_some)
+        let serves = required.peek().is_some() && required.all(|(groups, _)| count(groups) > 0);
+        self.groups
+            .iter()
+            .map(move |groups| u64::from(serves) * count(groups))
     }
 
-    /// PLN-2 `use`: the counts if every required role has some, so that one ready role of an incomplete revision authorises nothing.
-    fn usable(&self, count: fn(&Groups) -> u64) -> impl Iterator<Item = u64> {
-        self.if_full(count, count)
-    }
-
-    /// PLN-2 `str`: the counts if every required role has replicas.
-    fn standing(&self, count: fn(&Groups) -> u64) -> impl Iterator<Item = u64> {
-        self.if_full(spec, count)
-    }
-
-    fn if_full(
-        &self,
-        full: fn(&Groups) -> u64,
-        count: fn(&Groups) -> u64,
-    ) -> impl Iterator<Item = u64> {
-        let factor = u64::from(self.is_full(full));
-        self.groups.iter().map(move |groups| factor * count(groups))
+    /// Checks whether the target both drops a role of this revision and adds another one.
+    pub fn is_renamed(&self, roles: &[Role]) -> bool {
+        let sizes = || roles.iter().zip(&self.baselines);
+        self.has_replicas()
+            && sizes().any(|(role, size)| *size > 0 && role.desired == 0)
+            && sizes().any(|(role, size)| *size == 0 && role.desired > 0)
     }
 }
 
-fn spec(groups: &Groups) -> u64 {
-    groups.spec
+impl Rollout {
+    pub(super) fn old_revisions(&self) -> Vec<Revision> {
+        let old = self.old.iter();
+        old.map(|shares| Revision::old(shares, self.roles.len()))
+            .collect()
+    }
+
+    pub(super) fn target_revision(&self) -> Revision {
+        Revision {
+            baselines: self.roles.iter().map(|role| role.desired).collect(),
+            groups: self.roles.iter().map(|role| role.target).collect(),
+        }
+    }
 }
 
-fn unready(groups: &Groups) -> u64 {
-    groups.unready
-}
-
-fn raw(groups: &Groups) -> u64 {
-    groups.raw
-}
-
-fn committed(groups: &Groups) -> u64 {
-    groups.committed
-}
-
-fn padded<T: Copy + Default>(values: &[T], length: usize) -> Vec<T> {
-    let missing = std::iter::repeat_n(T::default(), length);
-    values.iter().copied().chain(missing).take(length).collect()
-}
-
-/// One plan role. The letters are those of section 9.
+/// One role. The *active* revision is the one to drain; the other old ones are *parked*.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Row {
-    /// `d`, `s`, `u`.
+    /// Desired size and budget.
     pub role: Role,
-    /// `I`: size of the active revision; above 0 the role is required there.
+    /// Intended size in the active revision.
     pub baseline: u64,
-    /// `O`: groups of the active revision.
+    /// Groups of the active revision.
     pub active: Groups,
-    /// `N`: groups of the target.
+    /// Groups of the target.
     pub target: Groups,
-    /// `OS`: wanted groups of all old revisions.
+    /// Replicas of all old revisions.
     pub old_spec: u64,
-    /// Wanted groups of all old revisions that do not serve.
-    pub old_unready: u64,
-    /// `Ou`.
+    /// Committed serving groups of the active revision.
     pub active_usable: u64,
-    /// `Pu`.
+    /// Committed serving groups of the parked revisions.
     pub parked_usable: u64,
-    /// `Nu`.
+    /// Committed serving groups of the target.
     pub target_usable: u64,
-    /// `W`.
+    /// Serving groups of all revisions, including those that are terminating.
     pub observed: u64,
-    /// `r`.
+    /// Committed groups outside the active revision, whether or not their revision serves.
     pub own_replacement: u64,
-    /// `w`.
+    /// Ready groups of all revisions, whether or not their revision serves.
     pub own_observed: u64,
-    /// `B`: availability baseline.
-    pub serving_size: u64,
-    /// PLN-7: nothing of the target replaces this role one to one.
-    pub is_protected: bool,
-    /// `S`: surge baseline.
+    /// Largest intended size among the old revisions that have replicas.
+    pub old_size: u64,
+    /// Intended size of a role that a rename replaces; 0 for other roles.
+    pub replaced_size: u64,
+    /// Replicas that a rename has yet to drain.
+    pub replaced_spec: u64,
+    /// The role is a new name in a rename.
+    pub is_successor: bool,
+    /// The size that `maxSurge` is added to.
     pub surge_base: u64,
-    /// `V`: groups that nothing has replaced yet.
-    pub unreplaced: u64,
-    /// `F`: groups that have to stay available.
+    /// Groups that must stay available.
     pub floor: u64,
 }
 
 impl Row {
-    /// `R`: usable groups that are not the active revision's.
+    /// Returns the serving groups outside the active revision.
     pub fn replacement(&self) -> u64 {
         self.parked_usable + self.target_usable
     }
 
-    /// All wanted groups of the role.
+    /// Returns the replicas of all revisions.
     pub fn all_spec(&self) -> u64 {
         self.old_spec + self.target.spec
     }
 
-    /// `S + s`: groups that may exist.
+    /// Returns the most replicas that the budget allows over all revisions.
     pub fn ceiling(&self) -> u64 {
         self.surge_base + self.role.surge
     }
 }
 
-/// All roles as one candidate sees them.
+/// All roles, for one choice of the active revision.
 #[derive(Clone, Debug)]
 pub(super) struct View {
-    /// One per plan role.
+    /// One per role.
     pub rows: Vec<Row>,
-    /// How changes of the target are taken.
-    pub policy: DuringRollout,
+    /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
+    pub allows_outage: bool,
+    /// Replicas above a role's ceiling may drain ahead of the other roles.
+    releases_excess: bool,
+    /// Set while new roles replace removed ones.
+    pub rename: Option<Rename>,
 }
 
 impl View {
-    /// One old revision is active, the others are parked (9.1); without an active one the target only converges (ROL-10).
+    /// Builds the view for draining the old revision at index `active`, or none.
     pub fn of(rollout: &Rollout, active: Option<usize>) -> Self {
-        let roles = &rollout.roles;
-        let mut parked = old_revisions(rollout);
+        let mut parked = rollout.old_revisions();
         let active = active.filter(|index| *index < parked.len()).map_or_else(
-            || Revision::empty(roles.len()),
+            || Revision::old(&[], rollout.roles.len()),
             |index| parked.remove(index),
         );
-        let mut view = Self::split(rollout, &active, &parked, &target(rollout));
-        view.protect_the_unreplaced(parked.iter().chain([&active]));
-        view.set_floors();
-        view
-    }
-
-    /// PLN-22: the target is the revision to reduce, all old ones are parked, and nothing follows it.
-    pub fn of_target(rollout: &Rollout) -> Self {
-        let parked = old_revisions(rollout);
-        let nothing = Revision::empty(rollout.roles.len());
-        let mut view = Self::split(rollout, &target(rollout), &parked, &nothing);
-        for row in &mut view.rows {
-            row.floor = row.role.desired.saturating_sub(row.role.unavailable);
-        }
-        view
-    }
-
-    /// PLN-3, PLN-4.
-    fn split(rollout: &Rollout, active: &Revision, parked: &[Revision], target: &Revision) -> Self {
-        let rows = rollout.roles.iter().map(|role| Row {
-            role: *role,
-            ..Row::default()
-        });
-        let mut view = Self {
-            rows: rows.collect(),
-            policy: rollout.policy,
-        };
-        for (row, groups) in view.rows.iter_mut().zip(&active.groups) {
-            row.active = *groups;
-        }
-        for (row, groups) in view.rows.iter_mut().zip(&target.groups) {
-            row.target = *groups;
-        }
-        view.add(|row| &mut row.baseline, active.baselines.iter().copied());
-        view.add(|row| &mut row.active_usable, active.usable(committed));
-        view.add(|row| &mut row.target_usable, target.usable(committed));
-        view.add(|row| &mut row.own_replacement, target.standing(committed));
-        for revision in parked {
-            view.add(|row| &mut row.parked_usable, revision.usable(committed));
-            view.add(|row| &mut row.own_replacement, revision.standing(committed));
-        }
-        for revision in parked.iter().chain([active]) {
-            view.add(|row| &mut row.old_spec, revision.groups.iter().map(spec));
-            view.add(
-                |row| &mut row.old_unready,
-                revision.groups.iter().map(unready),
-            );
-        }
-        for revision in parked.iter().chain([active, target]) {
-            view.add(|row| &mut row.observed, revision.usable(raw));
-            view.add(|row| &mut row.own_observed, revision.standing(raw));
-        }
-        for row in &mut view.rows {
-            row.surge_base = match rollout.policy {
-                DuringRollout::RolloutCoupled => row.baseline.max(row.role.desired),
-                DuringRollout::AdvanceRollout => row.role.desired,
-            };
-        }
-        view
-    }
-
-    fn add(&mut self, field: fn(&mut Row) -> &mut u64, counts: impl Iterator<Item = u64>) {
-        for (row, count) in self.rows.iter_mut().zip(counts) {
-            *field(row) += count;
-        }
-    }
-
-    /// `B`, PLN-6, PLN-7.
-    fn protect_the_unreplaced<'a>(&mut self, old: impl Iterator<Item = &'a Revision>) {
-        for revision in old.filter(|revision| revision.has_replicas()) {
-            let has_no_successor = |(row, size): (&Row, &u64)| *size == 0 || row.role.desired == 0;
-            let mut roles = self.rows.iter().zip(&revision.baselines);
-            let is_disjoint = roles.all(has_no_successor);
-            for (row, size) in self.rows.iter_mut().zip(&revision.baselines) {
-                row.serving_size = row.serving_size.max(*size);
-                row.is_protected |= is_disjoint && *size > 0;
+        let mut view = Self::sum(rollout, &active, &parked, &rollout.target_revision());
+        view.allows_outage = view
+            .rows
+            .iter()
+            .any(|row| row.baseline > 0 && row.role.allows_outage());
+        view.set_ceilings(rollout.policy);
+        let old = parked.iter().chain([&active]);
+        let renamed = old.filter(|revision| revision.is_renamed(&rollout.roles));
+        view.rename = Rename::detect(&mut view.rows, renamed);
+        if let Some(rename) = view.rename.filter(|_| active.is_renamed(&rollout.roles)) {
+            for row in view.rows.iter_mut().filter(|row| row.replaced_size > 0) {
+                row.floor = rename.floor(row);
             }
         }
-        let replaced = self.rows.iter();
-        let replaced = Window::over(replaced.map(|row| (row.role.desired, row.target_usable)));
-        let Some(Progress { done, of }) = replaced.map(|window| window.least) else {
-            return;
+        view
+    }
+
+    /// Builds the view for shrinking the target, with all old revisions parked.
+    pub fn of_target(rollout: &Rollout) -> Self {
+        let nothing = Revision::old(&[], rollout.roles.len());
+        let parked = rollout.old_revisions();
+        let mut view = Self::sum(rollout, &rollout.target_revision(), &parked, &nothing);
+        let forward = Self::of(rollout, None).rows;
+        for (row, successor) in view.rows.iter_mut().zip(&forward) {
+            if successor.is_successor {
+                row.floor = row.floor.max(Rename::successor_floor(successor, &forward));
+            }
+        }
+        view
+    }
+
+    /// Returns how many groups of a role may drain regardless of the other roles' progress.
+    pub fn excess(&self, row: &Row) -> u64 {
+        if self.releases_excess && row.role.desired > 0 {
+            row.all_spec().saturating_sub(row.ceiling())
+        } else {
+            0
+        }
+    }
+
+    fn sum(rollout: &Rollout, active: &Revision, parked: &[Revision], target: &Revision) -> Self {
+        let raw = |groups: &Groups| groups.raw;
+        let committed = |groups: &Groups| groups.committed;
+        let groups = active.groups.iter().zip(&target.groups);
+        let rows = rollout
+            .roles
+            .iter()
+            .zip(groups)
+            .map(|(role, (active, target))| Row {
+                role: *role,
+                active: *active,
+                target: *target,
+                floor: role.desired.saturating_sub(role.unavailable),
+                ..Row::default()
+            });
+        let mut rows: Vec<Row> = rows.collect();
+        let sizes = active.baselines.iter().zip(active.usable(committed));
+        for (row, (baseline, usable)) in rows.iter_mut().zip(sizes) {
+            row.baseline = *baseline;
+            row.active_usable = usable;
+        }
+        for revision in parked
+            .iter()
+            .chain([active])
+            .filter(|old| old.has_replicas())
+        {
+            for ((row, groups), size) in rows
+                .iter_mut()
+                .zip(&revision.groups)
+                .zip(&revision.baselines)
+            {
+                row.old_spec += groups.spec;
+                row.old_size = row.old_size.max(*size);
+            }
+        }
+        let mut add = |field: fn(&mut Row) -> &mut u64, of: &Revision, counts: Vec<u64>| {
+            // A removed role counts only in revisions in which a successor replaces it.
+            let is_renamed = of.is_renamed(&rollout.roles);
+            for (row, count) in rows.iter_mut().zip(counts) {
+                if row.role.desired > 0 || is_renamed {
+                    *field(row) += count;
+                }
+            }
         };
-        for row in self.rows.iter_mut().filter(|row| row.is_protected) {
-            row.unreplaced = row.serving_size - row.serving_size * done.min(of) / of;
+        add(
+            |row| &mut row.target_usable,
+            target,
+            target.usable(committed).collect(),
+        );
+        for of in parked {
+            add(
+                |row| &mut row.parked_usable,
+                of,
+                of.usable(committed).collect(),
+            );
+        }
+        for of in parked.iter().chain([target]) {
+            add(
+                |row| &mut row.own_replacement,
+                of,
+                of.groups.iter().map(committed).collect(),
+            );
+        }
+        for of in parked.iter().chain([active, target]) {
+            add(|row| &mut row.observed, of, of.usable(raw).collect());
+            add(
+                |row| &mut row.own_observed,
+                of,
+                of.groups.iter().map(raw).collect(),
+            );
+        }
+        Self {
+            rows,
+            allows_outage: false,
+            releases_excess: false,
+            rename: None,
         }
     }
 
-    /// PLN-5.
-    fn set_floors(&mut self) {
+    fn set_ceilings(&mut self, policy: ScaleDownPolicy) {
+        let is_immediate = policy == ScaleDownPolicy::Immediate;
+        let grows = self.rows.iter().any(|row| row.role.desired > row.old_size);
+        self.releases_excess = is_immediate || grows;
         for row in &mut self.rows {
-            let desired = row.role.desired;
-            let serving = match self.policy {
-                DuringRollout::RolloutCoupled => row.serving_size.min(desired),
-                DuringRollout::AdvanceRollout => desired,
+            // Without surge the cluster may be full, and then the role that grows needs the
+            // capacity of the role that shrinks.
+            row.surge_base = if is_immediate || (grows && row.role.surge == 0) {
+                row.role.desired
+            } else {
+                row.baseline.max(row.role.desired)
             };
-            row.floor = serving
-                .max(row.unreplaced)
-                .saturating_sub(row.role.unavailable);
         }
-    }
-}
-
-fn old_revisions(rollout: &Rollout) -> Vec<Revision> {
-    let roles = rollout.roles.len();
-    let old = rollout.old.iter();
-    old.map(|shares| Revision::old(shares, roles)).collect()
-}
-
-fn target(rollout: &Rollout) -> Revision {
-    Revision {
-        baselines: rollout.roles.iter().map(|role| role.desired).collect(),
-        groups: rollout.roles.iter().map(|role| role.target).collect(),
     }
 }

@@ -118,6 +118,41 @@ fn dsr_rdy_1_rdy_4_rdy_5_table() {
 }
 
 #[test]
+fn unready_tail_follows_the_scale_down_order_of_the_identity() {
+    for (leaders, ordinal, hash) in [("RRR", 0, 0), ("RRr", 1, 1), ("rRR", 0, 1), ("rR", 1, 2)] {
+        let world = World::new(3, 3).leaders(leaders);
+        let seen = observe(&world.child, &world.cache).unwrap();
+        let tails = [GroupIdentity::Ordinal, GroupIdentity::Hash].map(|of| seen.unready_tail(of));
+        assert_eq!(tails, [ordinal, hash], "{leaders}");
+    }
+}
+
+#[test]
+fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
+    for (replicas, last_pod, expected) in [
+        (2, json!({}), true),
+        (3, json!({}), false),
+        (2, json!({"spec": {"nodeName": "n"}}), false),
+        (2, json!({"status": {"phase": "Failed"}}), false),
+        (
+            2,
+            json!({"metadata": {"annotations": {annotation::SIZE: "2"}}}),
+            false,
+        ),
+        (
+            2,
+            json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
+            false,
+        ),
+    ] {
+        let mut world = World::new(replicas, replicas).leaders("r");
+        world.add_pod("c-1", "leaders", false, last_pod.clone());
+        let seen = observe(&world.child, &world.cache).unwrap();
+        assert_eq!(seen.is_unscheduled(), expected, "{replicas}, {last_pod}");
+    }
+}
+
+#[test]
 fn dsr_rdy_5_every_reason_why_nothing_is_acknowledged() {
     let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let behind = json!({"status": {"observedGeneration": 2}});

@@ -107,9 +107,9 @@ fn ds_api_4_effective_budget() {
         (both(json!("25%"), json!("25%")), 4, (1, 1)),
         (both(json!("25%"), json!("25%")), 2, (1, 0)),
         (both(json!("25%"), json!("25%")), 10, (3, 2)),
-        (both(json!("0%"), json!("10%")), 5, (1, 0)),
-        (both(json!("50%"), json!(0)), 0, (1, 0)),
-        (both(json!("many"), json!(-3)), 4, (1, 0)),
+        (both(json!("0%"), json!("10%")), 5, (0, 1)),
+        (both(json!("50%"), json!(0)), 0, (0, 1)),
+        (both(json!("many"), json!(-3)), 4, (0, 1)),
     ] {
         let spec = json!({"rolloutStrategy": {"rollingUpdateConfiguration": limits}});
         let spec: LeaderWorkerSetSpec = serde_json::from_value(spec).unwrap();
@@ -133,4 +133,28 @@ fn dsr_srl_2_each_sub_role_has_the_budget_of_its_role_for_its_own_size() {
         .map(|leaf| (leaf.budget.surge, leaf.budget.unavailable))
         .collect();
     assert_eq!(budgets, [(3, 2), (1, 0)]);
+}
+
+#[test]
+fn sub_role_inherits_each_limit_separately() {
+    for (surge, unavailable, sub_role, expected) in [
+        (0, json!(1), json!({"replicas": 4, "maxSurge": 1}), (1, 1)),
+        (1, json!(1), json!({"replicas": 4, "maxSurge": 0}), (0, 1)),
+        (
+            1,
+            json!(0),
+            json!({"replicas": 3, "maxUnavailable": "50%"}),
+            (1, 1),
+        ),
+        (0, json!("25%"), json!({"replicas": 2}), (0, 1)),
+    ] {
+        let limits = json!({"maxSurge": surge, "maxUnavailable": unavailable});
+        let spec = spec(json!([{
+            "name": "m",
+            "subRoles": [{"name": "other"}, sub_role],
+            "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": limits}},
+        }]));
+        let budget = targets(&spec, &wanted(&spec, |_| None)).unwrap()[0].leaves[1].budget;
+        assert_eq!((budget.surge, budget.unavailable), expected, "{sub_role}");
+    }
 }

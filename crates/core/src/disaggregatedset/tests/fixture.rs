@@ -12,8 +12,10 @@ use serde_json::{Value, json};
 use crate::build::child_set::{ChildSet, child_set};
 use crate::disaggregatedset::Snapshot;
 use crate::disaggregatedset::children::{Child, Children};
+use crate::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::disaggregatedset::readiness::Group;
 use crate::disaggregatedset::revision::Target;
+use crate::disaggregatedset::targets::{targets, wanted};
 use crate::model::{Ds, Lws, Pod, RoleScaler, wire};
 
 /// A DisaggregatedSet whose revisions are of our making.
@@ -185,6 +187,21 @@ pub(crate) fn patched_scaler(scaler: &RoleScaler, patch: Value) -> Arc<RoleScale
     scaler_object(&scaler.key().name, object)
 }
 
+/// Adds the annotation that the first reconcile writes.
+fn with_recorded_budgets(mut set: Ds, children: &Children) -> Ds {
+    let roles = targets(&set.spec, &wanted(&set.spec, |_| Some(1))).unwrap_or_default();
+    if let Some(value) = MaxUnavailable::update(&set, &roles, children) {
+        let mut annotations = json!({ds_annotation::REVISION_HASH_VERSION: null});
+        for (key, value) in set.meta.annotations.iter() {
+            annotations[key] = json!(value);
+        }
+        annotations[ds_annotation::MAX_UNAVAILABLE] = json!(value);
+        let patch = json!({"metadata": {"annotations": annotations}});
+        set.meta.annotations = ds_with("", json!({}), patch).meta.annotations;
+    }
+    set
+}
+
 /// A snapshot of `set` with these children.
 pub(crate) fn snapshot(set: Ds, children: Vec<Child>) -> Snapshot {
     let children = Children {
@@ -192,6 +209,7 @@ pub(crate) fn snapshot(set: Ds, children: Vec<Child>) -> Snapshot {
         without_slice: Vec::new(),
     };
     let target = Target::of(&set, &children);
+    let set = with_recorded_budgets(set, &children);
     Snapshot {
         set: Arc::new(set),
         children,

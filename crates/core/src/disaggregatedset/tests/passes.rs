@@ -442,9 +442,12 @@ fn dsr_rol_12_a_step_is_written_with_its_events() {
     let plan = planned(&rolling(&set, [(1, 0), (2, 0)]));
     assert_eq!(
         verbs(&plan.plan.steps),
-        ["patch LeaderWorkerSet nginx-disagg-0-old-decode"]
+        [
+            "patch LeaderWorkerSet nginx-disagg-0-old-prefill",
+            "patch LeaderWorkerSet nginx-disagg-0-old-decode"
+        ]
     );
-    assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 1);
+    assert_eq!(body(&plan.plan.steps[1])["spec"]["replicas"], 1);
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalingDown");
     assert_eq!(plan.plan.steps[0].if_failed, IfFailed::LeavePart);
 }
@@ -536,7 +539,7 @@ fn dsr_ows_4_percentages_of_a_role_that_is_gone_become_numbers_too() {
     assert_eq!(spec["replicas"], 1, "a quarter of that is no group");
     assert_eq!(
         spec["rolloutStrategy"]["rollingUpdateConfiguration"],
-        json!({"maxSurge": 1, "maxUnavailable": 0})
+        json!({"maxSurge": 0, "maxUnavailable": 1})
     );
 }
 

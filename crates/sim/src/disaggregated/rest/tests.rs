@@ -76,10 +76,10 @@ fn scaled_to_nothing(policy: &'static str, image: &str, old: i64) -> Scene {
 #[test]
 fn d_l1_broken_groups_that_rol_5_keeps_stop_a_rollout() {
     for (policy, image, old, found) in [
-        ("RolloutCoupled", BROKEN, 1, None),
-        ("AdvanceRollout", BROKEN, 1, Some("D-L1")),
-        ("RolloutCoupled", BROKEN, 0, Some("D-L1")),
-        ("RolloutCoupled", "v2", 1, Some("D-L1")),
+        ("Deferred", BROKEN, 1, None),
+        ("Immediate", BROKEN, 1, Some("D-L1")),
+        ("Deferred", BROKEN, 0, Some("D-L1")),
+        ("Deferred", "v2", 1, Some("D-L1")),
     ] {
         let scene = scaled_to_nothing(policy, image, old);
         assert_eq!(

@@ -8,26 +8,8 @@ fn plain(sizes: &str, budget: (u64, u64)) -> Slice {
 }
 
 #[test]
-fn dsr_m01_more_are_wanted_when_coupled() {
-    plain("2/4", (1, 0)).follows(
-        "
-        0 | 2/4 | 0/0 | start
-        1 | 2/4 | 1/1 | ordinary, active A
-        2 | 1/3 | 1/1 | ordinary, active A
-        3 | 1/3 | 2/2 | ordinary, active A
-        4 | 1/2 | 2/3 | desired becomes 3/6; ordinary, active A
-        5 | 1/1 | 3/4 | ordinary, active A
-        6 | 0/0 | 3/5 | ordinary, active A
-        7 | 0/0 | 3/6 | grow-only
-        8 | 0/0 | 3/6 | complete
-        ",
-    );
-}
-
-#[test]
-fn dsr_m02_more_are_wanted_when_advancing() {
-    plain("2/4", (1, 0)).advancing().follows(
-        "
+fn scale_up_raises_the_floor_under_both_policies() {
+    let steps = "
         0 | 2/4 | 0/0 | start
         1 | 2/4 | 1/1 | ordinary, active A
         2 | 1/3 | 1/1 | ordinary, active A
@@ -40,8 +22,9 @@ fn dsr_m02_more_are_wanted_when_advancing() {
         9 | 1/1 | 3/6 | ordinary, active A
         10 | 0/0 | 3/6 | ordinary, active A
         11 | 0/0 | 3/6 | complete
-        ",
-    );
+        ";
+    plain("2/4", (1, 0)).follows(steps);
+    plain("2/4", (1, 0)).advancing().follows(steps);
 }
 
 #[test]
@@ -215,19 +198,22 @@ fn dsr_m08_second_change_while_the_first_never_became_ready() {
 }
 
 #[test]
-fn dsr_m10_second_change_with_other_sizes() {
+fn second_change_with_other_sizes() {
     Slice::new("5/2", (1, 0))
         .old("B", "3/3", "2/2")
         .old("A", "3/3", "2/2")
         .follows(
             "
         0 | 2/2 | 2/2 | 0/0 | start
-        1 | 2/2 | 1/1 | 1/0 | ordinary, active B
-        2 | 2/2 | 1/1 | 2/1 | ordinary, active B
-        3 | 2/2 | 0/0 | 3/1 | ordinary, active B
-        4 | 1/1 | - | 4/2 | ordinary, active A
-        5 | 0/0 | - | 5/2 | ordinary, active A
-        6 | 0/0 | - | 5/2 | complete
+        1 | 2/2 | 2/1 | 1/0 | ordinary
+        2 | 2/2 | 2/1 | 2/1 | ordinary
+        3 | 2/2 | 1/1 | 2/1 | ordinary
+        4 | 2/2 | 1/1 | 3/1 | ordinary
+        5 | 2/2 | 0/0 | 3/1 | ordinary
+        6 | 2/1 | - | 4/2 | ordinary
+        7 | 1/1 | - | 4/2 | ordinary
+        8 | 1/1 | - | 5/2 | ordinary
+        9 | 0/0 | - | 5/2 | ordinary
         ",
         );
 }

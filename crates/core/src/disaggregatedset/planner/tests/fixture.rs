@@ -14,7 +14,7 @@ pub struct Old {
 /// One slice; every issued group is Ready at the next observation unless its revision never is.
 #[derive(Clone, Debug)]
 pub struct Slice {
-    pub policy: DuringRollout,
+    pub policy: ScaleDownPolicy,
     pub desired: Vec<u64>,
     pub budgets: Vec<(u64, u64)>,
     /// Positions of roles whose replicas come from a scaler.
@@ -41,7 +41,7 @@ impl Slice {
     pub fn new(desired: &str, budget: (u64, u64)) -> Self {
         let desired = counts(desired);
         Self {
-            policy: DuringRollout::RolloutCoupled,
+            policy: ScaleDownPolicy::Deferred,
             budgets: vec![budget; desired.len()],
             external: Vec::new(),
             target: vec![0; desired.len()],
@@ -51,7 +51,7 @@ impl Slice {
     }
 
     pub fn advancing(self) -> Self {
-        let policy = DuringRollout::AdvanceRollout;
+        let policy = ScaleDownPolicy::Immediate;
         Self { policy, ..self }
     }
 
@@ -98,7 +98,7 @@ impl Slice {
             spec,
             raw: spec,
             committed: spec,
-            unready: 0,
+            ..Groups::default()
         };
         let shares = |old: &Old| {
             let share = |(initial, spec): (&u64, &u64)| Share {
@@ -120,6 +120,7 @@ impl Slice {
             surge: self.budgets[index].0,
             unavailable: self.budgets[index].1,
             is_unschedulable: false,
+            is_unscheduled: false,
             target: ready(self.target[index]),
         };
         Rollout {
@@ -132,10 +133,10 @@ impl Slice {
     fn wanted(&self, role: usize) -> u64 {
         let old_spec = self.old.iter().flatten().map(|old| old.spec[role]).sum();
         match self.policy {
-            DuringRollout::RolloutCoupled if self.external.contains(&role) => {
+            ScaleDownPolicy::Deferred if self.external.contains(&role) => {
                 wanted_beside_old(self.desired[role], self.target[role], old_spec)
             }
-            DuringRollout::RolloutCoupled | DuringRollout::AdvanceRollout => self.desired[role],
+            ScaleDownPolicy::Deferred | ScaleDownPolicy::Immediate => self.desired[role],
         }
     }
 
@@ -162,6 +163,7 @@ impl Slice {
                     (Kind::GrowOnly, _) => "grow-only",
                     (Kind::Ordinary, Some(_)) => "ordinary",
                     (Kind::Ordinary, None) => "target ordinary",
+                    (Kind::Release, _) => "release",
                     (Kind::Bootstrap, _) => "bootstrap",
                     (Kind::Fallback, _) => "fallback",
                 };

@@ -6,11 +6,12 @@ use super::fixture::counts;
 /// One role list as it is seen at a time.
 #[derive(Clone)]
 struct Seen {
-    policy: DuringRollout,
+    policy: ScaleDownPolicy,
     sizes: &'static str,
     baseline: &'static str,
     budgets: Vec<(u64, u64)>,
     unschedulable: &'static [usize],
+    is_unscheduled: bool,
     old: (&'static str, &'static str, &'static str),
     target: (&'static str, &'static str, &'static str),
 }
@@ -23,11 +24,12 @@ fn seen(
     target: (&'static str, &'static str, &'static str),
 ) -> Seen {
     Seen {
-        policy: DuringRollout::RolloutCoupled,
+        policy: ScaleDownPolicy::Deferred,
         sizes,
         baseline: sizes,
         budgets: vec![budget; counts(sizes).len()],
         unschedulable: &[],
+        is_unscheduled: false,
         old,
         target,
     }
@@ -55,6 +57,7 @@ fn groups((spec, raw, committed): (&str, &str, &str)) -> Vec<Groups> {
         raw,
         committed,
         unready: spec.saturating_sub(committed),
+        unready_tail: 0,
     });
     groups.collect()
 }
@@ -73,6 +76,7 @@ impl Seen {
             surge: budget.0,
             unavailable: budget.1,
             is_unschedulable: self.unschedulable.contains(&index),
+            is_unscheduled: self.is_unscheduled,
             target,
         });
         let shares = counts(self.baseline).into_iter().zip(groups(self.old));
@@ -163,8 +167,8 @@ fn dsr_10_6_a_partial_write_is_caught_up() {
 }
 
 #[test]
-fn dsr_10_6_an_incomplete_revision_goes_whole() {
-    seen("4/4", (1, 0), ready("0/2"), ready("3/3")).gives(Kind::Ordinary, "0/0", "4/3");
+fn ready_groups_of_an_incomplete_revision_count_for_their_role() {
+    seen("4/4", (1, 0), ready("0/2"), ready("3/3")).gives(Kind::Ordinary, "0/1", "4/3");
 }
 
 #[test]
@@ -180,12 +184,12 @@ fn dsr_10_6_the_window_holds_a_role_that_is_ahead() {
 }
 
 #[test]
-fn dsr_10_6_no_fallback_without_a_floor() {
+fn single_group_makes_room_for_its_unschedulable_replacement() {
     Seen {
         unschedulable: &[0],
         ..seen("1/5", (0, 1), ready("1/4"), some_ready("1/1", "0/1"))
     }
-    .is_blocked();
+    .gives(Kind::Ordinary, "0/3", "1/1");
 }
 
 #[test]
@@ -201,11 +205,16 @@ fn dsr_10_6_fallback_where_no_room_is_found() {
 #[test]
 fn dsr_10_7_advancing() {
     let at = |sizes, old, target| Seen {
-        policy: DuringRollout::AdvanceRollout,
+        policy: ScaleDownPolicy::Immediate,
         ..seen(sizes, (1, 0), ready(old), target)
     };
     at("4/4", "4/4", ready("5/5")).gives(Kind::Ordinary, "0/0", "5/5");
-    at("4/4", "4/4", some_ready("5/5", "0/0")).gives(Kind::Ordinary, "4/4", "1/1");
+    at("4/4", "4/4", some_ready("5/5", "0/0")).gives(Kind::Ordinary, "4/4", "4/4");
+    Seen {
+        is_unscheduled: true,
+        ..at("4/4", "4/4", some_ready("5/5", "0/0"))
+    }
+    .gives(Kind::Ordinary, "4/4", "1/1");
     at("4/2", "0/0", ready("5/3")).gives(Kind::Ordinary, "0/0", "4/2");
     at("0/0", "0/0", ready("2/3")).gives(Kind::Ordinary, "0/0", "0/0");
     at("1/4", "0/0", some_ready("1/5", "0/4")).is_blocked();
@@ -228,7 +237,7 @@ fn dsr_10_7_advancing() {
         budgets: vec![(2, 0), (0, 2)],
         ..at("6/4", "2/2", ready("4/2"))
     };
-    stuck.gives(Kind::Bootstrap, "2/2", "6/3");
+    stuck.gives(Kind::Release, "2/1", "4/2");
 }
 
 #[test]
@@ -236,7 +245,7 @@ fn dsr_10_7_only_an_advancing_target_gives_up_what_is_too_much() {
     let coupled = seen("3/3", (1, 0), ready("0/0"), ("5/5", "5/5", "4/4"));
     assert_eq!(decide(&coupled.rollout()), Decision::Complete);
     let advancing = Seen {
-        policy: DuringRollout::AdvanceRollout,
+        policy: ScaleDownPolicy::Immediate,
         ..coupled
     };
     advancing.gives(Kind::Ordinary, "0/0", "4/4");
@@ -244,9 +253,9 @@ fn dsr_10_7_only_an_advancing_target_gives_up_what_is_too_much() {
 
 #[test]
 fn dsr_pln_17_a_drain_that_the_window_makes_unsafe_is_left_out() {
-    // Under AdvanceRollout what is above the ceiling may leave the window, but not where the target's Ready groups are about to go.
+    // Under Immediate what is above the ceiling may leave the window, but not where the target's Ready groups are about to go.
     Seen {
-        policy: DuringRollout::AdvanceRollout,
+        policy: ScaleDownPolicy::Immediate,
         baseline: "2/0",
         budgets: vec![(2, 0), (0, 1)],
         ..seen("1/2", (0, 1), ready("2/0"), ("1/1", "1/1", "0/0"))
@@ -257,7 +266,7 @@ fn dsr_pln_17_a_drain_that_the_window_makes_unsafe_is_left_out() {
 #[test]
 fn dsr_pln_19_only_a_ready_target_is_carried_over_the_budget() {
     let at = |committed| Seen {
-        policy: DuringRollout::AdvanceRollout,
+        policy: ScaleDownPolicy::Immediate,
         baseline: "2",
         ..seen("2", (0, 1), ready("1"), ("1", "1", committed))
     };
@@ -280,7 +289,7 @@ fn dsr_pln_19_a_broken_old_group_holds_up_no_ready_target() {
 #[test]
 fn dsr_pln_22_a_shrinking_target_keeps_a_group_of_each_role_and_what_serves() {
     Seen {
-        policy: DuringRollout::AdvanceRollout,
+        policy: ScaleDownPolicy::Immediate,
         baseline: "0/4",
         budgets: vec![(0, 2), (1, 0)],
         ..seen(
@@ -292,7 +301,7 @@ fn dsr_pln_22_a_shrinking_target_keeps_a_group_of_each_role_and_what_serves() {
     }
     .gives(Kind::Ordinary, "0/2", "1/1");
     Seen {
-        policy: DuringRollout::AdvanceRollout,
+        policy: ScaleDownPolicy::Immediate,
         ..seen("1", (1, 0), ready("0"), some_ready("3", "2"))
     }
     .gives(Kind::Ordinary, "0", "2");
@@ -335,10 +344,105 @@ fn dsr_rol_9_a_revision_without_ready_groups_goes_before_newer_ones() {
 #[test]
 fn dsr_rol_11_a_step_that_only_shrinks_the_target_comes_after_every_drain() {
     let newest = Seen {
-        policy: DuringRollout::AdvanceRollout,
+        policy: ScaleDownPolicy::Immediate,
         baseline: "2/1",
-        ..seen("2/0", (1, 1), some_ready("2/1", "1/0"), ready("0/1"))
+        ..seen("2/0", (1, 1), some_ready("2/1", "1/1"), ready("0/1"))
     };
     let rollout = beside(&newest, "1/3", some_ready("1/0", "1/0"));
     assert_eq!(chosen(&rollout), (Some(1), vec![0, 0], vec![0, 1]));
+}
+
+#[test]
+fn first_group_exceeds_surge_if_a_drain_would_remove_the_last_ready_group() {
+    seen("2/5", (0, 1), some_ready("2/4", "1/4"), ready("0/1")).gives(
+        Kind::Bootstrap,
+        "2/4",
+        "1/1",
+    );
+}
+
+#[test]
+fn bootstrap_waits_until_the_last_scale_down_is_observed() {
+    let mut rollout = seen("4", (0, 1), ("4", "4", "0"), ready("0")).rollout();
+    rollout.old[0][0].groups.unready = 0;
+    assert_eq!(decide(&rollout), Decision::Blocked);
+}
+
+#[test]
+fn interrupted_revision_gives_up_its_starting_groups_first() {
+    let interrupted = |target| seen("4/4", (1, 0), some_ready("3/3", "2/2"), ready(target));
+    let third_image = beside(&interrupted("0/0"), "4/4", ready("2/2"));
+    let rollback = interrupted("2/2").rollout();
+    for (mut rollout, target) in [(third_image, "0/0"), (rollback, "2/2")] {
+        for share in &mut rollout.old[0] {
+            share.groups.unready_tail = 1;
+        }
+        assert_eq!(chosen(&rollout), (Some(0), vec![2, 2], counts(target)));
+    }
+}
+
+#[test]
+fn removed_role_keeps_its_budget_unless_its_successor_rules_it_out() {
+    for (last, successor, old, target) in [
+        (0, (1, 0), "0/6", "1/0"),
+        (0, (1, 1), "0/6", "1/0"),
+        (0, (0, 1), "0/5", "0/0"),
+        (2, (0, 1), "0/4", "0/0"),
+        (2, (1, 0), "0/6", "1/0"),
+    ] {
+        Seen {
+            baseline: "0/6",
+            budgets: vec![successor, (0, last)],
+            ..seen("6/0", successor, ready("0/6"), ready("0/0"))
+        }
+        .gives(Kind::Ordinary, old, target);
+    }
+}
+
+#[test]
+fn rename_trims_only_unscheduled_successors() {
+    let at = |is_unscheduled| Seen {
+        baseline: "0/0/4/4",
+        is_unscheduled,
+        ..seen(
+            "4/4/0/0",
+            (0, 1),
+            ready("0/0/3/3"),
+            some_ready("4/1/0/0", "0/0/0/0"),
+        )
+    };
+    at(true).gives(Kind::Ordinary, "0/0/3/3", "1/1/0/0");
+    at(false).is_blocked();
+}
+
+#[test]
+fn shrinking_successor_keeps_the_ready_groups_that_the_drain_relied_on() {
+    Seen {
+        policy: ScaleDownPolicy::Immediate,
+        baseline: "0/4",
+        budgets: vec![(1, 3), (0, 0)],
+        ..seen("4/0", (1, 0), ready("0/1"), some_ready("6/0", "3/0"))
+    }
+    .is_blocked();
+}
+
+#[test]
+fn rename_falls_back_when_its_extra_group_is_unschedulable() {
+    let at = |sizes, baseline, old, target| Seen {
+        baseline,
+        unschedulable: &[1],
+        ..seen(sizes, (0, 1), ready(old), target)
+    };
+    at(
+        "2/4/0/0",
+        "0/0/2/4",
+        "0/0/1/1",
+        some_ready("2/3/0/0", "2/2/0/0"),
+    )
+    .gives(Kind::Fallback, "0/0/0/0", "2/3/0/0");
+    at("2/1/0", "2/0/1", "1/0/1", some_ready("1/1/0", "1/0/0")).gives(
+        Kind::Fallback,
+        "0/0/0",
+        "1/1/0",
+    );
 }

@@ -42,6 +42,7 @@ impl Revision {
             raw: self.ready[role],
             committed: self.ready[role],
             unready: self.spec[role] - self.ready[role],
+            unready_tail: 0,
         }
     }
 
@@ -69,7 +70,7 @@ impl Revision {
 
 #[derive(Clone, Debug)]
 struct World {
-    policy: DuringRollout,
+    policy: ScaleDownPolicy,
     desired: Vec<u64>,
     budgets: Vec<(u64, u64)>,
     target: Revision,
@@ -83,7 +84,7 @@ impl World {
         let roles = usize::try_from(1 + dice.up_to(3)).unwrap();
         let paused = dice.one_in(20);
         let size = |dice: &mut Dice| {
-            if paused || dice.one_in(12) {
+            if paused || dice.one_in(6) {
                 0
             } else {
                 1 + dice.up_to(11)
@@ -100,7 +101,9 @@ impl World {
             let initial: Vec<u64> = if dice.one_in(2) {
                 desired.clone()
             } else {
-                (0..roles).map(|_| dice.up_to(10)).collect()
+                (0..roles)
+                    .map(|_| dice.up_to(12).saturating_sub(2))
+                    .collect()
             };
             let part = |all: &u64| {
                 if *all == 0 {
@@ -118,9 +121,9 @@ impl World {
         }
         Self {
             policy: if dice.one_in(3) {
-                DuringRollout::AdvanceRollout
+                ScaleDownPolicy::Immediate
             } else {
-                DuringRollout::RolloutCoupled
+                ScaleDownPolicy::Deferred
             },
             budgets,
             target: Revision::empty(roles),
@@ -136,6 +139,7 @@ impl World {
             surge: self.budgets[role].0,
             unavailable: self.budgets[role].1,
             is_unschedulable: false,
+            is_unscheduled: false,
             target: self.target.groups(role),
         };
         let shares = |old: &Revision| {
@@ -177,6 +181,14 @@ impl World {
 
     fn is_ready(&self) -> bool {
         self.target.is_ready() && self.old.iter().all(Revision::is_ready)
+    }
+
+    fn ready(&self, role: usize) -> u64 {
+        self.old
+            .iter()
+            .chain([&self.target])
+            .map(|revision| revision.ready[role])
+            .sum()
     }
 
     fn drop_drained(&mut self) {
@@ -227,8 +239,16 @@ fn judge(before: &World, step: &Step, seed: u64) {
     for (role, count) in step.target.iter().enumerate() {
         let has = before.target.spec[role];
         match before.policy {
-            DuringRollout::RolloutCoupled => assert!(*count >= has, "D-5, seed {seed}"),
-            DuringRollout::AdvanceRollout => {}
+            ScaleDownPolicy::Deferred => {
+                let is_rename = View::of(&rollout, None).rename.is_some();
+                let lowest = if is_rename {
+                    has.min(before.desired[role])
+                } else {
+                    has
+                };
+                assert!(*count >= lowest, "target shrinks, seed {seed}");
+            }
+            ScaleDownPolicy::Immediate => {}
         }
     }
     for (old, was) in after.old.iter().zip(&before.old) {
@@ -243,10 +263,20 @@ fn judge(before: &World, step: &Step, seed: u64) {
         .zip(&before.old)
         .filter(|(now, was)| now.spec != was.spec);
     assert!(changed.count() <= 1, "ROL-12, seed {seed}");
+    keeps_order(&rollout, step, seed);
+    for (role, desired) in before.desired.iter().enumerate() {
+        let floor = desired.saturating_sub(before.budgets[role].1);
+        assert!(
+            after.ready(role) >= floor.min(before.ready(role)),
+            "seed {seed}: {before:?} {step:?}"
+        );
+    }
+    if View::of(&rollout, step.active).allows_outage {
+        return;
+    }
     for (now, was) in after.has_orphans().into_iter().zip(before.has_orphans()) {
         assert!(!now || was, "D-6, seed {seed}: {before:?} {step:?}");
     }
-    keeps_order(&rollout, step, seed);
     keeps_available(before, &after, step, seed);
 }
 
@@ -407,7 +437,7 @@ fn dsr_d_l2_a_target_that_never_serves_leaves_the_old_groups_and_is_replaced() {
             rows.iter().map(|row| row.parked_usable).collect::<Vec<_>>()
         };
         let before = usable(&world);
-        let floors = View::of(&world.rollout(), None).rows;
+        let view = View::of(&world.rollout(), Some(0));
         let mut patience = bound(&world);
         while let Decision::Step(step) = decide(&world.rollout()) {
             judge(&world, &step, seed);
@@ -415,8 +445,11 @@ fn dsr_d_l2_a_target_that_never_serves_leaves_the_old_groups_and_is_replaced() {
             patience -= 1;
             assert!(patience > 0, "seed {seed}: {world:?}");
         }
-        for ((was, is), row) in before.iter().zip(usable(&world)).zip(floors) {
-            assert!(is >= row.floor.min(*was), "seed {seed}: {world:?}");
+        for ((was, is), row) in before.iter().zip(usable(&world)).zip(view.rows) {
+            assert!(
+                view.allows_outage || is >= row.floor.min(*was),
+                "seed {seed}: {world:?}"
+            );
         }
         world.change_template();
         world.drop_drained();
@@ -449,5 +482,87 @@ fn dsr_d_l1_rollouts_end_after_changes_on_the_way() {
         let start = world.clone();
         let steps = finish(&mut world, bound(&start), seed);
         assert!(steps.is_some(), "seed {seed}: {start:?} stops at {world:?}");
+    }
+}
+
+impl World {
+    fn from_rest(before: &[u64], desired: &[u64], budgets: &[(u64, u64)]) -> Self {
+        Self {
+            policy: ScaleDownPolicy::Deferred,
+            desired: desired.to_vec(),
+            budgets: budgets.to_vec(),
+            target: Revision::empty(desired.len()),
+            old: vec![Revision {
+                initial: before.to_vec(),
+                spec: before.to_vec(),
+                ready: before.to_vec(),
+            }],
+        }
+    }
+
+    /// Runs the rollout with slow pods, and asserts that it never needs more than `capacity`.
+    fn finish_within(mut self, capacity: u64, dice: &mut Dice, holds: impl Fn(&Self) -> bool) {
+        loop {
+            match decide(&self.rollout()) {
+                Decision::Complete => break,
+                Decision::Step(step) => {
+                    assert_eq!(check(&self.rollout(), &step), Ok(()), "{self:?}");
+                    assert_ne!(step.kind, Kind::Bootstrap, "{self:?}");
+                    self.apply(&step);
+                }
+                Decision::Settling | Decision::Blocked => assert!(!self.is_ready(), "{self:?}"),
+            }
+            let groups: u64 = self.old[0].spec.iter().chain(&self.target.spec).sum();
+            assert!(groups <= capacity && holds(&self), "{self:?}");
+            self.warm_up(dice);
+        }
+    }
+}
+
+fn budget(dice: &mut Dice) -> (u64, u64) {
+    let surge = dice.up_to(2);
+    (surge, dice.up_to(2).max((surge == 0).into()))
+}
+
+#[test]
+fn template_change_and_scale_up_fit_into_replicas_plus_surge() {
+    for (_, mut dice) in seeds() {
+        let before = [(); 3].map(|()| 1 + dice.up_to(7));
+        let desired = before.map(|size| size + dice.up_to(8).saturating_sub(4));
+        let budgets = [(); 3].map(|()| budget(&mut dice));
+        let capacity = desired
+            .iter()
+            .zip(budgets)
+            .map(|(size, (surge, _))| size + surge)
+            .sum();
+        World::from_rest(&before, &desired, &budgets).finish_within(capacity, &mut dice, |_| true);
+    }
+}
+
+#[test]
+fn any_resize_with_default_budgets_needs_no_spare_capacity() {
+    for (_, mut dice) in seeds() {
+        let [before, desired] = [(); 2].map(|()| [(); 3].map(|()| 1 + dice.up_to(7)));
+        let capacity = u64::max(before.iter().sum(), desired.iter().sum());
+        World::from_rest(&before, &desired, &[(0, 1); 3]).finish_within(
+            capacity,
+            &mut dice,
+            |_| true,
+        );
+    }
+}
+
+#[test]
+fn renamed_role_stays_within_both_budgets() {
+    for (_, mut dice) in seeds() {
+        let (kept, renamed) = (1 + dice.up_to(7), 2 + dice.up_to(6));
+        let (other, (surge, unavailable)) = (budget(&mut dice), budget(&mut dice));
+        let budgets = [other, (surge, unavailable), (0, unavailable)];
+        let capacity = kept + other.0 + renamed + surge;
+        World::from_rest(&[kept, 0, renamed], &[kept, renamed, 0], &budgets).finish_within(
+            capacity,
+            &mut dice,
+            |world| world.ready(1) + world.ready(2) + unavailable >= renamed,
+        );
     }
 }

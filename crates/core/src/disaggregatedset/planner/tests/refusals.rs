@@ -7,7 +7,7 @@ fn ready(spec: u64) -> Groups {
         spec,
         raw: spec,
         committed: spec,
-        unready: 0,
+        ..Groups::default()
     }
 }
 
@@ -24,7 +24,7 @@ fn rollout(surge: u64, old: u64, target: u64) -> Rollout {
         groups: ready(old),
     };
     Rollout {
-        policy: DuringRollout::RolloutCoupled,
+        policy: ScaleDownPolicy::Deferred,
         roles: vec![role; 2],
         old: vec![vec![share; 2]],
     }

@@ -30,15 +30,14 @@ fn dsr_t02_one_to_one_with_surge() {
 }
 
 #[test]
-fn dsr_t03_one_to_two_by_default() {
+fn one_and_two_roll_without_spare_capacity() {
     plain("1/2", (0, 1)).follows(
         "
         0 | 1/2 | 0/0 | start
-        1 | 1/1 | 0/0 | ordinary
-        2 | 1/1 | 0/1 | ordinary
-        3 | 1/1 | 1/1 | bootstrap
-        4 | 0/0 | 1/1 | ordinary
-        5 | 0/0 | 1/2 | grow-only
+        1 | 0/1 | 0/0 | ordinary
+        2 | 0/1 | 1/1 | ordinary
+        3 | 0/0 | 1/1 | ordinary
+        4 | 0/0 | 1/2 | grow-only
         ",
     );
 }
@@ -119,21 +118,20 @@ fn dsr_t07_three_to_seven_with_both() {
 }
 
 #[test]
-fn dsr_t08_one_to_five_needs_a_bootstrap() {
+fn one_and_five_roll_without_spare_capacity() {
     plain("1/5", (0, 1)).follows(
         "
         0 | 1/5 | 0/0 | start
-        1 | 1/4 | 0/0 | ordinary
-        2 | 1/4 | 0/1 | ordinary
-        3 | 1/4 | 1/1 | bootstrap
-        4 | 1/3 | 1/1 | ordinary
-        5 | 1/3 | 1/2 | ordinary
-        6 | 1/2 | 1/2 | ordinary
-        7 | 1/2 | 1/3 | ordinary
-        8 | 1/1 | 1/3 | ordinary
-        9 | 1/1 | 1/4 | ordinary
-        10 | 0/0 | 1/4 | ordinary
-        11 | 0/0 | 1/5 | grow-only
+        1 | 0/4 | 0/0 | ordinary
+        2 | 0/4 | 1/1 | ordinary
+        3 | 0/3 | 1/1 | ordinary
+        4 | 0/3 | 1/2 | ordinary
+        5 | 0/2 | 1/2 | ordinary
+        6 | 0/2 | 1/3 | ordinary
+        7 | 0/1 | 1/3 | ordinary
+        8 | 0/1 | 1/4 | ordinary
+        9 | 0/0 | 1/4 | ordinary
+        10 | 0/0 | 1/5 | grow-only
         ",
     );
 }
@@ -256,16 +254,45 @@ fn dsr_t21_roles_with_budgets_of_their_own() {
 }
 
 #[test]
-fn dsr_t14_sizes_grow_with_the_template() {
+fn old_groups_stay_until_the_larger_floor_is_met() {
     Slice::new("4/8", (1, 0)).old("A", "2/4", "2/4").follows(
         "
         0 | 2/4 | 0/0 | start
         1 | 2/4 | 1/1 | ordinary
-        2 | 1/3 | 2/2 | ordinary
-        3 | 1/2 | 2/3 | ordinary
-        4 | 1/1 | 3/4 | ordinary
-        5 | 0/0 | 3/5 | ordinary
-        6 | 0/0 | 4/8 | grow-only
+        2 | 2/4 | 2/2 | ordinary
+        3 | 2/4 | 2/3 | ordinary
+        4 | 2/4 | 3/4 | ordinary
+        5 | 1/4 | 3/5 | ordinary
+        6 | 1/3 | 3/5 | ordinary
+        7 | 1/3 | 4/6 | ordinary
+        8 | 1/2 | 4/6 | ordinary
+        9 | 1/2 | 4/7 | ordinary
+        10 | 1/1 | 4/7 | ordinary
+        11 | 1/1 | 4/8 | ordinary
+        12 | 0/0 | 4/8 | ordinary
+        ",
+    );
+}
+
+#[test]
+fn scale_up_keeps_the_only_group_until_a_new_one_is_ready() {
+    Slice::new("2", (0, 1)).old("A", "1", "1").follows(
+        "
+        0 | 1 | 0 | start
+        1 | 1 | 1 | ordinary
+        2 | 0 | 1 | ordinary
+        3 | 0 | 2 | grow-only
+        ",
+    );
+}
+
+#[test]
+fn surge_does_not_prevent_an_allowed_outage() {
+    plain("1/2", (1, 1)).follows(
+        "
+        0 | 1/2 | 0/0 | start
+        1 | 0/1 | 1/1 | ordinary
+        2 | 0/0 | 1/2 | ordinary
         ",
     );
 }
@@ -325,14 +352,14 @@ fn dsr_t17_a_role_is_removed() {
 }
 
 #[test]
-fn dsr_t18_one_role_is_replaced() {
+fn renamed_role_drains_as_its_successor_becomes_ready() {
     Slice::new("2/2/0", (1, 0))
         .old("A", "2/0/2", "2/0/2")
         .follows(
             "
         0 | 2/0/2 | 0/0/0 | start
-        1 | 2/0/1 | 1/2/0 | ordinary
-        2 | 1/0/1 | 1/2/0 | ordinary
+        1 | 2/0/2 | 1/1/0 | ordinary
+        2 | 1/0/1 | 1/1/0 | ordinary
         3 | 1/0/1 | 2/2/0 | ordinary
         4 | 0/0/0 | 2/2/0 | ordinary
         ",
@@ -354,18 +381,30 @@ fn dsr_t19_all_roles_are_replaced() {
 }
 
 #[test]
-fn dsr_t23_all_roles_are_replaced_by_default() {
+fn renaming_all_roles_without_surge_drains_first() {
     Slice::new("2/4/0/0", (0, 1))
-        .budgets(&[(0, 1), (0, 1), (1, 0), (1, 0)])
         .old("A", "0/0/2/4", "0/0/2/4")
         .follows(
             "
         0 | 0/0/2/4 | 0/0/0/0 | start
-        1 | 0/0/2/4 | 1/1/0/0 | ordinary
-        2 | 0/0/2/3 | 2/2/0/0 | ordinary
-        3 | 0/0/1/2 | 2/3/0/0 | ordinary
-        4 | 0/0/1/1 | 2/4/0/0 | ordinary
+        1 | 0/0/1/3 | 0/0/0/0 | ordinary
+        2 | 0/0/1/3 | 1/1/0/0 | ordinary
+        3 | 0/0/1/2 | 1/2/0/0 | ordinary
+        4 | 0/0/1/1 | 2/3/0/0 | ordinary
         5 | 0/0/0/0 | 2/4/0/0 | ordinary
+        ",
+        );
+}
+
+#[test]
+fn renaming_all_roles_uses_surge_and_unavailability_together() {
+    Slice::new("2/2/0/0", (1, 1))
+        .old("A", "0/0/2/2", "0/0/2/2")
+        .follows(
+            "
+        0 | 0/0/2/2 | 0/0/0/0 | start
+        1 | 0/0/1/1 | 1/1/0/0 | ordinary
+        2 | 0/0/0/0 | 2/2/0/0 | ordinary
         ",
         );
 }
