@@ -18075,6 +18075,15 @@ rules:
   - watch
 - apiGroups:
   - ""
+  resources:
+  - persistentvolumeclaims
+  verbs:
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - ""
   - events.k8s.io
   resources:
   - events

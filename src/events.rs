@@ -283,6 +283,7 @@ fn reporting_controller(kind: Kind) -> &'static str {
         | Kind::ControllerRevision
         | Kind::Service
         | Kind::Pod
+        | Kind::PersistentVolumeClaim
         | Kind::Workload
         | Kind::PodGroup
         | Kind::VolcanoPodGroup => REPORTING_CONTROLLER,

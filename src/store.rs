@@ -396,6 +396,7 @@ impl Store {
             | Kind::ControllerRevision
             | Kind::Service
             | Kind::Pod
+            | Kind::PersistentVolumeClaim
             | Kind::Workload
             | Kind::PodGroup
             | Kind::VolcanoPodGroup => {}

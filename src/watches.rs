@@ -17,7 +17,7 @@ use lws_core::cache::{Cache, Change, Wakes};
 use lws_core::intent::{Kind, Target};
 use lws_core::model::{
     Deployment, Ds, Lws, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler, Service,
-    StatefulSet, VolcanoGroup, Workload, wire,
+    StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
 };
 use lws_core::notice::{Action, Notice, Reference};
 use serde::Deserialize;
@@ -46,7 +46,7 @@ pub enum Watched {
 
 impl Watched {
     /// Those of every installation; the caches are complete when each has been listed.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Written(Kind::LeaderWorkerSet),
         Self::Written(Kind::StatefulSet),
         Self::Written(Kind::Deployment),
@@ -54,6 +54,7 @@ impl Watched {
         Self::Written(Kind::ControllerRevision),
         Self::Written(Kind::Service),
         Self::Written(Kind::Pod),
+        Self::Written(Kind::PersistentVolumeClaim),
         Self::Written(Kind::DisaggregatedSet),
         Self::Written(Kind::RoleScaler),
         Self::Node,
@@ -129,6 +130,7 @@ pub struct Relists {
     revisions: Notify,
     services: Notify,
     pods: Notify,
+    claims: Notify,
     disaggregated_sets: Notify,
     scalers: Notify,
     nodes: Notify,
@@ -148,6 +150,7 @@ impl Relists {
             Watched::Written(Kind::ControllerRevision) => &self.revisions,
             Watched::Written(Kind::Service) => &self.services,
             Watched::Written(Kind::Pod) => &self.pods,
+            Watched::Written(Kind::PersistentVolumeClaim) => &self.claims,
             Watched::Written(Kind::DisaggregatedSet) => &self.disaggregated_sets,
             Watched::Written(Kind::RoleScaler) => &self.scalers,
             Watched::Node => &self.nodes,
@@ -277,6 +280,13 @@ pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<
         Cache::apply_pods,
     );
     watches.add(
+        Kind::PersistentVolumeClaim,
+        ours(),
+        claim,
+        |kept: &VolumeClaim| &kept.meta.key,
+        Cache::apply_claims,
+    );
+    watches.add(
         Watched::Node,
         all(),
         node,
@@ -288,6 +298,10 @@ pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<
 
 fn kept<K, T: From<K>>(object: K) -> Result<T, Unreadable> {
     Ok(object.into())
+}
+
+fn claim(claim: PartialObjectMeta<core::PersistentVolumeClaim>) -> Result<VolumeClaim, Unreadable> {
+    Ok(VolumeClaim::new(&claim.metadata))
 }
 
 fn node(node: PartialObjectMeta<core::Node>) -> Result<Node, Unreadable> {

@@ -23,6 +23,10 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [create, delete, get, list, patch, update, watch]
+# Enforces persistentVolumeClaimRetentionPolicy.
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  verbs: [delete, list, patch, watch]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, get, list, patch, update, watch]

@@ -19,6 +19,7 @@ mod hash;
 mod helm;
 mod identity;
 mod names;
+mod ownership;
 mod placement;
 mod plugin;
 mod preview;

@@ -78,7 +78,7 @@ async fn allow_pod_groups(bench: &Bench) -> Result<()> {
     role.rules.get_or_insert_default().push(PolicyRule {
         api_groups: Some(texts(&["scheduling.volcano.sh"])),
         resources: Some(texts(&["podgroups"])),
-        verbs: texts(&["create", "delete", "get", "list", "watch"]),
+        verbs: texts(&["create", "delete", "get", "list", "patch", "watch"]),
         ..PolicyRule::default()
     });
     roles.replace(ROLE, &PostParams::default(), &role).await?;

@@ -41,6 +41,10 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [create, delete, get, list, patch, update, watch]
+# Enforces persistentVolumeClaimRetentionPolicy.
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  verbs: [delete, list, patch, watch]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, get, list, patch, update, watch]
@@ -95,7 +99,7 @@ rules:
 # Gang scheduling by Volcano.
 - apiGroups: [scheduling.volcano.sh]
   resources: [podgroups]
-  verbs: [create, delete, get, list, watch]
+  verbs: [create, delete, get, list, patch, watch]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

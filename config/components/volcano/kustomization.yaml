@@ -11,4 +11,4 @@ patches:
       value:
         apiGroups: [scheduling.volcano.sh]
         resources: [podgroups]
-        verbs: [create, delete, get, list, watch]
+        verbs: [create, delete, get, list, patch, watch]

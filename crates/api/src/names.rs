@@ -86,6 +86,8 @@ pub mod annotation {
     pub const VOLCANO_QUEUE_NAME: &str = "scheduling.volcano.sh/queue-name";
     /// Annotations of the set that its PodGroups of Volcano have too begin with this (VOL-6).
     pub const VOLCANO_PREFIX: &str = "volcano.sh/";
+    /// On a PersistentVolumeClaim: the UID of the set that deletes it when its group is scaled down.
+    pub const DELETE_WHEN_SCALED: &str = "leaderworkerset.sigs.k8s.io/delete-when-scaled";
     /// What client-side apply stores; never copied to a child (ORD-61).
     pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
     /// Template of an ancestor's Workload that a set uses (NAT-54).

@@ -165,16 +165,6 @@ impl ClaimTemplate {
             .and_then(Value::as_str)
             .unwrap_or_default()
     }
-
-    /// One member of the claim's spec.
-    pub fn spec_field(&self, name: &str) -> Option<&Value> {
-        self.0.get("spec")?.get(name)
-    }
-
-    /// `spec.resources[member]`, where the member is `requests` or `limits`.
-    pub fn resources(&self, member: &str) -> Option<&Value> {
-        self.spec_field("resources")?.get(member)
-    }
 }
 
 fn strings(map: Option<&Value>) -> impl Iterator<Item = (&str, &str)> {
@@ -273,17 +263,6 @@ mod tests {
             "spec": {"storageClassName": "fast", "resources": {"requests": {"storage": "1Gi"}}},
         }));
         assert_eq!(claim.name(), "data");
-        assert_eq!(claim.spec_field("storageClassName"), Some(&json!("fast")));
-        assert_eq!(
-            claim.resources("requests"),
-            Some(&json!({"storage": "1Gi"}))
-        );
-        assert_eq!(
-            (
-                ClaimTemplate::default().name(),
-                ClaimTemplate::default().resources("limits")
-            ),
-            ("", None)
-        );
+        assert_eq!(ClaimTemplate::default().name(), "");
     }
 }

@@ -239,6 +239,7 @@ impl World {
             }
             Kind::Deployment
             | Kind::RoleScaler
+            | Kind::PersistentVolumeClaim
             | Kind::Workload
             | Kind::PodGroup
             | Kind::VolcanoPodGroup => {

@@ -26,6 +26,8 @@ pub enum Kind {
     Service,
     /// `v1`.
     Pod,
+    /// `v1`.
+    PersistentVolumeClaim,
     /// `disaggregatedset.x-k8s.io/v1`.
     DisaggregatedSet,
     /// `disaggregatedset.x-k8s.io/v1`.
@@ -44,7 +46,7 @@ impl Kind {
         match self {
             Self::LeaderWorkerSet => "leaderworkerset.x-k8s.io/v1",
             Self::StatefulSet | Self::Deployment | Self::ControllerRevision => "apps/v1",
-            Self::Service | Self::Pod => "v1",
+            Self::Service | Self::Pod | Self::PersistentVolumeClaim => "v1",
             Self::DisaggregatedSet | Self::RoleScaler => "disaggregatedset.x-k8s.io/v1",
             Self::Workload | Self::PodGroup => "scheduling.k8s.io/v1beta1",
             Self::VolcanoPodGroup => "scheduling.volcano.sh/v1beta1",
@@ -60,6 +62,7 @@ impl Kind {
             Self::ControllerRevision => "ControllerRevision",
             Self::Service => "Service",
             Self::Pod => "Pod",
+            Self::PersistentVolumeClaim => "PersistentVolumeClaim",
             Self::DisaggregatedSet => "DisaggregatedSet",
             Self::RoleScaler => "DisaggregatedSetRoleScaler",
             Self::Workload => "Workload",
@@ -76,6 +79,7 @@ impl Kind {
             Self::ControllerRevision => "controllerrevisions",
             Self::Service => "services",
             Self::Pod => "pods",
+            Self::PersistentVolumeClaim => "persistentvolumeclaims",
             Self::DisaggregatedSet => "disaggregatedsets",
             Self::RoleScaler => "disaggregatedsetrolescalers",
             Self::Workload => "workloads",
@@ -211,6 +215,15 @@ pub enum Intent {
 impl Intent {
     /// Asks whether an object is still as it was read: a patch without content changes nothing, and fails on an old version.
     pub fn confirm(kind: Kind, meta: &Meta, subresource: Subresource) -> Self {
+        Self::patch_subresource(kind, meta, subresource, Value::Object(Map::new()))
+    }
+
+    /// Builds a merge patch that fails if the object changed since it was read.
+    pub fn patch_unchanged(kind: Kind, meta: &Meta, body: Value) -> Self {
+        Self::patch_subresource(kind, meta, Subresource::None, body)
+    }
+
+    fn patch_subresource(kind: Kind, meta: &Meta, subresource: Subresource, body: Value) -> Self {
         Self::Patch {
             target: Target {
                 kind,
@@ -219,7 +232,20 @@ impl Intent {
             uid: meta.uid.clone(),
             resource_version: Some(meta.resource_version.clone()),
             subresource,
-            body: Value::Object(Map::new()),
+            body,
+        }
+    }
+
+    /// Builds a background deletion that fails if the object changed since it was read.
+    pub fn delete_unchanged(kind: Kind, meta: &Meta) -> Self {
+        Self::Delete {
+            target: Target {
+                kind,
+                key: meta.key.clone(),
+            },
+            uid: meta.uid.clone(),
+            resource_version: Some(meta.resource_version.clone()),
+            propagation: Propagation::Background,
         }
     }
 
@@ -333,6 +359,18 @@ pub enum Why {
     LeaderSetDiffers,
     /// The leader workload has no controller and is to be adopted.
     LeaderSetOrphaned,
+    /// The following writes are safe only if the cached owner is current.
+    OwnerCheck,
+    /// An object of ours has no controller and is adopted.
+    OrphanAdopted,
+    /// An object of ours has no controller and cannot be reused.
+    OrphanObsolete,
+    /// A worker StatefulSet has a retention policy or metadata that must not be inherited.
+    WorkerSetDiffers,
+    /// The metadata of a PersistentVolumeClaim does not match the retention policy.
+    ClaimDiffers,
+    /// The group of a PersistentVolumeClaim was scaled down under `whenScaled: Delete`.
+    ClaimScaledDown,
     /// The leaders are to be made of an earlier template again.
     TemplateReturned,
     /// A headless Service does not exist.
@@ -410,6 +448,12 @@ impl Why {
             Self::LeaderSetMissing => "leader_set_missing",
             Self::LeaderSetDiffers => "leader_set_differs",
             Self::LeaderSetOrphaned => "leader_set_orphaned",
+            Self::OwnerCheck => "owner_check",
+            Self::OrphanAdopted => "orphan_adopted",
+            Self::OrphanObsolete => "orphan_obsolete",
+            Self::WorkerSetDiffers => "worker_set_differs",
+            Self::ClaimDiffers => "claim_differs",
+            Self::ClaimScaledDown => "claim_scaled_down",
             Self::TemplateReturned => "template_returned",
             Self::ServiceMissing => "service_missing",
             Self::ServiceDiffers => "service_differs",

@@ -1,13 +1,46 @@
 //! Whose is the object under a name that we need? (ORD-135; ownership is by UID)
 //!
-//! Decides from the object's metadata and the expected controller alone. Nothing that is not [`Ownership::Ours`] is ever written to, except that an
-//! orphaned leader workload is adopted.
+//! Decides from the object's metadata and the expected controller alone. An object that is not
+//! [`Ownership::Ours`] is changed only if it has no controller and is ours by name, labels and
+//! selector.
 
 use std::collections::BTreeMap;
 
-use lws_api::names::label;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_api::names::{annotation, label};
+use serde_json::json;
 
-use crate::model::{Meta, ObjectKey, Uid};
+use crate::identity::short_key;
+use crate::intent::{Intent, Kind, Step, Subresource, Why};
+use crate::model::{Meta, ObjectKey, Service, StatefulSet, Uid};
+
+/// Prefixes of the labels and annotations by which deployment tools track their objects.
+const TOOL_KEYS: &[&str] = &[
+    "app.kubernetes.io/managed-by",
+    "applyset.kubernetes.io/",
+    "argocd.argoproj.io/",
+    "config.k8s.io/owning-inventory",
+    "configmanagement.gke.io/",
+    "configsync.gke.io/",
+    "fluxcd.io/",
+    "helm.sh/hook",
+    "helm.sh/resource-policy",
+    "helm.toolkit.fluxcd.io/",
+    "kapp.k14s.io/",
+    "kustomize.toolkit.fluxcd.io/",
+    "meta.helm.sh/",
+    "objectset.rio.cattle.io/",
+    "tanka.dev/",
+    annotation::LAST_APPLIED,
+];
+
+/// Returns whether a label or annotation marks an object as managed by a deployment tool.
+///
+/// Children must not inherit it: the tool would find objects that are not in its manifests and
+/// prune them.
+pub fn is_tool_key(key: &str) -> bool {
+    TOOL_KEYS.iter().any(|prefix| key.starts_with(prefix))
+}
 
 /// The controller that an object of ours has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +90,66 @@ pub fn is_orphan(
         && meta.owner.is_none()
         && meta.label(label::NAME) == lws.name.as_ref()
         && selector == Some(&leader_selector(lws))
+}
+
+/// Returns the name of a group's worker StatefulSet and Service, for either identity.
+pub(crate) fn group_name(lws: &ObjectKey, group_index: &str) -> String {
+    format!("{}-{}", lws.name, short_key(group_index))
+}
+
+/// Returns whether `set` is a worker StatefulSet of `lws` by name, labels and selector.
+pub(crate) fn is_worker_set(set: &StatefulSet, lws: &ObjectKey) -> bool {
+    let (meta, name) = (&set.meta, &*set.key().name);
+    let selector = [label::NAME, label::GROUP_INDEX, label::GROUP_KEY]
+        .map(|key| (key.to_owned(), meta.label(key).to_owned()));
+    let has_group_name = name == group_name(lws, meta.label(label::GROUP_INDEX))
+        || name == set.template_annotations.text(annotation::LEADER_NAME);
+    has_group_name && meta.label(label::NAME) == &*lws.name && set.selector == Some(selector.into())
+}
+
+/// Returns the group index if `service` is the ownerless Service of one group of `lws`.
+pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) -> Option<&'a str> {
+    let index = service.selector.get(label::GROUP_INDEX)?;
+    let is_ours = service.meta.is_adoptable()
+        && service.meta.label(label::NAME) == &*lws.name
+        && *service.meta.key.name == group_name(lws, index)
+        && service.serves(&BTreeMap::from([
+            (label::NAME.to_owned(), lws.name.to_string()),
+            (label::GROUP_INDEX.to_owned(), index.clone()),
+        ]));
+    is_ours.then_some(index)
+}
+
+/// Builds the reference from a child to its controller.
+pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
+    OwnerReference {
+        api_version: kind.api_version().to_owned(),
+        kind: kind.name().to_owned(),
+        name: owner.key.name.to_string(),
+        uid: owner.uid.to_string(),
+        controller: Some(true),
+        block_owner_deletion: Some(true),
+    }
+}
+
+/// Builds the step that ends a reconcile if the cached owner is stale.
+///
+/// It precedes adoption: an owner that was just deleted with `--cascade=orphan` must not take its
+/// children back, or the garbage collector would delete them.
+pub(crate) fn check_owner(kind: Kind, owner: &Meta) -> Step {
+    Step::new(
+        Why::OwnerCheck,
+        Intent::confirm(kind, owner, Subresource::Status),
+    )
+}
+
+/// Builds the step that sets the owners of an orphan.
+pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> Step {
+    let body = json!({"metadata": {"ownerReferences": owners}});
+    Step::new(
+        Why::OrphanAdopted,
+        Intent::patch_unchanged(kind, orphan, body),
+    )
 }
 
 /// Selector of the leader workload (ORD-60).

@@ -622,6 +622,11 @@ fn claim_patch(object: &Value) -> Value {
         .pointer("/metadata/managedFields")
         .cloned()
         .unwrap_or_else(|| json!([]));
+    if meta.owner.is_none()
+        && let Some(entries) = entries.as_array_mut()
+    {
+        take_over_restored_fields(entries);
+    }
     for entry in entries.as_array_mut().into_iter().flatten() {
         let is_posted = entry["manager"] == lws_api::names::FIELD_MANAGER
             && entry["operation"] == "Update"
@@ -635,6 +640,23 @@ fn claim_patch(object: &Value) -> Value {
         }
     }
     json!({"metadata": {"uid": meta.uid.as_str(), "resourceVersion": &*meta.resource_version, "managedFields": entries}})
+}
+
+/// Makes us the manager of the fields that a restore tool set when it created a workload.
+/// Otherwise an apply could never remove one of them, such as a renamed container.
+fn take_over_restored_fields(entries: &mut Vec<Value>) {
+    let manager = lws_api::names::FIELD_MANAGER;
+    let is_creator = |entry: &Value| entry.pointer("/fieldsV1/f:spec/f:selector").is_some();
+    let Some(position) = entries.iter().position(is_creator) else {
+        return;
+    };
+    let mut creator = entries.remove(position);
+    json_patch::merge(
+        &mut creator,
+        &json!({"manager": manager, "operation": "Apply"}),
+    );
+    entries.retain(|entry| entry["manager"] != manager);
+    entries.push(creator);
 }
 
 fn serves(object: &Value, selector: &BTreeMap<String, String>) -> bool {

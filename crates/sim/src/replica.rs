@@ -66,6 +66,20 @@ impl Duty {
         watched: &WATCHED,
     };
 
+    /// The same with volume claims.
+    pub const SETS_WITH_CLAIMS: Self = Self {
+        watched: &[
+            Kind::LeaderWorkerSet,
+            Kind::StatefulSet,
+            Kind::ControllerRevision,
+            Kind::Service,
+            Kind::Pod,
+            Kind::Node,
+            Kind::PersistentVolumeClaim,
+        ],
+        ..Self::SETS
+    };
+
     /// The same with Hash identity.
     pub const HASH_SETS: Self = Self {
         controllers: &[Controller::Sets, Controller::Groups],

@@ -394,9 +394,9 @@ fn further() -> Vec<Scenario> {
             lags: true,
         },
         Scenario {
-            name: "claims_of_leaders_go_when_the_set_shrinks",
+            name: "scale_down_deletes_claims_of_leaders_and_workers",
             setup: || with_claims("Retain", "Delete"),
-            judge: |world| claims(world, &["0", "0-1", "1-1"]),
+            judge: |world| claims(world, &["0", "0-1"]),
             guard: None,
             lags: true,
         },
@@ -515,7 +515,10 @@ fn with_claims(deleted: &str, scaled: &str) -> Setup {
         more: json!({"leaderWorkerTemplate": template}),
         ..Wanted::default()
     };
-    story(wanted, [delete_pod("demo-0-1"), Deed::Settle, scale(1)])
+    Setup {
+        claims: true,
+        ..story(wanted, [delete_pod("demo-0-1"), Deed::Settle, scale(1)])
+    }
 }
 
 /// The claims of these pods are there, and no others.

@@ -253,12 +253,13 @@ fn permissions(role: &Value) -> BTreeSet<String> {
     all
 }
 
-const MANAGER: [Row; 20] = [
+const MANAGER: [Row; 21] = [
     ("core", "nodes", "GLW"),
     ("core", "pods", "DGLPUW"),
     ("core", "pods/status", "GPU"),
     ("core", "pods/finalizers", "U"),
     ("core", "services", "CDGLPUW"),
+    ("core", "persistentvolumeclaims", "DLPW"),
     ("core events.k8s.io", "events", "CGLPUW"),
     (
         "admissionregistration.k8s.io",
@@ -572,7 +573,7 @@ fn ops_kus_2_other_namespace() {
 fn ops_kus_2_switch_to_volcano() {
     let documents = switched(|text| enabled(text, "# components:"));
     let mut rows = MANAGER.to_vec();
-    rows.push(("scheduling.volcano.sh", "podgroups", "CDGLW"));
+    rows.push(("scheduling.volcano.sh", "podgroups", "CDGLPW"));
     assert_eq!(
         permissions(documents.get("ClusterRole", "lws-manager-role")),
         granted(&rows)

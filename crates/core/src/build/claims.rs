@@ -1,12 +1,11 @@
-//! Volume claim templates of leader and worker sets (ORD-64).
+//! Volume claim templates of leader and worker StatefulSets.
 
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
-use lws_api::template::ClaimTemplate;
 use serde_json::{Map, Value, json};
 
 use super::without_nulls;
 
-/// ORD-60, ORD-64: adds the claim templates and the retention policy to the spec of a StatefulSet, each only if the set has it.
+/// Adds the claim templates of the set, if it has any, to the spec of a StatefulSet.
 pub(super) fn add_claims(
     spec: &mut Map<String, Value>,
     template: &LeaderWorkerTemplate,
@@ -14,40 +13,38 @@ pub(super) fn add_claims(
 ) {
     let claims = template.claim_templates();
     if !claims.is_empty() {
-        spec.insert(
-            "volumeClaimTemplates".into(),
-            claims
-                .iter()
-                .map(|claim| reduced(claim, namespace))
-                .collect(),
-        );
-    }
-    if let Some(policy) = &template.persistent_volume_claim_retention_policy {
-        let retention =
-            json!({"whenDeleted": policy.when_deleted, "whenScaled": policy.when_scaled});
+        let claims = claims
+            .iter()
+            .map(|claim| claim_template(claim.as_value(), namespace));
+        spec.insert("volumeClaimTemplates".into(), claims.collect());
         spec.insert(
             "persistentVolumeClaimRetentionPolicy".into(),
-            without_nulls(&retention),
+            retain_always(),
         );
     }
 }
 
-/// API-11: only what a claim is asked for; labels, selectors and data sources stay behind.
-fn reduced(claim: &ClaimTemplate, namespace: &str) -> Value {
-    let resources =
-        json!({"requests": claim.resources("requests"), "limits": claim.resources("limits")});
-    let resources = without_nulls(&resources);
-    let has_resources = resources.as_object().is_some_and(|r| !r.is_empty());
+/// Returns the retention policy of every StatefulSet.
+///
+/// A worker StatefulSet is deleted whenever its group is recreated, so it must not own claims.
+/// The set controller enforces the user's policy instead.
+pub(crate) fn retain_always() -> Value {
+    json!({"whenDeleted": "Retain", "whenScaled": "Retain"})
+}
+
+/// Converts a claim template of a set into that of a StatefulSet.
+pub(crate) fn claim_template(claim: &Value, namespace: &str) -> Value {
     without_nulls(&json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": claim.name(), "namespace": namespace},
-        "spec": {
-            "accessModes": claim.spec_field("accessModes"),
-            "storageClassName": claim.spec_field("storageClassName"),
-            "volumeMode": claim.spec_field("volumeMode"),
-            "resources": has_resources.then_some(resources),
+        "metadata": {
+            "name": claim.pointer("/metadata/name"),
+            "namespace": namespace,
+            "labels": claim.pointer("/metadata/labels"),
+            "annotations": claim.pointer("/metadata/annotations"),
+            "finalizers": claim.pointer("/metadata/finalizers"),
         },
+        "spec": claim.get("spec"),
     }))
 }
 
@@ -62,56 +59,32 @@ mod tests {
     }
 
     #[test]
-    fn ord_64_lws_api_11_only_listed_members_are_carried_over() {
-        let spec = added(json!({"volumeClaimTemplates": [{
-            "metadata": {"name": "data", "labels": {"a": "b"}, "annotations": {"c": "d"}},
-            "spec": {
-                "accessModes": ["ReadWriteOnce"], "storageClassName": "", "volumeMode": "Block",
-                "resources": {"requests": {"storage": "1Gi"}, "limits": {"storage": "2Gi"}, "claims": [1]},
-                "selector": {"matchLabels": {}}, "volumeName": "v", "dataSource": {"name": "s"},
-            },
-            "status": {},
-        }]}));
+    fn passes_on_all_claim_fields_but_not_the_retention_policy() {
         let claim = json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-            "metadata": {"name": "data", "namespace": "ns"},
+            "metadata": {
+                "name": "data", "namespace": "ns",
+                "labels": {"a": "b"}, "annotations": {"c": "d"}, "finalizers": ["e/f"],
+            },
             "spec": {
                 "accessModes": ["ReadWriteOnce"], "storageClassName": "", "volumeMode": "Block",
                 "resources": {"requests": {"storage": "1Gi"}, "limits": {"storage": "2Gi"}},
+                "selector": {"matchLabels": {"g": "h"}}, "volumeName": "v",
+                "dataSource": {"name": "s"}, "dataSourceRef": {"name": "s"},
+                "volumeAttributesClassName": "fast",
             },
         });
-        assert_eq!(spec, json!({"volumeClaimTemplates": [claim]}));
+        let spec = |policy| {
+            json!({
+                "volumeClaimTemplates": [claim],
+                "persistentVolumeClaimRetentionPolicy": {"whenDeleted": policy, "whenScaled": policy},
+            })
+        };
+        assert_eq!(added(spec("Delete")), spec("Retain"));
     }
 
     #[test]
-    fn ord_64_absent_members_stay_absent() {
-        let spec = added(
-            json!({"volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": {"resources": {"requests": {}}}}]}),
-        );
-        assert_eq!(
-            spec["volumeClaimTemplates"][0]["spec"],
-            json!({"resources": {"requests": {}}})
-        );
-        assert_eq!(
-            added(json!({"volumeClaimTemplates": [{}]}))["volumeClaimTemplates"][0]["spec"],
-            json!({})
-        );
+    fn adds_nothing_without_claim_templates() {
         assert_eq!(added(json!({"volumeClaimTemplates": []})), json!({}));
-    }
-
-    #[test]
-    fn ord_60_retention_policy_is_copied_as_far_as_it_is_set() {
-        let spec = added(
-            json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete", "whenScaled": "Retain"}}),
-        );
-        assert_eq!(
-            spec,
-            json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete", "whenScaled": "Retain"}})
-        );
-        let spec = added(json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}));
-        assert_eq!(
-            spec,
-            json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}})
-        );
     }
 }

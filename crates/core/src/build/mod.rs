@@ -25,6 +25,7 @@ use serde_json::{Map, Value, json};
 use crate::gang::Membership;
 use crate::intent::Kind;
 use crate::model::{Lws, Meta};
+use crate::ownership::{controller_reference, is_tool_key};
 
 /// ORD-22: pods per group, leader included, never below one.
 pub fn group_size(spec: &LeaderWorkerSetSpec) -> u32 {
@@ -33,28 +34,24 @@ pub fn group_size(spec: &LeaderWorkerSetSpec) -> u32 {
 
 /// ORD-3: the reference of a child to its controller.
 fn owner_reference(kind: Kind, owner: &Meta) -> Value {
-    json!([{
-        "apiVersion": kind.api_version(),
-        "kind": kind.name(),
-        "name": &*owner.key.name,
-        "uid": owner.uid.as_str(),
-        "controller": true,
-        "blockOwnerDeletion": true,
-    }])
+    json!([controller_reference(kind, owner)])
 }
 
-/// ORD-61: labels of the set, on which those of the controller win.
+/// Merges the controller's labels over those of the set, except those of deployment tools.
 fn labels_over(lws: &Lws, ours: &[(&str, &str)]) -> Map<String, Value> {
-    over(lws.meta.labels.iter(), ours)
+    over(
+        lws.meta.labels.iter().filter(|(key, _)| !is_tool_key(key)),
+        ours,
+    )
 }
 
-/// ORD-61: annotations of the set without what client-side apply stored, on which those of the controller win.
+/// Merges the controller's annotations over those of the set, except those of deployment tools.
 fn annotations_over(lws: &Lws, ours: &[(&str, &str)]) -> Map<String, Value> {
     over(
         lws.meta
             .annotations
             .iter()
-            .filter(|(key, _)| *key != annotation::LAST_APPLIED),
+            .filter(|(key, _)| !is_tool_key(key)),
         ours,
     )
 }

@@ -37,7 +37,7 @@ pub fn worker_set_name(leader: &Pod) -> &str {
     }
 }
 
-/// The StatefulSet as it is created; it is never changed afterwards (ORD-81).
+/// The StatefulSet as it is created; its pod template never changes afterwards (ORD-81).
 pub fn worker_set(group: &GroupTemplate<'_>) -> Value {
     let GroupTemplate {
         lws,

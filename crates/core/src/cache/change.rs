@@ -7,7 +7,7 @@ use lws_api::names::label;
 
 use crate::model::{
     Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler,
-    Service, StatefulSet, VolcanoGroup, Workload,
+    Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
 };
 
 /// What a watch of one kind reported.
@@ -67,6 +67,12 @@ impl Object for Service {
 }
 
 impl Object for Revision {
+    fn meta(&self) -> &Meta {
+        &self.meta
+    }
+}
+
+impl Object for VolumeClaim {
     fn meta(&self) -> &Meta {
         &self.meta
     }

@@ -149,6 +149,7 @@ impl Cache {
                     self.gangs.workloads_by.edit(edit, &owner.uid, &meta.key);
                 }
             }
+            self.index_orphan(Kind::Workload, &step, &mut wakes);
             self.wake_by_workload(&step, &mut wakes);
         }
         wakes

@@ -8,6 +8,7 @@ mod change;
 mod gangs;
 mod index;
 mod lost;
+mod ownership;
 mod pods;
 mod progress;
 mod wakes;
@@ -37,7 +38,7 @@ use self::pods::Pods;
 use crate::intent::{Kind, Target};
 use crate::model::{
     Deployment, Ds, Lws, Meta, Node, ObjectKey, Owner, Pod, ReplicaSet, Revision, RoleScaler,
-    Service, StatefulSet, Uid,
+    Service, StatefulSet, Uid, VolumeClaim,
 };
 use crate::run::{SeenAs, Written};
 use crate::version;
@@ -69,6 +70,12 @@ pub struct Cache {
     revisions: Objects<Revision>,
     revisions_of: Index<ObjectKey>,
     nodes: Objects<Node>,
+    claims: Objects<VolumeClaim>,
+    claims_of: Index<ObjectKey>,
+    /// Controller UID → claims.
+    claims_by: Index<Uid>,
+    /// Set and kind → objects that have the set's name label and no controller.
+    orphans: Index<(ObjectKey, Kind)>,
     disaggregated_sets: Objects<Ds>,
     /// DisaggregatedSet → LeaderWorkerSets that carry its name.
     children_of: Index<ObjectKey>,
@@ -301,6 +308,7 @@ impl Cache {
             Kind::ControllerRevision => meta_in(&self.revisions, &target.key),
             Kind::Service => meta_in(&self.services, &target.key),
             Kind::Pod => meta_in(&self.pods.objects, &target.key),
+            Kind::PersistentVolumeClaim => meta_in(&self.claims, &target.key),
             Kind::DisaggregatedSet => meta_in(&self.disaggregated_sets, &target.key),
             Kind::RoleScaler => meta_in(&self.scalers, &target.key),
             Kind::Workload => self.workload(&target.key).map(|workload| &workload.meta),
@@ -385,19 +393,22 @@ impl Cache {
         let mut wakes = Wakes::default();
         for step in moves(&self.services, change) {
             replace(&mut self.services, &step);
+            self.index_orphan(Kind::Service, &step, &mut wakes);
             self.wake_by_service(&step, &mut wakes);
         }
         wakes
     }
 
-    /// Takes a change of ControllerRevisions, which wakes nothing (ORD-13).
+    /// Takes a change of ControllerRevisions. Only an orphan triggers a reconcile.
     pub fn apply_revisions(&mut self, change: Change<Revision>) -> Wakes {
         self.note_newest(Kind::ControllerRevision, &change);
+        let mut wakes = Wakes::default();
         for step in moves(&self.revisions, change) {
             replace(&mut self.revisions, &step);
             file(&mut self.revisions_of, &step, Meta::set_key);
+            self.index_orphan(Kind::ControllerRevision, &step, &mut wakes);
         }
-        Wakes::default()
+        wakes
     }
 
     /// Takes a change of DisaggregatedSets.
@@ -448,6 +459,7 @@ impl Cache {
             if let (Some(old), None) = (&step.old, &step.new) {
                 self.lost.forget(&old.meta.uid);
             }
+            self.index_orphan(Kind::Pod, &step, &mut wakes);
             self.wake_by_pod(&step, &mut wakes);
         }
         wakes

@@ -23,6 +23,8 @@ pub struct Snapshot {
     pub target: Target,
     /// LeaderWorkerSets of others under names that children of the target would have.
     pub occupied: BTreeMap<Arc<str>, Arc<Lws>>,
+    /// LeaderWorkerSets that have the name label of the set and no owner.
+    pub orphans: Vec<Arc<Lws>>,
     /// Scalers that carry the name of the set, by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers under names that those of the set would have, whosoever they are.
@@ -56,6 +58,11 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         .collect();
     Some(Snapshot {
         occupied: occupied(&set, &target, cache),
+        orphans: cache
+            .children_of(key)
+            .filter(|lws| lws.meta.is_adoptable())
+            .cloned()
+            .collect(),
         scalers: cache.scalers_of(key).cloned().collect(),
         named_scalers: named_scalers(&set, cache),
         told_of: cache.left_alone(&set.meta.uid).to_vec(),

@@ -4,6 +4,7 @@
 //! control is written to, and every child is patched at most once in a pass, since each patch names the version that was read.
 
 mod divisions;
+mod orphans;
 mod patches;
 mod slices;
 
@@ -72,6 +73,9 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         blocked: Vec::new(),
     };
     if pass.is_refused() {
+        return pass.without_status();
+    }
+    if pass.adopt_orphans() {
         return pass.without_status();
     }
     pass.tell_of_children_without_slice();

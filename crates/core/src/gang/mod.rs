@@ -33,7 +33,10 @@ pub(crate) use names::{
 pub(crate) use parent::{Source, find as find_parent};
 pub(crate) use pod_groups::{WantedGroup, ensure as ensure_pod_group, judge as judge_pod_group};
 pub(crate) use terms::{sizes, templates};
-pub(crate) use workload::{ensure as ensure_workload, find as find_workload};
+pub(crate) use workload::{
+    Found as FoundWorkload, ensure as ensure_workload, find as find_workload,
+    is_of as is_workload_of,
+};
 
 /// What pods are told about the gang that they belong to (NAT-28).
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! PodGroups of Volcano: one a group and revision (gang-scheduling.md B).
 //!
-//! Decides what Volcano can do, and whether a stored PodGroup may stand for the one that is wanted. They are created and deleted, but never
-//! changed and never taken over. Who makes them, and when, is decided by the controllers of sets and of groups.
+//! Decides what Volcano can do, and whether a stored PodGroup may stand for the one that is wanted. They are created and deleted, and their
+//! spec never changes. Who makes them, and when, is decided by the controllers of sets and of groups.
 
 use std::sync::Arc;
 

@@ -47,7 +47,8 @@ pub(crate) fn find<'a>(lws: &Lws, controlled: &'a [Arc<Workload>]) -> Result<Fou
     }
 }
 
-fn is_of(workload: &Workload, lws: &Lws) -> bool {
+/// Returns whether `spec.controllerRef` names the set.
+pub(crate) fn is_of(workload: &Workload, lws: &Lws) -> bool {
     workload.of.as_ref().is_some_and(|of| {
         *of.group == *GROUP
             && *of.kind == *Kind::LeaderWorkerSet.name()

@@ -13,7 +13,7 @@ use crate::leaderworkerset::revision::by_key;
 use crate::model::{
     Deployment, Lws, Meta, Node, ObjectKey, Owner, Pod, ReplicaSet, Revision, Service, StatefulSet,
 };
-use crate::ownership::is_orphan;
+use crate::ownership::{is_orphan, is_worker_set, orphaned_service_group};
 
 /// One group and its surroundings.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,6 +40,8 @@ pub struct GroupSnapshot {
     pub peers: Vec<Arc<Pod>>,
     /// The StatefulSet under the name of the leader's worker set.
     pub worker_set: Option<Arc<StatefulSet>>,
+    /// Whether deleting that StatefulSet could delete a PersistentVolumeClaim.
+    pub endangers_claims: bool,
     /// Worker sets of this leader that vanished.
     pub lost: Option<Lost>,
     /// Pods that hold a name `<worker set>-<ordinal>`, with that ordinal; only looked for when there is no such StatefulSet.
@@ -93,6 +95,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         leaders: leader.map_or_else(Vec::new, |leader| leaders(leader, cache)),
         peers: leader.map_or_else(Vec::new, |leader| peers(leader, cache)),
         worker_set: worker_set.cloned(),
+        endangers_claims: worker_set.is_some_and(|set| cache.endangers_claims(set)),
         lost: leader
             .and_then(|leader| cache.lost_worker_sets(&leader.meta.uid))
             .copied(),
@@ -214,6 +217,20 @@ impl GroupSnapshot {
                 made_by.is_some_and(|set| set.meta.is_controlled_by(&deployment.meta.uid))
             }),
         }
+    }
+
+    /// Returns whether the set controller has yet to protect the group's claims or to resolve its
+    /// orphans.
+    pub(super) fn awaits_ownership(&self, lws: &Lws, leader: &Pod) -> bool {
+        let workers = self.worker_set.as_ref().is_some_and(|set| {
+            let is_unsafe = self.endangers_claims
+                && set.meta.is_controlled_by(&leader.meta.uid)
+                && !set.meta.is_terminating();
+            (is_unsafe || set.meta.is_adoptable()) && is_worker_set(set, lws.key())
+        });
+        let service = self.service.as_ref();
+        workers
+            || service.is_some_and(|service| orphaned_service_group(service, lws.key()).is_some())
     }
 
     /// The leader set, if the set controls it or will adopt it.

@@ -112,6 +112,10 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     if !snapshot.is_leader_ours(lws) {
         return Vec::new();
     }
+    if snapshot.awaits_ownership(lws, leader) {
+        wake(plan, Duration::from_secs(1));
+        return Vec::new();
+    }
     if leader.is_over() && lws.spec.group_identity() == GroupIdentity::Hash {
         let group = as_it_lives(snapshot, lws, leader);
         plan.steps.push(restart::give_up_leader(&group));

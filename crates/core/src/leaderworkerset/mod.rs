@@ -3,6 +3,8 @@
 //! [`observe`] takes a set from the cache, [`plan`] says what to write, [`report`] what follows from how that went. What differs by identity is in
 //! `ordinal` with `rollout` and `groups`, and in `hash`; what a gang scheduler needs before there are leaders is in `scheduling`.
 
+mod adoption;
+pub(crate) mod claims;
 mod events;
 pub mod exchange;
 mod groups;

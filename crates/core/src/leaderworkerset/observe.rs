@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::CreateFailure;
+use super::adoption::Orphans;
 use super::scheduling::Gangs;
 use crate::cache::{Applied, Cache};
-use crate::model::{Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid};
+use crate::model::{
+    Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid, VolumeClaim,
+};
 
 /// A set and everything that its plan and its status are decided from.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,6 +28,10 @@ pub struct Snapshot {
     pub served: BTreeSet<Uid>,
     /// The Service under the name of the set, whosoever it is.
     pub service: Option<Arc<Service>>,
+    /// PersistentVolumeClaims that have the name label of the set.
+    pub claims: Vec<Arc<VolumeClaim>>,
+    /// Candidates for adoption.
+    pub orphans: Orphans,
     /// Leader pods, by name.
     pub leaders: Vec<Arc<Pod>>,
     /// StatefulSets that carry the name of the set as label, by name.
@@ -67,6 +74,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
             .collect(),
         leader_set: cache.stateful_set(key).cloned(),
         service: cache.service(key).cloned(),
+        claims: cache.claims_of(key).cloned().collect(),
+        orphans: Orphans::observe(key, cache),
         leaders,
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),
@@ -127,6 +136,8 @@ mod tests {
             observed.stateful_sets.remove(&key.name).is_some(),
             "the leader set carries the name as well"
         );
+        // The leaders of the fixture have no owner.
+        assert_ne!(std::mem::take(&mut observed.orphans), Orphans::default());
         assert_eq!(observed, wanted);
     }
 }

@@ -4,7 +4,6 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::SubdomainPolicy;
 use lws_api::names::{annotation, label};
 
-use super::events;
 use super::groups::{self, Group};
 use super::observe::Snapshot;
 use super::pass::{Pass, write_counts};
@@ -12,6 +11,7 @@ use super::plan::{self, Basis, Obstacle, SetPlan, Written};
 use super::rollout::{self, Budget, GroupStates, Parameters};
 use super::scheduling::Clearance;
 use super::workload::{Found, Workload};
+use super::{claims, events};
 use crate::build::leader_set::{LeaderSet, leader_set};
 use crate::gang::Membership;
 use crate::group::steps;
@@ -70,6 +70,7 @@ impl<'a> Ordinal<'a> {
     }
 
     fn plan(mut self, now: Timestamp) -> SetPlan {
+        self.pass.reconcile_ownership();
         self.pass
             .plan
             .remarks
@@ -100,8 +101,11 @@ impl<'a> Ordinal<'a> {
 
     /// ORD-20 steps 11 to 13.
     fn write_leaders(&mut self, membership: Option<&Membership>) -> Written {
-        let desired = leader_set(&self.desired(membership));
-        let told = self.told();
+        let mut desired = leader_set(&self.desired(membership));
+        let mut told = self.told();
+        if let Some(set) = self.set {
+            told.extend(claims::keep_templates(self.pass.lws, set, &mut desired));
+        }
         let workload = self.pass.write_workload(desired, told);
         match self.pass.lws.spec.subdomain_policy() {
             SubdomainPolicy::Shared => self.pass.ensure_service(),

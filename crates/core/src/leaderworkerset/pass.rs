@@ -1,5 +1,6 @@
 //! What a pass over a set is made of with either identity: revision, leader workload, shared Service, and what is wrong.
 
+mod ownership;
 mod service;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -192,13 +193,14 @@ impl<'a> Pass<'a> {
     fn apply(&mut self, workload: Workload<'_>, body: Value, told: Vec<Notice>) -> usize {
         // After a restart the cache may begin with a list that is older than what this set was given before (KRS-36): its partition would rise
         // again. The claim of KRS-54 reads the object itself, and moves its version.
-        let is_first = self.snapshot.applied.is_none() && !workload.is_unclaimed;
+        let claim = workload.is_unclaimed || workload.meta.owner.is_none();
+        let is_first = self.snapshot.applied.is_none() && !claim;
         let intent = Intent::Apply {
             target: self.target(self.kind),
             uid: workload.meta.uid.clone(),
             resource_version: is_first.then(|| workload.meta.resource_version.clone()),
             body: Arc::new(body),
-            claim: workload.is_unclaimed,
+            claim,
         };
         let mut step = Step::new(Why::LeaderSetDiffers, intent)
             .or_else(events::leaders_not_updated(self.lws, self.kind))

@@ -1,7 +1,7 @@
 //! What is to be written for a set, in the order of ORD-20 and HASH-12.
 //!
 //! Decides from one snapshot; the status follows in `report`, from the same snapshot and what became of these steps. Nothing that the set does not
-//! control is written to, but for an orphaned leader workload, which is adopted (ORD-132).
+//! control is written to, except for its orphans, which are adopted or replaced.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -19,17 +19,19 @@ use lws_api::scheduling::Scheduling;
 
 pub(super) use self::condition::Prepared;
 
+use super::adoption::{adopt_by_set, inherited_workload_name};
 use super::pass::Pass;
 use super::rollout::Parameters;
 use crate::admission::{Environment, SchedulerProvider};
 use crate::build::group_size;
 use crate::cache::Cache;
 use crate::gang::{
-    self, Fault, Level, Membership, Reason, ensure_pod_group, ensure_workload, find_workload,
-    judge_pod_group, templates,
+    self, Fault, FoundWorkload, Level, Membership, Reason, ensure_pod_group, ensure_workload,
+    find_workload, judge_pod_group, templates,
 };
 use crate::intent::{IfFailed, Kind, PlanError, Step};
 use crate::model::{Lws, Pod, PodGroup, VolcanoGroup, Workload};
+use crate::ownership::check_owner;
 
 /// Who schedules, and what tells it of the gangs of a set.
 #[derive(Clone, Debug, PartialEq, Default)]
@@ -199,7 +201,19 @@ impl Pass<'_> {
         let (lws, gangs) = (self.lws, &self.snapshot.gangs);
         let sizes = gang::sizes(&lws.spec, &self.group_sizes());
         let (level, templates) = templates(&lws.spec, scheduling, sizes)?;
-        let found = find_workload(lws, &gangs.workloads)?;
+        let mut found = find_workload(lws, &gangs.workloads)?;
+        if let FoundWorkload::Missing(key) = &mut found {
+            if self.adopt_workload(&templates, prepared) {
+                return Ok(None);
+            }
+            let annotations = self
+                .workload
+                .ours()
+                .map(|leaders| leaders.template_annotations);
+            if let Some(name) = inherited_workload_name(self.snapshot, annotations) {
+                *key = key.sibling(name);
+            }
+        }
         let step = ensure_workload(lws, &found, &templates)?;
         self.push_prepared(step, Reason::WorkloadCreateFailed, prepared);
         let workload = found.name().to_owned();
@@ -213,6 +227,22 @@ impl Pass<'_> {
             None => {}
         }
         Ok(Some(Membership { level, workload }))
+    }
+
+    /// Adopts an ownerless Workload whose immutable fields match. Returns whether there is one.
+    fn adopt_workload(&mut self, templates: &[gang::Template], prepared: &mut Prepared) -> bool {
+        let (snapshot, lws) = (self.snapshot, self.lws);
+        let orphan = snapshot.orphans.workloads(lws).find(|orphan| {
+            ensure_workload(lws, &FoundWorkload::Existing(orphan), templates).is_ok()
+        });
+        let Some(orphan) = orphan else {
+            return false;
+        };
+        self.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
+        let step = adopt_by_set(Kind::Workload, &orphan.meta, lws);
+        self.push_prepared(Some(step), Reason::WorkloadCreateFailed, prepared);
+        prepared.is_unfinished = true;
+        true
     }
 
     /// NAT-55, NAT-56: nothing but PodGroups, from a template of an ancestor's Workload.

@@ -187,6 +187,8 @@ pub struct Meta {
     pub finalizers: Box<[Box<str>]>,
     /// Controller.
     pub owner: Option<Owner>,
+    /// Whether there is any owner reference, controller or not.
+    pub has_owners: bool,
 }
 
 impl Meta {
@@ -228,6 +230,7 @@ impl Meta {
                 .map(|f| f.as_str().into())
                 .collect(),
             owner: Owner::of(meta.owner_references.as_ref()),
+            has_owners: meta.owner_references.iter().flatten().next().is_some(),
         }
     }
 
@@ -244,6 +247,11 @@ impl Meta {
     /// A deletion timestamp is set.
     pub fn is_terminating(&self) -> bool {
         self.deleted.is_some()
+    }
+
+    /// Returns whether the object has no owner and is not being deleted.
+    pub fn is_adoptable(&self) -> bool {
+        !self.has_owners && !self.is_terminating()
     }
 
     /// The controller is the object with this UID.

@@ -13,6 +13,7 @@ mod set;
 mod stateful_set;
 mod stored;
 mod volcano;
+mod volume_claim;
 pub mod wire;
 
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
@@ -27,3 +28,4 @@ pub use service::Service;
 pub use set::Lws;
 pub use stateful_set::{StatefulSet, StatefulSetStatus};
 pub use volcano::VolcanoGroup;
+pub use volume_claim::VolumeClaim;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use lws_api::names::label;
 use serde_json::Value;
 
 use super::stored::{leader_template, match_labels, template_annotations};
@@ -23,6 +24,14 @@ pub struct StatefulSet {
     pub partition: i32,
     /// `spec.selector.matchLabels`, or nothing when the selector has expressions.
     pub selector: Option<BTreeMap<String, String>>,
+    /// `spec.volumeClaimTemplates`. Not cached for workers.
+    pub claim_templates: Box<[Value]>,
+    /// Its retention policy deletes claims, or Kubernetes has not yet observed a change of it.
+    pub may_delete_claims: bool,
+    /// Its retention policy deletes claims.
+    pub deletes_claims: bool,
+    /// Keys of the labels and annotations of deployment tools.
+    pub tool_keys: Box<[Box<str>]>,
     /// Annotations of ours in the pod template.
     pub template_annotations: Pairs,
     /// The pod template, if these are the leaders of a set (ORD-33).
@@ -73,10 +82,33 @@ impl From<wire::StatefulSet> for StatefulSet {
             meta,
             hash,
             is_unclaimed,
+            tool_keys,
             ..
         } = set.metadata;
         let template = spec.template.as_ref();
+        let selector = match_labels(spec.selector);
+        let runs_leaders = selector
+            .as_ref()
+            .is_some_and(|labels| labels.contains_key(label::WORKER_INDEX));
+        let claims = spec.volume_claim_templates.unwrap_or_default();
+        let policy = spec
+            .persistent_volume_claim_retention_policy
+            .unwrap_or_default();
+        let deletes = [
+            policy.when_deleted.as_deref(),
+            policy.when_scaled.as_deref(),
+        ]
+        .contains(&Some("Delete"));
+        let has_unobserved_edit = meta.generation > status.observed_generation.unwrap_or(0).max(1);
         Self {
+            may_delete_claims: !claims.is_empty() && (deletes || has_unobserved_edit),
+            deletes_claims: !claims.is_empty() && deletes,
+            claim_templates: if runs_leaders {
+                claims.into()
+            } else {
+                Box::default()
+            },
+            tool_keys,
             leader_template: leader_template(&meta, template),
             template_annotations: template_annotations(template),
             meta,
@@ -88,7 +120,7 @@ impl From<wire::StatefulSet> for StatefulSet {
                 .and_then(|s| s.rolling_update)
                 .and_then(|r| r.partition)
                 .unwrap_or(0),
-            selector: match_labels(spec.selector),
+            selector,
             status: StatefulSetStatus {
                 observed_generation: status.observed_generation.unwrap_or_default(),
                 replicas: status.replicas,

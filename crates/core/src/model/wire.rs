@@ -86,6 +86,9 @@ pub struct ContainerStatus {
 pub struct StatefulSetSpec {
     pub(super) replicas: Option<i32>,
     pub(super) update_strategy: Option<apps::StatefulSetUpdateStrategy>,
+    pub(super) volume_claim_templates: Option<Vec<Value>>,
+    pub(super) persistent_volume_claim_retention_policy:
+        Option<apps::StatefulSetPersistentVolumeClaimRetentionPolicy>,
     pub(super) selector: Option<LabelSelector>,
     pub(super) template: Option<Template>,
 }

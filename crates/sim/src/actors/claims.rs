@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::stateful_set::{Write, owner};
-use super::{owners, uid};
+use super::{controller, owners, uid};
 use crate::store::{Key, Kind, Store, is_terminating, text};
 
 /// The claims of one pod, and whether its set still wants the pod.
@@ -33,6 +33,12 @@ impl Claims<'_> {
         let mut names = self.templates().map(|template| self.name(template));
         let (name, claim) = names.find_map(|name| {
             let claim = store.get(&name)?;
+            // Kubernetes leaves a claim alone that has another controller.
+            if controller(claim)
+                .is_some_and(|owner| owner["uid"] != uid(self.set) && owner["uid"] != uid(pod))
+            {
+                return None;
+            }
             let has: Vec<&Value> = owners(claim).map(|owner| &owner["uid"]).collect();
             let is_right = has == wanted.iter().map(|o| &o["uid"]).collect::<Vec<_>>();
             (!is_right && !is_terminating(claim)).then_some((name, claim))

@@ -38,6 +38,15 @@ pub fn check_commit(
         learn(facts, commit, is_ours);
         return Ok(());
     };
+    let is_adoption = commit.before.as_ref().is_some_and(|before| {
+        controller(before).is_none()
+            && controller(&commit.object).is_some()
+            && label(before, labels::NAME) == &*seen.set.key().name
+            && before["spec"] == commit.object["spec"]
+    });
+    if is_adoption {
+        return Ok(());
+    }
     owned(seen, commit, writing)?;
     match (commit.key.kind, &commit.before) {
         (Kind::LeaderWorkerSet, None) => born(store, facts, commit, seen)?,

@@ -24,6 +24,11 @@ pub fn check_decision(
     if seen.set.meta.is_terminating() && !steps.is_empty() {
         return Err(violated("S-7", "something is written for a set that ends"));
     }
+    // Adoption changes only owner references, which the commit check verifies.
+    let is_adoption = |step: &Step| matches!(step.why, Why::OwnerCheck | Why::OrphanAdopted);
+    if !steps.is_empty() && steps.iter().all(is_adoption) {
+        return Ok(());
+    }
     stays_in_slice(seen, steps)?;
     resolved(seen, steps)?;
     let slices = u32::try_from(seen.set.spec.slices()).unwrap_or_default();

@@ -35,7 +35,7 @@ fn is_left_out(bug: Bug, step: &Step) -> bool {
         Bug::KeepRevisions => step.why == Why::RevisionObsolete,
         Bug::NoService => step.why == Why::ServiceMissing,
         Bug::NoRevision => step.why == Why::RevisionMissing,
-        Bug::AdoptsUnasked => step.why == Why::LeaderSetOrphaned,
+        Bug::AdoptsUnasked => matches!(step.why, Why::LeaderSetOrphaned | Why::OwnerCheck),
         Bug::ReturnsUnasked => step.why == Why::TemplateReturned,
         Bug::NoPendingMark => step.why == Why::BackoffStarted,
         _ => false,

@@ -7,7 +7,7 @@ use lws_api::names::{BUDGET_FINALIZER, annotation as names, env as variables, la
 use lws_core::intent::Why;
 use serde_json::Value;
 
-use super::{Facts, Known, Violation, placement, violated};
+use super::{Facts, Known, Violation, claims, placement, violated};
 use crate::actors::kubelet::{CONTAINERS, holds};
 use crate::actors::{annotation, controller, is_ready, label, number, restarts, uid};
 use crate::store::{Change, Commit, Kind, Store, is_terminating, text};
@@ -46,6 +46,7 @@ pub fn check_commit(
         Kind::Deployment => deployment(commit, writing)?,
         Kind::Pod => pod(store, facts, commit, writing)?,
         Kind::ControllerRevision => revision(commit, writing)?,
+        Kind::PersistentVolumeClaim => claims::check_deletion(store, commit)?,
         _ => {}
     }
     Ok(())
@@ -145,7 +146,9 @@ fn ownership(facts: &mut Facts, commit: &Commit, writing: &Writing) -> Result<()
         ));
     }
     let runs_leaders = matches!(commit.key.kind, Kind::StatefulSet | Kind::Deployment);
-    let is_orphan = runs_leaders && controller(before).is_none();
+    let set = label(before, labels::NAME);
+    let is_named_after_set = !set.is_empty() && commit.key.name.contains(set);
+    let is_orphan = (runs_leaders || is_named_after_set) && controller(before).is_none();
     if !is_orphan && !facts.is_ours(uid(before)) {
         return Err(violated("S-1", format!("{} is not ours", commit.key)));
     }
@@ -405,6 +408,11 @@ fn pod(
     let is_over = matches!(text(pod, "/status/phase"), Some("Failed" | "Succeeded"));
     match writing.why {
         Some(Why::LeaderOver) if is_over => Ok(()),
+        Some(Why::OrphanObsolete)
+            if controller(pod).is_none() && label(pod, labels::WORKER_INDEX) != "0" =>
+        {
+            Ok(())
+        }
         Some(Why::GroupSplit) => Ok(()),
         Some(Why::GroupInTheWay)
             if writing.seen_revision.as_deref() != Some(label(pod, labels::REVISION)) =>
@@ -586,7 +594,8 @@ fn backoff(
 
 /// S-8: revisions of ours are never modified.
 fn revision(commit: &Commit, writing: &Writing) -> Result<(), Violation> {
-    if commit.change == Change::Modified && writing.why.is_some() && writing.decided.is_none() {
+    let is_edit = writing.why.is_some_and(|why| why != Why::OrphanAdopted);
+    if commit.change == Change::Modified && is_edit && writing.decided.is_none() {
         return Err(violated("S-8", format!("{} was modified", commit.key)));
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! The judge: what must hold after every commit, for every decision, and when all is quiet (section 7 of the test program).
 
+mod claims;
 mod commits;
 mod decisions;
 mod placement;
@@ -121,6 +122,13 @@ impl Facts {
                     controller: Some(above),
                     ..
                 }) => uid.clone_from(above),
+                // A restored leader workload has pods before its set adopts it.
+                Some(known) if matches!(known.kind, Kind::StatefulSet | Kind::Deployment) => {
+                    return self
+                        .known
+                        .values()
+                        .any(|set| set.kind == Kind::LeaderWorkerSet && set.name == known.name);
+                }
                 Some(_) | None => return false,
             }
         }

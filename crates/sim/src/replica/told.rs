@@ -9,7 +9,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change, Wakes};
-use lws_core::model::{Node, VolcanoGroup, wire};
+use lws_core::model::{Node, VolcanoGroup, VolumeClaim, wire};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -22,6 +22,7 @@ pub(super) fn is_selected(kind: Kind, object: &Value) -> bool {
         | Kind::Deployment
         | Kind::ReplicaSet
         | Kind::Pod
+        | Kind::PersistentVolumeClaim
         | Kind::Service
         | Kind::ControllerRevision
         | Kind::Workload
@@ -40,16 +41,13 @@ pub(super) fn written(kind: Kind) -> Option<lws_core::intent::Kind> {
         Kind::ControllerRevision => Some(Core::ControllerRevision),
         Kind::Service => Some(Core::Service),
         Kind::Pod => Some(Core::Pod),
+        Kind::PersistentVolumeClaim => Some(Core::PersistentVolumeClaim),
         Kind::DisaggregatedSet => Some(Core::DisaggregatedSet),
         Kind::RoleScaler => Some(Core::RoleScaler),
         Kind::Workload => Some(Core::Workload),
         Kind::PodGroup => Some(Core::PodGroup),
         Kind::VolcanoPodGroup => Some(Core::VolcanoPodGroup),
-        Kind::ReplicaSet
-        | Kind::Node
-        | Kind::Namespace
-        | Kind::PersistentVolumeClaim
-        | Kind::Lease => None,
+        Kind::ReplicaSet | Kind::Node | Kind::Namespace | Kind::Lease => None,
     }
 }
 
@@ -59,6 +57,10 @@ fn typed<T: for<'a> Deserialize<'a>>(object: &Value) -> T {
 
 fn node(object: &Value) -> Node {
     Node::new(&typed::<ObjectMeta>(&object["metadata"]))
+}
+
+fn claim(object: &Value) -> VolumeClaim {
+    VolumeClaim::new(&typed::<ObjectMeta>(&object["metadata"]))
 }
 
 fn volcano_group(object: &Value) -> VolcanoGroup {
@@ -108,7 +110,8 @@ pub(super) fn apply(cache: &mut Cache, kind: Kind, object: &Value, gone: bool) -
         }
         Kind::VolcanoPodGroup => cache.apply_volcano_groups(change(volcano_group(object), gone)),
         Kind::Node => cache.apply_nodes(change(node(object), gone)),
-        Kind::Namespace | Kind::PersistentVolumeClaim | Kind::Lease => Wakes::default(),
+        Kind::PersistentVolumeClaim => cache.apply_claims(change(claim(object), gone)),
+        Kind::Namespace | Kind::Lease => Wakes::default(),
     }
 }
 
@@ -162,6 +165,9 @@ pub(super) fn relist(cache: &mut Cache, kind: Kind, objects: &[Arc<Value>]) -> W
             cache.apply_volcano_groups(Change::Relisted(all().map(|o| volcano_group(o)).collect()))
         }
         Kind::Node => cache.apply_nodes(Change::Relisted(all().map(|o| node(o)).collect())),
-        Kind::Namespace | Kind::PersistentVolumeClaim | Kind::Lease => Wakes::default(),
+        Kind::PersistentVolumeClaim => {
+            cache.apply_claims(Change::Relisted(all().map(|o| claim(o)).collect()))
+        }
+        Kind::Namespace | Kind::Lease => Wakes::default(),
     }
 }

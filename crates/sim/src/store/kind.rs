@@ -50,6 +50,7 @@ impl From<lws_core::intent::Kind> for Kind {
             Core::ControllerRevision => Self::ControllerRevision,
             Core::Service => Self::Service,
             Core::Pod => Self::Pod,
+            Core::PersistentVolumeClaim => Self::PersistentVolumeClaim,
             Core::DisaggregatedSet => Self::DisaggregatedSet,
             Core::RoleScaler => Self::RoleScaler,
             Core::Workload => Self::Workload,

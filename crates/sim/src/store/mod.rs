@@ -284,7 +284,9 @@ impl Store {
             let patch = body.get("status").cloned().unwrap_or_else(|| json!({}));
             let mut part = object.get("status").cloned().unwrap_or_else(|| json!({}));
             json_patch::merge(&mut part, &patch);
-            set(&mut object, "status", part);
+            if body.get("status").is_some() {
+                set(&mut object, "status", part);
+            }
         } else {
             let mut patch = body.clone();
             if let Some(fields) = patch.as_object_mut() {

@@ -95,6 +95,8 @@ pub struct Setup {
     pub ground: Option<Ground>,
     /// Sets have Hash identity: Deployments run their leaders.
     pub hash: bool,
+    /// Sets have volume claim templates, so claims are watched.
+    pub claims: bool,
     /// Pods are scheduled in gangs.
     pub gangs: Option<gang::Field>,
     /// The scheduler heeds node selectors and affinity; each node is a rack.
@@ -108,6 +110,7 @@ impl Setup {
             (Some(ground), _) => ground.duty(),
             (None, Some(_)) => gang::Field::DUTY,
             (None, None) if self.hash => Duty::HASH_SETS,
+            (None, None) if self.claims => Duty::SETS_WITH_CLAIMS,
             (None, None) => Duty::SETS,
         }
     }
@@ -140,6 +143,7 @@ impl Default for Setup {
             election: false,
             ground: None,
             hash: false,
+            claims: false,
             gangs: None,
             racks: false,
         }

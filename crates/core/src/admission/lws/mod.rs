@@ -3,6 +3,7 @@
 //! A rule gets a [`Subject`] and reports [`Field`]s of it; so the rules about a spec also serve specs that stand
 //! elsewhere than in a LeaderWorkerSet, under their own paths.
 
+mod claims;
 mod defaults;
 mod identity;
 mod metadata;
@@ -96,6 +97,7 @@ fn check_rules(
     replicas::check_replicas(new, findings);
     replicas::check_size(new, findings);
     rollout::check(new, old, findings);
+    claims::check(new, old, findings);
     subgroups::check(new, findings);
     restarts::check(new, findings);
     identity::check(new, findings);
@@ -129,6 +131,7 @@ pub(super) fn check_role(subject: &Subject<'_>, context: RoleContext<'_>, findin
         }
         replicas::check_size(subject, findings);
         subgroups::check(subject, findings);
+        claims::check(subject, None, findings);
     }
     restarts::check(subject, findings);
     identity::check(subject, findings);

@@ -4,6 +4,7 @@ use lws_api::names::{annotation, label};
 
 use super::{Denial, Request};
 use crate::admission::json::Json;
+use crate::identity::short_key;
 
 /// Position of a pod in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,6 +129,22 @@ impl<'a> Draft<'a> {
         self.subdomain
             .as_deref()
             .unwrap_or_else(|| self.spec().at("subdomain").text())
+    }
+
+    /// Returns the group key of a leader that is restored from a backup, which has no owner and a
+    /// host name that matches its group index. Its affinity and its workers refer to that key.
+    pub(super) fn restored_key(&self) -> Option<String> {
+        let (set, index) = (self.label(label::NAME)?, self.label(label::GROUP_INDEX)?);
+        let is_restored = self
+            .metadata()
+            .at("ownerReferences")
+            .items()
+            .next()
+            .is_none()
+            && self.hostname() == format!("{set}-{}", short_key(index));
+        self.label(label::GROUP_KEY)
+            .filter(|_| is_restored)
+            .map(str::to_owned)
     }
 
     /// SG-3: a pod that already has a subgroup keeps it.

@@ -145,7 +145,9 @@ fn name_ordinal_leader(draft: &mut Draft<'_>) -> Result<String, Denial> {
             pod: name.to_owned(),
         });
     };
-    let key = group_key(draft.namespace(), name);
+    let key = draft
+        .restored_key()
+        .unwrap_or_else(|| group_key(draft.namespace(), name));
     draft.set_label(label::GROUP_INDEX, ordinal.to_string());
     draft.set_label(label::GROUP_KEY, key.clone());
     Ok(key)
@@ -153,7 +155,9 @@ fn name_ordinal_leader(draft: &mut Draft<'_>) -> Result<String, Denial> {
 
 /// The key of a Hash group is drawn anew for every leader; its host name follows from it (GATE-1 gates it too).
 fn name_hash_leader(draft: &mut Draft<'_>, random: u128) -> String {
-    let key = hash_group_key(draft.namespace(), random);
+    let key = draft
+        .restored_key()
+        .unwrap_or_else(|| hash_group_key(draft.namespace(), random));
     draft.set_label(label::GROUP_INDEX, key.clone());
     draft.set_label(label::GROUP_KEY, key.clone());
     if draft.hostname().is_empty() {

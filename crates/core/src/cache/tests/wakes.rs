@@ -253,13 +253,13 @@ fn krs_40_owners_are_told_by_group_and_kind() {
 }
 
 #[test]
-fn ord_13_revisions_wake_nothing() {
+fn only_an_orphaned_revision_wakes_its_set() {
     let mut cache = five_groups();
-    assert!(
-        cache
-            .apply_revisions(Change::Applied(revision("x-a")))
-            .is_empty()
-    );
+    let wakes = cache.apply_revisions(Change::Applied(revision("x-a")));
+    assert_eq!(wakes.sets, [key("x")].into());
+    let mut owned = revision("x-b");
+    owned.meta.owner = leader_set(&[]).meta.owner;
+    assert!(cache.apply_revisions(Change::Applied(owned)).is_empty());
     assert!(cache.apply_revisions(Change::Relisted(vec![])).is_empty());
 }
 

@@ -215,6 +215,7 @@ pub(crate) fn snapshot(set: Ds, children: Vec<Child>) -> Snapshot {
         children,
         target,
         occupied: Default::default(),
+        orphans: Vec::new(),
         scalers: Vec::new(),
         named_scalers: Default::default(),
         told_of: Vec::new(),

@@ -336,7 +336,9 @@ impl World {
                 let group = VolcanoGroup::new(&meta);
                 self.cache.apply_volcano_groups(change(group, gone));
             }
-            Kind::DisaggregatedSet | Kind::RoleScaler => panic!("no group reads a {kind:?}"),
+            Kind::DisaggregatedSet | Kind::RoleScaler | Kind::PersistentVolumeClaim => {
+                panic!("no group reads a {kind:?}")
+            }
         }
     }
 

@@ -58,6 +58,7 @@ struct Hash<'a> {
 
 impl<'a> Hash<'a> {
     fn plan(mut self, now: Timestamp) -> SetPlan {
+        self.pass.reconcile_ownership();
         let admitted = self.admitted();
         let set_step = self.write_counts(&admitted);
         for leader in &admitted {

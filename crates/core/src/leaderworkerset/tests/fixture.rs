@@ -38,6 +38,8 @@ pub(crate) fn bare(lws: Lws) -> Snapshot {
         pods: Vec::new(),
         served: Default::default(),
         service: None,
+        claims: Vec::new(),
+        orphans: Default::default(),
         leaders: Vec::new(),
         stateful_sets: Default::default(),
         revisions: Vec::new(),

@@ -3,6 +3,7 @@
 pub(crate) mod fixture;
 mod hostile;
 mod obstacles;
+mod ownership;
 mod passes;
 mod revisions;
 mod rollouts;

@@ -63,7 +63,7 @@ fn ord_132_orphaned_leader_set_is_adopted() {
         pass.writes()[1..3],
         [
             "patch LeaderWorkerSet leader_set_orphaned",
-            "apply StatefulSet leader_set_differs"
+            "claim+apply StatefulSet leader_set_differs"
         ]
     );
     let owner = &pass.body("StatefulSet")["metadata"]["ownerReferences"][0];

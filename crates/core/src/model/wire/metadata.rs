@@ -10,6 +10,7 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::model::meta::{Meta, ObjectKey, Owner, Pairs, intern, is_ours};
+use crate::ownership::is_tool_key;
 
 /// Annotations with this prefix belong to the Deployment controller, which changes them at every rollout.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
@@ -25,6 +26,8 @@ pub struct Metadata {
     pub(crate) hash: u64,
     /// KRS-54: fields that our POST wrote are not yet part of our apply.
     pub(crate) is_unclaimed: bool,
+    /// Keys of the labels and annotations of deployment tools.
+    pub(crate) tool_keys: Box<[Box<str>]>,
 }
 
 impl<'de> Deserialize<'de> for Metadata {
@@ -113,6 +116,7 @@ impl From<Wire<'_>> for Metadata {
             annotations: annotations.ours,
             finalizers: wire.finalizers.unwrap_or_default(),
             owner: controller.map(|it| Owner::new(&it.api_version, &it.kind, &it.name, &it.uid)),
+            has_owners: !owners.is_empty(),
         };
         let entries = wire.managed_fields.unwrap_or_default();
         Self {
@@ -123,6 +127,11 @@ impl From<Wire<'_>> for Metadata {
             meta,
             hash: hasher.finish(),
             is_unclaimed: entries.iter().any(Managed::is_our_post),
+            tool_keys: labels
+                .tool_keys
+                .into_iter()
+                .chain(annotations.tool_keys)
+                .collect(),
         }
     }
 }
@@ -136,6 +145,8 @@ fn text<'a>(text: &'a Option<Text<'_>>) -> &'a str {
 pub(super) struct Noted {
     /// Those of this project.
     pub(super) ours: Pairs,
+    /// Keys that belong to deployment tools.
+    tool_keys: Vec<Box<str>>,
     /// All but those of the Deployment controller.
     all: DefaultHasher,
 }
@@ -157,6 +168,7 @@ impl<'de> Visitor<'de> for NotedVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut read: A) -> Result<Noted, A::Error> {
         let mut ours = Vec::with_capacity(read.size_hint().unwrap_or(16));
+        let mut tool_keys = Vec::new();
         let mut all = DefaultHasher::new();
         while let Some((Text(key), Text(value))) = read.next_entry()? {
             if !key.starts_with(DEPLOYMENT_PREFIX) {
@@ -164,10 +176,13 @@ impl<'de> Visitor<'de> for NotedVisitor {
             }
             if is_ours(&key) {
                 ours.push((intern(&key), (*value).into()));
+            } else if is_tool_key(&key) {
+                tool_keys.push((*key).into());
             }
         }
         Ok(Noted {
             ours: ours.into(),
+            tool_keys,
             all,
         })
     }

@@ -25,7 +25,8 @@ pub(super) fn set(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> 
     }
     let is_end = |step: &&Step| {
         let is_of_pod = step.intent.target().kind == Kind::Pod;
-        is_of_pod && matches!(step.intent, Intent::Delete { .. })
+        // The commit check verifies that an obsolete orphan is an ownerless worker.
+        is_of_pod && step.why != Why::OrphanObsolete && matches!(step.intent, Intent::Delete { .. })
     };
     if let Some(step) = steps.iter().find(is_end) {
         let text = format!("the set ends {}", step.intent.target().key.name);

@@ -1,6 +1,7 @@
 //! The tables of admission.md, row by row.
 
 mod cases;
+mod claims;
 mod defaults;
 mod metadata;
 mod robust;

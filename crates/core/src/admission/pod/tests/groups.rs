@@ -6,6 +6,21 @@ use crate::admission::pod::{Denial, Request};
 use crate::identity::{group_key, subgroup_key};
 
 #[test]
+fn restored_leader_keeps_its_group_key() {
+    let key = "0123456789abcdef";
+    let hash = || Pod::hash_leader(2).label("group-index", key);
+    for (pod, is_restored) in [
+        (hash().with("/spec/hostname", json!("demo-01234567")), true),
+        (hash(), false),
+        (Pod::leader("demo-1", 2).label("group-index", "1"), true),
+        (Pod::leader("demo-1", 2).label("group-index", "0"), false),
+    ] {
+        let admitted = pod.label("group-key", key).admit().unwrap();
+        assert_eq!(admitted.label("group-key") == key, is_restored);
+    }
+}
+
+#[test]
 fn pod_pa_1_adm_pw_1_other_pods_stay_as_they_are() {
     let pod = json!({"metadata": {"name": "x"}, "spec": {"containers": [{"name": "c"}]}});
     let request = Request {

@@ -160,7 +160,7 @@ fn hash_15_an_orphan_is_adopted() {
         [
             "patch Pod gate_lifted",
             "patch LeaderWorkerSet leader_set_orphaned",
-            "apply Deployment leader_set_differs"
+            "claim+apply Deployment leader_set_differs"
         ]
     );
 }

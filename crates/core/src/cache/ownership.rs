@@ -1,0 +1,91 @@
+//! Indexes the objects whose owners the set controller maintains: claims and orphans.
+
+use std::sync::Arc;
+
+use super::change::{Change, Move, Object, moves};
+use super::index::Edit;
+use super::{Cache, Wakes, file, replace};
+use crate::intent::Kind;
+use crate::model::{Meta, ObjectKey, StatefulSet, VolumeClaim};
+
+impl Cache {
+    /// Returns the claims that have the name label of `set`.
+    pub fn claims_of<'a>(
+        &'a self,
+        set: &ObjectKey,
+    ) -> impl Iterator<Item = &'a Arc<VolumeClaim>> + use<'a> {
+        self.claims_of
+            .at(set)
+            .filter_map(|key| self.claims.get(key))
+    }
+
+    /// Returns whether deleting the StatefulSet could delete a claim.
+    pub fn endangers_claims(&self, set: &StatefulSet) -> bool {
+        let mut owned = self
+            .claims_by
+            .at(&set.meta.uid)
+            .filter_map(|key| self.claims.get(key));
+        set.may_delete_claims
+            || owned.any(|claim| claim.origin().is_some() && !claim.meta.is_terminating())
+    }
+
+    /// Returns the keys of the objects that have the name label of `set` and no controller.
+    ///
+    /// Pods, Services, ControllerRevisions and Workloads are indexed.
+    pub fn orphans_of<'a>(
+        &'a self,
+        set: &ObjectKey,
+        kind: Kind,
+    ) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
+        self.orphans.at(&(set.clone(), kind))
+    }
+
+    /// Applies a change of PersistentVolumeClaims.
+    pub fn apply_claims(&mut self, change: Change<VolumeClaim>) -> Wakes {
+        self.note_newest(Kind::PersistentVolumeClaim, &change);
+        let mut wakes = Wakes::default();
+        for step in moves(&self.claims, change) {
+            replace(&mut self.claims, &step);
+            file(&mut self.claims_of, &step, Meta::set_key);
+            for (meta, edit) in edits(&step) {
+                if let Some(owner) = &meta.owner {
+                    self.claims_by.edit(edit, &owner.uid, &meta.key);
+                }
+                wakes.sets.extend(meta.set_key());
+            }
+        }
+        wakes
+    }
+
+    pub(super) fn index_orphan<T: Object>(
+        &mut self,
+        kind: Kind,
+        step: &Move<T>,
+        wakes: &mut Wakes,
+    ) {
+        if let (Some(old), Some(new)) = (&step.old, &step.new) {
+            let (old, new) = (old.meta(), new.meta());
+            if old.owner == new.owner
+                && old.has_owners == new.has_owners
+                && old.labels == new.labels
+            {
+                return;
+            }
+        }
+        for (meta, edit) in edits(step) {
+            if meta.owner.is_none()
+                && let Some(set) = meta.set_key()
+            {
+                self.orphans.edit(edit, &(set.clone(), kind), &meta.key);
+                if edit == Edit::Add && self.sets.contains_key(&set) {
+                    wakes.sets.insert(set);
+                }
+            }
+        }
+    }
+}
+
+fn edits<T: Object>(step: &Move<T>) -> impl Iterator<Item = (&Meta, Edit)> {
+    let old = step.old.iter().map(|old| (old.meta(), Edit::Remove));
+    old.chain(step.new.iter().map(|new| (new.meta(), Edit::Add)))
+}

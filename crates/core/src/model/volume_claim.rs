@@ -1,0 +1,46 @@
+//! PersistentVolumeClaims. Only their metadata is cached.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use lws_api::names::label;
+
+use super::Meta;
+use crate::identity::parse_ordinal;
+
+/// A PersistentVolumeClaim that has the name label of a set.
+#[derive(Clone, Debug, PartialEq)]
+pub struct VolumeClaim {
+    /// Metadata, with only our labels and annotations.
+    pub meta: Meta,
+    /// Owners other than the controller. A merge patch has to repeat them.
+    pub other_owners: Vec<OwnerReference>,
+}
+
+impl VolumeClaim {
+    /// Extracts the cached fields.
+    pub fn new(meta: &ObjectMeta) -> Self {
+        let owners = meta.owner_references.iter().flatten();
+        Self {
+            meta: Meta::ours(meta),
+            other_owners: owners
+                .filter(|owner| owner.controller != Some(true))
+                .cloned()
+                .collect(),
+        }
+    }
+
+    /// Returns the claim template's name and the group index, if the name and labels are those
+    /// that a leader or worker StatefulSet gives to its claims.
+    pub fn origin(&self) -> Option<(&str, u32)> {
+        let (stateful_set, ordinal) = parse_ordinal(&self.meta.key.name)?;
+        let (prefix, group) = if self.meta.label(label::WORKER_INDEX) == "0" {
+            (stateful_set, ordinal)
+        } else {
+            parse_ordinal(stateful_set)
+                .filter(|(_, group)| self.meta.group_index() == Some(*group))?
+        };
+        let template = prefix
+            .strip_suffix(self.meta.label(label::NAME))?
+            .strip_suffix('-')?;
+        Some((template, group))
+    }
+}
