@@ -163,11 +163,20 @@ impl World {
     /// Entry of a role in the status: desired, replicas, ready, updated.
     pub fn role_status(&self, set: &str, role: &str) -> [i64; 4] {
         let set = self.find(Kind::DisaggregatedSet, set);
-        let entries = set.and_then(|set| set.at("/status/roleStatuses").as_array());
-        let entry = entries
-            .into_iter()
-            .flatten()
-            .find(|entry| entry["name"] == role);
+        let find = |list: &Value, name: &str| {
+            list.as_array()?
+                .iter()
+                .find(|entry| entry["name"] == name)
+                .cloned()
+        };
+        let entry = set.and_then(|set| {
+            let roles = set.at("/status/roleStatuses");
+            match role.split_once('/') {
+                Some((role, sub_role)) => find(&find(roles, role)?["subRoleStatuses"], sub_role),
+                None => find(roles, role),
+            }
+        });
+        let entry = entry.as_ref();
         [
             "desiredReplicas",
             "replicas",

@@ -224,13 +224,16 @@ impl Families {
 
     fn fill_roles(&self, set: &Ds) {
         let key = set.key();
-        for role in &set.status.role_statuses {
+        for role in set.status.entries() {
             for (state, value) in [
                 ("desired", role.desired_replicas),
-                ("current", role.replicas),
-                ("ready", role.ready_replicas),
-                ("updated", role.updated_replicas),
+                ("current", Some(role.replicas)),
+                ("ready", Some(role.ready_replicas)),
+                ("updated", Some(role.updated_replicas)),
+                ("available", Some(role.available_replicas)),
+                ("min_available", role.min_available_replicas),
             ] {
+                let Some(value) = value else { continue };
                 let labels = [&*key.namespace, &*key.name, role.name.as_str(), state];
                 self.roles.with_label_values(&labels).set(i64::from(value));
             }

@@ -327,27 +327,56 @@ pub struct DisaggregatedSetStatus {
     /// Generation of the set that this status was made from.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
-    /// One entry for each role, followed by its sub-roles.
+    /// One entry for each role, in spec order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub role_statuses: Vec<RoleStatus>,
-    /// Available, Progressing and SubRolesAssigned.
+    /// Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer than v1.0.0),
+    /// Reconciling, Stalled and ReplicaFailure.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
+}
+
+impl DisaggregatedSetStatus {
+    /// Lists each role followed by its sub-roles, which are named `<role>/<sub-role>`.
+    pub fn entries(&self) -> Vec<ReplicaStatus> {
+        let mut entries = Vec::new();
+        for role in &self.role_statuses {
+            entries.push(role.total.clone());
+            entries.extend(role.sub_role_statuses.iter().map(|sub_role| ReplicaStatus {
+                name: format!("{}/{}", role.total.name, sub_role.name),
+                ..sub_role.clone()
+            }));
+        }
+        entries
+    }
+}
+
+/// Status of one role.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct RoleStatus {
+    /// Name and group counts of the whole role.
+    #[serde(flatten)]
+    pub total: ReplicaStatus,
+    /// One entry for each sub-role, in spec order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub sub_role_statuses: Vec<ReplicaStatus>,
 }
 
 /// Numbers of groups of one role or sub-role.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["name"]))]
-pub struct RoleStatus {
-    /// Name of the role, or `<role>/<sub-role>`.
+pub struct ReplicaStatus {
+    /// Name of the role or sub-role.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Wanted groups over all slices.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub desired_replicas: i32,
+    /// Desired groups over all slices. Absent while the target is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub desired_replicas: Option<i32>,
     /// Groups that exist, over all slices and revisions.
     #[serde(skip_serializing_if = "is_zero")]
     pub replicas: i32,
@@ -357,6 +386,14 @@ pub struct RoleStatus {
     /// Groups of the current revision.
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
+    /// Ready groups whose slice and revision have a ready group of every required role. Newer than
+    /// v1.0.0.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub available_replicas: i32,
+    /// Desired groups minus maxUnavailable, over all slices. Absent while the target is unknown.
+    /// Newer than v1.0.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_available_replicas: Option<i32>,
 }
 
 #[cfg(test)]
@@ -425,7 +462,7 @@ mod tests {
 
     #[test]
     fn ds_sts_1_zero_numbers_are_left_out() {
-        let status = RoleStatus {
+        let status = ReplicaStatus {
             name: "decode".into(),
             ready_replicas: 2,
             ..Default::default()

@@ -172,13 +172,14 @@ pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
         ));
     }
     let roles: Vec<String> = status
-        .role_statuses
+        .entries()
         .iter()
         .map(|role| {
             let (updated, ready, wanted) = (
                 role.updated_replicas,
                 role.ready_replicas,
-                role.desired_replicas,
+                role.desired_replicas
+                    .map_or_else(|| "?".to_owned(), |count| count.to_string()),
             );
             format!(
                 "{}: {updated} updated and {ready} ready of {wanted}",
@@ -186,10 +187,9 @@ pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
             )
         })
         .collect();
-    let is_settled = status.role_statuses.iter().all(|role| {
-        role.updated_replicas == role.desired_replicas
-            && role.ready_replicas == role.desired_replicas
-            && role.replicas == role.desired_replicas
+    let is_settled = status.entries().iter().all(|role| {
+        [role.replicas, role.ready_replicas, role.updated_replicas].map(Some)
+            == [role.desired_replicas; 3]
     });
     let roles = roles.join("; ");
     if is_settled && is_true(&status.conditions, "Available") {

@@ -41,6 +41,16 @@ impl Snapshot {
         self.observations.get(child.name())?.as_ref().ok()
     }
 
+    /// Returns whether the groups of a child belong to sub-roles. Only the target revision follows
+    /// the spec; an old revision keeps the sub-roles recorded on it.
+    pub(super) fn has_sub_roles(&self, child: &Child) -> bool {
+        if child.revision() != self.target.revision {
+            return child.is_divided();
+        }
+        let mut roles = self.set.spec.roles.iter();
+        roles.any(|role| role.name == child.role() && role.is_partitioned())
+    }
+
     /// Slices that are wanted.
     pub(super) fn slices(&self) -> u32 {
         u32::try_from(self.set.spec.slices()).unwrap_or_default()

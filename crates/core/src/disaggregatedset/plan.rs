@@ -25,7 +25,7 @@ use super::targets::{self, LeafKey, RoleTarget, Wanted};
 use super::{events, revision};
 use crate::build;
 use crate::intent::{
-    Accept, Intent, Kind, Plan, PlanError, Propagation, Step, Subresource, Target, Why,
+    Accept, IfFailed, Intent, Kind, Plan, PlanError, Propagation, Step, Subresource, Target, Why,
 };
 use crate::model::{Ds, Lws, Meta, RoleScaler};
 use crate::notice::Notice;
@@ -59,6 +59,8 @@ pub(super) struct Basis {
     pub scalers: Scalers,
     /// Position of the step that writes the set itself, after which its version is another one.
     pub set_step: Option<usize>,
+    /// Scalers are being created. The status waits for them, unless that fails.
+    pub awaits_scalers: bool,
 }
 
 /// REC-1 … REC-7.
@@ -86,14 +88,13 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
     }
     pass.remove_slices();
     let scalers = Scalers::of(&snapshot.set, &snapshot.scalers);
-    if !pass.reconcile_scalers(&scalers) {
-        return pass.without_status();
-    }
+    let awaits_scalers = !pass.reconcile_scalers(&scalers);
     let wanted = targets::wanted(&snapshot.set.spec, |leaf| scalers.replicas(leaf));
     let targets = targets::targets(&snapshot.set.spec, &wanted);
     let set_step = pass.annotate(targets.as_deref());
     match targets {
         Some(targets) => pass.plan_slices(&targets, now),
+        None if awaits_scalers => {}
         // REC-6.
         None => pass.plan.wake_after = Some(UNFINISHED_WAIT),
     }
@@ -104,6 +105,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
             wanted,
             scalers,
             set_step,
+            awaits_scalers,
         }),
         left_alone: pass.left_alone,
     }
@@ -306,6 +308,7 @@ impl<'a> Pass<'a> {
         Step::new(Why::ScalerMissing, intent)
             .then(events::scaler_created(set, name, leaf))
             .or_else(events::scaler_not_created(set, name))
+            .if_failed(IfFailed::Report)
     }
 
     /// OWS-3.

@@ -36,6 +36,11 @@ impl Group {
         std::iter::once(&self.leader).chain(&self.workers)
     }
 
+    /// Returns whether the leader is neither terminating nor finished.
+    pub fn is_active(&self) -> bool {
+        !self.leader.meta.is_terminating() && !self.leader.is_over()
+    }
+
     /// SRL-4: all pods of the group say the same about its sub-role.
     pub fn is_coherent(&self) -> bool {
         let label = self.leader.meta.label(ds_label::SUBROLE);

@@ -6,18 +6,54 @@ use jiff::Timestamp;
 
 use super::observe::Snapshot;
 use super::plan::{Basis, SetPlan};
-use super::status;
+use super::status::{self, Detail};
 use crate::intent::{IfFailed, Intent, Kind, Step, Subresource, Target, Why};
-use crate::run::Outcome;
+use crate::notice::Action;
+use crate::run::{Class, Outcome};
 
 /// The statuses to write after the steps of `plan` came to `outcome`.
 pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Timestamp) -> Vec<Step> {
     let Some(basis) = &plan.basis else {
         return Vec::new();
     };
+    if basis.awaits_scalers && outcome.failure.is_none() {
+        return Vec::new();
+    }
+    let failure = failure(snapshot, plan, outcome);
     let mut steps: Vec<Step> = write_scalers(snapshot, basis, now).collect();
-    steps.extend(write_set(snapshot, basis, outcome, now));
+    steps.extend(write_set(snapshot, basis, outcome, failure, now));
     steps
+}
+
+/// Explains why a child or scaler could not be created or updated.
+fn failure(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome) -> Option<Detail> {
+    let mut notices = plan.plan.notices.iter();
+    if let Some(conflict) = notices.find(|notice| notice.action == Action::Conflict) {
+        return Some(Detail::new("FailedCreate", conflict.note.text()));
+    }
+    let failure = outcome.failure.as_ref()?;
+    let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
+    let is_transient = matches!(failure.class, Class::Unknown | Class::Throttled);
+    let mut conditions = snapshot.set.status.conditions.iter();
+    let stored = conditions.find(|condition| condition.type_ == status::REPLICA_FAILURE);
+    // The text of a transient error can differ on each retry, and each status write would trigger
+    // the next retry.
+    if let Some(stored) = stored.filter(|_| is_transient) {
+        return Some(Detail::new(&stored.reason, &stored.message));
+    }
+    let (reason, verb) = match intent {
+        Intent::Create { .. } => ("FailedCreate", "create"),
+        Intent::Patch { .. } if !is_transient => ("FailedUpdate", "update"),
+        _ => return None,
+    };
+    let Target { kind, key } = intent.target();
+    let message = format!(
+        "Failed to {verb} {} {}: {}",
+        kind.name(),
+        key.name,
+        failure.message
+    );
+    Some(Detail::new(reason, message))
 }
 
 /// SCL-10.
@@ -51,10 +87,11 @@ fn write_set(
     snapshot: &Snapshot,
     basis: &Basis,
     outcome: &Outcome,
+    failure: Option<Detail>,
     now: Timestamp,
 ) -> Option<Step> {
     let set = &*snapshot.set;
-    let status = status::decide(snapshot, &basis.wanted, now);
+    let status = status::decide(snapshot, &basis.wanted, failure, now);
     if status == set.status {
         return None;
     }

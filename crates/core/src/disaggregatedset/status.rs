@@ -2,282 +2,222 @@
 //!
 //! Decides from the targets, the children and their groups as of the snapshot; conditions also from the stored status and the time.
 
+mod replicas;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use lws_api::disaggregatedset::{DisaggregatedSetStatus, Role, RoleStatus};
+use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus, Role};
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 use serde_json::{Value, json};
 
 use super::children::Child;
 use super::observe::Snapshot;
-use super::readiness::Group;
 use super::targets::{LeafKey, Wanted, unresolved};
-use crate::model::{Ds, RoleScaler};
+use crate::model::RoleScaler;
 
-const READY: (&str, &str) = (
-    "AllRolesReady",
-    "All roles have reached their desired replica count, ready and updated to the current revision",
-);
-const ROLLING: (&str, &str) = (
-    "RolloutInProgress",
-    "Not all roles have reached their desired replica count, ready and updated to the current revision",
-);
-const UNRESOLVED: (&str, &str) = (
-    "ReplicaTargetsUnresolved",
-    "DisaggregatedSetRoleScaler could not be created or adopted for roles: ",
-);
-const ASSIGNED: (&str, &str) = (
-    "AssignmentsConverged",
-    "Every live LWS group has a valid sub-role assignment",
-);
-const UNASSIGNED: (&str, &str) = (
-    "AssignmentsPending",
-    "One or more live LWS groups are waiting for a valid sub-role assignment",
-);
-const SUB_ROLES_ASSIGNED: &str = "SubRolesAssigned";
+pub(super) const RECONCILING: &str = "Reconciling";
+pub(super) const REPLICA_FAILURE: &str = "ReplicaFailure";
+const STALLED: &str = "Stalled";
 
-/// Groups over all slices.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Counts {
-    replicas: i64,
-    ready: i64,
-    updated: i64,
+/// Most roles that a message lists.
+const MAX_LISTED: usize = 10;
+/// Most characters in a message, which may quote an arbitrarily long API error.
+const MAX_MESSAGE: usize = 2048;
+
+/// Reason and message of a condition.
+#[derive(Clone, Debug)]
+pub(super) struct Detail {
+    reason: String,
+    message: String,
 }
 
-/// The status that the set shall have.
+impl Detail {
+    pub(super) fn new(reason: &str, message: impl AsRef<str>) -> Self {
+        Self {
+            reason: reason.to_owned(),
+            message: message.as_ref().chars().take(MAX_MESSAGE).collect(),
+        }
+    }
+}
+
+/// Computes the status. `failure` explains why this reconcile could not write a child or scaler.
 pub(super) fn decide(
     snapshot: &Snapshot,
-    wanted: &[Wanted],
+    desired: &[Wanted],
+    failure: Option<Detail>,
     now: Timestamp,
 ) -> DisaggregatedSetStatus {
-    let set = &*snapshot.set;
-    let entries = entries(snapshot, wanted);
-    let mut conditions = set.status.conditions.clone();
-    let unresolved = unresolved(wanted);
-    let is_available = unresolved.is_empty() && entries.iter().all(is_settled);
-    let (kind, (reason, message)) = match (is_available, unresolved.is_empty()) {
-        (true, _) => ("Available", (READY.0, READY.1.to_owned())),
-        (false, true) => ("Progressing", (ROLLING.0, ROLLING.1.to_owned())),
-        (false, false) => (
-            "Progressing",
-            (
-                UNRESOLVED.0,
-                format!("{}{}", UNRESOLVED.1, unresolved.join(", ")),
+    let generation = snapshot.set.meta.generation;
+    let mut status = DisaggregatedSetStatus {
+        observed_generation: generation,
+        role_statuses: replicas::role_statuses(snapshot, desired),
+        conditions: snapshot.set.status.conditions.clone(),
+    };
+    let entries = status.entries();
+    let stalled = child_condition(snapshot, STALLED);
+    let child_failure = child_condition(snapshot, REPLICA_FAILURE);
+    let pending = pending(&entries, desired)
+        .or_else(|| stalled.clone())
+        .or_else(|| child_failure.clone());
+    let failure = failure.or(child_failure);
+    // kstatus stops at the first of Reconciling and Stalled that is True, so they are exclusive.
+    let reconciling = failure
+        .clone()
+        .or_else(|| pending.clone())
+        .filter(|_| stalled.is_none());
+    let (progressing, available, progress) = match pending {
+        Some(detail) => ("True", "False", detail),
+        None => (
+            "False",
+            "True",
+            Detail::new(
+                "AllRolesReady",
+                "All roles have reached their desired replica count, ready and updated to the current revision",
             ),
         ),
     };
-    let generation = set.meta.generation;
-    set_progress(&mut conditions, kind, reason, &message, generation, now);
-    set_assignment(&mut conditions, snapshot, now);
-    DisaggregatedSetStatus {
-        observed_generation: generation,
-        role_statuses: entries.into_iter().map(|entry| entry.status).collect(),
-        conditions,
+    // As upstream, add Available and Progressing when they first become True.
+    let progress = |kind: &str, value: &'static str| {
+        let mut stored = snapshot.set.status.conditions.iter();
+        (value == "True" || stored.any(|condition| condition.type_ == kind))
+            .then(|| (value, progress.clone()))
+    };
+    let while_true = |detail: Option<Detail>| detail.map(|detail| ("True", detail));
+    for (kind, state) in [
+        ("Progressing", progress("Progressing", progressing)),
+        ("Available", progress("Available", available)),
+        ("SubRolesAssigned", assignment(snapshot)),
+        ("MinimumReplicasAvailable", Some(minimum(&entries))),
+        (RECONCILING, while_true(reconciling)),
+        (STALLED, while_true(stalled)),
+        (REPLICA_FAILURE, while_true(failure)),
+    ] {
+        let conditions = &mut status.conditions;
+        match state {
+            Some((value, Detail { reason, message })) => put(
+                conditions,
+                kind,
+                value,
+                (&reason, &message),
+                generation,
+                now,
+            ),
+            None => conditions.retain(|condition| condition.type_ != kind),
+        }
+    }
+    status
+}
+
+/// Explains why the group counts do not match the spec. Returns `None` if they do.
+fn pending(entries: &[ReplicaStatus], desired: &[Wanted]) -> Option<Detail> {
+    let unresolved = unresolved(desired);
+    if !unresolved.is_empty() {
+        let roles = unresolved.join(", ");
+        let message = format!(
+            "DisaggregatedSetRoleScaler could not be created or adopted for roles: {roles}"
+        );
+        return Some(Detail::new("ReplicaTargetsUnresolved", message));
+    }
+    let roles = list(entries, |entry| {
+        let desired = entry.desired_replicas?;
+        let (total, ready, updated) =
+            (entry.replicas, entry.ready_replicas, entry.updated_replicas);
+        ([total, ready, updated] != [desired; 3])
+            .then(|| format!("{desired} desired, {total} total, {ready} ready, {updated} updated"))
+    })?;
+    Some(Detail::new(
+        "RolloutInProgress",
+        format!("Waiting for {roles}"),
+    ))
+}
+
+fn minimum(entries: &[ReplicaStatus]) -> (&'static str, Detail) {
+    let below = list(entries, |entry| {
+        let (available, minimum) = (entry.available_replicas, entry.min_available_replicas?);
+        (available < minimum).then(|| format!("{available} of {minimum}"))
+    });
+    if let Some(roles) = below {
+        let message = format!("Below minimum availability: {roles}");
+        ("False", Detail::new("MinimumReplicasUnavailable", message))
+    } else if entries
+        .iter()
+        .any(|entry| entry.min_available_replicas.is_none())
+    {
+        let message = "The desired replica count of a role is unknown";
+        ("Unknown", Detail::new("ReplicaTargetsUnresolved", message))
+    } else {
+        let message = "All roles have minimum availability";
+        ("True", Detail::new("MinimumReplicasAvailable", message))
     }
 }
 
-/// An entry, and what it is wanted to be; `None` while that is not known.
-struct Entry {
-    status: RoleStatus,
-    wanted: Option<i64>,
-}
-
-/// STA-4.
-fn is_settled(entry: &Entry) -> bool {
-    let RoleStatus {
-        replicas,
-        ready_replicas,
-        updated_replicas,
-        ..
-    } = entry.status;
-    [replicas, ready_replicas, updated_replicas]
+/// Joins the entries for which `describe` returns a text. Returns `None` if there are none.
+fn list(
+    entries: &[ReplicaStatus],
+    describe: impl Fn(&ReplicaStatus) -> Option<String>,
+) -> Option<String> {
+    let mut items: Vec<String> = entries
         .iter()
-        .all(|number| Some(i64::from(*number)) == entry.wanted)
+        .filter_map(|entry| Some(format!("{} ({})", entry.name, describe(entry)?)))
+        .collect();
+    if items.len() > MAX_LISTED {
+        let omitted = items.split_off(MAX_LISTED).len();
+        items.push(format!("and {omitted} more"));
+    }
+    (!items.is_empty()).then(|| items.join(", "))
 }
 
-/// STA-1 … STA-3: one entry for each role, followed by its sub-roles.
-fn entries(snapshot: &Snapshot, wanted: &[Wanted]) -> Vec<Entry> {
-    let slices = i64::from(snapshot.set.spec.slices());
-    let entry = |name: String, desired: Option<u64>, counts: Option<Counts>| {
-        let wanted = desired.and_then(|desired| i64::try_from(desired).ok()?.checked_mul(slices));
-        let status = match counts {
-            Some(counts) => RoleStatus {
-                desired_replicas: wanted.map_or(0, api_number),
-                replicas: api_number(counts.replicas),
-                ready_replicas: api_number(counts.ready),
-                updated_replicas: api_number(counts.updated),
-                name,
-            },
-            None => previous(&snapshot.set, name),
-        };
-        Entry { status, wanted }
-    };
-    let roles = snapshot.set.spec.roles.iter().zip(wanted);
-    roles
-        .flat_map(|(role, target)| {
-            let whole = entry(
-                role.name.clone(),
-                target.replicas,
-                counts_of_role(snapshot, role),
-            );
-            let parts = role
-                .sub_roles()
-                .iter()
-                .zip(&target.leaves)
-                .map(|(part, leaf)| {
-                    let counts = counts_of_groups(snapshot, role, |label| label == part.name);
-                    entry(
-                        format!("{}/{}", role.name, part.name),
-                        leaf.replicas,
-                        counts,
-                    )
-                });
-            std::iter::once(whole).chain(parts).collect::<Vec<_>>()
-        })
-        .collect()
-}
-
-fn previous(set: &Ds, name: String) -> RoleStatus {
-    let known = set
-        .status
-        .role_statuses
-        .iter()
-        .find(|entry| entry.name == name)
-        .cloned();
-    known.unwrap_or(RoleStatus {
-        name,
-        ..RoleStatus::default()
+/// Finds a True condition on a child that the spec asks for. Children that are being replaced do
+/// not count: their failure must not fail the release that fixes it.
+fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Detail> {
+    let mut current = snapshot.children.list.iter().filter(|child| {
+        child.revision() == snapshot.target.revision
+            && child.slice < snapshot.slices()
+            && !child.is_terminating()
+            && child.lws.status.observed_generation >= child.lws.meta.generation
+    });
+    current.find_map(|child| {
+        let mut conditions = child.lws.status.conditions.iter();
+        let found =
+            conditions.find(|condition| condition.type_ == kind && condition.status == "True")?;
+        let message = format!("LeaderWorkerSet {}: {}", child.name(), found.message);
+        Some(Detail::new(&found.reason, message))
     })
 }
 
-fn children_of<'a>(snapshot: &'a Snapshot, role: &'a str) -> impl Iterator<Item = &'a Child> {
-    snapshot
-        .children
-        .list
-        .iter()
-        .filter(move |child| child.role() == role)
+fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Detail)> {
+    if !snapshot.set.spec.roles.iter().any(Role::is_partitioned) {
+        return None;
+    }
+    let mut children = snapshot.children.list.iter();
+    Some(
+        if children.all(|child| !snapshot.has_sub_roles(child) || is_assigned(snapshot, child)) {
+            let message = "Every live LWS group has a valid sub-role assignment";
+            ("True", Detail::new("Assigned", message))
+        } else {
+            let message = "One or more live LWS groups are waiting for a valid sub-role assignment";
+            ("False", Detail::new("AssignmentPending", message))
+        },
+    )
 }
 
-/// STA-1, STA-2; `None` if the groups of a partitioned role cannot be seen.
-fn counts_of_role(snapshot: &Snapshot, role: &Role) -> Option<Counts> {
-    if role.is_partitioned() {
-        return counts_of_groups(snapshot, role, |_| true);
-    }
-    let add = |counts: Counts, child: &Child| {
-        let status = &child.lws.status;
-        let is_current = child.revision() == snapshot.target.revision;
-        Counts {
-            replicas: counts.replicas + i64::from(status.replicas),
-            ready: counts.ready + i64::from(status.ready_replicas),
-            updated: counts.updated
-                + if is_current {
-                    i64::from(status.updated_replicas)
-                } else {
-                    0
-                },
+fn is_assigned(snapshot: &Snapshot, child: &Child) -> bool {
+    let recorded = child.issued().unwrap_or_default();
+    let is_valid = |label: &str| {
+        if child.revision() != snapshot.target.revision {
+            return recorded.get(label) > 0;
         }
+        let roles = snapshot.set.spec.roles.iter();
+        roles
+            .filter(|role| role.name == child.role())
+            .flat_map(Role::sub_roles)
+            .any(|sub_role| sub_role.name == label)
     };
-    Some(children_of(snapshot, &role.name).fold(Counts::default(), add))
-}
-
-/// STA-2: coherent groups whose sub-role `counts`.
-fn counts_of_groups(
-    snapshot: &Snapshot,
-    role: &Role,
-    counts: impl Fn(&str) -> bool,
-) -> Option<Counts> {
-    let mut sums = Counts::default();
-    for child in children_of(snapshot, &role.name) {
-        let seen = snapshot.observation(child)?;
-        let is_current = child.revision() == snapshot.target.revision;
-        for group in seen
-            .groups
-            .iter()
-            .filter(|group| group.sub_role().is_some_and(&counts))
-        {
-            sums.replicas += 1;
-            sums.ready += i64::from(group.is_ready);
-            sums.updated += i64::from(is_current);
-        }
-    }
-    Some(sums)
-}
-
-fn api_number(number: i64) -> i32 {
-    i32::try_from(number).unwrap_or(i32::MAX)
-}
-
-/// CND-1, CND-2: of `Available` and `Progressing` one is True and the other, if it is there, False.
-fn set_progress(
-    conditions: &mut Vec<Condition>,
-    kind: &str,
-    reason: &str,
-    message: &str,
-    generation: i64,
-    now: Timestamp,
-) {
-    let other = if kind == "Available" {
-        "Progressing"
-    } else {
-        "Available"
-    };
-    if let Some(other) = conditions
-        .iter_mut()
-        .find(|condition| condition.type_ == other)
-    {
-        other.observed_generation = Some(generation);
-        if other.status != "False" {
-            "False".clone_into(&mut other.status);
-            reason.clone_into(&mut other.reason);
-            message.clone_into(&mut other.message);
-            other.last_transition_time = Time(now);
-        }
-    }
-    put(conditions, kind, "True", (reason, message), generation, now);
-}
-
-/// CND-4.
-fn set_assignment(conditions: &mut Vec<Condition>, snapshot: &Snapshot, now: Timestamp) {
-    let partitioned: Vec<&Role> = snapshot
-        .set
-        .spec
-        .roles
-        .iter()
-        .filter(|role| role.is_partitioned())
-        .collect();
-    if partitioned.is_empty() {
-        return conditions.retain(|condition| condition.type_ != SUB_ROLES_ASSIGNED);
-    }
-    let is_ending = |group: &Group| group.leader.meta.is_terminating();
-    let is_assigned = partitioned.iter().all(|role| {
-        let is_valid = |group: &Group| {
-            let names = role.sub_roles().iter().map(|part| part.name.as_str());
-            group
-                .sub_role()
-                .is_some_and(|label| names.into_iter().any(|name| name == label))
-        };
-        children_of(snapshot, &role.name).all(|child| {
-            snapshot.observation(child).is_some_and(|seen| {
-                seen.groups
-                    .iter()
-                    .all(|group| is_ending(group) || is_valid(group))
-            })
-        })
-    });
-    let (status, text) = if is_assigned {
-        ("True", ASSIGNED)
-    } else {
-        ("False", UNASSIGNED)
-    };
-    put(
-        conditions,
-        SUB_ROLES_ASSIGNED,
-        status,
-        text,
-        snapshot.set.meta.generation,
-        now,
-    );
+    snapshot.observation(child).is_some_and(|seen| {
+        let mut active = seen.groups.iter().filter(|group| group.is_active());
+        active.all(|group| group.sub_role().is_some_and(is_valid))
+    })
 }
 
 fn put(
@@ -331,16 +271,7 @@ pub(super) fn of_scaler(
     scaler: &RoleScaler,
     now: Timestamp,
 ) -> DisaggregatedSetRoleScalerStatus {
-    let role = snapshot
-        .set
-        .spec
-        .roles
-        .iter()
-        .find(|role| role.name == *leaf.role);
-    let counts = role.and_then(|role| match &leaf.sub_role {
-        Some(part) => counts_of_groups(snapshot, role, |label| label == &**part),
-        None => counts_of_role(snapshot, role),
-    });
+    let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref());
     let mut conditions = scaler.status.conditions.clone();
     let text = ("Bound", "Scaler bound to a live DisaggregatedSet role");
     put(
@@ -352,7 +283,7 @@ pub(super) fn of_scaler(
         now,
     );
     DisaggregatedSetRoleScalerStatus {
-        replicas: counts.map_or(scaler.status.replicas, |counts| api_number(counts.replicas)),
+        replicas: replicas.unwrap_or(scaler.status.replicas),
         selector: selector(&snapshot.set.key().name, leaf),
         observed_generation: scaler.meta.generation,
         conditions,

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Event;
 use kube::ResourceExt;
-use lws_api::disaggregatedset::{DisaggregatedSet, RoleStatus};
+use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use serde::Serialize;
 
 use super::render;
@@ -23,7 +23,7 @@ pub struct Roles {
     /// Types of the conditions that hold.
     pub conditions: Vec<String>,
     /// Groups of each role, as its status has them.
-    pub roles: Vec<RoleStatus>,
+    pub roles: Vec<ReplicaStatus>,
     /// What it waits for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -42,14 +42,18 @@ impl Roles {
         let last = last.filter(|event| {
             event.type_.as_deref() == Some("Warning") || event.reason.as_deref() == Some(WAITS)
         });
+        let failure = status.conditions.iter().find(|condition| {
+            matches!(condition.type_.as_str(), "Stalled" | "ReplicaFailure")
+                && condition.status == "True"
+        });
         Self {
             namespace: set.namespace().unwrap_or_default(),
             name: set.name_any(),
             conditions,
-            roles: status.role_statuses,
-            reason: last
-                .filter(|_| !is_available)
-                .and_then(|event| event.message.clone()),
+            roles: status.entries(),
+            reason: failure
+                .map(|condition| condition.message.clone())
+                .or_else(|| last.filter(|_| !is_available)?.message.clone()),
             sets: sets.iter().map(report).collect(),
         }
     }
@@ -59,7 +63,10 @@ impl Roles {
         let roles = self.roles.iter().map(|role| {
             format!(
                 "{} {} of {} ready",
-                role.name, role.ready_replicas, role.desired_replicas
+                role.name,
+                role.ready_replicas,
+                role.desired_replicas
+                    .map_or_else(|| "?".to_owned(), |count| count.to_string())
             )
         });
         let roles: Vec<String> = roles.collect();

@@ -360,9 +360,19 @@ fn tells_the_truth(seen: &Snapshot, body: &Value) -> Result<(), Violation> {
     }
     let is_divided = seen.set.spec.roles.iter().any(|role| role.is_partitioned());
     let claims = holds(body, "Available");
+    let child_fails = seen
+        .children
+        .list
+        .iter()
+        .flat_map(|child| &child.lws.status.conditions)
+        .any(|condition| {
+            matches!(&*condition.type_, "Stalled" | "ReplicaFailure") && condition.status == "True"
+        });
+    let blocks_helm = holds(body, "Reconciling") != holds(body, "Stalled");
     if claims && !is_available
+        || !claims && !blocks_helm
         || claims == holds(body, "Progressing")
-        || (is_available && !claims && !is_divided)
+        || (is_available && !claims && !is_divided && !child_fails)
     {
         return Err(violated(
             "D-11",

@@ -337,7 +337,14 @@ impl Rest<'_> {
     fn status(&self) -> Result<(), Violation> {
         let is_current = number(self.set, "/status/observedGeneration")
             == number(self.set, "/metadata/generation");
-        if !is_current || !holds(self.set, "Available") || holds(self.set, "Progressing") {
+        let is_true = |kind| holds(self.set, kind);
+        let is_done = ["Available", "MinimumReplicasAvailable"]
+            .into_iter()
+            .all(is_true);
+        let is_pending = ["Progressing", "Reconciling", "Stalled", "ReplicaFailure"]
+            .into_iter()
+            .any(is_true);
+        if !is_current || !is_done || is_pending {
             return Err(violated(
                 "D-11",
                 format!("at rest the status is {}", self.set["status"]),

@@ -6,7 +6,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 
 use super::{Group, has_observed};
 use crate::cache::Cache;
-use crate::model::{Deployment, Lws, Phase, Pod, ReplicaSet, StatefulSet};
+use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
 
 /// The leader workload of a child set.
 pub(super) enum Workload<'a> {
@@ -90,7 +90,7 @@ impl<'a> Workload<'a> {
 
 fn mark_excess(set: &ReplicaSet, groups: &mut [Group]) {
     let is_of_set = |group: &Group| group.leader.meta.is_controlled_by(&set.meta.uid);
-    let is_counted = |group: &&Group| is_of_set(group) && is_active(&group.leader);
+    let is_counted = |group: &&Group| is_of_set(group) && group.is_active();
     let active = groups.iter().filter(is_counted).count();
     let excess = active.saturating_sub(usize::try_from(set.replicas).unwrap_or_default());
     let relied_on = groups
@@ -99,13 +99,4 @@ fn mark_excess(set: &ReplicaSet, groups: &mut [Group]) {
     for group in relied_on.take(excess) {
         group.is_staying = false;
     }
-}
-
-/// Counted by a ReplicaSet: neither over nor on its way out.
-fn is_active(leader: &Pod) -> bool {
-    let is_over = match leader.phase {
-        Phase::Succeeded | Phase::Failed => true,
-        Phase::Pending | Phase::Running | Phase::Unknown => false,
-    };
-    !is_over && !leader.meta.is_terminating()
 }

@@ -5,7 +5,10 @@ use lws_api::names::ds_annotation;
 use super::*;
 use crate::disaggregatedset::scalers::Scalers;
 use crate::disaggregatedset::targets::wanted;
-use crate::disaggregatedset::tests::fixture::{child, ds_with, scaler, snapshot};
+use crate::disaggregatedset::tests::fixture::{child, ds_with, lws, patched, scaler, snapshot};
+use crate::disaggregatedset::{plan, report};
+use crate::intent::Intent;
+use crate::run::{Class, Failure, Run};
 
 const LATER: Timestamp = Timestamp::UNIX_EPOCH;
 
@@ -50,27 +53,34 @@ fn decided(seen: &Snapshot) -> DisaggregatedSetStatus {
     decide(
         seen,
         &wanted(&seen.set.spec, |leaf| scalers.replicas(leaf)),
+        None,
         LATER,
     )
 }
 
 fn numbers(status: &DisaggregatedSetStatus) -> Vec<(String, [i32; 4])> {
-    let entry = |entry: &RoleStatus| {
+    let entry = |entry: &ReplicaStatus| {
         let numbers = [
-            entry.desired_replicas,
+            entry.desired_replicas.unwrap_or(-1),
             entry.replicas,
             entry.ready_replicas,
             entry.updated_replicas,
         ];
         (entry.name.clone(), numbers)
     };
-    status.role_statuses.iter().map(entry).collect()
+    status.entries().iter().map(entry).collect()
+}
+
+/// Skips the conditions that have their own tests below.
+fn is_progress(condition: &&Condition) -> bool {
+    !["MinimumReplicasAvailable", RECONCILING].contains(&condition.type_.as_str())
 }
 
 fn truths(status: &DisaggregatedSetStatus) -> Vec<String> {
     let mut names: Vec<String> = status
         .conditions
         .iter()
+        .filter(is_progress)
         .map(|condition| {
             format!(
                 "{}={} {}",
@@ -158,7 +168,7 @@ fn dsr_sta_4_an_external_role_without_a_scaler() {
             sized(0, "new", "b", (2, 2, 2)),
         ],
     );
-    assert_eq!(numbers(&status)[0], ("a".to_owned(), [0, 3, 3, 3]));
+    assert_eq!(numbers(&status)[0], ("a".to_owned(), [-1, 3, 3, 3]));
     assert_eq!(
         truths(&status),
         ["Progressing=True ReplicaTargetsUnresolved"]
@@ -194,7 +204,12 @@ fn after(before: Value, is_available: bool) -> Vec<String> {
             if has_changed { "changed" } else { "kept" }
         )
     };
-    status.conditions.iter().map(text).collect()
+    status
+        .conditions
+        .iter()
+        .filter(is_progress)
+        .map(text)
+        .collect()
 }
 
 #[test]
@@ -228,7 +243,7 @@ fn ds_cnd_1_cnd_2_table() {
         after(both, true),
         [
             "Available True AllRolesReady 7 kept",
-            "Progressing False Old 7 kept"
+            "Progressing False AllRolesReady 7 kept"
         ]
     );
     let other = json!([condition("Foo", "True", "Bar", 3)]);
@@ -237,12 +252,7 @@ fn ds_cnd_1_cnd_2_table() {
 
 #[test]
 fn ds_cnd_4_without_sub_roles_there_is_no_such_condition() {
-    let before = json!([condition(
-        "SubRolesAssigned",
-        "True",
-        "AssignmentsConverged",
-        6
-    )]);
+    let before = json!([condition("SubRolesAssigned", "True", "Assigned", 6)]);
     assert_eq!(
         after(before, true),
         ["Available True AllRolesReady 7 changed"]
@@ -289,13 +299,190 @@ fn ds_scr_2_scr_3_dsr_scl_10_status_of_a_scaler() {
 }
 
 #[test]
-fn ds_sts_1_members_that_are_zero_are_removed() {
+fn writes_zero_targets_and_omits_zero_counts() {
     let status = status(
         json!({"roles": [role("a", json!({"spec": {"replicas": 0}}))]}),
         json!({}),
         vec![],
     );
     let patch = patch(&status);
-    assert_eq!(patch["status"]["roleStatuses"], json!([{"name": "a"}]));
+    assert_eq!(
+        patch["status"]["roleStatuses"],
+        json!([{"name": "a", "desiredReplicas": 0, "minAvailableReplicas": 0}])
+    );
     assert_eq!(patch["status"]["observedGeneration"], 7);
+}
+
+fn find<'a>(status: &'a DisaggregatedSetStatus, kind: &str) -> Option<&'a Condition> {
+    status.conditions.iter().find(|found| found.type_ == kind)
+}
+
+#[test]
+fn groups_are_available_only_beside_every_required_role() {
+    let ready = |slice, revision, role, count| sized(slice, revision, role, (count, count, count));
+    for (children, available, expected) in [
+        (
+            vec![ready(0, "old", "a", 1), ready(0, "old", "b", 2)],
+            2,
+            "True",
+        ),
+        (
+            vec![ready(0, "old", "a", 0), ready(0, "old", "b", 1)],
+            0,
+            "False",
+        ),
+        (
+            vec![ready(0, "old", "a", 1), ready(0, "new", "b", 2)],
+            0,
+            "False",
+        ),
+        (
+            vec![ready(0, "new", "a", 1), ready(1, "new", "b", 2)],
+            0,
+            "False",
+        ),
+        (
+            vec![ready(0, "new", "a", 1), ready(0, "new", "b", 1)],
+            1,
+            "False",
+        ),
+    ] {
+        let roles = [
+            role("a", json!({"spec": {"replicas": 1}})),
+            role("b", json!({})),
+        ];
+        let status = status(json!({"slices": 2, "roles": roles}), json!({}), children);
+        let b = &status.role_statuses[1].total;
+        assert_eq!(
+            (b.available_replicas, b.min_available_replicas),
+            (available, Some(2))
+        );
+        assert_eq!(
+            find(&status, "MinimumReplicasAvailable").unwrap().status,
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_known_shortfall_takes_precedence_over_an_unknown_minimum() {
+    for (ready, expected) in [
+        (0, ("False", "MinimumReplicasUnavailable")),
+        (1, ("Unknown", "ReplicaTargetsUnresolved")),
+    ] {
+        let roles = [
+            role("a", json!({"scaling": {"mode": "External"}})),
+            role("b", json!({})),
+        ];
+        let children = vec![
+            sized(0, "new", "a", (1, 1, 1)),
+            sized(0, "new", "b", (2, ready, 2)),
+        ];
+        let status = status(json!({"roles": roles}), json!({}), children);
+        let found = find(&status, "MinimumReplicasAvailable").unwrap();
+        assert_eq!((&*found.status, &*found.reason), expected);
+    }
+}
+
+#[test]
+fn nests_sub_roles_in_spec_order() {
+    let sub_roles = json!([{"name": "y", "replicas": 3}, {"name": "x", "replicas": 2}, {"name": "z", "replicas": 0}]);
+    let status = status(
+        json!({"roles": [role("a", json!({"subRoles": sub_roles}))]}),
+        json!({}),
+        vec![],
+    );
+    assert_eq!(
+        json!(status.role_statuses),
+        json!([{"name": "a", "desiredReplicas": 5, "minAvailableReplicas": 3, "subRoleStatuses": [
+            {"name": "y", "desiredReplicas": 3, "minAvailableReplicas": 2},
+            {"name": "x", "desiredReplicas": 2, "minAvailableReplicas": 1},
+            {"name": "z", "desiredReplicas": 0, "minAvailableReplicas": 0},
+        ]}])
+    );
+    assert_eq!(
+        find(&status, "SubRolesAssigned").unwrap().reason,
+        "Assigned"
+    );
+    assert_eq!(
+        find(&status, "MinimumReplicasAvailable").unwrap().message,
+        "Below minimum availability: a (0 of 3), a/y (0 of 2), a/x (0 of 1)"
+    );
+}
+
+#[test]
+fn kstatus_conditions_follow_the_children_of_the_target_revision() {
+    let kinds = ["Available", RECONCILING, STALLED, REPLICA_FAILURE];
+    for (revision, ready, on_child, expected) in [
+        ("new", 2, "Available", vec!["Available"]),
+        ("new", 1, "Progressing", vec![RECONCILING]),
+        ("new", 1, STALLED, vec![STALLED]),
+        (
+            "new",
+            2,
+            REPLICA_FAILURE,
+            vec![RECONCILING, REPLICA_FAILURE],
+        ),
+        ("old", 1, STALLED, vec![RECONCILING]),
+    ] {
+        let reported =
+            json!({"observedGeneration": 1, "conditions": [condition(on_child, "True", "Why", 1)]});
+        let child = patched(
+            &sized(0, revision, "a", (2, ready, 2)),
+            json!({"status": reported}),
+        );
+        let before = json!({"conditions": kinds.map(|kind| condition(kind, "True", "Old", 6))});
+        let status = status(
+            json!({"roles": [role("a", json!({}))]}),
+            before,
+            vec![child],
+        );
+        let is_true = |kind: &&str| find(&status, kind).is_some_and(|found| found.status == "True");
+        assert_eq!(
+            kinds.into_iter().filter(is_true).collect::<Vec<_>>(),
+            expected
+        );
+        assert!(status.conditions.iter().all(|found| found.reason != "Old"));
+    }
+}
+
+#[test]
+fn reports_why_a_child_or_scaler_cannot_be_created() {
+    for (mode, is_name_taken, expected) in [
+        ("Static", false, "-a: exceeded quota"),
+        (
+            "External",
+            false,
+            "DisaggregatedSetRoleScaler pd-a: exceeded quota",
+        ),
+        ("Static", true, "is not controlled by DisaggregatedSet pd"),
+    ] {
+        let spec = json!({"roles": [role("a", json!({"scaling": {"mode": mode}}))]});
+        let mut seen = snapshot(ds_with("pd", spec, json!({})), vec![]);
+        if is_name_taken {
+            let name = format!("pd-0-{}-a", seen.target.revision);
+            seen.occupied
+                .insert(name.as_str().into(), lws(&name, json!({})));
+        }
+        let plan = plan(&seen, LATER);
+        let mut run = Run::new(plan.plan.steps.clone());
+        while let Some(request) = run.next_request() {
+            run.answer(match request {
+                crate::run::Request::Create { .. } => Err(Failure {
+                    class: Class::Rejected,
+                    message: "exceeded quota".into(),
+                    retry_after: None,
+                }),
+                _ => Ok(json!({})),
+            });
+        }
+        assert!(!run.outcome().stopped);
+        let steps = report(&seen, &plan, run.outcome(), LATER);
+        let Intent::Patch { body, .. } = &steps[0].intent else {
+            panic!("{steps:?}")
+        };
+        let status = serde_json::from_value(body["status"].clone()).unwrap();
+        let found = find(&status, REPLICA_FAILURE).unwrap();
+        assert!(found.message.ends_with(expected), "{found:?}");
+    }
 }

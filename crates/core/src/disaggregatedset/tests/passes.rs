@@ -559,7 +559,13 @@ fn dsr_scl_5_rec_4_a_scaler_is_made_before_anything_depends_on_it() {
     );
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalerCreated");
     assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 1);
-    assert_eq!(plan.basis, None, "no status before the scaler was seen");
+    let status = report(
+        &snapshot(external(), vec![]),
+        &plan,
+        &Outcome::default(),
+        NOW,
+    );
+    assert!(status.is_empty(), "no status before the scaler was seen");
 }
 
 #[test]
