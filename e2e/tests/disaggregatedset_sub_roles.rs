@@ -194,3 +194,39 @@ async fn srl_10_a_sub_role_is_scaled_from_outside_and_the_division_ends() -> Res
     })
     .await
 }
+
+#[tokio::test]
+async fn hash_replica_set_removes_a_group_of_the_sub_role_that_shrinks() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        let hash = |long, short| {
+            shares(long, short).role("decode", json!({"spec": {"groupIdentity": "Hash"}}))
+        };
+        let labels = |world: &World| -> BTreeMap<String, String> {
+            let pods = world.all(Kind::Pod).filter(|pod| !pod.is_terminating());
+            pods.filter_map(|pod| {
+                Some((
+                    pod.uid().to_owned(),
+                    pod.label(ds_label::SUBROLE)?.to_owned(),
+                ))
+            })
+            .collect()
+        };
+        // The groups of `long` are the oldest, so the ReplicaSet would keep them by default.
+        bench.create(hash(2, 0)).await?;
+        until_settled(bench, "long runs", &[("long", 4)]).await?;
+        bench.replace_roles(hash(2, 2)).await?;
+        until_settled(bench, "short runs", &[("long", 4), ("short", 4)]).await?;
+        let before = labels(&bench.world());
+        bench.replace_roles(hash(1, 2)).await?;
+        until_settled(bench, "long has shrunk", &[("long", 2), ("short", 4)]).await?;
+        let after = labels(&bench.world());
+        assert!(
+            after
+                .iter()
+                .all(|(uid, label)| before.get(uid) == Some(label))
+        );
+        assert_eq!(bench.world().role_status("pd", "decode/long"), [1; 4]);
+        Ok(())
+    })
+    .await
+}

@@ -150,6 +150,8 @@ pub mod ds_annotation {
     pub const INITIAL_SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-subrole-replicas";
     /// Accepted counts of a shrink that is under way, on a child set.
     pub const SUBROLE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-plan";
+    /// On a Hash leader that is marked for removal: its earlier deletion cost, `none` or `gated`.
+    pub const ORIGINAL_DELETION_COST: &str = "disaggregatedset.x-k8s.io/original-deletion-cost";
     /// Older key of [`SUBROLE_PLAN`]: read, never written.
     pub const SUBROLE_SCALE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-scale-plan";
 }

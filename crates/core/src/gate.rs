@@ -10,7 +10,7 @@ use crate::model::{Lws, Pod};
 use crate::notice::{Action, Notice};
 
 /// What marks a gated leader as the first to be removed (HASH-47). Another value is the user's.
-const COST_WHILE_GATED: &str = "-100";
+pub(crate) const COST_WHILE_GATED: &str = "-100";
 
 /// GATE-5: takes our gate away, in the version that was read, and with it the deletion cost that came with it.
 pub(crate) fn lift(lws: &Lws, leader: &Pod) -> Step {

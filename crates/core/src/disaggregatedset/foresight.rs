@@ -120,7 +120,7 @@ fn seed_at_rest(before: &[RoleTarget], set: &Ds, leaf: &LeafKey) -> Option<i32> 
             .leaves
             .iter()
             .find(|part| part.key == *leaf)
-            .map_or(0, |part| part.replicas),
+            .map_or(1, |part| part.replicas.max(1)),
         (Some(role), Some(sub_role)) => {
             let size = u32::try_from(role.replicas).ok()?;
             scalers::first_share(spec, size, sub_role).into()
@@ -215,8 +215,8 @@ fn divided(issued: Counts, baseline: Counts) -> Routing {
         groups: (0..).zip(names.map(group)).collect(),
         issued: Some(issued),
         baseline: Some(baseline),
-        plan: None,
         is_observed: true,
+        ..Routing::default()
     }
 }
 

@@ -12,8 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::disaggregatedset::Role;
-use lws_api::leaderworkerset::GroupIdentity;
 use serde_json::json;
 
 use self::patches::Patches;
@@ -74,9 +72,6 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         left_alone: None,
         blocked: Vec::new(),
     };
-    if pass.is_refused() {
-        return pass.without_status();
-    }
     if pass.adopt_orphans() {
         return pass.without_status();
     }
@@ -134,26 +129,6 @@ impl<'a> Pass<'a> {
 
     fn push(&mut self, step: Step) {
         self.plan.steps.push(step);
-    }
-
-    /// API V-15: what only a bypassed webhook lets through. There is no telling which groups of such a role would stay, so nothing is written.
-    fn is_refused(&mut self) -> bool {
-        let is_hash = |role: &&Role| {
-            let spec = role.spec.as_ref();
-            spec.is_some_and(|spec| spec.group_identity() == GroupIdentity::Hash)
-        };
-        let roles = self.set().spec.roles.iter();
-        let Some(role) = roles.filter(is_hash).find(|role| role.is_partitioned()) else {
-            return false;
-        };
-        self.plan.errors.push(PlanError {
-            message: format!(
-                "role {}: groupIdentity Hash is not supported together with subRoles",
-                role.name
-            ),
-            retry_after: Some(FOREIGN_WAIT),
-        });
-        true
     }
 
     /// SLC-5: once, and again when other children are meant.

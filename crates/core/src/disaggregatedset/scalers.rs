@@ -8,7 +8,7 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::{Role, ScalingMode};
 
 use super::children::{Child, Children};
-use super::sub_roles::Counts;
+use super::sub_roles::{Counts, fit};
 use super::targets::{LeafKey, external_leaves};
 use crate::build::role_scaler::name;
 use crate::model::{Ds, RoleScaler};
@@ -101,33 +101,40 @@ fn current_size(of_role: &[&Child], revision: &str) -> Option<u32> {
     Some(intended.unwrap_or_else(current))
 }
 
+/// Returns at least 1, because a HorizontalPodAutoscaler does not scale up from 0.
 fn seed_of_part(role: &Role, of_role: &[&Child], revision: &str, sub_role: &str) -> u32 {
-    let issued: Vec<Counts> = of_role.iter().filter_map(|child| child.issued()).collect();
-    if !issued.is_empty() {
-        let counts = issued.iter().map(|counts| counts.get(sub_role));
-        return sum(counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX)));
+    let current = of_role.iter().filter(|child| child.revision() == revision);
+    let mut recorded: Vec<Counts> = current
+        .filter_map(|child| child.sub_role_baseline())
+        .collect();
+    if recorded.is_empty() {
+        recorded.extend(of_role.iter().filter_map(|child| child.issued()));
     }
-    current_size(of_role, revision).map_or(1, |size| first_share(role, size, sub_role))
+    if recorded.is_empty() {
+        return current_size(of_role, revision).map_or(1, |size| first_share(role, size, sub_role));
+    }
+    let counts = recorded.iter().map(|counts| counts.get(sub_role));
+    sum(counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX))).max(1)
 }
 
-/// SCL-5: what a sub-role gets of a role of `size` groups that was not divided before. Static ones take their share first; the first external one
-/// gets the rest.
+/// Returns the seed of an External sub-role when a role of `size` groups first gets sub-roles.
+///
+/// Each gets one group. The first by name also gets the groups that no sub-role asks for, so that
+/// the role does not shrink.
 pub(super) fn first_share(role: &Role, size: u32, sub_role: &str) -> u32 {
-    let fixed = role
+    let (external, fixed): (Vec<_>, Vec<_>) = role
         .sub_roles()
         .iter()
-        .filter(|child| child.scaling_mode() == ScalingMode::Static)
-        .map(|child| u32::try_from(child.replicas()).unwrap_or_default());
-    let rest = size.saturating_sub(sum(fixed));
-    let first = role
-        .sub_roles()
+        .partition(|part| part.scaling_mode() == ScalingMode::External);
+    let fixed = sum(fixed
         .iter()
-        .find(|child| child.scaling_mode() == ScalingMode::External);
-    if first.is_some_and(|first| first.name == sub_role) {
-        rest
-    } else {
-        0
-    }
+        .map(|part| u32::try_from(part.replicas()).unwrap_or_default()));
+    let one_each: Counts = external
+        .iter()
+        .map(|part| (part.name.as_str().into(), 1))
+        .collect();
+    let share = fit(&one_each, size.saturating_sub(fixed).into()).get(sub_role);
+    u32::try_from(share).unwrap_or(size).max(1)
 }
 
 fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
@@ -246,13 +253,14 @@ mod tests {
     fn dsr_scl_5_seeds_of_sub_roles() {
         assert_eq!(seeded(vec![], "c", Some("x")), 1);
         assert_eq!(seeded(vec![], "c", Some("y")), 1);
+        assert_eq!(seeded(vec![sized("new", "c", "2", 2)], "c", Some("x")), 1);
         let running = || vec![sized("new", "c", "7", 7)];
         assert_eq!(
             seeded(running(), "c", Some("x")),
-            5,
-            "what the static one leaves"
+            4,
+            "the groups that the others leave"
         );
-        assert_eq!(seeded(running(), "c", Some("y")), 0);
+        assert_eq!(seeded(running(), "c", Some("y")), 1);
         let issued = json!({"metadata": {"annotations": {ds_annotation::SUBROLE_REPLICAS: r#"{"s":2,"x":3}"#}},
             "spec": {"replicas": 5}});
         let both = || {
@@ -262,6 +270,6 @@ mod tests {
             ]
         };
         assert_eq!(seeded(both(), "c", Some("x")), 6);
-        assert_eq!(seeded(both(), "c", Some("y")), 0);
+        assert_eq!(seeded(both(), "c", Some("y")), 1);
     }
 }

@@ -340,6 +340,7 @@ fn bare(child: &Value) -> Value {
     let mut bare = child.clone();
     if let Some(spec) = bare["spec"].as_object_mut() {
         spec.remove("replicas");
+        spec.remove("rolloutStrategy");
     }
     if let Some(members) = bare.as_object_mut() {
         members.remove("status");

@@ -9,6 +9,7 @@ pub mod children;
 mod commits;
 mod decisions;
 mod facts;
+mod operations;
 mod read;
 pub mod rehearsed;
 mod rest;

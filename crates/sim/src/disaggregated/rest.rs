@@ -57,10 +57,7 @@ impl Rest<'_> {
             return Err(violated("D-L3", "the set is still ending"));
         }
         self.whole_revisions()?;
-        let waits = self
-            .children()
-            .any(|child| self.waits_for_survivors(&child));
-        let is_stopped = self.is_broken() || waits;
+        let is_stopped = self.is_broken();
         if is_stopped || (ground.may_stall && !holds(self.set, "Available")) {
             return self.stopped_in_time();
         }
@@ -134,12 +131,6 @@ impl Rest<'_> {
         }
     }
 
-    /// SRL-13 step 4: a child with sub-roles that is to shrink waits until those that stay are ready.
-    fn waits_for_survivors(&self, child: &Child<'_>) -> bool {
-        let is_asked = !annotation(child.object, annotations::SUBROLE_PLAN).is_empty();
-        is_asked && self.pods(child.key).iter().any(|pod| !is_ready(pod))
-    }
-
     fn pods(&self, child: &Key) -> Vec<&Arc<Value>> {
         let pods = self.store.list(Kind::Pod).map(|(_, pod)| pod);
         let of_child = pods.filter(|pod| label(pod, names::NAME) == &*child.name);
@@ -209,6 +200,15 @@ impl Rest<'_> {
     /// D-8: the groups are divided as the sub-roles want.
     fn sub_roles(&self, role: &Value, child: &Child<'_>) -> Result<(), Violation> {
         let pods = self.pods(child.key);
+        let is_marked = pods
+            .iter()
+            .any(|pod| !annotation(pod, annotations::ORIGINAL_DELETION_COST).is_empty());
+        if is_marked || !annotation(child.object, annotations::SUBROLE_PLAN).is_empty() {
+            return Err(violated(
+                "sub-roles converge",
+                format!("{} has an unfinished plan", child.key),
+            ));
+        }
         for sub_role in role["subRoles"].as_array().into_iter().flatten() {
             let name = text(sub_role, "/name").unwrap_or_default();
             let wanted = sub_role["replicas"].as_i64().unwrap_or(1);
@@ -248,24 +248,16 @@ impl Rest<'_> {
     }
 
     /// D-6: an old revision has all of its roles, or none.
-    ///
-    /// SRL-17: nothing is planned in a slice while a child waits for its survivors, not even for a revision that the next template met before all of its
-    /// roles had a first group (T03). Only a role that never had one is missing there; none may lose its last.
     fn whole_revisions(&self) -> Result<(), Violation> {
         if self.facts.disturbed {
             return Ok(());
         }
-        let waiting = self.children().filter(|of| self.waits_for_survivors(of));
-        let waiting: BTreeSet<&str> = waiting.map(|of| label(of.object, labels::SLICE)).collect();
         let mut kinds = BTreeSet::new();
         for child in self.children() {
             let meant = annotation(child.object, annotations::INITIAL_REPLICAS);
             let slice = label(child.object, labels::SLICE);
-            let was_never_scaled = number(child.object, "/metadata/generation") == 1;
             let runs = number(child.object, "/spec/replicas") > 0;
-            let never_had_any = was_never_scaled && !runs;
-            if meant == "0" || self.is_of_target(&child) || never_had_any && waiting.contains(slice)
-            {
+            if meant == "0" || self.is_of_target(&child) {
                 continue;
             }
             let of = (label(child.object, labels::REVISION), slice);

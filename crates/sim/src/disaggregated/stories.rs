@@ -112,6 +112,7 @@ pub fn all() -> Vec<Story> {
     let mut all = rollouts();
     all.extend(numbers());
     all.extend(ends());
+    all.extend(super::operations::all());
     all
 }
 

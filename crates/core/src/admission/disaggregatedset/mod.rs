@@ -22,7 +22,6 @@ use super::json::Json;
 use super::lws::{self, Field, RoleContext, Subject};
 
 const SLICES_AND_EXTERNAL: &str = "spec.slices > 1 is not supported while a role has scaling.mode External; set slices to 1 or make the role Static";
-const HASH_AND_SUB_ROLES: &str = "Hash is not supported together with subRoles";
 
 /// V-rules and warnings for a create (`old` is `None`) or an update.
 pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> Findings {
@@ -81,7 +80,7 @@ fn is_changed(role: &Role<'_>, before: Json<'_>) -> bool {
         .any(|member| before.at(member) != role.json().at(member))
 }
 
-/// API-3, V-1 … V-10 and V-15.
+/// API-3, V-1 … V-10.
 fn check_role(
     set: &str,
     role: &Role<'_>,
@@ -101,10 +100,6 @@ fn check_role(
     check_child(role, context, findings);
     subroles::check(set, role, scalers, findings);
     names::check_scaler(set, role, scalers, findings);
-    let identity = role.field("spec").member("groupIdentity");
-    if identity.json.text() == "Hash" && role.is_partitioned() {
-        findings.push(identity.forbidden(HASH_AND_SUB_ROLES));
-    }
 }
 
 /// V-1, V-2.

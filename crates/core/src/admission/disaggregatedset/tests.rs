@@ -558,15 +558,10 @@ fn ds_v_14_one_placement_only() {
 }
 
 #[test]
-fn ds_v_15_hash_and_sub_roles() {
+fn accepts_sub_roles_with_hash_identity() {
     let mut patch = children(json!([{"name": "a"}]));
     patch["spec"] = json!({"groupIdentity": "Hash"});
-    assert_eq!(
-        text(&role(patch)),
-        "spec.roles[0].spec.groupIdentity: Forbidden: Hash is not supported together with subRoles"
-    );
-    let hash = role(json!({"spec": {"groupIdentity": "Hash"}}));
-    assert!(create(&hash).is_empty());
+    assert_eq!(text(&role(patch)), "");
 }
 
 #[test]

@@ -38,6 +38,7 @@ fn follow(child: &Child, target: &RoleTarget, pass: &mut Pass) {
         target: is_partitioned.then(|| counts.clone()),
         baseline: is_partitioned.then(|| counts.clone()),
         membership: Some(counts),
+        is_only_revision: true,
     };
     match route(child, &ask, false) {
         Routed::Undivided => pass.acts.extend(resize(child, target.replicas)),

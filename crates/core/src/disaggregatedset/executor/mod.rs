@@ -8,6 +8,7 @@ mod current;
 mod plan_roles;
 mod revisions;
 mod routing;
+mod survivors;
 mod transition;
 
 use std::sync::Arc;

@@ -36,14 +36,12 @@ pub(super) fn plan_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<Pl
             target,
         }));
         let counts = role.counts();
-        if !counts.is_empty() {
-            let known: BTreeSet<&Arc<str>> = counts.iter().map(|(name, _)| name).collect();
-            let gone = sub_roles(revisions, &role.role).into_iter();
-            let gone = gone.filter(|name| !known.contains(name));
-            roles.extend(gone.map(|name| PlanRole::gone(slice, &role.role, Some(name), target)));
-            if has_undivided(revisions, &role.role) {
-                roles.push(PlanRole::gone(slice, &role.role, None, None));
-            }
+        let known: BTreeSet<&Arc<str>> = counts.iter().map(|(name, _)| name).collect();
+        let gone = sub_roles(revisions, &role.role).into_iter();
+        let gone = gone.filter(|name| !known.contains(name));
+        roles.extend(gone.map(|name| PlanRole::gone(slice, &role.role, Some(name), target)));
+        if !counts.is_empty() && has_undivided(revisions, &role.role) {
+            roles.push(PlanRole::gone(slice, &role.role, None, None));
         }
     }
     let known: BTreeSet<&Arc<str>> = slice.roles.iter().map(|role| &role.role).collect();
@@ -148,7 +146,7 @@ impl<'a> PlanRole<'a> {
 
 /// A child or one of its sub-roles.
 impl Child {
-    fn divided(&self) -> Option<&Routing> {
+    pub(super) fn divided(&self) -> Option<&Routing> {
         self.routing.as_ref()?.as_ref().ok()
     }
 

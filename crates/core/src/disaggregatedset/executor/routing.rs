@@ -1,7 +1,7 @@
 //! Children whose groups are divided among sub-roles (SRL-16 … SRL-19).
 
 use super::{Act, Child, Fault};
-use crate::disaggregatedset::sub_roles::{Ask, Synced, sync};
+use crate::disaggregatedset::sub_roles::{Ask, Move, Synced, sync};
 
 /// How a child stands to what is asked of its division.
 pub(super) enum Routed {
@@ -28,7 +28,7 @@ pub(super) fn route(child: &Child, ask: &Ask, is_told: bool) -> Routed {
         Ok(Synced::Undivided) => Routed::Undivided,
         Ok(Synced::Settled) => Routed::Settled,
         Ok(Synced::Waits(step)) => {
-            let is_empty = step.relabelled.is_empty() && step.write.is_none();
+            let is_empty = step == Move::default();
             Routed::Waits((!is_empty).then(|| Act::Route {
                 child: child.name.clone(),
                 step,

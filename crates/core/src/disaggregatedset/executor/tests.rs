@@ -1,5 +1,7 @@
 //! One slice through passes: what is created, scaled and deleted, in which order, and what is told.
 
+mod sub_roles;
+
 use super::*;
 use crate::disaggregatedset::sub_roles::{Counts, RoutedGroup};
 use crate::disaggregatedset::targets::{Budget, LeafKey, LeafTarget};
@@ -148,6 +150,7 @@ impl Child {
         routing.issued = write.issued;
         routing.baseline = write.baseline;
         routing.plan = write.plan;
+        routing.ready_floor = write.ready_floor;
     }
 }
 

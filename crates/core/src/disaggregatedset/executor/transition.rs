@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::plan_roles::{PlanRole, plan_roles};
 use super::revisions::{ByRole, Old, Revisions};
 use super::routing::{Routed, route};
+use super::survivors;
 use super::{Act, Child, Event, Fault, Pass, Rest, Scale, Slice};
 use crate::disaggregatedset::planner::{self, Decision, Groups, Kind, Rollout, Step};
 use crate::disaggregatedset::sub_roles::{Ask, Counts};
@@ -41,7 +42,10 @@ pub(super) fn pass(slice: &Slice) -> Pass {
         Decision::Settling => {}
         Decision::Blocked => draft.blocked(&transition.waited_for(&roles, &rollout)),
         Decision::Step(step) => match planner::check(&rollout, &step) {
-            Ok(()) => transition.apply(&step, &roles, &mut draft),
+            Ok(()) => match survivors::protect(step, &rollout, &roles, &transition.revisions) {
+                Some(step) => transition.apply(&step, &roles, &mut draft),
+                None => draft.blocked(&transition.waited_for(&roles, &rollout)),
+            },
             Err(violation) => draft.faults.push(violation.into()),
         },
     }
@@ -159,7 +163,7 @@ impl Transition<'_> {
     /// SRL-17: whether the groups of every child are divided as their counts say; nothing is planned before.
     fn settle_divisions(&self, roles: &[PlanRole<'_>], draft: &mut Draft) -> bool {
         let old = self.revisions.old.iter().flat_map(|old| &old.by_role);
-        let old = old.map(|(role, child)| (child, self.membership(role), None));
+        let old = old.map(|(_, child)| (child, None, None));
         let target = self.revisions.target.iter().map(|(role, child)| {
             let baseline = counts(roles, role, roles.iter().map(|planned| planned.desired));
             let is_divided = !baseline.is_empty();
@@ -167,17 +171,16 @@ impl Transition<'_> {
         });
         let mut is_settled = true;
         for (child, membership, baseline) in old.chain(target) {
-            let target = None;
             let ask = Ask {
                 membership,
-                target,
                 baseline,
+                ..Ask::default()
             };
             match route(child, &ask, true) {
                 Routed::Undivided | Routed::Settled => continue,
                 Routed::Waits(Some(act)) => draft.acts.push(act),
                 Routed::Waits(None) => draft.blocked(&format!(
-                    "groups of {} are not all Ready, or not divided yet",
+                    "waiting for {} to reach its replica count",
                     child.name
                 )),
                 Routed::Faulty(fault) => draft.faults.push(fault),
@@ -223,11 +226,16 @@ impl Transition<'_> {
         })
     }
 
-    /// ROL-12: first the reductions of the old revision in plan order, then the target.
+    /// Drains the old revision, then resizes the target. With sub-roles the target comes first,
+    /// because their drain takes several reconciles.
     fn apply(&self, step: &Step, roles: &[PlanRole<'_>], draft: &mut Draft) {
         let active = step.active.and_then(|index| self.revisions.old.get(index));
+        let grow =
+            |draft: &mut Draft| self.resize(roles, &self.revisions.target, &step.target, draft);
+        let has_sub_roles = roles.iter().any(|role| role.key.sub_role.is_some());
+        let grown = has_sub_roles.then(|| grow(draft));
         let drained = active.map(|old| self.resize(roles, &old.by_role, &step.old, draft));
-        let grown = self.resize(roles, &self.revisions.target, &step.target, draft);
+        let grown = grown.unwrap_or_else(|| grow(draft));
         draft.events.extend(match (step.kind, active) {
             (Kind::Bootstrap, _) => Some(Event::BootstrapSurge { roles: grown }),
             (Kind::Fallback, Some(old)) => Some(Event::AvailabilityFallback {
@@ -269,9 +277,8 @@ impl Transition<'_> {
     /// SRL-12, SRL-17: all counts of a divided child together.
     fn divide(&self, child: &Child, counts: Counts) -> Option<Act> {
         let ask = Ask {
-            membership: self.membership(&child.role),
             target: Some(counts),
-            baseline: None,
+            ..Ask::default()
         };
         match route(child, &ask, true) {
             Routed::Waits(act) => act,
@@ -311,7 +318,11 @@ impl Transition<'_> {
 }
 
 /// Numbers of the plan roles as counts of the sub-roles of one role.
-fn counts(roles: &[PlanRole<'_>], role: &str, numbers: impl Iterator<Item = u64>) -> Counts {
+pub(super) fn counts(
+    roles: &[PlanRole<'_>],
+    role: &str,
+    numbers: impl Iterator<Item = u64>,
+) -> Counts {
     let numbers = roles.iter().zip(numbers);
     let of_role = numbers.filter(|(planned, _)| *planned.key.role == *role);
     let counts =

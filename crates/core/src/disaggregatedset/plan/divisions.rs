@@ -1,10 +1,6 @@
 //! Children whose groups are divided among sub-roles: their counts as annotations, and the labels of their pods (section 12).
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{ds_annotation, ds_label};
+use lws_api::names::{annotation, ds_annotation, ds_label};
 use serde_json::{Map, Value, json};
 
 use super::{Pass, target_of};
@@ -13,19 +9,17 @@ use crate::disaggregatedset::executor::Scale;
 use crate::disaggregatedset::plan::slices::SlicePlan;
 use crate::disaggregatedset::readiness::{Group, Observation};
 use crate::disaggregatedset::sub_roles::{Counts, CountsError, Move, Routing, Write};
+use crate::gate::COST_WHILE_GATED;
 use crate::intent::{Intent, Kind, Step, Subresource, Why};
 use crate::model::Pod;
 
+/// The deletion cost of a leader that its ReplicaSet should remove first.
+const LOWEST_COST: &str = "-2147483648";
+
 impl<'a> Pass<'a> {
-    /// SRL-5: how a child with Ordinal identity is divided; `None` where there is nothing to divide.
+    /// SRL-5: how a child is divided; `None` where there is nothing to divide.
     pub(super) fn routing(&self, child: &Child) -> Option<Result<Routing, CountsError>> {
-        match child.lws.spec.group_identity() {
-            GroupIdentity::Ordinal => {}
-            GroupIdentity::Hash => return None,
-        }
-        let mut roles = self.set().spec.roles.iter();
-        let role = roles.find(|role| role.name == child.role());
-        if !role.is_some_and(|role| role.is_partitioned()) && !child.is_divided() {
+        if !self.snapshot.has_sub_roles(child) && !child.is_divided() {
             return None;
         }
         let unseen = Observation::default();
@@ -42,7 +36,22 @@ impl<'a> Pass<'a> {
         slice: &mut SlicePlan<'a, '_>,
     ) {
         if let Some(seen) = self.snapshot.observation(child) {
-            slice.others.extend(labels(seen, &step.relabelled));
+            for (key, group) in Routing::keyed(child, seen) {
+                if let Some(to) = step.relabelled.get(&key) {
+                    slice.others.extend(label(group, to.as_deref()));
+                }
+                if let Some(is_surplus) = step.marks.get(&key) {
+                    let leader = &group.leader;
+                    let annotations = if *is_surplus {
+                        mark(leader)
+                    } else {
+                        unmark(leader)
+                    };
+                    slice
+                        .others
+                        .push(patch(leader, json!({"annotations": annotations})));
+                }
+            }
         }
         let Some(write) = &step.write else { return };
         let counts = json!({"metadata": {"annotations": annotations(child, write)}});
@@ -59,30 +68,50 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// SRL-14: workers in the order of their ordinals, the leader last; pods that have the label already are left alone.
-fn labels(seen: &Observation, relabelled: &BTreeMap<u64, Option<Arc<str>>>) -> Vec<Step> {
-    let wanted = |group: &Group| relabelled.get(&u64::from(group.ordinal?)).cloned();
-    let groups = seen.groups.iter();
-    let groups = groups.filter_map(|group| Some((group, wanted(group)?)));
-    let pods = groups.flat_map(|(group, to)| {
-        let pods = group.workers.iter().chain([&group.leader]);
-        pods.map(move |pod| (pod, to.clone()))
-    });
-    let differing = pods
-        .filter(|(pod, to)| pod.meta.label(ds_label::SUBROLE) != to.as_deref().unwrap_or_default());
-    differing
-        .map(|(pod, to)| Step::new(Why::GroupReassigned, label(pod, to.as_deref())))
+/// Labels the pods of a group that differ. The leader comes last, because its label is authoritative.
+fn label(group: &Group, to: Option<&str>) -> Vec<Step> {
+    let pods = group.workers.iter().chain([&group.leader]);
+    pods.filter(|pod| pod.meta.label(ds_label::SUBROLE) != to.unwrap_or_default())
+        .map(|pod| patch(pod, json!({"labels": {ds_label::SUBROLE: to}})))
         .collect()
 }
 
-fn label(pod: &Pod, to: Option<&str>) -> Intent {
-    Intent::Patch {
+/// Returns the annotations that lower the deletion cost of a leader and save the current one.
+fn mark(leader: &Pod) -> Value {
+    let original = match leader.meta.annotation(annotation::POD_DELETION_COST) {
+        "" => "none",
+        COST_WHILE_GATED if leader.is_gated() => "gated",
+        cost => cost,
+    };
+    json!({
+        annotation::POD_DELETION_COST: LOWEST_COST,
+        ds_annotation::ORIGINAL_DELETION_COST: original,
+    })
+}
+
+/// Returns the annotations that restore the deletion cost, unless someone else has changed it.
+fn unmark(leader: &Pod) -> Value {
+    let current = leader.meta.annotations.get(annotation::POD_DELETION_COST);
+    let cost = match leader
+        .meta
+        .annotation(ds_annotation::ORIGINAL_DELETION_COST)
+    {
+        _ if current != Some(LOWEST_COST) => current,
+        "gated" => leader.is_gated().then_some(COST_WHILE_GATED),
+        original => original.parse::<i32>().is_ok().then_some(original),
+    };
+    json!({annotation::POD_DELETION_COST: cost, ds_annotation::ORIGINAL_DELETION_COST: null})
+}
+
+fn patch(pod: &Pod, metadata: Value) -> Step {
+    let intent = Intent::Patch {
         target: target_of(Kind::Pod, &pod.meta),
         uid: pod.meta.uid.clone(),
         resource_version: Some(pod.meta.resource_version.clone()),
         subresource: Subresource::None,
-        body: json!({"metadata": {"labels": {ds_label::SUBROLE: to}}}),
-    }
+        body: json!({"metadata": metadata}),
+    };
+    Step::new(Why::GroupReassigned, intent)
 }
 
 /// Section 12.2: the annotations that change, with null for those that go.
@@ -93,6 +122,7 @@ fn annotations(child: &Child, write: &Write) -> Map<String, Value> {
         issued,
         baseline,
         plan,
+        ready_floor,
     } = write;
     let text = |counts: &Option<_>| counts.as_ref().map(Counts::to_json);
     let wanted = [
@@ -102,7 +132,11 @@ fn annotations(child: &Child, write: &Write) -> Map<String, Value> {
         ),
         (ds_annotation::SUBROLE_REPLICAS, text(issued)),
         (ds_annotation::INITIAL_SUBROLE_REPLICAS, text(baseline)),
-        (ds_annotation::SUBROLE_PLAN, text(plan)),
+        (
+            ds_annotation::SUBROLE_PLAN,
+            plan.as_ref()
+                .map(|plan| plan.to_plan_json(ready_floor.as_ref())),
+        ),
         (ds_annotation::SUBROLE_SCALE_PLAN, None),
     ];
     let found = &child.lws.meta.annotations;
@@ -111,4 +145,42 @@ fn annotations(child: &Child, write: &Write) -> Map<String, Value> {
         .filter(|(key, text)| found.get(key) != text.as_deref())
         .map(|(key, text)| (key.to_owned(), json!(text)))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::names::REPLACEMENT_GATE;
+
+    use super::*;
+    use crate::model::wire;
+
+    const COST: &str = annotation::POD_DELETION_COST;
+    const ORIGINAL: &str = ds_annotation::ORIGINAL_DELETION_COST;
+
+    fn leader(annotations: &Value, is_gated: bool) -> Pod {
+        let gates = Vec::from_iter(is_gated.then(|| json!({"name": REPLACEMENT_GATE})));
+        let pod =
+            json!({"metadata": {"annotations": annotations}, "spec": {"schedulingGates": gates}});
+        serde_json::from_value::<wire::Pod>(pod).unwrap().into()
+    }
+
+    #[test]
+    fn saves_and_restores_the_deletion_cost() {
+        for (before, was_gated, saved, is_gated, restored) in [
+            (json!({}), false, "none", false, None),
+            (json!({COST: "7"}), false, "7", false, Some("7")),
+            (json!({COST: "-100"}), false, "-100", false, Some("-100")),
+            (json!({COST: "-100"}), true, "gated", true, Some("-100")),
+            (json!({COST: "-100"}), true, "gated", false, None),
+        ] {
+            let marked = mark(&leader(&before, was_gated));
+            assert_eq!(marked, json!({COST: "-2147483648", ORIGINAL: saved}));
+            assert_eq!(
+                unmark(&leader(&marked, is_gated)),
+                json!({COST: restored, ORIGINAL: null})
+            );
+        }
+        let edited = leader(&json!({COST: "3", ORIGINAL: "7"}), false);
+        assert_eq!(unmark(&edited), json!({COST: "3", ORIGINAL: null}));
+    }
 }

@@ -276,6 +276,12 @@ impl<'a> Pass<'a> {
             {
                 slice.patches.merge(child, &body, Why::ChildDiffers);
             }
+            if child.revision() == self.snapshot.target.revision
+                && let Some((role, desired)) = slice.role(self, child.role())
+                && let Some(body) = budget_difference(role, desired, &child.lws.spec)
+            {
+                slice.patches.merge(child, &body, Why::ChildDiffers);
+            }
         }
     }
 }
@@ -318,6 +324,16 @@ fn budget(role: Option<(&Role, u64)>) -> (u32, u32) {
         Budget::of(role.spec.as_ref(), wanted)
     });
     (groups(surge), groups(unavailable))
+}
+
+/// Returns the patch that gives a child the rollout budget of its role, if that differs. The budget
+/// is written as integers, which are valid at any size of the child.
+fn budget_difference(role: &Role, desired: u64, child: &LeaderWorkerSetSpec) -> Option<Value> {
+    let limits = |spec: &LeaderWorkerSetSpec| json!([spec.max_surge(), spec.max_unavailable()]);
+    let resolved = budget(Some((role, desired)));
+    let is_current = [limits(role.spec.as_ref()?), json!(resolved)].contains(&limits(child));
+    let strategy = json!({"rollingUpdateConfiguration": rollout_budget(resolved)});
+    (!is_current).then(|| json!({"spec": {"rolloutStrategy": strategy}}))
 }
 
 /// OWS-4: a budget is written as a percentage, which would change with the size of the child.

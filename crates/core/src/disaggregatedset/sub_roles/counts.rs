@@ -47,6 +47,36 @@ impl Counts {
         Ok(counts)
     }
 
+    /// Parses a plan annotation into its counts and, in the object form, its ready floor.
+    pub fn parse_plan(text: &str) -> Result<(Self, Option<Self>), CountsError> {
+        let plan: serde_json::Value =
+            serde_json::from_str(text).map_err(|_| CountsError::Malformed)?;
+        match (plan.get("counts"), plan.get("readyFloor")) {
+            (Some(counts), Some(floor)) => Ok((
+                Self::parse(&counts.to_string())?,
+                Some(Self::parse(&floor.to_string())?),
+            )),
+            _ => Ok((Self::parse(text)?, None)),
+        }
+    }
+
+    /// Formats a plan annotation.
+    pub fn to_plan_json(&self, ready_floor: Option<&Self>) -> String {
+        let counts = self.to_json();
+        match ready_floor.map(Self::to_json) {
+            Some(floor) => format!(r#"{{"counts":{counts},"readyFloor":{floor}}}"#),
+            None => counts,
+        }
+    }
+
+    /// Replaces each count with the result of `change`.
+    #[must_use]
+    pub fn map(&self, mut change: impl FnMut(&str, u64) -> u64) -> Self {
+        self.iter()
+            .map(|(name, count)| (name.clone(), change(name, count)))
+            .collect()
+    }
+
     /// The annotation.
     pub fn to_json(&self) -> String {
         let counts = self.0.iter();

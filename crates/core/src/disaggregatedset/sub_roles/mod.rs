@@ -1,8 +1,8 @@
 //! Sub-roles (reconcile-disaggregatedset section 12): how the groups of one child set are divided among the sub-roles of its role.
 //!
-//! Decides from the counts that the child's annotations hold and from the labels of its groups. Only children with Ordinal identity are divided
-//! (API V-15).
+//! Decides from the counts that the child's annotations hold and from the labels of its groups.
 
+mod assignment;
 mod counts;
 mod routing;
 mod sync;

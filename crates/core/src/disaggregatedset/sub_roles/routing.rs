@@ -1,8 +1,9 @@
 //! A child set as far as its division goes: the counts that its annotations hold, and the labels of its groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_annotation, ds_label};
 
 use super::{Counts, CountsError};
@@ -22,9 +23,15 @@ pub struct Routing {
     pub baseline: Option<Counts>,
     /// Annotation `subrole-plan`, or the older `subrole-scale-plan`: an accepted reduction that is not done yet.
     pub plan: Option<Counts>,
+    /// Ready groups that each sub-role keeps under the plan, if the plan records them.
+    pub ready_floor: Option<Counts>,
+    /// The set has Hash identity, so a ReplicaSet chooses the groups to remove.
+    pub is_hash: bool,
+    /// Groups whose leader is marked for removal by its deletion cost.
+    pub marked: BTreeSet<u64>,
     /// The set and its leader workload have taken up the wanted groups.
     pub is_observed: bool,
-    /// The groups, by ordinal.
+    /// The groups, by the key of [`Routing::keyed`].
     pub groups: BTreeMap<u64, RoutedGroup>,
 }
 
@@ -39,7 +46,7 @@ pub struct RoutedGroup {
     pub is_ready: bool,
     /// RDY-5: it is committed, if it is Ready.
     pub is_staying: bool,
-    /// Its leader is terminating.
+    /// Its leader is terminating or finished.
     pub is_ending: bool,
 }
 
@@ -51,14 +58,17 @@ impl Routing {
     pub fn of(child: &Child, seen: &Observation) -> Result<Self, CountsError> {
         let annotations = &child.lws.meta.annotations;
         let counts = |key| annotations.get(key).map(Counts::parse).transpose();
-        let plan = match counts(ds_annotation::SUBROLE_PLAN)? {
-            Some(plan) => Some(plan),
-            None => counts(ds_annotation::SUBROLE_SCALE_PLAN)?,
-        };
-        let routed = |group: &Group| {
-            let ordinal = group.ordinal?.into();
-            Some((ordinal, RoutedGroup::of(group, seen)))
-        };
+        let plan = annotations
+            .get(ds_annotation::SUBROLE_PLAN)
+            .or_else(|| annotations.get(ds_annotation::SUBROLE_SCALE_PLAN));
+        let (plan, ready_floor) = plan.map(Counts::parse_plan).transpose()?.unzip();
+        let marked = Self::keyed(child, seen).filter(|(_, group)| {
+            !group
+                .leader
+                .meta
+                .annotation(ds_annotation::ORIGINAL_DELETION_COST)
+                .is_empty()
+        });
         Ok(Self {
             spec: child.replicas().into(),
             initial: child.initial_replicas().map(Into::into),
@@ -66,7 +76,59 @@ impl Routing {
             baseline: counts(ds_annotation::INITIAL_SUBROLE_REPLICAS)?,
             plan,
             is_observed: seen.is_acknowledged,
-            groups: seen.groups.iter().filter_map(routed).collect(),
+            ready_floor: ready_floor.flatten(),
+            is_hash: child.lws.spec.group_identity() == GroupIdentity::Hash,
+            marked: marked.map(|(key, _)| key).collect(),
+            groups: Self::keyed(child, seen)
+                .map(|(key, group)| (key, RoutedGroup::of(group, seen)))
+                .collect(),
+        })
+    }
+
+    /// Pairs each group with its key: the ordinal, or with Hash identity its position in `seen`.
+    pub fn keyed<'a>(
+        child: &'a Child,
+        seen: &'a Observation,
+    ) -> impl Iterator<Item = (u64, &'a Group)> {
+        (0..).zip(&seen.groups).filter_map(|(position, group)| {
+            match child.lws.spec.group_identity() {
+                GroupIdentity::Hash => Some((position, group)),
+                GroupIdentity::Ordinal => Some((group.ordinal?.into(), group)),
+            }
+        })
+    }
+
+    /// Returns how many of the current replicas remain at `counts`.
+    pub(super) fn retained(&self, counts: &Counts) -> u64 {
+        self.spec.min(counts.sum())
+    }
+
+    /// Lists the active groups that can remain at `counts`. A StatefulSet keeps its lowest ordinals.
+    pub(super) fn candidates(&self, counts: &Counts) -> impl Iterator<Item = (u64, &RoutedGroup)> {
+        let end = if self.is_hash {
+            u64::MAX
+        } else {
+            self.retained(counts)
+        };
+        let groups = self.groups.range(..end).map(|(key, group)| (*key, group));
+        groups.filter(|(_, group)| !group.is_ending)
+    }
+
+    /// Counts the healthy groups that can remain at `counts`.
+    pub fn healthy_candidates(&self, counts: &Counts) -> u64 {
+        self.candidates(counts)
+            .map(|(_, group)| u64::from(group.is_healthy()))
+            .sum()
+    }
+
+    /// Returns the healthy groups of each sub-role minus its reduction to `counts`.
+    pub fn floor_at(&self, counts: &Counts) -> Counts {
+        counts.map(|name, count| {
+            let issued = self.issued.as_ref().map_or(0, |issued| issued.get(name));
+            let (_, healthy) = self.ready(name);
+            healthy
+                .saturating_sub(issued.saturating_sub(count))
+                .min(count)
         })
     }
 
@@ -83,6 +145,10 @@ impl Routing {
 }
 
 impl RoutedGroup {
+    pub(super) fn is_healthy(&self) -> bool {
+        self.is_ready && self.is_staying
+    }
+
     fn of(group: &Group, seen: &Observation) -> Self {
         let label = group.leader.meta.label(ds_label::SUBROLE);
         Self {
@@ -90,7 +156,7 @@ impl RoutedGroup {
             is_coherent: group.is_coherent(),
             is_ready: group.is_ready,
             is_staying: seen.is_acknowledged && group.is_staying,
-            is_ending: group.leader.meta.is_terminating(),
+            is_ending: !group.is_active(),
         }
     }
 }
@@ -137,7 +203,7 @@ mod tests {
             baseline: counts(r#"{"x":2,"y":3}"#),
             plan: counts(r#"{"x":1,"y":1}"#),
             is_observed: true,
-            groups: BTreeMap::new(),
+            ..Routing::default()
         };
         assert_eq!(routing, expected);
         let both = divided(json!({

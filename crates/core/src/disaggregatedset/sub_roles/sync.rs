@@ -3,17 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Counts, CountsError, RoutedGroup, Routing, fit, stick};
+use super::assignment::assign;
+use super::{Counts, CountsError, RoutedGroup, Routing, fit};
 
 /// What is wanted of the set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ask {
-    /// Wanted counts of the sub-roles in the spec; empty once the role has none; `None` for a role that is not current.
+    /// Wanted counts of the sub-roles in the spec; empty once the role has none; `None` for an old revision.
     pub membership: Option<Counts>,
     /// New counts for the groups of this set.
     pub target: Option<Counts>,
     /// A new baseline.
     pub baseline: Option<Counts>,
+    /// No other revision serves, so a shrinking sub-role keeps a ready group where possible.
+    pub is_only_revision: bool,
 }
 
 /// What comes next.
@@ -27,11 +30,13 @@ pub enum Synced {
     Waits(Move),
 }
 
-/// What is done in a pass; nothing where groups have to become Ready first.
+/// What is done in a pass; nothing while the leader workload has to act first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Move {
     /// SRL-14: groups that get another label or lose theirs; workers first, the leader last.
     pub relabelled: BTreeMap<u64, Option<Arc<str>>>,
+    /// Hash groups to mark for removal (`true`) or to unmark.
+    pub marks: BTreeMap<u64, bool>,
     /// The patch of the set.
     pub write: Option<Write>,
 }
@@ -49,13 +54,15 @@ pub struct Write {
     pub baseline: Option<Counts>,
     /// Annotation `subrole-plan`.
     pub plan: Option<Counts>,
+    /// The ready floor in that annotation.
+    pub ready_floor: Option<Counts>,
 }
 
 impl From<Write> for Synced {
     fn from(write: Write) -> Self {
         Self::Waits(Move {
-            relabelled: BTreeMap::new(),
             write: Some(write),
+            ..Move::default()
         })
     }
 }
@@ -73,12 +80,13 @@ pub fn sync(routing: &Routing, ask: &Ask) -> Result<Synced, CountsError> {
         return Err(CountsError::WrongSum);
     }
     if let Some(plan) = &routing.plan {
-        return Ok(Division::new(routing, plan).next(Some(plan)));
+        return Ok(converge(routing, plan));
     }
     if ask.membership.as_ref().is_some_and(Counts::is_empty) {
         let plan = Some(Counts::undivided(routing.spec));
         return Ok(Write {
             plan,
+            ready_floor: routing.is_hash.then(Counts::default),
             ..held(routing)
         }
         .into());
@@ -88,8 +96,8 @@ pub fn sync(routing: &Routing, ask: &Ask) -> Result<Synced, CountsError> {
         return Ok(completed.into());
     }
     let issued = completed.issued.clone().unwrap_or_default();
-    match Division::new(routing, &issued).next(None) {
-        Synced::Settled => Ok(retarget(completed, &issued, ask.target.as_ref())),
+    match converge(routing, &issued) {
+        Synced::Settled => Ok(retarget(routing, &issued, ask)),
         waits => Ok(waits),
     }
 }
@@ -102,6 +110,7 @@ fn held(routing: &Routing) -> Write {
         issued: routing.issued.clone(),
         baseline: routing.baseline.clone(),
         plan: routing.plan.clone(),
+        ready_floor: routing.ready_floor.clone(),
     }
 }
 
@@ -140,135 +149,178 @@ fn completed(routing: &Routing, ask: &Ask) -> Result<Write, CountsError> {
     })
 }
 
-/// SRL-12: labels come before fewer groups, more groups before labels.
-fn retarget(held: Write, issued: &Counts, target: Option<&Counts>) -> Synced {
-    let Some(target) = target.map(|target| target.clone().with_names_of(issued)) else {
+/// Starts a change of counts. Growth is written at once; a reduction is recorded as a plan first.
+fn retarget(routing: &Routing, issued: &Counts, ask: &Ask) -> Synced {
+    let Some(target) = &ask.target else {
         return Synced::Settled;
     };
+    let target = issued.map(|name, _| target.get(name));
     if target == *issued {
         return Synced::Settled;
     }
-    if target.is_below(issued) {
-        let plan = Some(target);
-        return Write { plan, ..held }.into();
+    if !target.is_below(issued) {
+        return issue(routing, &target).into();
     }
+    let floor = routing.floor_at(&target);
+    let ready_floor = if routing.is_hash {
+        Some(floor)
+    } else if routing.healthy_candidates(&target) == routing.retained(&target) {
+        // Any assignment of healthy groups meets the floor.
+        None
+    } else {
+        Some(floor.map(|name, floor| {
+            let keeps_one =
+                ask.is_only_revision && target.get(name) > 0 && routing.ready(name).1 > 0;
+            floor.max(keeps_one.into())
+        }))
+    };
     Write {
-        replicas: target.sum(),
-        issued: Some(target),
-        ..held
+        plan: Some(target),
+        ready_floor,
+        ..held(routing)
     }
     .into()
 }
 
-/// SRL-13: labels on the way to counts.
-struct Division<'a> {
-    routing: &'a Routing,
-    /// Sub-role of every ordinal that survives; empty when the division ends.
-    assigned: BTreeMap<u64, Option<Arc<str>>>,
-    ends: bool,
-    /// Every survivor is there, Ready and committed.
-    is_healthy: bool,
+fn issue(routing: &Routing, counts: &Counts) -> Write {
+    Write {
+        replicas: counts.sum(),
+        issued: Some(counts.clone()),
+        ..held(routing)
+    }
 }
 
-impl<'a> Division<'a> {
-    /// SRL-13 step 2. A survivor that is missing keeps its place, since it will come back under its ordinal.
-    fn new(routing: &'a Routing, counts: &Counts) -> Self {
-        let ends = counts.ends_division();
-        let survivors = routing.spec.min(counts.sum());
-        let ordinals = 0..survivors;
-        let group = |ordinal| routing.groups.get(&ordinal);
-        let is_healthy = ordinals
-            .clone()
-            .all(|ordinal| group(ordinal).is_some_and(|group| group.is_ready && group.is_staying));
-        let present = ordinals
-            .clone()
-            .map(|ordinal| group(ordinal)?.sub_role.as_ref());
-        let assigned = if ends {
-            BTreeMap::new()
-        } else {
-            ordinals.zip(stick(present, counts)).collect()
-        };
+impl Write {
+    fn without_plan(self) -> Self {
         Self {
-            routing,
-            assigned,
-            ends,
-            is_healthy,
-        }
-    }
-
-    fn wanted(&self, ordinal: u64) -> Option<&Arc<str>> {
-        self.assigned.get(&ordinal)?.as_ref()
-    }
-
-    /// SRL-13 steps 3 to 7.
-    fn next(&self, plan: Option<&Counts>) -> Synced {
-        let repaired = self.relabel(|ordinal, group| {
-            let survives = self.assigned.contains_key(&ordinal);
-            !group.is_coherent || survives && group.sub_role.is_none()
-        });
-        if !repaired.is_empty() {
-            return waits(repaired);
-        }
-        if plan.is_some() && !self.ends && !self.is_healthy {
-            return waits(BTreeMap::new());
-        }
-        let mut relabelled = self.relabel(|ordinal, group| {
-            group.sub_role.is_some() && !self.assigned.contains_key(&ordinal)
-        });
-        let changed = self.relabel(|ordinal, group| {
-            self.assigned.contains_key(&ordinal) && group.sub_role.as_ref() != self.wanted(ordinal)
-        });
-        let waits_for_change = !changed.is_empty();
-        if self.is_healthy {
-            relabelled.extend(changed.into_iter().take(1));
-        }
-        if waits_for_change || !relabelled.is_empty() {
-            return waits(relabelled);
-        }
-        match plan {
-            Some(plan) => self.accept(plan).into(),
-            None if self.routing.is_observed => Synced::Settled,
-            None => waits(BTreeMap::new()),
-        }
-    }
-
-    /// The groups that `differs` names, with the sub-role that they are to have. SRL-5: one that ends gets none, so that no traffic goes there again.
-    fn relabel(
-        &self,
-        differs: impl Fn(u64, &RoutedGroup) -> bool,
-    ) -> BTreeMap<u64, Option<Arc<str>>> {
-        let groups = self.routing.groups.iter();
-        let groups = groups.filter(|(ordinal, group)| differs(**ordinal, group));
-        groups
-            .map(|(ordinal, group)| (group, *ordinal, self.wanted(*ordinal).cloned()))
-            .filter(|(group, _, wanted)| !group.is_ending || wanted.is_none())
-            .map(|(_, ordinal, wanted)| (ordinal, wanted))
-            .collect()
-    }
-
-    /// SRL-13 step 6: the labels are as the plan wants them.
-    fn accept(&self, plan: &Counts) -> Write {
-        if self.ends {
-            return Write {
-                issued: None,
-                baseline: None,
-                plan: None,
-                ..held(self.routing)
-            };
-        }
-        Write {
-            replicas: plan.sum(),
-            issued: Some(plan.clone()),
             plan: None,
-            ..held(self.routing)
+            ready_floor: None,
+            ..self
         }
     }
+}
+
+/// Takes one step towards `counts`: those of the plan if there is one, else the issued ones.
+fn converge(routing: &Routing, counts: &Counts) -> Synced {
+    if counts.ends_division() {
+        return remove_sub_roles(routing);
+    }
+    let assigned = assign(
+        routing,
+        counts,
+        &routing.ready_floor.clone().unwrap_or_default(),
+    );
+    let retained = routing.retained(counts);
+    let desired = |key: u64, group: &RoutedGroup| match assigned.get(&key) {
+        Some(name) => Some(name.clone()),
+        None if routing.is_hash || key < retained => group.sub_role.clone(),
+        None => None,
+    };
+
+    // Readiness may depend on the label, so missing and mixed labels never wait.
+    let mut repairs = relabel(routing, desired);
+    repairs.retain(|key, _| {
+        routing
+            .groups
+            .get(key)
+            .is_some_and(|group| !group.is_coherent || group.sub_role.is_none())
+    });
+    if !repairs.is_empty() {
+        return waits(repairs);
+    }
+
+    // A child without groups may never get a leader workload, for example with an invalid template.
+    let is_observed = routing.is_observed || routing.groups.is_empty();
+    let is_pending = routing.issued.as_ref() != Some(counts);
+    let has_surplus = routing.candidates(counts).count() > assigned.len();
+    if !is_observed || (has_surplus && !is_pending) {
+        return Synced::Waits(Move::default());
+    }
+    if is_pending && is_outdated(routing, counts) {
+        return held(routing).without_plan().into();
+    }
+
+    // Move one group at a time. Groups that leave keep their label until the last move.
+    let mut changes = relabel(routing, desired);
+    let moves: Vec<u64> = changes
+        .iter()
+        .filter(|(_, to)| to.is_some())
+        .map(|(key, _)| *key)
+        .collect();
+    if let [first, _, ..] = moves.as_slice() {
+        changes.retain(|key, _| key == first);
+    }
+    if !changes.is_empty() {
+        return waits(changes);
+    }
+
+    let marks: BTreeMap<u64, bool> = routing
+        .candidates(counts)
+        .map(|(key, _)| (key, !assigned.contains_key(&key)))
+        .filter(|(key, is_surplus)| routing.marked.contains(key) != *is_surplus)
+        .collect();
+    if !marks.is_empty() {
+        Synced::Waits(Move {
+            marks,
+            ..Move::default()
+        })
+    } else if routing.plan.is_none() {
+        Synced::Settled
+    } else if routing.is_hash && is_pending {
+        // The ReplicaSet may remove other leaders than the marked ones; the repair needs the floor.
+        issue(routing, counts).into()
+    } else {
+        issue(routing, counts).without_plan().into()
+    }
+}
+
+/// Returns whether groups that the plan relies on have failed. Such a plan is dropped and decided
+/// again, because they may never recover.
+fn is_outdated(routing: &Routing, counts: &Counts) -> bool {
+    let required = match &routing.ready_floor {
+        None => routing.retained(counts),
+        Some(floor) if routing.is_hash => floor.sum(),
+        // An Ordinal plan has a floor only if it already accepted unhealthy groups.
+        Some(_) => 0,
+    };
+    routing.healthy_candidates(counts) < required
+}
+
+/// Removes the labels, and then the annotations.
+fn remove_sub_roles(routing: &Routing) -> Synced {
+    let relabelled = relabel(routing, |_, _| None);
+    if !relabelled.is_empty() {
+        return waits(relabelled);
+    }
+    Synced::Waits(Move {
+        relabelled,
+        marks: routing.marked.iter().map(|key| (*key, false)).collect(),
+        write: routing.marked.is_empty().then(|| Write {
+            issued: None,
+            baseline: None,
+            ..held(routing).without_plan()
+        }),
+    })
+}
+
+/// Lists the groups whose pods lack the `desired` label. A terminating group can only lose its
+/// label, so that it gets no new traffic.
+fn relabel(
+    routing: &Routing,
+    desired: impl Fn(u64, &RoutedGroup) -> Option<Arc<str>>,
+) -> BTreeMap<u64, Option<Arc<str>>> {
+    let changes = routing.groups.iter().filter_map(|(key, group)| {
+        let to = desired(*key, group);
+        let differs = !group.is_coherent || group.sub_role != to;
+        (differs && (!group.is_ending || to.is_none())).then_some((*key, to))
+    });
+    changes.collect()
 }
 
 fn waits(relabelled: BTreeMap<u64, Option<Arc<str>>>) -> Synced {
     Synced::Waits(Move {
         relabelled,
-        write: None,
+        ..Move::default()
     })
 }
 

@@ -11,7 +11,7 @@ use super::passes::{body, reasons, verbs};
 use crate::disaggregatedset::children::Child;
 use crate::disaggregatedset::readiness::Observation;
 use crate::disaggregatedset::{SetPlan, Snapshot, plan, report};
-use crate::intent::{IfFailed, Intent, Step, Why};
+use crate::intent::{IfFailed, Intent, Why};
 use crate::model::Ds;
 use crate::run::Outcome;
 
@@ -270,13 +270,16 @@ fn dsr_srl_17_a_rollout_tells_how_it_scales_a_divided_child() {
 }
 
 #[test]
-fn dsr_srl_17_a_division_that_waits_for_a_broken_group_is_told() {
+fn reports_a_plan_that_waits_for_the_leader_workload() {
     let mut annotations = issued(r#"{"x":1,"y":1}"#);
     annotations[ds_annotation::SUBROLE_PLAN] = json!(r#"{"x":1,"y":0}"#);
     let mut seen = rolling(annotations);
     let old = seen.children.list[0].name().clone();
     let observation = seen.observations.get_mut(&old).expect("it is seen");
-    observation.as_mut().expect("it can be read").groups[0].is_ready = false;
+    observation
+        .as_mut()
+        .expect("it can be read")
+        .is_acknowledged = false;
     let plan = planned(&seen);
     assert_eq!(reasons(&plan), ["RevisionDrainBlocked"]);
     let note = plan.plan.notices[0].note.clone();
@@ -311,18 +314,11 @@ fn dsr_12_2_unusable_counts_stop_the_child_and_are_an_error() {
 }
 
 #[test]
-fn ds_v_15_nothing_is_written_for_hash_groups_with_sub_roles() {
-    let set = set(shares(1, 1), json!({"spec": {"groupIdentity": "Hash"}}));
-    let seen = snapshot(set, vec![]);
-    let plan = planned(&seen);
-    assert!(plan.plan.steps.is_empty());
+fn only_the_current_child_follows_the_rollout_budget() {
+    let seen = rolling(issued(r#"{"x":1,"y":1}"#));
     assert_eq!(
-        plan.plan.errors[0].message,
-        "role a: groupIdentity Hash is not supported together with subRoles"
-    );
-    assert_eq!(
-        report(&seen, &plan, &Outcome::default(), NOW),
-        Vec::<Step>::new()
+        written(&planned(&seen))["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"],
+        json!({"maxSurge": 1, "maxUnavailable": 0})
     );
 }
 

@@ -91,7 +91,7 @@ fn d_l1_broken_groups_that_rol_5_keeps_stop_a_rollout() {
 }
 
 /// Three templates: `a` of the first waits for survivors, the second has `a` and `c` only, the third nothing yet.
-fn interrupted(plan: Option<&str>) -> (Scene, Key) {
+fn interrupted(plan: Option<&str>) -> Scene {
     let mut set = Wanted::of([
         Role::new("a", 2, (1, 0)),
         Role::new("b", 2, (0, 1)),
@@ -108,23 +108,17 @@ fn interrupted(plan: Option<&str>) -> (Scene, Key) {
     let name = user::key(Kind::Pod, &format!("{}-0", first.name));
     scene.store.create("child-controller", name, pod).unwrap();
     scene.child("second", "a", 2);
-    let missing = scene.child("second", "b", 0);
+    scene.child("second", "b", 0);
     scene.child("second", "c", 1);
     for role in ["a", "b", "c"] {
         scene.child("new", role, 0);
     }
-    (scene, missing)
+    scene
 }
 
-/// D-6, SRL-17: where a child waits for survivors, a role may be missing that never had a group, and no other.
 #[test]
-fn dsr_srl_17_an_interrupted_revision_stays_where_nothing_is_planned() {
-    let (scene, _) = interrupted(Some(r#"{"l":1,"s":0}"#));
-    assert_eq!(scene.verdict(), None);
-    let (mut scene, missing) = interrupted(Some(r#"{"l":1,"s":0}"#));
-    scene.scale(&missing, 1);
-    scene.scale(&missing, 0);
-    assert_eq!(scene.verdict(), Some("D-6"), "its last group is gone");
-    let (scene, _) = interrupted(None);
-    assert_eq!(scene.verdict(), Some("D-6"), "nothing is waited for");
+fn waiting_for_a_broken_sub_role_group_is_a_violation() {
+    for plan in [Some(r#"{"l":1,"s":0}"#), None] {
+        assert!(interrupted(plan).verdict().is_some());
+    }
 }

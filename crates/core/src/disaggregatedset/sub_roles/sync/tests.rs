@@ -5,6 +5,7 @@ fn counts(text: &str) -> Counts {
 }
 
 /// A settled set whose groups have these labels in the order of their ordinals; `-` has none.
+/// An upper-case label is that of an unready group.
 fn divided(issued: &str, labels: &str) -> Routing {
     let issued = counts(issued);
     Routing {
@@ -20,9 +21,9 @@ fn divided(issued: &str, labels: &str) -> Routing {
 
 fn groups(labels: &str) -> BTreeMap<u64, RoutedGroup> {
     let group = |label: &str| RoutedGroup {
-        sub_role: (label != "-").then(|| label.into()),
+        sub_role: (label != "-").then(|| label.to_lowercase().into()),
         is_coherent: true,
-        is_ready: true,
+        is_ready: label == label.to_lowercase(),
         is_staying: true,
         is_ending: false,
     };
@@ -35,6 +36,7 @@ fn ask(wanted: &str) -> Ask {
         membership: Some(counts(wanted)),
         target: Some(counts(wanted)),
         baseline: None,
+        is_only_revision: true,
     }
 }
 
@@ -70,25 +72,35 @@ impl Routing {
             group.sub_role.clone_from(to);
             group.is_coherent = true;
         }
+        for (key, is_marked) in &step.marks {
+            if *is_marked {
+                self.marked.insert(*key);
+            } else {
+                self.marked.remove(key);
+            }
+        }
         let Some(write) = step.write.clone() else {
             return;
         };
-        self.groups.retain(|ordinal, _| *ordinal < write.replicas);
-        for ordinal in 0..write.replicas {
-            let new = RoutedGroup {
-                is_coherent: true,
-                is_ready: true,
-                is_staying: true,
-                is_ending: false,
-                sub_role: None,
-            };
-            self.groups.entry(ordinal).or_insert(new);
+        if !self.is_hash {
+            self.groups.retain(|ordinal, _| *ordinal < write.replicas);
+            for ordinal in 0..write.replicas {
+                let new = RoutedGroup {
+                    is_coherent: true,
+                    is_ready: true,
+                    is_staying: true,
+                    is_ending: false,
+                    sub_role: None,
+                };
+                self.groups.entry(ordinal).or_insert(new);
+            }
         }
         self.spec = write.replicas;
         self.initial = write.initial;
         self.issued = write.issued;
         self.baseline = write.baseline;
         self.plan = write.plan;
+        self.ready_floor = write.ready_floor;
     }
 
     /// Goes on until nothing is left to do; at every point the issued counts make up the wanted groups.
@@ -147,6 +159,7 @@ fn dsr_srl_11_first_counts_of_a_running_set() {
         issued: Some(counts(r#"{"a":1,"b":1}"#)),
         baseline: Some(counts(r#"{"a":2,"b":2}"#)),
         plan: None,
+        ready_floor: None,
     };
     assert_eq!(write, expected);
 }
@@ -211,15 +224,21 @@ fn dsr_srl_12_a_sub_role_that_is_gone_gives_its_groups_to_others() {
 }
 
 #[test]
-fn dsr_srl_13_one_survivor_changes_at_a_time_and_only_in_a_healthy_set() {
+fn moves_one_group_at_a_time_and_drops_the_plan_when_a_group_fails() {
     let mut routing = divided(r#"{"a":2,"b":2}"#, "a a b b");
     routing.plan = Some(counts(r#"{"a":0,"b":4}"#));
     let ask = Ask::default();
     assert_eq!(sync(&routing, &ask), Ok(relabelled([(0, Some("b"))])));
     routing.groups.get_mut(&3).unwrap().is_staying = false;
-    assert_eq!(sync(&routing, &ask), Ok(waits(BTreeMap::new())));
+    assert_eq!(
+        sync(&routing, &ask),
+        Ok(held(&routing).without_plan().into())
+    );
     routing.groups.remove(&3);
-    assert_eq!(sync(&routing, &ask), Ok(waits(BTreeMap::new())));
+    assert_eq!(
+        sync(&routing, &ask),
+        Ok(held(&routing).without_plan().into())
+    );
 }
 
 #[test]
@@ -296,4 +315,84 @@ fn dsr_srl_19_old_sets_of_roles_that_are_gone_drain_by_their_counts() {
     };
     routing.settle(&drain);
     assert_eq!((routing.spec, routing.labels()), (0, String::new()));
+}
+
+#[test]
+fn unready_groups_do_not_block_a_change_of_counts() {
+    for (before, desired, after) in [
+        ("A a b b", r#"{"a":1,"b":3}"#, "b a b b"),
+        ("a A b b", r#"{"a":1,"b":3}"#, "a b b b"),
+        ("a a B b", r#"{"a":1,"b":3}"#, "a b b b"),
+        ("A A B B", r#"{"a":1,"b":3}"#, "a b b b"),
+        ("A a b b", r#"{"a":1,"b":2}"#, "b a b"),
+        ("A a b b", r#"{"a":2,"b":2}"#, "a a b b"),
+    ] {
+        let mut routing = divided(r#"{"a":2,"b":2}"#, before);
+        routing.settle(&ask(desired));
+        assert_eq!(routing.labels(), after, "{before} to {desired}");
+    }
+}
+
+#[test]
+fn child_without_a_leader_workload_can_be_drained() {
+    let mut routing = divided(r#"{"a":1}"#, "");
+    routing.is_observed = false;
+    let plan = written(sync(&routing, &ask(r#"{"a":0}"#)).unwrap()).plan;
+    routing.plan = plan;
+    assert_eq!(
+        written(sync(&routing, &Ask::default()).unwrap()).replicas,
+        0
+    );
+}
+
+#[test]
+fn completes_an_empty_upstream_child_that_has_only_a_baseline() {
+    let desired = r#"{"a":2,"b":1}"#;
+    for (ask, labels) in [(ask(desired), "a a b"), (Ask::default(), "")] {
+        let mut routing = Routing {
+            baseline: Some(counts(desired)),
+            is_observed: true,
+            ..Routing::default()
+        };
+        routing.settle(&ask);
+        assert_eq!(routing.labels(), labels);
+        assert_eq!(routing.baseline, Some(counts(desired)));
+    }
+}
+
+#[test]
+fn hash_shrink_marks_a_leader_and_repairs_the_replica_sets_choice() {
+    let desired = r#"{"a":1,"b":1}"#;
+    for removed in [1, 2] {
+        let mut routing = divided(r#"{"a":2,"b":1}"#, "a a b");
+        routing.is_hash = true;
+        // Plan, mark, scale, and wait for the ReplicaSet.
+        for (spec, marked) in [(3, vec![]), (3, vec![1]), (2, vec![1]), (2, vec![1])] {
+            let Ok(Synced::Waits(step)) = sync(&routing, &ask(desired)) else {
+                panic!("{routing:?}")
+            };
+            routing.perform(&step);
+            assert_eq!(
+                (routing.spec, Vec::from_iter(routing.marked.clone())),
+                (spec, marked)
+            );
+            assert_eq!(routing.ready_floor, Some(counts(desired)));
+            assert_eq!(routing.labels(), "a a b");
+        }
+        routing.groups.remove(&removed);
+        routing.marked.remove(&removed);
+        routing.settle(&ask(desired));
+        assert_eq!(routing.labels(), "a b");
+        assert!(routing.marked.is_empty() && routing.plan.is_none());
+    }
+}
+
+#[test]
+fn plan_object_needs_counts_and_ready_floor() {
+    let text = r#"{"counts":{"bulk":2,"chat":2,"idle":0},"readyFloor":{"bulk":2,"chat":2}}"#;
+    let (plan, floor) = Counts::parse_plan(text).unwrap();
+    assert_eq!(plan.to_plan_json(floor.as_ref()), text);
+    for text in [r#"{"counts":{"a":1}}"#, r#"{"readyFloor":{}}"#] {
+        assert_eq!(Counts::parse_plan(text), Err(CountsError::Malformed));
+    }
 }

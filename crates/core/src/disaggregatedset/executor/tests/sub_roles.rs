@@ -1,0 +1,89 @@
+//! Rollouts of sub-roles with broken groups, and with edits of the sub-roles.
+
+use super::*;
+
+fn ready(slice: &Slice, name: &str) -> u64 {
+    slice
+        .children
+        .iter()
+        .filter_map(Child::divided)
+        .map(|routing| routing.ready(name).0)
+        .sum()
+}
+
+/// Finishes a rollout, calling `check` after every reconcile.
+fn roll(slice: &mut Slice, check: impl Fn(&Slice)) {
+    slice.revision = "2".into();
+    for _ in 0..200 {
+        let asked = pass(slice);
+        assert_eq!(asked.faults, []);
+        slice.perform(&asked);
+        check(slice);
+        if !asked.is_unfinished {
+            break;
+        }
+    }
+    assert!(
+        slice
+            .children
+            .iter()
+            .all(|child| child.revision == slice.revision),
+        "{slice:?}"
+    );
+}
+
+#[test]
+fn rollout_keeps_each_budget_whichever_old_groups_are_broken() {
+    for (x, y) in [(1, 1), (2, 2), (1, 3), (3, 1), (3, 3), (2, 4)] {
+        for (surge, unavailable) in [(0, 1), (1, 0), (1, 1), (2, 0), (0, 2)] {
+            for broken in 0..1_u64 << (x + y) {
+                let mut slice = slice("1", &[("a", x + y)], Vec::new());
+                slice.roles[0].leaves[0].budget = Budget { surge, unavailable };
+                let mut slice = slice.divided("a", &[("x", x), ("y", y)]);
+                settle(&mut slice);
+                let routing = slice.children[0].routing.as_mut().unwrap();
+                for (ordinal, group) in &mut routing.as_mut().unwrap().groups {
+                    group.is_ready = broken & (1 << ordinal) == 0;
+                }
+                let floors = [("x", x), ("y", y)].map(|(name, size)| {
+                    (
+                        name,
+                        ready(&slice, name).min(size.saturating_sub(unavailable)),
+                    )
+                });
+                roll(&mut slice, |slice| {
+                    for (name, floor) in floors {
+                        assert!(
+                            ready(slice, name) >= floor,
+                            "{name}, broken {broken:b}: {slice:?}"
+                        );
+                    }
+                });
+            }
+        }
+    }
+}
+
+#[test]
+fn old_revision_drains_with_its_recorded_sub_roles() {
+    let with = |shares: &[(&str, u64)]| {
+        let whole = slice("1", &[("a", 4), ("b", 1)], Vec::new());
+        if shares.is_empty() {
+            whole
+        } else {
+            whole.divided("a", shares)
+        }
+    };
+    let names = |child: &Child| Vec::from_iter(child.shares().into_iter().map(|(key, _)| key));
+    let (xy, xz) = ([("x", 2), ("y", 2)], [("x", 2), ("z", 2)]);
+    for (before, after) in [(&xy[..], &xz[..]), (&xy, &[]), (&[], &xy)] {
+        let mut slice = with(before);
+        settle(&mut slice);
+        let recorded = names(slice.child("1-a"));
+        slice.roles = with(after).roles;
+        roll(&mut slice, |slice| {
+            let mut old = slice.children.iter().filter(|child| &*child.name == "1-a");
+            assert!(old.all(|child| names(child) == recorded), "{slice:?}");
+        });
+    }
+}

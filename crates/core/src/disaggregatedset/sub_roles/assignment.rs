@@ -1,0 +1,62 @@
+//! Chooses the sub-role of each group.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Counts, RoutedGroup, Routing, stick};
+
+/// Assigns the groups that remain at `counts`, changing as few labels as `ready_floor` allows.
+///
+/// Healthy groups are placed first, so an unhealthy group is the one that moves or is left over.
+pub(super) fn assign(
+    routing: &Routing,
+    counts: &Counts,
+    ready_floor: &Counts,
+) -> BTreeMap<u64, Arc<str>> {
+    let (healthy, unhealthy): (Vec<_>, Vec<_>) = routing
+        .candidates(counts)
+        .partition(|(_, group)| group.is_healthy());
+    let labelled = |groups: &[(u64, &RoutedGroup)], name: &str| -> u64 {
+        groups
+            .iter()
+            .map(|(_, group)| u64::from(group.sub_role.as_deref() == Some(name)))
+            .sum()
+    };
+    // Each round hands out the remaining healthy groups up to a limit per sub-role.
+    let rounds = [
+        ready_floor.map(|_, floor| floor.min(1)),
+        ready_floor.clone(),
+        counts.map(|name, _| labelled(&healthy, name)),
+        counts.map(|name, count| count.saturating_sub(labelled(&unhealthy, name))),
+        counts.clone(),
+    ];
+    let mut remaining = routing.healthy_candidates(counts);
+    let mut shares = Counts::default();
+    for limits in rounds {
+        shares = counts.map(|name, count| {
+            let share = shares.get(name);
+            let added = limits
+                .get(name)
+                .min(count)
+                .saturating_sub(share)
+                .min(remaining);
+            remaining -= added;
+            share + added
+        });
+    }
+    let rest = counts.map(|name, count| count - shares.get(name));
+    let mut assigned = BTreeMap::new();
+    for (groups, counts) in [(healthy, shares), (unhealthy, rest)] {
+        let names = stick(
+            groups.iter().map(|(_, group)| group.sub_role.as_ref()),
+            &counts,
+        );
+        assigned.extend(
+            groups
+                .iter()
+                .zip(names)
+                .filter_map(|((key, _), name)| Some((*key, name?))),
+        );
+    }
+    assigned
+}
