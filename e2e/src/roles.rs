@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use lws_api::names::ds_label;
+use lws_api::names::{ds_label, label};
 use lws_local_cluster::MANUAL_STATUS;
 use serde_json::{Value, json};
 
@@ -201,7 +201,14 @@ impl World {
             .map(|child| child.label(ds_label::REVISION))
             .collect();
         revisions.dedup();
-        is_observed(object) && object.is("Available") && revisions.len() <= 1
+        // The pods of a deleted child outlive it.
+        let is_draining = self.all(Kind::Pod).any(|pod| {
+            pod.label(ds_label::NAME) == Some(set)
+                && pod
+                    .label(label::NAME)
+                    .is_some_and(|child| !self.has(Kind::Set, child))
+        });
+        is_observed(object) && object.is("Available") && revisions.len() <= 1 && !is_draining
     }
 }
 

@@ -95,6 +95,39 @@ async fn ds_sts_3_lbl_2_lbl_5_own_1_dsr_svc_1_sc_30_two_roles() -> Result<()> {
 }
 
 #[tokio::test]
+async fn removing_a_slice_stops_the_leader_before_its_workers() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        let set = Roles::new("pd", &[("decode", 1)]).role(
+            "decode",
+            json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}),
+        );
+        bench.create(set.clone().spec(json!({"slices": 2}))).await?;
+        bench.until_roles_available("pd").await?;
+        let leader = format!("{}-0", bench.world().child_names("pd")[1]);
+        let worker = format!("{leader}-1");
+        bench.hold(&[&leader]).await?;
+        bench.replace_roles(set).await?;
+        bench
+            .until("the leader is terminating", |world| {
+                world.get(Kind::Pod, &leader).is_terminating()
+            })
+            .await?;
+        bench.settled().await?;
+        let is_running = |world: &lws_e2e::World| {
+            world
+                .find(Kind::Pod, &worker)
+                .is_some_and(|pod| !pod.is_terminating())
+        };
+        assert!(is_running(&bench.world()), "the worker stopped early");
+        bench.release(&[&leader]).await?;
+        bench
+            .until("the worker stops", |world| !is_running(world))
+            .await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn ds_mut_1_roles_scale_in_place_and_reordering_changes_nothing() -> Result<()> {
     on_shared_cluster(async |bench| {
         bench.create(pair()).await?;

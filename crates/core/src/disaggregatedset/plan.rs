@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_api::leaderworkerset::PodTerminationPolicy;
 use serde_json::json;
 
 use self::patches::Patches;
@@ -325,7 +326,13 @@ fn delete(child: &Child, why: Why, notice: Notice) -> Step {
         target: target_of(Kind::LeaderWorkerSet, &child.lws.meta),
         uid: child.lws.meta.uid.clone(),
         resource_version: is_drained.then(|| child.lws.meta.resource_version.clone()),
-        propagation: Propagation::Foreground,
+        // Foreground deletion cascades to all pods at once. In the background, the workers are
+        // collected only after their leader has finished its requests and is gone.
+        propagation: if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {
+            Propagation::Foreground
+        } else {
+            Propagation::Background
+        },
     };
     Step::new(why, intent).then(notice)
 }

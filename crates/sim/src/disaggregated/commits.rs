@@ -34,6 +34,7 @@ pub fn check_commit(
     if commit.key.kind == Kind::DisaggregatedSet {
         set(facts, commit, is_ours)?;
     }
+    leader_stops_first(store, facts, commit)?;
     let Some(seen) = writing.seen_roles.as_deref().filter(|_| is_ours) else {
         learn(facts, commit, is_ours);
         return Ok(());
@@ -68,6 +69,29 @@ pub fn check_commit(
         _ => {}
     }
     Ok(())
+}
+
+/// Checks that no worker stops while its leader can still have requests, unless something failed.
+fn leader_stops_first(store: &Store, facts: &Facts, commit: &Commit) -> Result<(), Violation> {
+    let pod = &commit.object;
+    let is_collected =
+        commit.key.kind == Kind::Pod && commit.by == "garbage-collector" && is_terminating(pod);
+    if !is_collected || facts.disturbed {
+        return Ok(());
+    }
+    let owner = |object: &Value, kind| {
+        let reference = controller(object)?;
+        store
+            .list(kind)
+            .find(|(_, owner)| reference["uid"] == uid(owner))
+    };
+    match owner(pod, Kind::StatefulSet).and_then(|(_, workers)| owner(workers, Kind::Pod)) {
+        Some((leader, _)) => Err(violated(
+            "leader stops first",
+            format!("{} stops while {leader} exists", commit.key),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// What others do.
