@@ -7,9 +7,10 @@ mod canonical;
 mod meaning;
 mod shape;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::children::{Child, Children, newest_first};
+use super::status::RECONCILING;
 use crate::model::Ds;
 use lws_api::names::ds_annotation;
 
@@ -82,37 +83,47 @@ fn is_half_adopted(child: &Child, children: &Children) -> bool {
         })
 }
 
-/// REV-7 step 2.
+/// Finds the existing revision that matches the roles most closely; of equal ones, the newest.
 fn adoptable<'a>(set: &Ds, children: &'a Children) -> Option<&'a str> {
-    let means_the_roles = |(_, children): &(&str, Vec<&Child>)| {
-        let slices: BTreeSet<u32> = children.iter().map(|child| child.slice).collect();
-        slices.into_iter().all(|slice| {
-            let of_slice = children
-                .iter()
-                .copied()
-                .filter(|child| child.slice == slice);
-            slice_means_the_roles(set, of_slice.collect())
-        })
-    };
+    let is_edited = is_edited(set, children);
     newest_first(&children.list)
         .into_iter()
-        .find(means_the_roles)
+        .filter_map(|(revision, children)| Some((revision, distance(set, &children, is_edited)?)))
+        .min_by_key(|(_, distance)| *distance)
         .map(|(revision, _)| revision)
 }
 
-/// Each role has exactly one child that equals it, and there is no other child.
-fn slice_means_the_roles(set: &Ds, children: Vec<&Child>) -> bool {
-    let by_role: BTreeMap<&str, &Child> = children
+/// Returns whether the spec may be newer than the last one that upstream created children for.
+fn is_edited(set: &Ds, children: &Children) -> bool {
+    let status = &set.status;
+    let is_taken_over = children
+        .list
         .iter()
-        .map(|child| (child.role(), *child))
-        .collect();
-    let is_one_each = children.len() == set.spec.roles.len();
-    is_one_each
-        && set.spec.roles.iter().all(|role| {
-            by_role
-                .get(role.name.as_str())
-                .is_some_and(|child| meaning::is_equal(set, role, child, is_legacy(set)))
-        })
+        .any(|child| child.content_hash().is_some())
+        || status
+            .conditions
+            .iter()
+            .any(|condition| condition.type_ == RECONCILING);
+    is_taken_over || (1..set.meta.generation).contains(&status.observed_generation)
+}
+
+/// Returns the distance of a revision from the roles in its worst slice, or `None` unless each of
+/// its slices has exactly one matching child per role.
+fn distance(set: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
+    let mut slices: BTreeMap<u32, Vec<&Child>> = BTreeMap::new();
+    for child in children {
+        slices.entry(child.slice).or_default().push(child);
+    }
+    slices.values().try_fold(0, |worst, children| {
+        if children.len() != set.spec.roles.len() {
+            return None;
+        }
+        let distances = set.spec.roles.iter().map(|role| {
+            let child = children.iter().find(|child| child.role() == role.name)?;
+            meaning::distance(set, role, child, is_edited)
+        });
+        Some(distances.sum::<Option<usize>>()?.max(worst))
+    })
 }
 
 #[cfg(test)]
@@ -270,6 +281,73 @@ mod tests {
         };
         assert!(taken_over("0"));
         assert!(!taken_over("1Mi"));
+    }
+
+    fn with_pods(template: &Value) -> Ds {
+        nginx(
+            json!({"leaderWorkerTemplate": {"workerTemplate": template}}),
+            json!({}),
+        )
+    }
+
+    #[test]
+    fn takeover_distinguishes_meaningful_zero_values_from_absence() {
+        for (spec, is_same) in [
+            (json!({"automountServiceAccountToken": false}), false),
+            (json!({"enableServiceLinks": false}), false),
+            (json!({"hostUsers": false}), false),
+            (json!({"terminationGracePeriodSeconds": 0}), false),
+            (json!({"securityContext": {"runAsUser": 0}}), false),
+            (json!({"nodeSelector": {"gpu": ""}}), false),
+            (
+                json!({"hostNetwork": false, "nodeSelector": {}, "tolerations": []}),
+                true,
+            ),
+        ] {
+            let (plain, explicit) = (set(), with_pods(&json!({"spec": spec})));
+            assert_eq!(target(&explicit, both(&plain, "a")).1, is_same, "{spec}");
+            assert_eq!(target(&plain, both(&explicit, "a")).1, is_same, "{spec}");
+        }
+    }
+
+    #[test]
+    fn takeover_during_a_rollback_prefers_the_exact_match() {
+        let set = set();
+        let receipt = json!({"metadata": {"annotations": {"disaggregatedset.x-k8s.io/observation-receipt": "unscaled:1"}}});
+        for withdrawn in [
+            with_pods(&json!({"metadata": {"annotations": {"note": "x"}}})),
+            with_pods(&json!({"metadata": {"labels": {"flag": ""}}})),
+            ds("nginx-disagg", json!({"roles": labelled_roles(&set)})),
+            nginx(
+                json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}),
+                json!({}),
+            ),
+        ] {
+            for (exact, other) in [("a", "b"), ("b", "a")] {
+                let mut children = both(&withdrawn, other);
+                children.extend(
+                    both(&set, exact)
+                        .iter()
+                        .map(|child| patched(child, receipt.clone())),
+                );
+                assert_eq!(target(&set, children), (exact.to_owned(), true));
+            }
+        }
+    }
+
+    #[test]
+    fn pod_annotation_removed_after_upstream_stopped_is_rolled_out() {
+        for (key, observed, is_adopted) in [
+            ("note", 1, false),
+            ("note", 2, true),
+            ("kueue.x-k8s.io/pod-suspending-parent", 1, true),
+        ] {
+            let mut set = set();
+            set.meta.generation = 2;
+            set.status.observed_generation = observed;
+            let running = with_pods(&json!({"metadata": {"annotations": {key: "x"}}}));
+            assert_eq!(target(&set, both(&running, "a")).1, is_adopted, "{key}");
+        }
     }
 
     fn labelled_roles(set: &Ds) -> Value {

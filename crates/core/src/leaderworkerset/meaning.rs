@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use crate::quantity::as_stored;
 
 /// A form of `data` that is equal for all spellings of the same.
-pub(super) fn meaning(data: &Value) -> Value {
+pub(crate) fn meaning(data: &Value) -> Value {
     simplified(data, Place::Other)
 }
 
@@ -82,8 +82,10 @@ impl Place {
             _ if value == "" => true,
             "metadata" | "status" => self == Self::Template && is_empty,
             "resources" => matches!(self, Self::TemplateSpec | Self::Container) && is_empty,
+            "securityContext" => self == Self::TemplateSpec && is_empty,
             "divisor" => self == Self::ResourceReference && value == "0",
-            "hostNetwork" | "hostPID" | "hostIPC" | "readOnly" | "stdin" | "stdinOnce" | "tty" => {
+            "hostNetwork" | "hostPID" | "hostIPC" | "readOnly" | "stdin" | "stdinOnce" | "tty"
+            | "chapAuthDiscovery" | "chapAuthSession" | "sslEnabled" => {
                 value == &Value::Bool(false)
             }
             "initialDelaySeconds"
@@ -91,6 +93,7 @@ impl Place {
             | "periodSeconds"
             | "successThreshold"
             | "failureThreshold"
+            | "partition"
             | "hostPort" => value == 0,
             _ => false,
         }

@@ -10,7 +10,7 @@ pub mod exchange;
 mod groups;
 pub(crate) mod hash;
 mod health;
-mod meaning;
+pub(crate) mod meaning;
 mod observe;
 mod ordinal;
 mod pass;

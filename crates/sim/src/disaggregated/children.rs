@@ -199,7 +199,8 @@ fn leader(key: &Key, child: &Value, workload: &Value, ordinal: i64, bound: bool)
     all[labels::GROUP_INDEX] = json!(ordinal.to_string());
     let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": &*key.name, "uid": uid(workload),
         "controller": true, "blockOwnerDeletion": true});
-    let mut spec = json!({"containers": template["spec"]["containers"], "hostname": format!("{}-{ordinal}", key.name)});
+    let mut spec = template["spec"].clone();
+    spec["hostname"] = json!(format!("{}-{ordinal}", key.name));
     if bound {
         spec["nodeName"] = json!("node-a");
     }

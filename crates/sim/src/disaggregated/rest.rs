@@ -39,6 +39,19 @@ fn nothing_left_behind(store: &Store) -> Result<(), Violation> {
     }
 }
 
+/// Returns whether `found` has every field of `desired`. Admission may add others.
+fn contains(found: &Value, desired: &Value) -> bool {
+    match (found, desired) {
+        (_, Value::Object(fields)) => fields
+            .iter()
+            .all(|(name, field)| contains(&found[name], field)),
+        (Value::Array(found), Value::Array(items)) => items
+            .iter()
+            .all(|item| found.iter().any(|found| contains(found, item))),
+        _ => found == desired,
+    }
+}
+
 struct Rest<'a> {
     store: &'a Store,
     facts: &'a Facts,
@@ -56,6 +69,7 @@ impl Rest<'_> {
         if is_terminating(self.set) {
             return Err(violated("D-L3", "the set is still ending"));
         }
+        self.updated_pods_match_the_spec()?;
         self.whole_revisions()?;
         let is_stopped = self.is_broken();
         if is_stopped || (ground.may_stall && !holds(self.set, "Available")) {
@@ -69,6 +83,26 @@ impl Rest<'_> {
         self.no_others()?;
         self.scalers()?;
         self.status()
+    }
+
+    /// Checks that no role reports more updated groups than it has leaders with its pod spec.
+    fn updated_pods_match_the_spec(&self) -> Result<(), Violation> {
+        let statuses = self.set["status"]["roleStatuses"].as_array();
+        for (role, status) in self.roles().zip(statuses.into_iter().flatten()) {
+            let desired = &role["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"];
+            let matching: i64 = self
+                .children()
+                .flat_map(|child| self.pods(child.key))
+                .filter(|pod| role["name"] == label(pod, labels::ROLE))
+                .map(|pod| i64::from(contains(&pod["spec"], desired)))
+                .sum();
+            if number(status, "/updatedReplicas") > matching {
+                let message =
+                    format!("{matching} leaders match the spec, but the status is {status}");
+                return Err(violated("updated pods match the spec", message));
+            }
+        }
+        Ok(())
     }
 
     fn roles(&self) -> impl Iterator<Item = &Value> {

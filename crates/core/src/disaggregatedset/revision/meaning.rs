@@ -1,13 +1,16 @@
 //! Whether a child means what a role says, however its revision is called (REV-7).
 
+use std::collections::BTreeSet;
+
 use lws_api::disaggregatedset::Role;
 use lws_api::names::{annotation, ds_label};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::canonical::{normal, normalised, templates};
 use crate::build::affinity;
 use crate::build::child_set::is_injected;
 use crate::disaggregatedset::children::Child;
+use crate::leaderworkerset::meaning::meaning;
 use crate::model::{Ds, Pairs};
 
 /// Prefix of the keys that the controller of DisaggregatedSets writes.
@@ -15,21 +18,69 @@ const OURS: &str = "disaggregatedset.x-k8s.io/";
 /// Label of children that were made by upstream up to 0.10 (LBL-5).
 const APP: &str = "app";
 
-/// REV-7: `child` equals `role` by meaning.
-pub(super) fn is_equal(set: &Ds, role: &Role, child: &Child, is_legacy: bool) -> bool {
-    let Some(spec) = &role.spec else {
-        return false;
-    };
+/// Counts the tolerated differences between `child` and `role`. Returns `None` if pods of the child
+/// would not match the role.
+///
+/// A label or annotation that only an upstream child has was either added by a webhook or removed
+/// from the role. It is tolerated unless the spec `is_edited` since upstream reconciled it.
+pub(super) fn distance(set: &Ds, role: &Role, child: &Child, is_edited: bool) -> Option<usize> {
+    let spec = role.spec.as_ref()?;
     let drops_app = has_upstream_app(set, child);
-    let strip = |spec: Value| stripped(spec, set, child.slice, drops_app);
-    let (wanted, found) = (strip(normal(spec)), strip(normal(&child.lws.spec)));
+    let strip = |spec, drops_app| stripped(normal(spec), set, child.slice, drops_app);
+    let mut found = strip(&child.lws.spec, drops_app);
     if child.content_hash().is_some() {
-        wanted == found && has_same_metadata(role, child)
-    } else if is_legacy {
-        is_contained(template_only(wanted), template_only(found))
-    } else {
-        is_contained(wanted, found) && has_metadata(role, child, drops_app)
+        return (strip(spec, false) == found && has_same_metadata(role, child)).then_some(0);
     }
+    let mut desired = strip(spec, drops_app);
+    if super::is_legacy(set) && !is_edited {
+        (desired, found) = (template_only(desired), template_only(found));
+    } else if !has_metadata(role, child, drops_app) {
+        return None;
+    }
+    let (of_role, of_child) = (take_pairs(&mut desired), take_pairs(&mut found));
+    if meaning(&desired) != meaning(&found) || !of_role.is_subset(&of_child) {
+        return None;
+    }
+    let on_pods: Vec<&str> = of_child
+        .difference(&of_role)
+        .map(|(_, key, _)| key.as_str())
+        .collect();
+    let on_child = extra_metadata(role, child);
+    let changes_pods = on_pods.iter().any(|key| !is_added_by_kueue(key))
+        || on_child
+            .iter()
+            .any(|key| key.ends_with("exclusive-topology"));
+    if is_edited && changes_pods {
+        return None;
+    }
+    // These fields are part of upstream's revision, so they identify the one it was rolling to.
+    let (desired, found) = (
+        &spec.leader_worker_template,
+        &child.lws.spec.leader_worker_template,
+    );
+    let restarts_differ = desired.max_group_restarts != found.max_group_restarts
+        || desired.restart_backoff != found.restart_backoff;
+    Some(on_pods.len() + on_child.len() + usize::from(restarts_differ))
+}
+
+/// Returns whether Kueue's webhook writes this key. The `podset` keys are written by users.
+fn is_added_by_kueue(key: &str) -> bool {
+    key.strip_prefix("kueue.x-k8s.io/")
+        .is_some_and(|name| !name.starts_with("podset"))
+}
+
+/// Lists the label and annotation keys of a child that come from neither its role nor a manager.
+fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
+    let of_role = [labels(role), annotations(role)].concat();
+    let meta = &child.lws.meta;
+    let pairs = meta.labels.iter().chain(meta.annotations.iter());
+    pairs
+        .filter(|pair| !of_role.contains(pair))
+        .map(|(key, _)| key)
+        .filter(|key| {
+            !key.starts_with(OURS) && !key.starts_with("leaderworkerset.sigs.k8s.io/group-restart-")
+        })
+        .collect()
 }
 
 fn has_upstream_app(set: &Ds, child: &Child) -> bool {
@@ -76,57 +127,22 @@ fn template_only(mut spec: Value) -> Value {
     spec
 }
 
-/// Upstream fills in empty members, and other controllers add labels: the role's must be there, and everything else must be equal.
-fn is_contained(wanted: Value, found: Value) -> bool {
-    let (mut wanted, mut found) = (dense(wanted), dense(found));
-    let (of_role, of_child) = (take_pairs(&mut wanted), take_pairs(&mut found));
-    let has = |place: &str, key: &str, value: &Value| {
-        of_child
-            .iter()
-            .any(|(other, pairs)| other == place && pairs.get(key) == Some(value))
-    };
-    of_role
-        .iter()
-        .all(|(place, pairs)| pairs.iter().all(|(key, value)| has(place, key, value)))
-        && dense(wanted) == dense(found)
-}
-
-/// Takes labels and annotations out of the templates, by place.
-fn take_pairs(spec: &mut Value) -> Vec<(String, Map<String, Value>)> {
-    let mut taken = Vec::new();
+/// Removes the labels and annotations from the pod templates and returns their path, key and value.
+fn take_pairs(spec: &mut Value) -> BTreeSet<(String, String, String)> {
+    let mut taken = BTreeSet::new();
     for template in ["leaderTemplate", "workerTemplate"] {
         for kind in ["labels", "annotations"] {
-            let place = format!("/leaderWorkerTemplate/{template}/metadata/{kind}");
-            if let Some(Value::Object(pairs)) = spec.pointer_mut(&place).map(Value::take) {
-                taken.push((place, pairs));
+            let path = format!("/leaderWorkerTemplate/{template}/metadata/{kind}");
+            if let Some(Value::Object(pairs)) = spec.pointer_mut(&path).map(Value::take) {
+                taken.extend(
+                    pairs
+                        .into_iter()
+                        .map(|(key, value)| (path.clone(), key, value.to_string())),
+                );
             }
         }
     }
     taken
-}
-
-/// Without members that are null, false, 0, empty or made of such members. Upstream writes the divisor of a reference that has none.
-fn dense(value: Value) -> Value {
-    match value {
-        Value::Object(members) => members
-            .into_iter()
-            .map(|(name, member)| (name, dense(member)))
-            .filter(|(name, member)| !(is_empty(member) || name == "divisor" && member == "0"))
-            .collect(),
-        Value::Array(items) => items.into_iter().map(dense).collect(),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
-    }
-}
-
-fn is_empty(value: &Value) -> bool {
-    match value {
-        Value::Null | Value::Bool(false) => true,
-        Value::Bool(true) => false,
-        Value::Number(number) => number.as_f64() == Some(0.0),
-        Value::String(text) => text.is_empty(),
-        Value::Array(items) => items.is_empty(),
-        Value::Object(members) => members.is_empty(),
-    }
 }
 
 /// Role metadata and the child's have the same pairs, apart from those of controllers.
