@@ -8721,7 +8721,9 @@ spec:
             description: What the controller observed.
             properties:
               conditions:
-                description: Available, Progressing and SubRolesAssigned.
+                description: >-
+                  Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer than
+                  v1.0.0), Reconciling, Stalled and ReplicaFailure.
                 items:
                   properties:
                     lastTransitionTime:
@@ -8773,17 +8775,31 @@ spec:
                 format: int64
                 type: integer
               roleStatuses:
-                description: One entry for each role, followed by its sub-roles.
+                description: One entry for each role, in spec order.
                 items:
-                  description: Numbers of groups of one role or sub-role.
+                  description: Status of one role.
                   properties:
+                    availableReplicas:
+                      description: >-
+                        Ready groups whose slice and revision have a ready group of every required
+                        role. Newer than v1.0.0.
+                      format: int32
+                      maximum: 2147483647
+                      type: integer
                     desiredReplicas:
-                      description: Wanted groups over all slices.
+                      description: Desired groups over all slices. Absent while the target is unknown.
+                      format: int32
+                      maximum: 2147483647
+                      type: integer
+                    minAvailableReplicas:
+                      description: >-
+                        Desired groups minus maxUnavailable, over all slices. Absent while the target
+                        is unknown. Newer than v1.0.0.
                       format: int32
                       maximum: 2147483647
                       type: integer
                     name:
-                      description: Name of the role, or `<role>/<sub-role>`.
+                      description: Name of the role or sub-role.
                       type: string
                     readyReplicas:
                       description: Ready groups, over all slices and revisions.
@@ -8795,6 +8811,55 @@ spec:
                       format: int32
                       maximum: 2147483647
                       type: integer
+                    subRoleStatuses:
+                      description: One entry for each sub-role, in spec order.
+                      items:
+                        description: Numbers of groups of one role or sub-role.
+                        properties:
+                          availableReplicas:
+                            description: >-
+                              Ready groups whose slice and revision have a ready group of every required
+                              role. Newer than v1.0.0.
+                            format: int32
+                            maximum: 2147483647
+                            type: integer
+                          desiredReplicas:
+                            description: Desired groups over all slices. Absent while the target is unknown.
+                            format: int32
+                            maximum: 2147483647
+                            type: integer
+                          minAvailableReplicas:
+                            description: >-
+                              Desired groups minus maxUnavailable, over all slices. Absent while the target
+                              is unknown. Newer than v1.0.0.
+                            format: int32
+                            maximum: 2147483647
+                            type: integer
+                          name:
+                            description: Name of the role or sub-role.
+                            type: string
+                          readyReplicas:
+                            description: Ready groups, over all slices and revisions.
+                            format: int32
+                            maximum: 2147483647
+                            type: integer
+                          replicas:
+                            description: Groups that exist, over all slices and revisions.
+                            format: int32
+                            maximum: 2147483647
+                            type: integer
+                          updatedReplicas:
+                            description: Groups of the current revision.
+                            format: int32
+                            maximum: 2147483647
+                            type: integer
+                        required:
+                        - name
+                        type: object
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - name
+                      x-kubernetes-list-type: map
                     updatedReplicas:
                       description: Groups of the current revision.
                       format: int32
