@@ -68,7 +68,7 @@ fn pod_spec(spec: &Value) -> Value {
 fn broken_group(budget: (i64, i64)) -> Setup {
     let set = divided(&[("l", 2), ("s", 2)], budget);
     let broken = hold_unready(&format!("{}-0", first_child(&set, "a").name));
-    let deeds = [Deed::Settle, change(Change::Images("v2"))];
+    let deeds = [Deed::Wait(30), change(Change::Images("v2"))];
     setup(
         Below::Acted,
         set.manifest(),
@@ -84,7 +84,7 @@ fn hash_sub_roles() -> Setup {
         Deed::Settle,
         Deed::Group(0, 0, Blow::Hold),
         apply(&sized(2, 1)),
-        Deed::Settle,
+        Deed::Wait(30),
         change(Change::Images("v2")),
         Deed::Settle,
         change(Change::Replicas(0, 1)),

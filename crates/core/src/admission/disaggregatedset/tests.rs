@@ -561,7 +561,7 @@ fn ds_v_14_one_placement_only() {
 fn accepts_sub_roles_with_hash_identity() {
     let mut patch = children(json!([{"name": "a"}]));
     patch["spec"] = json!({"groupIdentity": "Hash"});
-    assert_eq!(text(&role(patch)), "");
+    assert!(create(&role(patch)).is_empty());
 }
 
 #[test]

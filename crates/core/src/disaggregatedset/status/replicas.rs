@@ -154,7 +154,9 @@ fn sum<'a>(
 }
 
 fn count(snapshot: &Snapshot, child: &Child, sub_role: Option<&str>) -> Option<Counts> {
-    if sub_role.is_none() && !snapshot.has_sub_roles(child) {
+    // Groups of an old revision lose their label before they stop, but still count for the role.
+    let is_old = child.revision() != snapshot.target.revision;
+    if sub_role.is_none() && (is_old || !snapshot.has_sub_roles(child)) {
         let status = &child.lws.status;
         return Some(Counts {
             replicas: status.replicas,
