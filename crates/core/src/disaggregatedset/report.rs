@@ -29,7 +29,7 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
 fn failure(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome) -> Option<Detail> {
     let mut notices = plan.plan.notices.iter();
     if let Some(conflict) = notices.find(|notice| notice.action == Action::Conflict) {
-        return Some(Detail::new("FailedCreate", conflict.note.text()));
+        return Some(Detail::new("FailedCreate", &conflict.note));
     }
     let failure = outcome.failure.as_ref()?;
     let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
