@@ -6,7 +6,8 @@ use jiff::Timestamp;
 
 use super::observe::Snapshot;
 use super::plan::{Basis, SetPlan};
-use super::status::{self, Detail};
+use super::status;
+use crate::conditions::{Cause, REPLICA_FAILURE, find_true};
 use crate::intent::{IfFailed, Intent, Kind, Step, Subresource, Target, Why};
 use crate::notice::Action;
 use crate::run::{Class, Outcome};
@@ -26,20 +27,19 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
 }
 
 /// Explains why a child or scaler could not be created or updated.
-fn failure(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome) -> Option<Detail> {
+fn failure(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome) -> Option<Cause> {
     let mut notices = plan.plan.notices.iter();
     if let Some(conflict) = notices.find(|notice| notice.action == Action::Conflict) {
-        return Some(Detail::new("FailedCreate", &conflict.note));
+        return Some(Cause::new("FailedCreate", &conflict.note));
     }
     let failure = outcome.failure.as_ref()?;
     let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
     let is_transient = matches!(failure.class, Class::Unknown | Class::Throttled);
-    let mut conditions = snapshot.set.status.conditions.iter();
-    let stored = conditions.find(|condition| condition.type_ == status::REPLICA_FAILURE);
+    let stored = find_true(&snapshot.set.status.conditions, REPLICA_FAILURE);
     // The text of a transient error can differ on each retry, and each status write would trigger
     // the next retry.
     if let Some(stored) = stored.filter(|_| is_transient) {
-        return Some(Detail::new(&stored.reason, &stored.message));
+        return Some(Cause::new(&stored.reason, &stored.message));
     }
     let (reason, verb) = match intent {
         Intent::Create { .. } => ("FailedCreate", "create"),
@@ -53,7 +53,7 @@ fn failure(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome) -> Option<Det
         key.name,
         failure.message
     );
-    Some(Detail::new(reason, message))
+    Some(Cause::new(reason, message))
 }
 
 /// SCL-10.
@@ -87,7 +87,7 @@ fn write_set(
     snapshot: &Snapshot,
     basis: &Basis,
     outcome: &Outcome,
-    failure: Option<Detail>,
+    failure: Option<Cause>,
     now: Timestamp,
 ) -> Option<Step> {
     let set = &*snapshot.set;

@@ -10,7 +10,7 @@ mod shape;
 use std::collections::BTreeMap;
 
 use super::children::{Child, Children, newest_first};
-use super::status::RECONCILING;
+use crate::conditions::{RECONCILING, find_true};
 use crate::model::Ds;
 use lws_api::names::ds_annotation;
 
@@ -100,10 +100,7 @@ fn is_edited(set: &Ds, children: &Children) -> bool {
         .list
         .iter()
         .any(|child| child.content_hash().is_some())
-        || status
-            .conditions
-            .iter()
-            .any(|condition| condition.type_ == RECONCILING);
+        || find_true(&status.conditions, RECONCILING).is_some();
     is_taken_over || (1..set.meta.generation).contains(&status.observed_generation)
 }
 

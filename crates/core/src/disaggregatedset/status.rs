@@ -14,38 +14,17 @@ use serde_json::{Value, json};
 use super::children::Child;
 use super::observe::Snapshot;
 use super::targets::{LeafKey, Wanted, unresolved};
+use crate::conditions::{self, Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true};
 use crate::model::RoleScaler;
-
-pub(super) const RECONCILING: &str = "Reconciling";
-pub(super) const REPLICA_FAILURE: &str = "ReplicaFailure";
-const STALLED: &str = "Stalled";
 
 /// Most roles that a message lists.
 const MAX_LISTED: usize = 10;
-/// Most characters in a message, which may quote an arbitrarily long API error.
-const MAX_MESSAGE: usize = 2048;
-
-/// Reason and message of a condition.
-#[derive(Clone, Debug)]
-pub(super) struct Detail {
-    reason: String,
-    message: String,
-}
-
-impl Detail {
-    pub(super) fn new(reason: &str, message: impl AsRef<str>) -> Self {
-        Self {
-            reason: reason.to_owned(),
-            message: message.as_ref().chars().take(MAX_MESSAGE).collect(),
-        }
-    }
-}
 
 /// Computes the status. `failure` explains why this reconcile could not write a child or scaler.
 pub(super) fn decide(
     snapshot: &Snapshot,
     desired: &[Wanted],
-    failure: Option<Detail>,
+    failure: Option<Cause>,
     now: Timestamp,
 ) -> DisaggregatedSetStatus {
     let generation = snapshot.set.meta.generation;
@@ -67,11 +46,11 @@ pub(super) fn decide(
         .or_else(|| pending.clone())
         .filter(|_| stalled.is_none());
     let (progressing, available, progress) = match pending {
-        Some(detail) => ("True", "False", detail),
+        Some(cause) => ("True", "False", cause),
         None => (
             "False",
             "True",
-            Detail::new(
+            Cause::new(
                 "AllRolesReady",
                 "All roles have reached their desired replica count, ready and updated to the current revision",
             ),
@@ -83,7 +62,7 @@ pub(super) fn decide(
         (value == "True" || stored.any(|condition| condition.type_ == kind))
             .then(|| (value, progress.clone()))
     };
-    let while_true = |detail: Option<Detail>| detail.map(|detail| ("True", detail));
+    let while_true = |cause: Option<Cause>| cause.map(|cause| ("True", cause));
     for (kind, state) in [
         ("Progressing", progress("Progressing", progressing)),
         ("Available", progress("Available", available)),
@@ -95,7 +74,7 @@ pub(super) fn decide(
     ] {
         let conditions = &mut status.conditions;
         match state {
-            Some((value, Detail { reason, message })) => put(
+            Some((value, Cause { reason, message })) => put(
                 conditions,
                 kind,
                 value,
@@ -110,14 +89,14 @@ pub(super) fn decide(
 }
 
 /// Explains why the group counts do not match the spec. Returns `None` if they do.
-fn pending(entries: &[ReplicaStatus], desired: &[Wanted]) -> Option<Detail> {
+fn pending(entries: &[ReplicaStatus], desired: &[Wanted]) -> Option<Cause> {
     let unresolved = unresolved(desired);
     if !unresolved.is_empty() {
         let roles = unresolved.join(", ");
         let message = format!(
             "DisaggregatedSetRoleScaler could not be created or adopted for roles: {roles}"
         );
-        return Some(Detail::new("ReplicaTargetsUnresolved", message));
+        return Some(Cause::new("ReplicaTargetsUnresolved", message));
     }
     let roles = list(entries, |entry| {
         let desired = entry.desired_replicas?;
@@ -126,29 +105,29 @@ fn pending(entries: &[ReplicaStatus], desired: &[Wanted]) -> Option<Detail> {
         ([total, ready, updated] != [desired; 3])
             .then(|| format!("{desired} desired, {total} total, {ready} ready, {updated} updated"))
     })?;
-    Some(Detail::new(
+    Some(Cause::new(
         "RolloutInProgress",
         format!("Waiting for {roles}"),
     ))
 }
 
-fn minimum(entries: &[ReplicaStatus]) -> (&'static str, Detail) {
+fn minimum(entries: &[ReplicaStatus]) -> (&'static str, Cause) {
     let below = list(entries, |entry| {
         let (available, minimum) = (entry.available_replicas, entry.min_available_replicas?);
         (available < minimum).then(|| format!("{available} of {minimum}"))
     });
     if let Some(roles) = below {
         let message = format!("Below minimum availability: {roles}");
-        ("False", Detail::new("MinimumReplicasUnavailable", message))
+        ("False", Cause::new("MinimumReplicasUnavailable", message))
     } else if entries
         .iter()
         .any(|entry| entry.min_available_replicas.is_none())
     {
         let message = "The desired replica count of a role is unknown";
-        ("Unknown", Detail::new("ReplicaTargetsUnresolved", message))
+        ("Unknown", Cause::new("ReplicaTargetsUnresolved", message))
     } else {
         let message = "All roles have minimum availability";
-        ("True", Detail::new("MinimumReplicasAvailable", message))
+        ("True", Cause::new("MinimumReplicasAvailable", message))
     }
 }
 
@@ -170,7 +149,7 @@ fn list(
 
 /// Finds a True condition on a child that the spec asks for. Children that are being replaced do
 /// not count: their failure must not fail the release that fixes it.
-fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Detail> {
+fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Cause> {
     let mut current = snapshot.children.list.iter().filter(|child| {
         child.revision() == snapshot.target.revision
             && child.slice < snapshot.slices()
@@ -178,15 +157,13 @@ fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Detail> {
             && child.lws.status.observed_generation >= child.lws.meta.generation
     });
     current.find_map(|child| {
-        let mut conditions = child.lws.status.conditions.iter();
-        let found =
-            conditions.find(|condition| condition.type_ == kind && condition.status == "True")?;
+        let found = find_true(&child.lws.status.conditions, kind)?;
         let message = format!("LeaderWorkerSet {}: {}", child.name(), found.message);
-        Some(Detail::new(&found.reason, message))
+        Some(Cause::new(&found.reason, message))
     })
 }
 
-fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Detail)> {
+fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Cause)> {
     if !snapshot.set.spec.roles.iter().any(Role::is_partitioned) {
         return None;
     }
@@ -194,10 +171,10 @@ fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Detail)> {
     Some(
         if children.all(|child| !snapshot.has_sub_roles(child) || is_assigned(snapshot, child)) {
             let message = "Every live LWS group has a valid sub-role assignment";
-            ("True", Detail::new("Assigned", message))
+            ("True", Cause::new("Assigned", message))
         } else {
             let message = "One or more live LWS groups are waiting for a valid sub-role assignment";
-            ("False", Detail::new("AssignmentPending", message))
+            ("False", Cause::new("AssignmentPending", message))
         },
     )
 }
@@ -228,7 +205,7 @@ fn put(
     generation: i64,
     now: Timestamp,
 ) {
-    let mut new = Condition {
+    let new = Condition {
         type_: kind.to_owned(),
         status: status.to_owned(),
         reason: reason.to_owned(),
@@ -236,18 +213,7 @@ fn put(
         observed_generation: Some(generation),
         last_transition_time: Time(now),
     };
-    match conditions
-        .iter_mut()
-        .find(|condition| condition.type_ == kind)
-    {
-        Some(old) => {
-            if old.status == new.status {
-                new.last_transition_time = old.last_transition_time.clone();
-            }
-            *old = new;
-        }
-        None => conditions.push(new),
-    }
+    conditions::put(conditions, new);
 }
 
 /// API-19: merge patch that replaces the status; members that are zero or empty are removed.

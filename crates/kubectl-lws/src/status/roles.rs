@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::Event;
 use kube::ResourceExt;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
+use lws_core::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde::Serialize;
 
 use super::render;
@@ -42,10 +43,9 @@ impl Roles {
         let last = last.filter(|event| {
             event.type_.as_deref() == Some("Warning") || event.reason.as_deref() == Some(WAITS)
         });
-        let failure = status.conditions.iter().find(|condition| {
-            matches!(condition.type_.as_str(), "Stalled" | "ReplicaFailure")
-                && condition.status == "True"
-        });
+        let failure = [STALLED, REPLICA_FAILURE]
+            .into_iter()
+            .find_map(|kind| find_true(&status.conditions, kind));
         Self {
             namespace: set.namespace().unwrap_or_default(),
             name: set.name_any(),

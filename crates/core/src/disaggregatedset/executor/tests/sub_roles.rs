@@ -82,6 +82,11 @@ fn old_revision_drains_with_its_recorded_sub_roles() {
         let recorded = names(slice.child("1-a"));
         slice.roles = with(after).roles;
         roll(&mut slice, |slice| {
+            let of_role = slice.children.iter().filter(|child| &*child.role == "a");
+            assert!(
+                of_role.map(|child| child.spec).sum::<u64>() >= 4,
+                "{slice:?}"
+            );
             let mut old = slice.children.iter().filter(|child| &*child.name == "1-a");
             assert!(old.all(|child| names(child) == recorded), "{slice:?}");
         });
