@@ -46,7 +46,10 @@ pub(super) fn protect(
     if safe == step || drains || resizes(&safe) {
         return Some(safe);
     }
-    if targets().any(|role| role.is_unschedulable) {
+    let is_surge_stuck = targets().zip(&safe.old).any(|(role, old)| {
+        role.is_unschedulable && role.target.spec + old > role.desired + role.surge
+    });
+    if is_surge_stuck {
         return Some(Step {
             kind: Kind::Fallback,
             ..step

@@ -121,14 +121,28 @@ impl Routing {
             .sum()
     }
 
-    /// Returns the healthy groups of each sub-role minus its reduction to `counts`.
+    /// Returns the healthy groups of each sub-role minus those that its reduction to `counts` can take.
     pub fn floor_at(&self, counts: &Counts) -> Counts {
+        // A StatefulSet first removes the unready groups above its highest ready one.
+        let ready = self
+            .groups
+            .range(..self.spec)
+            .filter(|(_, group)| group.is_ready);
+        let unready_below = (0_u64..)
+            .zip(ready)
+            .map(|(position, (ordinal, _))| ordinal - position)
+            .max()
+            .unwrap_or(0);
         counts.map(|name, count| {
             let issued = self.issued.as_ref().map_or(0, |issued| issued.get(name));
-            let (_, healthy) = self.ready(name);
-            healthy
-                .saturating_sub(issued.saturating_sub(count))
-                .min(count)
+            let (ready, healthy) = self.ready(name);
+            let unready_above = if self.is_hash {
+                0
+            } else {
+                issued.saturating_sub(ready + unready_below)
+            };
+            let lost = issued.saturating_sub(count + unready_above);
+            healthy.saturating_sub(lost).min(count)
         })
     }
 

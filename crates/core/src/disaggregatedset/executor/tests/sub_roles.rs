@@ -11,10 +11,26 @@ fn ready(slice: &Slice, name: &str) -> u64 {
         .sum()
 }
 
+fn count_groups(child: &mut Child) {
+    let Some(routing) = child.divided() else {
+        return;
+    };
+    let ready = || routing.groups.iter().filter(|(_, group)| group.is_ready);
+    let count = u64::try_from(ready().count()).unwrap();
+    child.ready = Some(Ready {
+        raw: count,
+        committed: count,
+        unready: child.spec - count,
+        unready_tail: child.spec - ready().next_back().map_or(0, |(ordinal, _)| ordinal + 1),
+        ..Ready::default()
+    });
+}
+
 /// Finishes a rollout, calling `check` after every reconcile.
 fn roll(slice: &mut Slice, check: impl Fn(&Slice)) {
     slice.revision = "2".into();
     for _ in 0..200 {
+        slice.children.iter_mut().for_each(count_groups);
         let asked = pass(slice);
         assert_eq!(asked.faults, []);
         slice.perform(&asked);
