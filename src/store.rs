@@ -362,7 +362,7 @@ impl Store {
                     &state.cache,
                 ),
                 (Watched::Written(kind), None) => lane.guard.listed(kind, &state.cache),
-                (Watched::ReplicaSet | Watched::Node, _) => Vec::new(),
+                (Watched::ReplicaSet | Watched::Node | Watched::Namespace, _) => Vec::new(),
             };
             lane.add(released, now);
         }

@@ -16,8 +16,8 @@ use lws_core::admission::SchedulerProvider;
 use lws_core::cache::{Cache, Change, Wakes};
 use lws_core::intent::{Kind, Target};
 use lws_core::model::{
-    Deployment, Ds, Lws, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler, Service,
-    StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
+    Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler,
+    Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
 };
 use lws_core::notice::{Action, Notice, Reference};
 use serde::Deserialize;
@@ -42,6 +42,9 @@ pub enum Watched {
     ReplicaSet,
     /// Nodes, of which only metadata is read.
     Node,
+    /// Terminating Namespaces. Readiness does not wait for this watch, so the manager still starts
+    /// under upstream's ClusterRole, which does not allow it.
+    Namespace,
 }
 
 impl Watched {
@@ -66,6 +69,7 @@ impl Watched {
             Self::Written(kind) => kind.name(),
             Self::ReplicaSet => "ReplicaSet",
             Self::Node => "Node",
+            Self::Namespace => "Namespace",
         }
     }
 }
@@ -134,6 +138,7 @@ pub struct Relists {
     disaggregated_sets: Notify,
     scalers: Notify,
     nodes: Notify,
+    namespaces: Notify,
     workloads: Notify,
     pod_groups: Notify,
     volcano_groups: Notify,
@@ -154,6 +159,7 @@ impl Relists {
             Watched::Written(Kind::DisaggregatedSet) => &self.disaggregated_sets,
             Watched::Written(Kind::RoleScaler) => &self.scalers,
             Watched::Node => &self.nodes,
+            Watched::Namespace => &self.namespaces,
             Watched::Written(Kind::Workload) => &self.workloads,
             Watched::Written(Kind::PodGroup) => &self.pod_groups,
             Watched::Written(Kind::VolcanoPodGroup) => &self.volcano_groups,
@@ -292,6 +298,13 @@ pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<
         node,
         |kept: &Node| &kept.meta.key,
         Cache::apply_nodes,
+    );
+    watches.add(
+        Watched::Namespace,
+        all().fields("status.phase=Terminating"),
+        |namespace: PartialObjectMeta<core::Namespace>| Ok(Meta::ours(&namespace.metadata)),
+        |meta: &Meta| &meta.key,
+        Cache::apply_namespaces,
     );
     tasks
 }

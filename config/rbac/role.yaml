@@ -4,6 +4,10 @@ kind: ClusterRole
 metadata:
   name: manager-role
 rules:
+# Retained pods are released when their namespace is deleted.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [list, watch]
 # Topology of the node of a leader.
 - apiGroups: [""]
   resources: [nodes]

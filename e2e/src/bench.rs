@@ -158,7 +158,9 @@ impl Bench {
             nodes.delete(&name, &now).await?;
         }
         let namespaces: Api<Namespace> = Api::all(self.client.clone());
-        namespaces.delete(&self.namespace, &now).await?;
+        if namespaces.get_opt(&self.namespace).await?.is_some() {
+            namespaces.delete(&self.namespace, &now).await?;
+        }
         Ok(())
     }
 

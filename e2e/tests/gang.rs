@@ -141,6 +141,37 @@ async fn gang_nat_36_sch_12_a_whole_set_runs_or_has_no_pod_bound() -> Result<()>
     .await
 }
 
+#[tokio::test]
+async fn whole_set_gang_reschedules_a_group_while_another_is_exhausted() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        let set = Manifest::new("demo", 2, 2)
+            .spec(json!({"scheduling": {"schedulingPolicy": {"gang": {}}}}))
+            .group(json!({"maxGroupRestarts": 0}));
+        bench.create(set).await?;
+        bench.until_available("demo").await?;
+        bench.delete_now(Kind::Pod, "demo-1-1").await?;
+        bench
+            .until("group 1 is stopped", |world| {
+                world.pod("demo-1").is_terminating()
+            })
+            .await?;
+        bench.end("demo-1").await?;
+        let before = bench.world().uids("demo", 0);
+        bench.delete(Kind::Pod, "demo-0").await?;
+        bench
+            .until("group 0 runs again", |world| {
+                world.is_replaced("demo", 0, &before)
+                    && world.group("demo", 0).iter().all(|pod| pod.is_ready())
+            })
+            .await?;
+        bench
+            .annotate(Kind::Pod, "demo-1", json!({annotation::RECOVER: "true"}))
+            .await?;
+        bench.until_available("demo").await
+    })
+    .await
+}
+
 /// What PodGroups the pods of a set name, each with its least number and the number of pods.
 fn named(world: &World) -> BTreeMap<String, (i64, usize)> {
     let mut named: BTreeMap<String, (i64, usize)> = BTreeMap::new();

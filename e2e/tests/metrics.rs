@@ -67,8 +67,10 @@ const FAMILIES: [Family; 51] = [
     ("lws_leaderworkerset_desired_replicas", OBJECT),
     (
         "lws_group_recreations_total",
-        &["cause", "name", "namespace"],
+        &["cause", "name", "namespace", "reason"],
     ),
+    ("lws_group_restart_backoffs_total", OBJECT),
+    ("lws_group_restart_budget_exhausted_total", OBJECT),
     ("lws_group_restart_budget_exhausted", OBJECT),
     ("lws_rollout_duration_seconds_count", &["kind", "outcome"]),
     ("lws_group_ready_duration_seconds_count", &[]),

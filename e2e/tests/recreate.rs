@@ -184,7 +184,13 @@ async fn c19_old_workers_do_not_recreate_the_new_group() -> Result<()> {
                 is_new("demo-0") && world.pod("demo-0-1").is_terminating()
             })
             .await?;
-        bench.quiet_for(std::time::Duration::from_secs(3)).await?;
+        bench
+            .until("the new leader waits", |world| {
+                !world.events("GroupReplacementDeferred").is_empty()
+            })
+            .await?;
+        bench.settled().await?;
+        assert_eq!(bench.world().pod("demo-0").text("/spec/nodeName"), "");
         bench.release(&["demo-0-1"]).await?;
         bench
             .until("the group is new", |world| {

@@ -78,7 +78,33 @@ fn reencoded(revision: &Value) -> Result<DynamicObject> {
     }))?)
 }
 
-/// FAIL-23: what happens to a worker while no manager runs leaves no evidence; the next failure counts again.
+#[tokio::test]
+async fn worker_deleted_while_no_manager_runs_recreates_only_its_group_once() -> Result<()> {
+    on_own_cluster("lost-worker", async |bench| {
+        bench.create(Manifest::new("demo", 2, 2)).await?;
+        bench.until_available("demo").await?;
+        bench.settled().await?;
+        let before = [0, 1].map(|group| bench.world().uids("demo", group));
+        bench.plant().terminate_manager()?;
+        bench.delete_now(Kind::Pod, "demo-0-1").await?;
+        bench.plant().start_manager()?;
+        bench
+            .until("group 0 is recreated", |world| {
+                world.is_replaced("demo", 0, &before[0])
+                    && !world.events("RecreateGroup").is_empty()
+            })
+            .await?;
+        bench.until_available("demo").await?;
+        bench.settled().await?;
+        let world = bench.world();
+        assert_eq!(world.seen_uids(Kind::Pod, "demo-0").len(), 2);
+        assert_eq!(world.events("RecreateGroup").len(), 1);
+        assert_eq!(world.uids("demo", 1), before[1]);
+        Ok(())
+    })
+    .await
+}
+
 #[tokio::test]
 async fn failure_after_a_restart_recreates_the_group() -> Result<()> {
     on_own_cluster("takeover", async |bench| {

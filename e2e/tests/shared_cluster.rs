@@ -10,6 +10,7 @@ mod disaggregatedset_refusal;
 mod disaggregatedset_rollout;
 mod disaggregatedset_scaling;
 mod disaggregatedset_sub_roles;
+mod drain;
 mod drift;
 mod examples;
 mod fake_nodes;

@@ -9,6 +9,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts};
 
 use super::Metrics;
+use super::progress::Counter;
 use crate::store::{QueueState, Store};
 use crate::watches::Watched;
 
@@ -61,6 +62,8 @@ struct Families {
     updated: IntGaugeVec,
     exhausted: IntGaugeVec,
     recreations: IntCounterVec,
+    backoffs: IntCounterVec,
+    exhaustions: IntCounterVec,
     roles: IntGaugeVec,
     blocked: IntGaugeVec,
     synced: IntGaugeVec,
@@ -102,8 +105,18 @@ impl Families {
             )?,
             recreations: counters(
                 "lws_group_recreations_total",
-                "Groups that were made anew, by what had failed",
-                &["namespace", "name", "cause"],
+                "Group recreations",
+                &["namespace", "name", "reason", "cause"],
+            )?,
+            backoffs: counters(
+                "lws_group_restart_backoffs_total",
+                "Group recreations delayed by the restart backoff",
+                SET,
+            )?,
+            exhaustions: counters(
+                "lws_group_restart_budget_exhausted_total",
+                "Groups stopped after exhausting their restart budget",
+                SET,
             )?,
             roles: gauges(
                 "disaggregatedset_role_replicas",
@@ -143,7 +156,7 @@ impl Families {
         })
     }
 
-    fn all(&self) -> [&dyn Collector; 15] {
+    fn all(&self) -> [&dyn Collector; 17] {
         [
             &self.desired,
             &self.replicas,
@@ -151,6 +164,8 @@ impl Families {
             &self.updated,
             &self.exhausted,
             &self.recreations,
+            &self.backoffs,
+            &self.exhaustions,
             &self.roles,
             &self.blocked,
             &self.synced,
@@ -182,6 +197,7 @@ impl Families {
         let all = cache.all();
         for set in all.sets.iter().filter_map(|key| cache.set(key)) {
             self.fill_set(set, cache);
+            self.fill_counters(set.key(), metrics);
         }
         for set in all
             .disaggregated_sets
@@ -190,11 +206,6 @@ impl Families {
         {
             self.fill_roles(set);
         }
-        let is_there = |set: &ObjectKey| cache.set(set).is_some();
-        for ((set, cause), count) in metrics.progress.recreations(is_there) {
-            let labels = [&*set.namespace, &*set.name, cause];
-            self.recreations.with_label_values(&labels).inc_by(count);
-        }
         for (set, slices) in metrics.progress.blocked() {
             for (slice, is_blocked) in slices {
                 let slice = slice.to_string();
@@ -202,6 +213,23 @@ impl Families {
                 self.blocked
                     .with_label_values(&labels)
                     .set(i64::from(is_blocked));
+            }
+        }
+    }
+
+    fn fill_counters(&self, set: &ObjectKey, metrics: &Metrics) {
+        let (namespace, name) = (&*set.namespace, &*set.name);
+        // Exported at zero, so that `increase()` sees the first event.
+        let backoffs = self.backoffs.with_label_values(&[namespace, name]);
+        let exhaustions = self.exhaustions.with_label_values(&[namespace, name]);
+        for (counter, count) in metrics.progress.counters(set) {
+            match counter {
+                Counter::Backoffs => backoffs.inc_by(count),
+                Counter::Exhaustions => exhaustions.inc_by(count),
+                Counter::Recreations { reason, cause } => {
+                    let labels = [namespace, name, reason, cause];
+                    self.recreations.with_label_values(&labels).inc_by(count);
+                }
             }
         }
     }

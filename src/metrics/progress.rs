@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::group::{CauseEvent, GroupSnapshot};
-use lws_core::intent::{Plan, Why};
+use lws_core::intent::{Intent, Plan, Step, Why};
 use lws_core::model::{ObjectKey, Uid};
 use lws_core::run::Outcome;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
@@ -15,6 +15,40 @@ use super::buckets;
 
 /// More slices of a set are not shown.
 const MOST_SLICES: u32 = 256;
+
+/// A per-set counter of responses to group failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Counter {
+    Backoffs,
+    Exhaustions,
+    Recreations {
+        reason: &'static str,
+        cause: &'static str,
+    },
+}
+
+impl Counter {
+    /// Returns the counter that a successful `step` increments.
+    fn of(step: &Step) -> Option<Self> {
+        let (reason, cause) = match (step.why, &step.intent) {
+            (Why::BackoffStarted, _) => return Some(Self::Backoffs),
+            (Why::BudgetExhausted, Intent::Delete { .. }) => return Some(Self::Exhaustions),
+            (Why::GroupSplit, _) => ("UpgradeSplit", "gang_split"),
+            (Why::GroupFailed | Why::LeaderOver, Intent::Delete { .. }) => {
+                let cause = match step.cause.as_ref()?.event {
+                    CauseEvent::Restarted => "container_restarted",
+                    CauseEvent::Disrupted(_) => "pod_disrupted",
+                    CauseEvent::Deleted | CauseEvent::WorkerLost => "pod_deleted",
+                    CauseEvent::Over => "pod_over",
+                    CauseEvent::BackoffEnded => "backoff_ended",
+                };
+                ("PodRestart", cause)
+            }
+            _ => return None,
+        };
+        Some(Self::Recreations { reason, cause })
+    }
+}
 
 /// See the module.
 pub struct Progress {
@@ -29,7 +63,10 @@ struct State {
     rolling: BTreeMap<(&'static str, ObjectKey), Timestamp>,
     /// Leaders of groups, and whether their group was ready once.
     groups: BTreeMap<ObjectKey, (Uid, bool)>,
-    recreations: BTreeMap<(ObjectKey, &'static str), u64>,
+    /// Counter values by set.
+    counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
+    /// The leader and action last counted for each group, so that a repeated write counts once.
+    counted: BTreeMap<ObjectKey, (Uid, Why)>,
     /// Slices of DisaggregatedSets in which the last pass found no possible step, or did.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
 }
@@ -91,6 +128,9 @@ impl Progress {
     pub fn set_gone(&self, kind: &'static str, key: &ObjectKey, now: Timestamp) {
         let mut state = self.state();
         state.blocked.remove(key);
+        if kind == "lws" {
+            state.counters.remove(key);
+        }
         if let Some(since) = state.rolling.remove(&(kind, key.clone())) {
             self.rolled(kind, "deleted", since, now);
         }
@@ -129,44 +169,34 @@ impl Progress {
 
     /// A group is gone.
     pub fn group_gone(&self, key: &ObjectKey) {
-        self.state().groups.remove(key);
+        let mut state = self.state();
+        state.groups.remove(key);
+        state.counted.remove(key);
     }
 
-    /// What was done about a group of `set`.
+    /// Counts the recreation, backoff or exhaustion that a reconcile of a group of `set` applied.
     pub fn group_done(&self, set: &ObjectKey, plan: &Plan, pass: &Outcome) {
-        if !pass
-            .notices
-            .iter()
-            .any(|notice| notice.reason == "RecreateGroup")
-        {
-            return;
-        }
-        let causes = plan
-            .steps
-            .iter()
-            .filter(|step| step.why == Why::GroupFailed)
-            .filter_map(|step| step.cause.as_ref());
-        for cause in causes {
-            let cause = match cause.event {
-                CauseEvent::Restarted => "container_restarted",
-                CauseEvent::Disrupted(_) => "pod_disrupted",
-                CauseEvent::Deleted => "pod_deleted",
-                CauseEvent::Over => "pod_over",
-                CauseEvent::BackoffEnded => "backoff_ended",
+        for (step, answer) in plan.steps.iter().zip(&pass.answers) {
+            let Some(counter) = Counter::of(step).filter(|_| answer.is_some()) else {
+                continue;
+            };
+            let (Intent::Delete { target, uid, .. } | Intent::Patch { target, uid, .. }) =
+                &step.intent
+            else {
+                continue;
             };
             let mut state = self.state();
-            *state.recreations.entry((set.clone(), cause)).or_default() += 1;
+            let action = (uid.clone(), step.why);
+            if state.counted.insert(target.key.clone(), action.clone()) != Some(action) {
+                let counters = state.counters.entry(set.clone()).or_default();
+                *counters.entry(counter).or_default() += 1;
+            }
         }
     }
 
-    /// Recreations by set and cause; those of sets that are gone are forgotten.
-    pub(super) fn recreations(
-        &self,
-        is_there: impl Fn(&ObjectKey) -> bool,
-    ) -> BTreeMap<(ObjectKey, &'static str), u64> {
-        let mut state = self.state();
-        state.recreations.retain(|(set, _), _| is_there(set));
-        state.recreations.clone()
+    /// Returns the counters of a set.
+    pub(super) fn counters(&self, set: &ObjectKey) -> BTreeMap<Counter, u64> {
+        self.state().counters.get(set).cloned().unwrap_or_default()
     }
 
     /// The slices of a DisaggregatedSet, and in which of them a rollout cannot go on.
@@ -178,5 +208,57 @@ impl Progress {
     /// Slices by set, and whether a rollout in them cannot go on.
     pub(super) fn blocked(&self) -> BTreeMap<ObjectKey, BTreeMap<u32, bool>> {
         self.state().blocked.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_core::intent::{Kind, Propagation, Target};
+
+    use super::*;
+
+    #[test]
+    fn counts_successful_writes_once_per_leader_until_the_set_is_deleted() {
+        let progress = Progress::register(&Registry::new()).unwrap();
+        let set = ObjectKey::new("ns", "x");
+        for (leader, why, succeeded) in [
+            ("a", Why::BackoffStarted, true),
+            ("a", Why::BudgetExhausted, true),
+            ("a", Why::BudgetExhausted, true),
+            ("b", Why::BudgetExhausted, true),
+            ("c", Why::BudgetExhausted, false),
+            ("d", Why::GroupSplit, true),
+        ] {
+            let intent = Intent::Delete {
+                target: Target {
+                    kind: Kind::Pod,
+                    key: set.sibling("x-0"),
+                },
+                uid: leader.into(),
+                resource_version: None,
+                propagation: Propagation::Foreground,
+            };
+            let plan = Plan {
+                steps: vec![Step::new(why, intent)],
+                ..Plan::default()
+            };
+            let pass = Outcome {
+                answers: vec![succeeded.then(Default::default)],
+                ..Outcome::default()
+            };
+            progress.group_done(&set, &plan, &pass);
+        }
+        let split = Counter::Recreations {
+            reason: "UpgradeSplit",
+            cause: "gang_split",
+        };
+        let expected = [
+            (Counter::Backoffs, 1),
+            (Counter::Exhaustions, 2),
+            (split, 1),
+        ];
+        assert_eq!(progress.counters(&set), expected.into());
+        progress.set_gone("lws", &set, Timestamp::UNIX_EPOCH);
+        assert!(progress.counters(&set).is_empty());
     }
 }

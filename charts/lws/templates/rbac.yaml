@@ -22,6 +22,10 @@ metadata:
   labels:
     {{- include "lws.labels" . | nindent 4 }}
 rules:
+# Retained pods are released when their namespace is deleted.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [list, watch]
 # Topology of the node of a leader.
 - apiGroups: [""]
   resources: [nodes]

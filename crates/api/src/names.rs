@@ -68,12 +68,20 @@ pub mod annotation {
     pub const POD_TERMINATION_POLICY: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     /// JSON object of restart counts, on the set (FAIL-50).
     pub const GROUP_RESTART_COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
+    /// JSON object on the set: for each restart count, a digest of the last leader counted.
+    /// Newer than upstream v1.0.0.
+    pub const GROUP_RESTART_CHARGED_LEADERS: &str =
+        "leaderworkerset.sigs.k8s.io/group-restart-charged-leaders";
+    /// Digest of the UIDs of a group's workers, on its leader. Newer than upstream v1.0.0.
+    pub const WORKER_UIDS: &str = "leaderworkerset.sigs.k8s.io/worker-uids";
+    /// UID of the leader that [`WORKER_UIDS`] was written to.
+    pub const WORKER_UIDS_LEADER: &str = "leaderworkerset.sigs.k8s.io/worker-uids-leader";
     /// `true` on the leader of a group whose restart budget is used up.
     pub const RESTART_BUDGET_EXHAUSTED: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted";
     /// `true`, set by the user, releases an exhausted group.
     pub const RECOVER: &str = "leaderworkerset.sigs.k8s.io/recover";
-    /// `true` on a leader whose group is recreated when the back-off ends (FAIL-64).
+    /// Time of the decision to recreate a group after its backoff, on the leader. Never parsed.
     pub const GROUP_RECREATE_PENDING: &str = "leaderworkerset.sigs.k8s.io/group-recreate-pending";
     /// Scheduling level of native gang scheduling.
     pub const WORKLOAD_AWARE_SCHEDULING: &str =

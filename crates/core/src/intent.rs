@@ -379,6 +379,8 @@ pub enum Why {
     ServiceDiffers,
     /// A group has no worker set.
     WorkerSetMissing,
+    /// All workers of a group exist, and their UIDs are recorded on the leader.
+    WorkersRecorded,
     /// A pod of the group failed.
     GroupFailed,
     /// The leader is over, and nobody else takes it away.
@@ -458,6 +460,7 @@ impl Why {
             Self::ServiceMissing => "service_missing",
             Self::ServiceDiffers => "service_differs",
             Self::WorkerSetMissing => "worker_set_missing",
+            Self::WorkersRecorded => "workers_recorded",
             Self::GroupFailed => "group_failed",
             Self::LeaderOver => "leader_over",
             Self::BudgetExhausted => "budget_exhausted",

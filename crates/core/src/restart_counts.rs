@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use crate::model::Lws;
+use crate::identity::sha256_hex;
+use crate::model::{Lws, Uid};
 
 /// FAIL-51: a stored annotation that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,12 +26,23 @@ pub enum CountsError {
 
 /// Counts by `<revision key>/<group index>`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct RestartCounts(BTreeMap<String, i32>);
+pub struct RestartCounts {
+    counts: BTreeMap<String, i32>,
+    /// Digest of the last leader that was counted, under the same keys.
+    charged: BTreeMap<String, String>,
+}
 
 impl RestartCounts {
     /// The counts that a set carries.
     pub fn of(lws: &Lws) -> Result<Self, CountsError> {
-        Self::parse(lws.meta.annotation(annotation::GROUP_RESTART_COUNTS))
+        let charged = lws
+            .meta
+            .annotation(annotation::GROUP_RESTART_CHARGED_LEADERS);
+        Ok(Self {
+            // Ignoring a malformed value costs at most one extra count.
+            charged: serde_json::from_str(charged).unwrap_or_default(),
+            ..Self::parse(lws.meta.annotation(annotation::GROUP_RESTART_COUNTS))?
+        })
     }
 
     /// FAIL-51: an absent or empty annotation holds no counts.
@@ -42,13 +54,16 @@ impl RestartCounts {
             serde_json::from_str(text).map_err(|_| CountsError::NotAnObject)?;
         match counts.iter().find(|(_, count)| **count < 0) {
             Some((key, _)) => Err(CountsError::Negative { key: key.clone() }),
-            None => Ok(Self(counts)),
+            None => Ok(Self {
+                counts,
+                ..Self::default()
+            }),
         }
     }
 
     /// Recreations of a group of one revision so far.
     pub fn get(&self, revision_key: &str, group_index: &str) -> i32 {
-        self.0
+        self.counts
             .get(&key(revision_key, group_index))
             .copied()
             .unwrap_or(0)
@@ -68,14 +83,14 @@ impl RestartCounts {
         owned: &BTreeSet<String>,
     ) -> bool {
         let own = key(revision_key, group_index);
-        if self.0.contains_key(&own) {
+        if self.counts.contains_key(&own) {
             return false;
         }
         let highest = self.highest(revision_key, owned).into_iter().next();
-        let Some(count) = highest.and_then(|key| self.0.remove(&key)) else {
+        let Some(count) = highest.and_then(|key| self.counts.remove(&key)) else {
             return false;
         };
-        self.0.insert(own, count);
+        self.counts.insert(own, count);
         true
     }
 
@@ -101,7 +116,7 @@ impl RestartCounts {
                 .is_some_and(|(revision, _)| revision == revision_key)
         };
         let mut free: Vec<_> = self
-            .0
+            .counts
             .iter()
             .filter(|(key, _)| is_of_revision(key) && !owned.contains(*key))
             .collect();
@@ -109,17 +124,24 @@ impl RestartCounts {
         free.into_iter().map(|(key, _)| key.clone()).collect()
     }
 
-    /// FAIL-52: stores `count` unless as much is stored already; tells whether anything changed.
-    pub fn raise(&mut self, revision_key: &str, group_index: &str, count: i32) -> bool {
-        let stored = self.0.entry(key(revision_key, group_index)).or_default();
-        let rises = *stored < count;
-        *stored = count.max(*stored);
-        rises
+    /// Counts the recreation of the group that `leader` leads.
+    pub fn charge(&mut self, revision_key: &str, group_index: &str, leader: &Uid) {
+        let key = key(revision_key, group_index);
+        let count = self.counts.entry(key.clone()).or_default();
+        *count = count.saturating_add(1);
+        self.charged.insert(key, digest(leader));
+    }
+
+    /// Returns whether the recreation of the group that `leader` leads is already counted.
+    pub fn is_charged(&self, revision_key: &str, group_index: &str, leader: &Uid) -> bool {
+        self.charged.get(&key(revision_key, group_index)) == Some(&digest(leader))
     }
 
     /// FAIL-74: forgets a group; tells whether anything changed.
     pub fn clear(&mut self, revision_key: &str, group_index: &str) -> bool {
-        self.0.remove(&key(revision_key, group_index)).is_some()
+        self.counts
+            .remove(&key(revision_key, group_index))
+            .is_some()
     }
 
     /// FAIL-76: forgets the groups from index `active` on; tells whether anything changed. Keys without an index stay.
@@ -137,7 +159,7 @@ impl RestartCounts {
 
     /// FAIL-76: keys that name no group.
     pub fn invalid_keys(&self) -> impl Iterator<Item = &str> {
-        self.0
+        self.counts
             .keys()
             .map(String::as_str)
             .filter(|key| index(key).is_none())
@@ -145,7 +167,7 @@ impl RestartCounts {
 
     /// HASH-69: keys that name no revision.
     pub fn keys_without_revision(&self) -> impl Iterator<Item = &str> {
-        self.0
+        self.counts
             .keys()
             .map(String::as_str)
             .filter(|key| !key.contains('/'))
@@ -153,19 +175,29 @@ impl RestartCounts {
 
     /// FAIL-52: merge patch of a set that stores these counts; without any, the annotation goes.
     pub fn patch(&self) -> Value {
-        let text = (!self.0.is_empty()).then(|| json!(self.0).to_string());
-        json!({"metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: text}}})
+        let text = (!self.counts.is_empty()).then(|| json!(self.counts).to_string());
+        let mut charged = self.charged.clone();
+        charged.retain(|key, _| self.counts.contains_key(key));
+        let charged = (!charged.is_empty()).then(|| json!(charged).to_string());
+        json!({"metadata": {"annotations": {
+            annotation::GROUP_RESTART_COUNTS: text,
+            annotation::GROUP_RESTART_CHARGED_LEADERS: charged,
+        }}})
     }
 
     fn retain(&mut self, keep: impl Fn(&str) -> bool) -> bool {
-        let before = self.0.len();
-        self.0.retain(|key, _| keep(key));
-        self.0.len() != before
+        let before = self.counts.len();
+        self.counts.retain(|key, _| keep(key));
+        self.counts.len() != before
     }
 }
 
 fn key(revision_key: &str, group_index: &str) -> String {
     format!("{revision_key}/{group_index}")
+}
+
+fn digest(leader: &Uid) -> String {
+    sha256_hex(leader.as_str()).chars().take(16).collect()
 }
 
 fn index(key: &str) -> Option<i64> {
@@ -231,9 +263,12 @@ mod tests {
     #[test]
     fn fail_52_counts_only_rise_and_are_written_sorted_and_compact() {
         let mut counts = RestartCounts::parse(r#"{"r/3":1}"#).unwrap();
-        assert!(counts.raise("r", "0", 2));
-        assert!(!counts.raise("r", "3", 1));
-        assert!(!counts.raise("r", "0", 1));
+        counts.charge("r", "0", &"first".into());
+        counts.charge("r", "0", &"abc".into());
+        assert_eq!(
+            counts.patch()["metadata"]["annotations"][annotation::GROUP_RESTART_CHARGED_LEADERS],
+            r#"{"r/0":"ba7816bf8f01cfea"}"#
+        );
         assert_eq!(annotation_of(&counts), json!(r#"{"r/0":2,"r/3":1}"#));
     }
 

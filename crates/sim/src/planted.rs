@@ -30,6 +30,10 @@ pub enum Bug {
     NoGuard,
     /// Vanished workers leave no tombstone.
     NoTombstones,
+    /// The UIDs of workers are not recorded on their leader.
+    NoWorkerRecord,
+    /// The deletion of a namespace goes unnoticed.
+    NamespaceIgnored,
     /// Deletes that a watch tells of are dropped.
     MissDeletes,
     /// What was applied is not remembered.
@@ -142,11 +146,13 @@ pub enum Bug {
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Self; 58] = [
+    pub const ALL: [Self; 60] = [
         Self::NoUidOnDelete,
         Self::NoFence,
         Self::NoGuard,
         Self::NoTombstones,
+        Self::NoWorkerRecord,
+        Self::NamespaceIgnored,
         Self::MissDeletes,
         Self::ForgetApplied,
         Self::JudgeAnyway,

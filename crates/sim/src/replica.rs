@@ -29,17 +29,18 @@ use work::Decided;
 pub use work::{Decision, Flight, Work};
 
 /// Kinds that are watched for LeaderWorkerSets.
-pub const WATCHED: [Kind; 6] = [
+pub const WATCHED: [Kind; 7] = [
     Kind::LeaderWorkerSet,
     Kind::StatefulSet,
     Kind::ControllerRevision,
     Kind::Service,
     Kind::Pod,
     Kind::Node,
+    Kind::Namespace,
 ];
 
 /// Kinds that are watched where Deployments run leaders.
-pub const WATCHED_WITH_DEPLOYMENTS: [Kind; 8] = [
+pub const WATCHED_WITH_DEPLOYMENTS: [Kind; 9] = [
     Kind::LeaderWorkerSet,
     Kind::StatefulSet,
     Kind::Deployment,
@@ -48,6 +49,7 @@ pub const WATCHED_WITH_DEPLOYMENTS: [Kind; 8] = [
     Kind::Service,
     Kind::Pod,
     Kind::Node,
+    Kind::Namespace,
 ];
 
 /// What a process does.

@@ -2,6 +2,7 @@
 //! test program). Each names the planted bug that takes its guard out.
 
 pub(crate) mod autoscaler;
+mod groups;
 mod nodes;
 mod processes;
 
@@ -96,6 +97,7 @@ fn surging() -> Wanted {
 pub fn all() -> Vec<Scenario> {
     let mut all = reported();
     all.extend(further());
+    all.extend(groups::all());
     all.extend(processes::all());
     all.extend(autoscaler::all());
     all.extend(nodes::all());
@@ -383,7 +385,7 @@ fn further() -> Vec<Scenario> {
             name: "namespace_ends_although_a_group_is_kept",
             setup: || namespace_ends(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 0}})),
             judge: nothing_is_left,
-            guard: Some(Bug::DeafToSets),
+            guard: Some(Bug::NamespaceIgnored),
             lags: true,
         },
         Scenario {

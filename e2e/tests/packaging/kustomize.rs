@@ -253,7 +253,8 @@ fn permissions(role: &Value) -> BTreeSet<String> {
     all
 }
 
-const MANAGER: [Row; 21] = [
+const MANAGER: [Row; 22] = [
+    ("core", "namespaces", "LW"),
     ("core", "nodes", "GLW"),
     ("core", "pods", "DGLPUW"),
     ("core", "pods/status", "GPU"),

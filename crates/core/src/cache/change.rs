@@ -78,6 +78,12 @@ impl Object for VolumeClaim {
     }
 }
 
+impl Object for Meta {
+    fn meta(&self) -> &Meta {
+        self
+    }
+}
+
 impl Object for Node {
     fn meta(&self) -> &Meta {
         &self.meta

@@ -76,6 +76,7 @@ pub struct Cache {
     claims_by: Index<Uid>,
     /// Set and kind → objects that have the set's name label and no controller.
     orphans: Index<(ObjectKey, Kind)>,
+    namespaces: Objects<Meta>,
     disaggregated_sets: Objects<Ds>,
     /// DisaggregatedSet → LeaderWorkerSets that carry its name.
     children_of: Index<ObjectKey>,
@@ -124,6 +125,12 @@ impl Cache {
     /// A Node.
     pub fn node(&self, name: &str) -> Option<&Arc<Node>> {
         self.nodes.get(&ObjectKey::new("", name))
+    }
+
+    /// Returns whether a namespace is being deleted.
+    pub fn is_namespace_terminating(&self, name: &str) -> bool {
+        let mut namespaces = self.namespaces.values();
+        namespaces.any(|meta| *meta.key.name == *name && meta.is_terminating())
     }
 
     /// A pod.
@@ -443,6 +450,23 @@ impl Cache {
         for step in moves(&self.nodes, change) {
             replace(&mut self.nodes, &step);
             self.wake_by_node(&step, &mut wakes);
+        }
+        wakes
+    }
+
+    /// Applies a change of Namespaces. Only terminating ones need to be watched.
+    pub fn apply_namespaces(&mut self, change: Change<Meta>) -> Wakes {
+        let mut wakes = Wakes::default();
+        for step in moves(&self.namespaces, change) {
+            replace(&mut self.namespaces, &step);
+            if let Some(namespace) = step.versions().find(|meta| meta.is_terminating()) {
+                let name = &namespace.key.name;
+                let groups = self.pods.groups.range(ObjectKey::new(name, "")..);
+                let keys = groups.map(|(key, _)| key.clone());
+                wakes
+                    .groups
+                    .extend(keys.take_while(|key| key.namespace == *name));
+            }
         }
         wakes
     }

@@ -164,13 +164,7 @@ impl Pods {
         if is_gated(pod) {
             self.gated.edit(edit, &set, &group);
         }
-        if pod.is_leader()
-            && pod
-                .meta
-                .annotations
-                .get(annotation::GROUP_RECREATE_PENDING)
-                .is_some()
-        {
+        if pod.is_leader() && pod.is_recreate_pending() {
             self.pending.edit(edit, &set, &group);
         }
         let index = pod.meta.label(label::GROUP_INDEX);

@@ -23,6 +23,22 @@ impl Cache {
             && !new.is_leader()
             && step.old.as_deref().is_none_or(is_well)
             && self.is_group_well(new)
+            && !self.completes_group(step.old.as_deref(), new)
+    }
+
+    /// Returns whether `new` is the last worker to be created or to start. These are the moments
+    /// at which the worker UIDs can be recorded.
+    fn completes_group(&self, old: Option<&Pod>, new: &Pod) -> bool {
+        let (Some(group), Some(size)) = (self.group(&group_of(new)), new.group_size()) else {
+            return false;
+        };
+        match old {
+            None => u32::try_from(group.workers(self).count() + 1).is_ok_and(|pods| pods >= size),
+            Some(old) => {
+                old.phase == Phase::Pending
+                    && group.workers(self).all(|pod| pod.phase != Phase::Pending)
+            }
+        }
     }
 
     fn is_group_well(&self, worker: &Pod) -> bool {
@@ -46,7 +62,7 @@ fn is_well(pod: &Pod) -> bool {
         && !pod.is_gated()
         && !pod.meta.has_finalizer(BUDGET_FINALIZER)
         && !is_marked(annotation::RESTART_BUDGET_EXHAUSTED)
-        && !is_marked(annotation::GROUP_RECREATE_PENDING)
+        && !pod.is_recreate_pending()
         && has_label(label::NAME)
         && has_label(label::WORKER_INDEX)
 }

@@ -166,6 +166,10 @@ impl Cache {
 
     /// A leader counts only with its whole chain, of which this is the link in the middle.
     pub(super) fn wake_by_replica_set(&self, step: &Move<ReplicaSet>, wakes: &mut Wakes) {
+        let terminating = step.new.as_ref().filter(|new| new.meta.is_terminating());
+        if let Some(set) = terminating.and_then(|new| new.meta.set_key()) {
+            wakes.groups(self.pods.retained.at(&set));
+        }
         let linked = linked(step.old.as_deref(), step.new.as_deref(), |set| &set.meta);
         let Some((new, set)) = linked.and_then(|new| Some((new, new.meta.set_key()?))) else {
             return;
@@ -214,7 +218,8 @@ impl Cache {
         }
         let left = old.and_then(|pod| pod.meta.set_key());
         let joined = new.and_then(|pod| pod.meta.set_key());
-        let gate_came = old.is_none() && new.is_some_and(is_gated);
+        // Only Hash leaders compete with each other for admission.
+        let gate_came = old.is_none() && new.is_some_and(|pod| is_gated(pod) && pod.is_hash());
         if let Some(set) = left.filter(|set| Some(set) != joined.as_ref()) {
             self.wake_gated(set, wakes);
         }
@@ -332,6 +337,7 @@ struct SetView<'a> {
     exhausted: &'a str,
     ready: bool,
     gated: bool,
+    unschedulable: bool,
     terminating: bool,
     scheduling_group: &'a str,
 }
@@ -346,6 +352,7 @@ fn set_view(pod: &Pod) -> Option<SetView<'_>> {
         exhausted: pod.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED),
         ready: pod.is_running_and_ready(),
         gated: pod.is_gated(),
+        unschedulable: pod.is_unschedulable(),
         terminating: pod.meta.is_terminating(),
         scheduling_group: &pod.scheduling_group,
     })

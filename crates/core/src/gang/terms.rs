@@ -91,8 +91,12 @@ pub(crate) fn templates(
 }
 
 /// The size of the groups of a spec, and that of the set as it is now.
-pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32]) -> Sizes {
+///
+/// `exhausted` groups are not recreated. If the gang waited for their pods, no other group could
+/// be scheduled again.
+pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usize) -> Sizes {
     let replicas = u32::try_from(spec.replicas()).unwrap_or_default();
+    let replicas = replicas.saturating_sub(u32::try_from(exhausted).unwrap_or(u32::MAX));
     let group = group_size(spec);
     Sizes {
         set: least_of_set(replicas, group, existing),

@@ -106,6 +106,30 @@ pub(super) fn release(snapshot: &GroupSnapshot) -> Vec<Step> {
         .collect()
 }
 
+/// Releases retained pods that have no exhausted leader, for example because a user removed the
+/// leader's finalizers. They could never be recovered, and would block the replacement group.
+pub(super) fn release_abandoned(snapshot: &GroupSnapshot) -> Vec<Step> {
+    if snapshot.leader.as_deref().is_some_and(Pod::is_exhausted) {
+        return Vec::new();
+    }
+    let pods = snapshot.workers.iter().chain(&snapshot.leader);
+    pods.filter(|pod| pod.meta.has_finalizer(BUDGET_FINALIZER))
+        .filter_map(|pod| release_pod(pod))
+        .collect()
+}
+
+/// Returns whether the foreground deletion of the leader's workload waits for this group. The
+/// workload cannot be recreated until then, which keeps all other groups down.
+fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
+    let workloads = [
+        snapshot.our_leader_set(lws).map(|set| &set.meta),
+        snapshot.our_deployment(lws).map(|found| &found.meta),
+        snapshot.replica_set.as_ref().map(|set| &set.meta),
+    ];
+    let mut workloads = workloads.into_iter().flatten();
+    workloads.any(|meta| meta.is_terminating() && meta.has_finalizer("foregroundDeletion"))
+}
+
 fn release_pod(pod: &Pod) -> Option<Step> {
     let body = json!({"metadata": {
         "finalizers": steps::without_budget_finalizer(pod),
@@ -122,7 +146,7 @@ pub(super) fn retained(
     lws: &Lws,
     leader: &Pod,
 ) -> Result<Retained, PlanError> {
-    if is_torn_down(snapshot, lws, leader)? {
+    if blocks_workload_deletion(snapshot, lws) || is_torn_down(snapshot, lws, leader)? {
         let steps = match lws.spec.group_identity() {
             // The set prunes the count.
             GroupIdentity::Ordinal => release(snapshot),

@@ -34,6 +34,8 @@ pub enum CauseEvent {
     Over,
     /// It failed earlier; the wait for the recreation is over.
     BackoffEnded,
+    /// The pod is a leader, and one of its workers was deleted unobserved.
+    WorkerLost,
 }
 
 impl Cause {
@@ -45,10 +47,14 @@ impl Cause {
             How::Over if pod.reason.is_empty() => CauseEvent::Over,
             How::Deleted | How::Over => CauseEvent::Disrupted(pod.reason.clone()),
             How::RecreatePending => CauseEvent::BackoffEnded,
+            How::WorkerLost => CauseEvent::WorkerLost,
         };
         let container = match event {
             CauseEvent::Restarted | CauseEvent::Deleted => pod.restart.clone(),
-            CauseEvent::Disrupted(_) | CauseEvent::Over | CauseEvent::BackoffEnded => None,
+            CauseEvent::Disrupted(_)
+            | CauseEvent::Over
+            | CauseEvent::BackoffEnded
+            | CauseEvent::WorkerLost => None,
         };
         Self {
             pod: pod.key().name.clone(),
@@ -69,6 +75,7 @@ impl Cause {
             CauseEvent::Deleted => "Deleted",
             CauseEvent::Over => "Failed",
             CauseEvent::BackoffEnded => "BackoffEnded",
+            CauseEvent::WorkerLost => "WorkerLost",
         }
     }
 }
@@ -84,6 +91,7 @@ impl fmt::Display for Cause {
             CauseEvent::Deleted => write!(f, "Deleted{}", self.node_text()),
             CauseEvent::Over => write!(f, "Failed{}", self.node_text()),
             CauseEvent::BackoffEnded => f.write_str("restart backoff ended"),
+            CauseEvent::WorkerLost => f.write_str("one of its workers was deleted or replaced"),
         }
     }
 }

@@ -7,10 +7,12 @@ use lws_api::leaderworkerset::RestartPolicy;
 use lws_api::names::{annotation, label};
 
 use super::observe::{GroupSnapshot, was_worker_of};
+use super::worker_uids::Record;
 use super::{Group, error};
 use crate::cache::{Tombstone, leader_name};
 use crate::intent::PlanError;
 use crate::model::{Lws, Phase, Pod, Uid};
+use crate::notice::{Action, Notice};
 
 /// A failed pod.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -32,6 +34,8 @@ pub(super) enum How {
     Over,
     /// FAIL-64: it is a leader whose group is to be recreated since an earlier failure.
     RecreatePending,
+    /// It is a leader whose recorded workers no longer all exist.
+    WorkerLost,
 }
 
 /// What a look at all pods of a group gave.
@@ -41,6 +45,8 @@ pub(super) struct Search<'a> {
     pub failed: Option<Failed<'a>>,
     /// FAIL-33: a failed pod is there, but the group is still starting.
     pub look_again: bool,
+    /// A recreation was skipped because the group has not started.
+    pub postponed: bool,
     /// Tombstones that the run is done with; without the failed one.
     pub judged: Vec<Uid>,
 }
@@ -63,25 +69,60 @@ pub(super) fn search<'a>(group: &Group<'a>) -> Search<'a> {
             .iter()
             .filter_map(|pod| worker_failure(group, pod)),
     );
+    let record = Record::of(group.leader);
+    let has_started = record.is_some_and(|record| record.started);
+    let has_lost_worker = record.is_some_and(|record| !record.is_intact(group));
+    let is_starting = |pod: &Pod| waits_for_start(group) && !has_started && is_pending(group, pod);
     for failed in live {
-        if failed.how == How::RecreatePending || !is_held_back(group, failed.pod) {
+        if failed.how == How::RecreatePending || !is_starting(failed.pod) {
             search.failed = Some(failed);
             return search;
         }
         search.look_again = true;
     }
+    // A replica that takes over can still hold tombstones from before the group started.
+    let deleted_before_start = waits_for_start(group) && has_started && !has_lost_worker;
     for tombstone in tombstones {
         let pod = tombstone.pod.as_ref();
-        if is_recent(group, tombstone) && !was_held_back(group, pod) {
-            search.failed = Some(Failed {
-                pod,
-                how: How::Deleted,
-            });
-            return search;
+        if is_recent(group, tombstone) && !deleted_before_start {
+            if !is_starting(pod) {
+                search.failed = Some(Failed {
+                    pod,
+                    how: How::Deleted,
+                });
+                return search;
+            }
+            search.postponed = true;
         }
         search.judged.push(pod.meta.uid.clone());
     }
+    if has_lost_worker && is_starting(group.leader) {
+        search.look_again = true;
+    } else if has_lost_worker {
+        search.failed = Some(Failed {
+            pod: group.leader,
+            how: How::WorkerLost,
+        });
+    }
+    search.postponed |= search.look_again;
     search
+}
+
+/// Returns a warning if an unschedulable member keeps a failed group from being recreated.
+pub(super) fn unschedulable_member(group: &Group<'_>) -> Option<Notice> {
+    let pod = group.members().find(|pod| pod.is_unschedulable())?;
+    let note = format!(
+        "Group {} is not recreated until all its pods have started, and pod {} is unschedulable",
+        group.index(),
+        pod.key().name
+    );
+    let notice = Notice::warning(
+        group.lws.as_ref(),
+        "GroupUnschedulable",
+        Action::Update,
+        note,
+    );
+    Some(notice.related(pod))
 }
 
 /// FAIL-34: failed workers that name no leader; each is a group by itself. No controller of ours made them, so they have no
@@ -98,8 +139,7 @@ pub(super) fn without_leader_name(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<Pl
 }
 
 fn leader_failure(leader: &Pod) -> Option<Failed<'_>> {
-    let is_pending = leader.meta.annotation(annotation::GROUP_RECREATE_PENDING) == "true";
-    let how = if is_pending {
+    let how = if leader.is_recreate_pending() {
         Some(How::RecreatePending)
     } else {
         failure(leader)
@@ -110,9 +150,7 @@ fn leader_failure(leader: &Pod) -> Option<Failed<'_>> {
 /// FAIL-35, FAIL-36: leftovers of an earlier leader never recreate the new group.
 fn worker_failure<'a>(group: &Group<'_>, pod: &'a Pod) -> Option<Failed<'a>> {
     let how = failure(pod)?;
-    let counts =
-        has_same_revision(group, pod) && group.snapshot.is_worker_of(&group.leader.meta, pod);
-    counts.then_some(Failed { pod, how })
+    group.has_worker(pod).then_some(Failed { pod, how })
 }
 
 fn is_recent(group: &Group<'_>, tombstone: &Tombstone) -> bool {
@@ -131,18 +169,8 @@ fn failure(pod: &Pod) -> Option<How> {
     }
 }
 
-/// FAIL-33: a group that is still starting is not recreated, if the set asks for that.
-fn is_held_back(group: &Group<'_>, pod: &Pod) -> bool {
-    waits_for_start(group) && is_pending(group, pod)
-}
-
-/// FAIL-22: the same of a pod that is gone. One that was never seen terminating left its group incomplete at once, and that is how it is judged by a
-/// replica that takes over later, too, when the group is complete again.
-fn was_held_back(group: &Group<'_>, pod: &Pod) -> bool {
-    waits_for_start(group) && (!pod.meta.is_terminating() || is_pending(group, pod))
-}
-
-fn waits_for_start(group: &Group<'_>) -> bool {
+/// Returns whether failures only count once every pod of the group has started.
+pub(super) fn waits_for_start(group: &Group<'_>) -> bool {
     match group.spec.leader_worker_template.restart_policy() {
         RestartPolicy::RecreateGroupAfterStart => true,
         RestartPolicy::Default | RestartPolicy::None | RestartPolicy::RecreateGroupOnPodRestart => {
@@ -156,9 +184,14 @@ fn waits_for_start(group: &Group<'_>) -> bool {
     }
 }
 
-/// FAIL-33: not all pods of the group exist, or one is pending.
-fn is_pending(group: &Group<'_>, pod: &Pod) -> bool {
-    let size = pod.group_size().unwrap_or_else(|| group.size());
-    let peers = &group.snapshot.peers;
-    u32::try_from(peers.len()) != Ok(size) || peers.iter().any(|pod| pod.phase == Phase::Pending)
+/// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,
+/// unless a pod of the same name has replaced it.
+fn is_pending(group: &Group<'_>, failed: &Pod) -> bool {
+    let size = failed.group_size().unwrap_or_else(|| group.size());
+    let mut members: Vec<_> = group.members().collect();
+    if members.iter().all(|pod| pod.key() != failed.key()) {
+        members.push(failed);
+    }
+    u32::try_from(members.len()) != Ok(size)
+        || members.iter().any(|pod| pod.phase == Phase::Pending)
 }

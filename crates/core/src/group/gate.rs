@@ -4,10 +4,13 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::annotation;
 
 use super::{Group, wake};
 use crate::gate;
 use crate::intent::Plan;
+use crate::model::{Pod, StatefulSet};
+use crate::ownership::{Ownership, judge};
 
 /// ORD-80 step 14: a leader that stays gated gets no workers yet.
 pub(super) fn lift(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
@@ -20,12 +23,44 @@ pub(super) fn lift(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
         // HASH-44: decided by the set, for all of its leaders at once.
         GroupIdentity::Hash => return ControlFlow::Break(()),
     }
-    let mut peers = group.snapshot.peers.iter();
-    if peers.any(|pod| pod.meta.uid != leader.meta.uid) {
+    if has_predecessor(group) {
         plan.notices.push(gate::deferred(group.lws, leader, 1));
         wake(plan, Duration::from_secs(10));
         return ControlFlow::Break(());
     }
     plan.steps.push(gate::lift(group.lws, leader));
     ControlFlow::Continue(())
+}
+
+/// Returns whether workers of an earlier leader exist, or a StatefulSet that can create them.
+fn has_predecessor(group: &Group<'_>) -> bool {
+    let snapshot = group.snapshot;
+    let mut others = snapshot
+        .peers
+        .iter()
+        .filter(|pod| pod.meta.uid != group.leader.meta.uid);
+    snapshot
+        .worker_set
+        .as_ref()
+        .is_some_and(|set| is_leftover(group, set))
+        || others.any(|pod| is_old_worker(group, pod))
+}
+
+/// Returns whether the leader has to wait for `pod` to be removed.
+///
+/// Nothing deletes an orphaned or restored worker, so waiting for one would never end. It is
+/// adopted instead, unless it belongs to the gang of another leader.
+fn is_old_worker(group: &Group<'_>, pod: &Pod) -> bool {
+    let in_other_gang = pod.meta.annotation(annotation::WORKLOAD_NAME)
+        != group.leader.meta.annotation(annotation::WORKLOAD_NAME);
+    let will_be_collected = pod.meta.owner.as_ref().is_some_and(|owner| {
+        let mut sets = group.snapshot.controllers.iter();
+        let set = sets.find(|set| set.meta.uid == owner.uid);
+        owner.kind == "StatefulSet" && set.is_none_or(|set| is_leftover(group, set))
+    });
+    pod.meta.is_terminating() || will_be_collected || (pod.meta.owner.is_none() && in_other_gang)
+}
+
+fn is_leftover(group: &Group<'_>, set: &StatefulSet) -> bool {
+    judge(&set.meta, &group.controller()) == Ownership::Leftover
 }

@@ -19,6 +19,7 @@ mod scheduling;
 mod service;
 pub(crate) mod steps;
 mod volcano;
+mod worker_uids;
 mod workers;
 
 #[cfg(test)]
@@ -56,6 +57,18 @@ impl Group<'_> {
     /// Pods of a group of this revision.
     fn size(&self) -> u32 {
         group_size(&self.spec)
+    }
+
+    /// Returns whether `pod` is a worker of this leader, by owner UID and revision.
+    fn has_worker(&self, pod: &Pod) -> bool {
+        pod.meta.label(label::REVISION) == self.leader.meta.label(label::REVISION)
+            && self.snapshot.is_worker_of(&self.leader.meta, pod)
+    }
+
+    /// Returns the leader and its workers.
+    fn members(&self) -> impl Iterator<Item = &Pod> {
+        let peers = self.snapshot.peers.iter().map(|pod| &**pod);
+        peers.filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
     }
 
     /// The group's index as events name it.

@@ -26,6 +26,8 @@ pub struct GroupSnapshot {
     pub tombstones: Vec<Tombstone>,
     /// The set that the pods name.
     pub lws: Option<Arc<Lws>>,
+    /// Whether the namespace is being deleted.
+    pub namespace_terminating: bool,
     /// The StatefulSet named like the set.
     pub leader_set: Option<Arc<StatefulSet>>,
     /// The Deployment named like the set.
@@ -84,6 +86,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
             .zip(lws)
             .and_then(|(leader, lws)| revision(lws, leader, cache)),
         lws: lws.cloned(),
+        namespace_terminating: cache.is_namespace_terminating(&key.namespace),
         leader_set: set
             .as_ref()
             .and_then(|set| cache.stateful_set(set))

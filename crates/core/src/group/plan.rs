@@ -13,7 +13,9 @@ use lws_api::names::{annotation, label};
 use super::budget::{self, Retained};
 use super::failure::{self, Search};
 use super::observe::GroupSnapshot;
-use super::{Group, error, gate, readiness, restart, scheduling, service, steps, wake, workers};
+use super::{
+    Group, error, gate, readiness, restart, scheduling, service, steps, wake, worker_uids, workers,
+};
 use crate::cache::Cache;
 use crate::intent::{Plan, PlanError, Step, Why};
 use crate::leaderworkerset::revision::{RestoreError, restore};
@@ -89,10 +91,17 @@ fn unlabelled(snapshot: &GroupSnapshot) -> Vec<PlanError> {
 /// FAIL-30; returns the tombstones that the run is done with.
 fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
     let all = || tombstones(snapshot).cloned().collect();
-    let Some(lws) = snapshot.set().filter(|lws| !lws.meta.is_terminating()) else {
+    // Kubernetes deletes a namespace's pods before anything else in it, so a retained pod that
+    // waited for the deletion of its set would block the namespace forever.
+    let is_live = |lws: &&Arc<Lws>| !lws.meta.is_terminating() && !snapshot.namespace_terminating;
+    let Some(lws) = snapshot.set().filter(is_live) else {
         plan.steps = tear_down(snapshot);
         return all();
     };
+    plan.steps = budget::release_abandoned(snapshot);
+    if !plan.steps.is_empty() {
+        return Vec::new();
+    }
     // FAIL-34, ORD-80 step 9: workers without a leader are leftovers, or a leader will come and find them.
     let Some(leader) = &snapshot.leader else {
         plan.errors
@@ -181,6 +190,7 @@ fn run(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
     let Search {
         failed,
         look_again,
+        postponed,
         mut judged,
     } = failure::search(group);
     if let Some(failed) = failed {
@@ -201,7 +211,14 @@ fn run(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
     if look_again {
         wake(plan, LOOK_AGAIN);
     }
+    if postponed {
+        plan.notices.extend(failure::unschedulable_member(group));
+    }
     construct(group, now, plan);
+    // Another write may change the leader's resourceVersion, and triggers a new reconcile anyway.
+    if plan.steps.is_empty() {
+        plan.steps.extend(worker_uids::record(group));
+    }
     judged
 }
 

@@ -29,6 +29,12 @@ pub(super) fn respond(
     }
     let mut counts = budget::counts(group.lws, group.leader)?;
     let (revision, index) = (group.leader.meta.label(label::REVISION), group.index());
+    let leader = &group.leader.meta.uid;
+    // The count was stored, but the deletion that follows it failed or was interrupted.
+    if counts.is_charged(revision, index, leader) {
+        plan.steps.push(recreate(group, cause, Why::GroupFailed));
+        return Ok(());
+    }
     let count = counts.get(revision, index);
     if template
         .max_group_restarts
@@ -42,18 +48,18 @@ pub(super) fn respond(
         .as_ref()
         .and_then(|b| backoff::remaining(b, count, group.leader.meta.created, now));
     if let Some(wait) = wait {
-        plan.steps.extend(start_wait(group, cause, count, wait));
+        plan.steps
+            .extend(start_wait(group, cause, count, wait, now));
         wake(plan, wait);
         return Ok(());
     }
-    if counts.raise(revision, index, count.saturating_add(1)) {
-        let doing = format!(
-            "updating group restart count for {}",
-            group.leader.key().name
-        );
-        let step = steps::patch_set(group.lws, counts.patch(), Why::GroupFailed);
-        plan.steps.push(step.doing(doing));
-    }
+    counts.charge(revision, index, leader);
+    let doing = format!(
+        "updating group restart count for {}",
+        group.leader.key().name
+    );
+    let step = steps::patch_set(group.lws, counts.patch(), Why::GroupFailed);
+    plan.steps.push(step.doing(doing));
     plan.steps.push(recreate(group, cause, Why::GroupFailed));
     Ok(())
 }
@@ -84,13 +90,14 @@ fn recreate(group: &Group<'_>, cause: Cause, why: Why) -> Step {
 }
 
 /// FAIL-64, FAIL-65: the decision is kept on the leader, and told once.
-fn start_wait(group: &Group<'_>, cause: Cause, count: i32, wait: Duration) -> Option<Step> {
-    if group
-        .leader
-        .meta
-        .annotation(annotation::GROUP_RECREATE_PENDING)
-        == "true"
-    {
+fn start_wait(
+    group: &Group<'_>,
+    cause: Cause,
+    count: i32,
+    wait: Duration,
+    now: Timestamp,
+) -> Option<Step> {
+    if group.leader.is_recreate_pending() {
         return None;
     }
     let note = format!(
@@ -106,7 +113,8 @@ fn start_wait(group: &Group<'_>, cause: Cause, count: i32, wait: Duration) -> Op
         note,
     )
     .related(group.leader.as_ref());
-    let marker = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: "true"}}});
+    let time = format!("{now:.0}");
+    let marker = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: time}}});
     Some(
         steps::annotate_pod(group.leader, marker, Why::BackoffStarted)
             .then(notice)

@@ -199,7 +199,9 @@ impl Pass<'_> {
         prepared: &mut Prepared,
     ) -> Result<Option<Membership>, Fault> {
         let (lws, gangs) = (self.lws, &self.snapshot.gangs);
-        let sizes = gang::sizes(&lws.spec, &self.group_sizes());
+        let leaders = self.snapshot.leaders.iter();
+        let exhausted = leaders.filter(|leader| leader.is_exhausted()).count();
+        let sizes = gang::sizes(&lws.spec, &self.group_sizes(), exhausted);
         let (level, templates) = templates(&lws.spec, scheduling, sizes)?;
         let mut found = find_workload(lws, &gangs.workloads)?;
         if let FoundWorkload::Missing(key) = &mut found {

@@ -309,6 +309,8 @@ const KNOWN: &[&str] = &[
     annotation::SIZE,
     annotation::LEADER_NAME,
     annotation::LEADER_ADDRESS,
+    annotation::WORKER_UIDS,
+    annotation::WORKER_UIDS_LEADER,
     annotation::SUBGROUP_SIZE,
     annotation::SUBGROUP_POLICY_TYPE,
     annotation::EXCLUSIVE_TOPOLOGY,

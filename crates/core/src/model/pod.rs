@@ -65,6 +65,8 @@ pub struct Pod {
     pub containers_ready: bool,
     /// ROL-13: since when the scheduler finds no place for the pod.
     pub unschedulable_since: Option<jiff::Timestamp>,
+    /// Condition `PodScheduled` is False for a reason other than a scheduling gate.
+    pub scheduling_failed: bool,
     /// Condition `lws/group-ready`, if it was written (HASH-35).
     pub group_ready: Option<bool>,
     /// The restarted container that ended last (FAIL-100), if any was restarted.
@@ -109,6 +111,19 @@ impl Pod {
     /// The leader says that its group is given up (FAIL-72).
     pub fn is_exhausted(&self) -> bool {
         self.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true"
+    }
+
+    /// Returns whether this leader's group is recreated once its restart backoff ends.
+    pub fn is_recreate_pending(&self) -> bool {
+        !self
+            .meta
+            .annotation(annotation::GROUP_RECREATE_PENDING)
+            .is_empty()
+    }
+
+    /// Returns whether the scheduler has tried and failed to place this pod.
+    pub fn is_unschedulable(&self) -> bool {
+        self.phase == Phase::Pending && self.scheduling_failed && !self.meta.is_terminating()
     }
 
     /// Phase Running and condition Ready (ORD-45).
@@ -158,6 +173,9 @@ impl From<wire::Pod> for Pod {
             ready: condition("Ready").is_some(),
             containers_ready: condition("ContainersReady").is_some(),
             unschedulable_since: unschedulable_since(&status),
+            scheduling_failed: reported("PodScheduled").is_some_and(|c| {
+                c.status == "False" && c.reason.as_deref() != Some("SchedulingGated")
+            }),
             group_ready: reported(GROUP_READY).map(|c| c.status == "True"),
             restart: last_restart(&status),
             reason: status

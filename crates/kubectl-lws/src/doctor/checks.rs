@@ -67,6 +67,7 @@ pub const NEEDED: &[Permission] = &[
     may("", "pods", "", "delete"),
     may("", "pods", "status", "patch"),
     may("", "pods", "finalizers", "update"),
+    may("", "namespaces", "", "watch"),
     may("", "nodes", "", "watch"),
     may("", "services", "", "create"),
     may("", "persistentvolumeclaims", "", "watch"),

@@ -319,7 +319,7 @@ fn backoff(seen: &Seen, leader: &Pod, restarts: i32) -> Option<u64> {
         .leader_worker_template
         .restart_backoff
         .as_ref()?;
-    let is_waiting = note(&leader.metadata, annotation::GROUP_RECREATE_PENDING) == "true";
+    let is_waiting = !note(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty();
     let created = leader
         .metadata
         .creation_timestamp

@@ -311,8 +311,7 @@ fn kc_status_shows_budget_and_back_off() {
     group.max_group_restarts = Some(3);
     group.restart_backoff = from(json!({"baseSeconds": 100, "capSeconds": 300}));
     seen.set.metadata.annotations = from(json!({annotation::GROUP_RESTART_COUNTS: "{\"r1/0\":1}"}));
-    let pending =
-        json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: "true"}}});
+    let pending = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: "2026-01-01T00:00:00Z"}}});
     seen.pods[0] = from(pod("llm-0", "0", "0", merged(pending, unready())));
     let waiting = report(&seen);
     let group = &waiting.groups[0];

@@ -98,7 +98,7 @@ pub fn group(seen: &Seen, index: &str, size: usize) -> Vec<String> {
         )];
     }
     let mut reasons = Vec::new();
-    if note(&leader.metadata, annotation::GROUP_RECREATE_PENDING) == "true" {
+    if !note(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty() {
         reasons.push("it failed, and is recreated when the back-off ends".to_owned());
     }
     if seen.members(index).count() < size {

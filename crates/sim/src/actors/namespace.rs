@@ -1,4 +1,5 @@
-//! The namespace controller: what is in a namespace that ends is deleted, in any order, and then the namespace goes.
+//! The namespace controller: deletes the pods of a terminating namespace, waits until they are
+//! gone, deletes everything else in any order, and then removes the namespace.
 
 use serde_json::{Value, json};
 
@@ -17,7 +18,7 @@ pub enum Write {
     Release(Key, Value),
 }
 
-/// All that could be written next, as the controller comes to each kind whenever it likes.
+/// Returns every write that could come next.
 pub fn next(store: &Store) -> Vec<Write> {
     let namespaces = store.list(Kind::Namespace);
     let ending = namespaces.filter(|(_, namespace)| is_terminating(namespace));
@@ -29,7 +30,10 @@ pub fn next(store: &Store) -> Vec<Write> {
 fn of_namespace(store: &Store, key: &Key, namespace: &Value) -> Vec<Write> {
     let inside = || store.all().filter(|(inner, _)| inner.namespace == key.name);
     if inside().next().is_some() {
-        let left = inside().filter(|(_, object)| !is_terminating(object));
+        let has_pods = inside().any(|(inner, _)| inner.kind == Kind::Pod);
+        let left = inside().filter(|(inner, object)| {
+            !is_terminating(object) && (inner.kind == Kind::Pod || !has_pods)
+        });
         return left
             .map(|(inner, object)| Write::Delete(inner.clone(), uid(object).to_owned()))
             .collect();

@@ -43,7 +43,7 @@ const PLACED: &str = "which node or address is up to the scheduler";
 const TOKEN: &str = "admission of service accounts is not simulated";
 const REPORTED: &str = "details of a kubelet's report that nobody here reads";
 
-const RULES: [Rule; 45] = [
+const RULES: [Rule; 49] = [
     rule(
         None,
         "apiVersion",
@@ -85,6 +85,30 @@ const RULES: [Rule; 45] = [
         "metadata/labels/topology.kubernetes.io~1region",
         Out,
         PLACED,
+    ),
+    rule(
+        Some(Kind::Pod),
+        "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids",
+        Out,
+        CHANCE,
+    ),
+    rule(
+        Some(Kind::Pod),
+        "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids-leader",
+        Out,
+        CHANCE,
+    ),
+    rule(
+        Some(Kind::Pod),
+        "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-recreate-pending",
+        Present,
+        CHANCE,
+    ),
+    rule(
+        None,
+        "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-restart-charged-leaders",
+        Present,
+        CHANCE,
     ),
     rule(Some(Kind::Pod), "spec/nodeName", Present, PLACED),
     rule(Some(Kind::Pod), "spec/volumes", Out, TOKEN),

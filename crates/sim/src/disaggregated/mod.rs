@@ -83,6 +83,7 @@ impl Ground {
             Kind::Service,
             Kind::Pod,
             Kind::Node,
+            Kind::Namespace,
         ],
     };
 

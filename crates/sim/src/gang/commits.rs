@@ -136,8 +136,16 @@ fn lifted(store: &Store, facts: &Facts, commit: &Commit) -> Result<(), Violation
         let same = |name| label(pod, name) == label(leader, name);
         same(labels::NAME) && same(labels::GROUP_INDEX)
     };
+    // In a gang of the whole set, an orphan shares the leader's PodGroup and is adopted.
+    let is_adoptable = |pod: &Value| {
+        let orphaned = |c: &Commit| uid(&c.object) == uid(pod) && controller(&c.object).is_none();
+        group_of(pod) == group_of(leader) && store.log().iter().any(orphaned)
+    };
     let older = store.list(Kind::Pod).find(|(key, pod)| {
-        key.namespace == commit.key.namespace && of_index(pod) && born(pod) < born(leader)
+        key.namespace == commit.key.namespace
+            && of_index(pod)
+            && born(pod) < born(leader)
+            && !is_adoptable(pod)
     });
     match older {
         Some((key, _)) => Err(violated(

@@ -61,6 +61,7 @@ impl Field {
             Kind::Service,
             Kind::Pod,
             Kind::Node,
+            Kind::Namespace,
             Kind::Workload,
             Kind::PodGroup,
         ],

@@ -35,7 +35,7 @@ pub fn check_rest(
             is_stuck |= if is_terminating(lws) {
                 set.has_orphans()
             } else {
-                set.is_ended() || set.check()? || !set.has_room()
+                set.check()? || !set.has_room()
             };
         }
     }
@@ -105,11 +105,16 @@ impl Set<'_> {
         self.labelled().any(|pod| controller(pod).is_none())
     }
 
-    /// Somebody deleted the leader StatefulSet, and it waits for a retained group; until then nothing is done for the set.
-    fn is_ended(&self) -> bool {
-        let key = Key::new(Kind::StatefulSet, &self.key.namespace, &self.key.name);
-        self.store.get(&key).is_some_and(|set| is_terminating(set))
-            && self.retained_leaders().next().is_some()
+    /// Returns the size of a gang of the whole set, which excludes exhausted groups.
+    fn whole(&self) -> i64 {
+        let groups: Vec<i64> = self.live_leaders().map(|leader| size_of(leader)).collect();
+        let exhausted: i64 = self
+            .labelled()
+            .map(|pod| i64::from(self.is_exhausted(pod)))
+            .sum();
+        let mut lws = self.lws.clone();
+        lws["spec"]["replicas"] = (number(self.lws, "/spec/replicas") - exhausted).into();
+        whole(&lws, &groups)
     }
 
     /// FAIL-78: at rest, a leader that ends is retained, and nobody mends what its group has.
@@ -139,9 +144,8 @@ impl Set<'_> {
         let [(key, workload)] = mine[..] else {
             return Err(violated("NAT-37", format!("{} Workloads", mine.len())));
         };
-        let groups: Vec<i64> = self.live_leaders().map(|leader| size_of(leader)).collect();
         let size = number(self.lws, "/spec/leaderWorkerTemplate/size");
-        let wanted = templates(self.lws, size, whole(self.lws, &groups));
+        let wanted = templates(self.lws, size, self.whole());
         let stored = workload["spec"]["podGroupTemplates"].as_array();
         let stored: Vec<_> = stored
             .into_iter()
@@ -203,9 +207,8 @@ impl Set<'_> {
 
     /// NAT-42, NAT-47.
     fn counts(&self, leader: &Value) -> Result<(), Violation> {
-        let groups: Vec<i64> = self.live_leaders().map(|leader| size_of(leader)).collect();
         let size = size_of(leader);
-        for (template, wanted) in templates(self.lws, size, whole(self.lws, &groups)) {
+        for (template, wanted) in templates(self.lws, size, self.whole()) {
             let name = match template {
                 "worker" if size < 2 => continue,
                 "worker" => group_of_workers(leader),

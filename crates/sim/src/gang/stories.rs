@@ -140,6 +140,31 @@ pub fn all() -> Vec<Story> {
 fn places() -> Vec<Story> {
     vec![
         Story {
+            name: "whole_set_gang_reschedules_a_group_while_another_is_exhausted",
+            setup: || {
+                let mut set = whole();
+                set.more["leaderWorkerTemplate"] = json!({"maxGroupRestarts": 0});
+                story(
+                    set,
+                    [
+                        force_delete_pod("demo-1-1"),
+                        Deed::Settle,
+                        delete_pod("demo-0"),
+                    ],
+                )
+            },
+            judge: |world| {
+                let pods = world.store.list(Kind::Pod);
+                let serving = pods
+                    .filter(|(_, pod)| is_ready(pod) && !is_terminating(pod))
+                    .count();
+                check(serving == 3, || {
+                    format!("{serving} pods serve instead of 3")
+                })
+            },
+            guard: None,
+        },
+        Story {
             name: "one_of_two_groups_fits_and_the_other_waits_as_a_whole",
             setup: || told(groups(), [2, 2, 1], [Deed::Places([2, 2, 2])]),
             judge: |world| {

@@ -37,7 +37,11 @@ fn is_left_out(bug: Bug, step: &Step) -> bool {
         Bug::NoRevision => step.why == Why::RevisionMissing,
         Bug::AdoptsUnasked => matches!(step.why, Why::LeaderSetOrphaned | Why::OwnerCheck),
         Bug::ReturnsUnasked => step.why == Why::TemplateReturned,
-        Bug::NoPendingMark => step.why == Why::BackoffStarted,
+        // The record of the workers is a second safeguard, which would mask these bugs.
+        Bug::NoPendingMark => matches!(step.why, Why::BackoffStarted | Why::WorkersRecorded),
+        Bug::NoWorkerRecord | Bug::NoTombstones | Bug::JudgeAnyway => {
+            step.why == Why::WorkersRecorded
+        }
         _ => false,
     }
 }
@@ -168,7 +172,13 @@ pub(super) fn blur(bug: Bug, seen: &mut GroupSnapshot) {
             pod.meta.owner = owner;
             pod.meta.annotations = Pairs::default();
         }
-        Bug::NamesNotChecked => seen.holders.clear(),
+        Bug::NamespaceIgnored => seen.namespace_terminating = false,
+        Bug::NamesNotChecked => {
+            seen.holders.clear();
+            if leader.is_gated() {
+                seen.peers.clear();
+            }
+        }
         Bug::ChainIgnored => {
             for worker in &mut seen.workers {
                 Arc::make_mut(worker).meta.owner = Some(owner.clone());

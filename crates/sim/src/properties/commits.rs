@@ -168,6 +168,7 @@ fn set(facts: &mut Facts, commit: &Commit, _: &Writing) -> Result<(), Violation>
             let mut all = object["metadata"]["annotations"].clone();
             if let Some(all) = all.as_object_mut() {
                 all.remove(names::GROUP_RESTART_COUNTS);
+                all.remove(names::GROUP_RESTART_CHARGED_LEADERS);
             }
             (
                 if all.as_object().is_some_and(|a| a.is_empty()) {

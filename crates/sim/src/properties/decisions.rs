@@ -68,16 +68,37 @@ fn not_while_pending(
         .revision
         .as_ref()
         .and_then(|r| text(&r.data, "/spec/leaderWorkerTemplate/restartPolicy"));
-    let is_decided = leader.meta.annotation(annotation::GROUP_RECREATE_PENDING) == "true";
-    let is_pending = snapshot.peers.iter().any(|pod| pod.phase == Phase::Pending);
+    let is_decided = leader.is_recreate_pending()
+        || leader
+            .meta
+            .annotation(annotation::WORKER_UIDS)
+            .ends_with(":started");
+    let workers = snapshot
+        .worker_set
+        .as_ref()
+        .filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
+    let is_member = |pod: &Pod| {
+        pod.meta.uid == leader.meta.uid
+            || (workers.is_some_and(|set| pod.meta.is_controlled_by(&set.meta.uid))
+                && pod.meta.label(label::REVISION) == leader.meta.label(label::REVISION))
+    };
+    let is_pending = snapshot
+        .peers
+        .iter()
+        .any(|pod| is_member(pod) && pod.phase == Phase::Pending);
     if policy == Some("RecreateGroupAfterStart")
         && !is_decided
         && is_pending
-        && steps.iter().any(ends)
+        && steps
+            .iter()
+            .any(|step| ends(step) || step.why == Why::WorkersRecorded)
     {
         return Err(violated(
             "S-15",
-            format!("{} is ended while a pod is pending", leader.key()),
+            format!(
+                "{} is recreated or marked as started while a pod is pending",
+                leader.key()
+            ),
         ));
     }
     Ok(())

@@ -129,12 +129,13 @@ impl Rest<'_> {
         let is_stuck = self.is_broken() || self.has_exhausted();
         if is_stuck {
             self.children(runs)?;
-            // What somebody deleted may wait for a leader that is retained; the Service that it owned went first.
-            return if is_terminating(leader_set) {
-                Ok(())
-            } else {
-                self.services()
-            };
+            if is_terminating(leader_set) {
+                return Err(violated(
+                    "L-5",
+                    "the leader StatefulSet is still terminating",
+                ));
+            }
+            return self.services();
         }
         let user_partition = self.rollout("partition");
         if runs != replicas && user_partition == 0 {

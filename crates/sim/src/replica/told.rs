@@ -9,7 +9,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change, Wakes};
-use lws_core::model::{Node, VolcanoGroup, VolumeClaim, wire};
+use lws_core::model::{Meta, Node, VolcanoGroup, VolumeClaim, wire};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -63,6 +63,10 @@ fn claim(object: &Value) -> VolumeClaim {
     VolumeClaim::new(&typed::<ObjectMeta>(&object["metadata"]))
 }
 
+fn namespace(object: &Value) -> Meta {
+    Meta::ours(&typed::<ObjectMeta>(&object["metadata"]))
+}
+
 fn volcano_group(object: &Value) -> VolcanoGroup {
     VolcanoGroup::new(&typed::<ObjectMeta>(&object["metadata"]))
 }
@@ -111,7 +115,8 @@ pub(super) fn apply(cache: &mut Cache, kind: Kind, object: &Value, gone: bool) -
         Kind::VolcanoPodGroup => cache.apply_volcano_groups(change(volcano_group(object), gone)),
         Kind::Node => cache.apply_nodes(change(node(object), gone)),
         Kind::PersistentVolumeClaim => cache.apply_claims(change(claim(object), gone)),
-        Kind::Namespace | Kind::Lease => Wakes::default(),
+        Kind::Namespace => cache.apply_namespaces(change(namespace(object), gone)),
+        Kind::Lease => Wakes::default(),
     }
 }
 
@@ -168,6 +173,9 @@ pub(super) fn relist(cache: &mut Cache, kind: Kind, objects: &[Arc<Value>]) -> W
         Kind::PersistentVolumeClaim => {
             cache.apply_claims(Change::Relisted(all().map(|o| claim(o)).collect()))
         }
-        Kind::Namespace | Kind::Lease => Wakes::default(),
+        Kind::Namespace => {
+            cache.apply_namespaces(Change::Relisted(all().map(|o| namespace(o)).collect()))
+        }
+        Kind::Lease => Wakes::default(),
     }
 }

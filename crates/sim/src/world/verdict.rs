@@ -61,6 +61,13 @@ impl World {
     /// # Errors
     /// What does not hold.
     pub fn check_rest(&self) -> Result<(), Violation> {
+        let mut namespaces = self.store.list(Kind::Namespace);
+        if let Some((key, _)) = namespaces.find(|(_, namespace)| is_terminating(namespace)) {
+            return Err(violated(
+                "namespace deletion finishes",
+                format!("{key} is still terminating"),
+            ));
+        }
         if let Some(ground) = &self.setup.ground {
             return disaggregated::check_rest(&self.store, &self.roles, ground);
         }

@@ -215,7 +215,8 @@ impl<'a> Draft<'a> {
 
     /// Holds the pod back from scheduling until the group controller lets it go (GATE-1, GATE-2).
     pub(super) fn gate(&mut self) {
-        self.gated = true;
+        // The API server rejects a pod that has both a scheduling gate and a node.
+        self.gated = self.spec().at("nodeName").text().is_empty();
     }
 
     /// EX-1: asks for exclusive placement if the annotation of that level names a topology. An empty one counts as absent

@@ -68,7 +68,6 @@ fn start_incarnation(draft: &mut Draft<'_>, random: u128) {
         let name = format!("{base}.{}", safe_text(random, INCARNATION_LENGTH));
         draft.set_annotation(annotation::WORKLOAD_NAME, name);
     }
-    draft.gate();
 }
 
 /// NAT-31.

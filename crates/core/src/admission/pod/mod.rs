@@ -110,6 +110,7 @@ pub fn mutate(request: &Request<'_>, environment: &Environment) -> Result<Option
 
 /// PA-3: group, host name, subdomain, exclusive placement and subgroup of a leader.
 fn identify_leader(draft: &mut Draft<'_>, random: u128) -> Result<(), Denial> {
+    draft.gate();
     let key = if draft.is_hash() {
         name_hash_leader(draft, random)
     } else {
@@ -153,7 +154,7 @@ fn name_ordinal_leader(draft: &mut Draft<'_>) -> Result<String, Denial> {
     Ok(key)
 }
 
-/// The key of a Hash group is drawn anew for every leader; its host name follows from it (GATE-1 gates it too).
+/// The key of a Hash group is drawn anew for every leader; its host name follows from it.
 fn name_hash_leader(draft: &mut Draft<'_>, random: u128) -> String {
     let key = draft
         .restored_key()
@@ -164,8 +165,7 @@ fn name_hash_leader(draft: &mut Draft<'_>, random: u128) -> String {
         let set = draft.label(label::NAME).unwrap_or_default();
         draft.set_hostname(format!("{set}-{}", short_key(&key)));
     }
-    draft.gate();
-    if draft.annotation(annotation::POD_DELETION_COST).is_none() {
+    if draft.is_gated() && draft.annotation(annotation::POD_DELETION_COST).is_none() {
         draft.set_annotation(annotation::POD_DELETION_COST, "-100".to_owned());
     }
     key

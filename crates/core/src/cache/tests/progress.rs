@@ -131,3 +131,12 @@ fn ord_17_of_the_status_of_a_worker_set_only_its_readiness_wakes() {
     ending.meta.deleted = Some(jiff::Timestamp::UNIX_EPOCH);
     assert!(is_woken(ending), "ends");
 }
+
+#[test]
+fn last_worker_triggers_its_group_when_created_and_when_started() {
+    let mut cache = group();
+    let size = || annotated(annotation::SIZE, "2");
+    assert!(wakes_group(&mut cache, &[size()]));
+    assert!(!wakes_group(&mut cache, &[size(), version("2"), on("n")]));
+    assert!(wakes_group(&mut cache, &[size(), version("3"), running()]));
+}

@@ -428,8 +428,8 @@ fn ord_19_fail_97_pod_events_that_wake_gated_leaders() {
         ),
         (
             Change::Applied(leader("7", "l7", &[gated()])),
-            vec!["x-1", "x-7"],
-            "gated leader came",
+            vec!["x-7"],
+            "gated Ordinal leader came",
         ),
         (
             Change::Applied(leader("7", "l7", &[])),

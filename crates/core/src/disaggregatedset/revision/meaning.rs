@@ -147,7 +147,11 @@ fn take_pairs(spec: &mut Value) -> BTreeSet<(String, String, String)> {
 
 /// Role metadata and the child's have the same pairs, apart from those of controllers.
 fn has_same_metadata(role: &Role, child: &Child) -> bool {
-    let is_users = |key: &str| !key.starts_with(OURS) && key != annotation::GROUP_RESTART_COUNTS;
+    let is_users = |key: &str| {
+        !key.starts_with(OURS)
+            && key != annotation::GROUP_RESTART_COUNTS
+            && key != annotation::GROUP_RESTART_CHARGED_LEADERS
+    };
     let same = |wanted: Vec<(&str, &str)>, found: &Pairs| {
         let found = found.iter().filter(|(key, _)| is_users(key));
         found.eq(wanted.into_iter().filter(|(key, _)| is_users(key)))

@@ -599,3 +599,47 @@ fn fail_55_a_count_outlives_everything_but_recovery_scaling_and_rollout() {
     world.run("x-0");
     assert_eq!(world.counts(), json!(r#"{"r/0":1}"#));
 }
+
+#[test]
+fn interrupted_recreation_is_not_counted_or_delayed_again() {
+    let mut world = limited(json!(1));
+    world.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
+    world.second = 10;
+    world.restart("x-0-1");
+    world.run("x-0");
+    // As if the manager had stopped between storing the count and deleting the leader.
+    world.edit_pod("x-0", json!({"metadata": {"deletionTimestamp": null}}));
+    assert_eq!(world.run("x-0").writes(), ["delete Pod x-0"]);
+    assert_eq!(world.counts(), json!(r#"{"r/0":1}"#));
+}
+
+#[test]
+fn workers_are_released_when_their_exhausted_leader_is_gone() {
+    for replaced in [false, true] {
+        let mut world = exhausted();
+        world.gone(Kind::Pod, "x-0");
+        if replaced {
+            world.leader(0, "r", 3);
+        }
+        assert_eq!(
+            world.run("x-0").writes(),
+            ["patch Pod x-0-1", "patch Pod x-0-2"]
+        );
+        assert!(!is_retained(&world, "x-0-1"));
+    }
+}
+
+#[test]
+fn only_foreground_deletion_of_the_leader_workload_releases_the_group() {
+    for (finalizer, retained) in [(FOREGROUND, false), ("orphan", true)] {
+        let mut world = exhausted();
+        world.edit(
+            Kind::StatefulSet,
+            "x",
+            json!({"metadata": {"finalizers": [finalizer]}}),
+        );
+        world.delete(Kind::StatefulSet, "x");
+        world.run("x-0");
+        assert_eq!(is_retained(&world, "x-0"), retained, "{finalizer}");
+    }
+}

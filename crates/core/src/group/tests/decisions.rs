@@ -91,14 +91,54 @@ fn fail_31_row_4_after_start_counts_a_terminating_worker_as_there() {
 }
 
 #[test]
-fn fail_31_row_5_after_start_misses_a_worker_that_is_gone() {
+fn after_start_counts_a_deleted_worker_unless_it_was_replaced() {
     let mut world = after_start();
     world.gone(Kind::Pod, "x-0-1");
+    assert_recreated(&world.clone().run("x-0"), "x-0-1");
+    world.worker(0, 1, "r", 3);
+    world.edit_pod("x-0-1", json!({"status": {"phase": PENDING}}));
     let done = world.run("x-0");
     assert_nothing(&done);
-    assert_eq!(done.wake_seconds(), None, "the failed pod exists no more");
-    assert_eq!(done.plan.judged.len(), 1);
+    assert_eq!(done.wake_seconds(), None, "the failed pod is gone");
     assert_eq!(world.snapshot("x-0").tombstones, []);
+}
+
+#[test]
+fn after_start_ignores_pending_pods_of_another_leader_or_revision() {
+    for metadata in [
+        json!({"ownerReferences": owner("StatefulSet", "x-0", "older")}),
+        json!({"labels": {label::REVISION: "older"}}),
+    ] {
+        let mut world = after_start();
+        world.worker(0, 3, "r", 4);
+        world.edit_pod(
+            "x-0-3",
+            json!({"metadata": metadata, "status": {"phase": PENDING}}),
+        );
+        world.restart("x-0-1");
+        assert_recreated(&world.run("x-0"), "x-0-1");
+    }
+}
+
+#[test]
+fn skipped_recreation_warns_of_an_unschedulable_member() {
+    let warning = "GroupUnschedulable: Group 0 is not recreated until all its pods have started, \
+                   and pod x-0-2 is unschedulable";
+    for (reason, events) in [
+        ("Unschedulable", vec![warning]),
+        ("SchedulerError", vec![warning]),
+        ("SchedulingGated", vec![]),
+    ] {
+        let mut world = after_start();
+        let conditions = json!([{"type": "PodScheduled", "status": "False", "reason": reason}]);
+        world.edit_pod(
+            "x-0-2",
+            json!({"status": {"phase": PENDING, "conditions": conditions}}),
+        );
+        assert_nothing(&world.run("x-0"));
+        world.restart("x-0-1");
+        assert_eq!(world.run("x-0").events(), events, "{reason}");
+    }
 }
 
 #[test]

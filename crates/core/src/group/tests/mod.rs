@@ -8,4 +8,5 @@ mod replacement;
 mod scheduling;
 mod timelines;
 mod volcano;
+mod worker_uids;
 mod world;

@@ -235,3 +235,18 @@ fn pod_gate_7_a_retained_group_of_another_index_holds_nothing_up() {
         ["patch Pod x-2", "create StatefulSet x-2"]
     );
 }
+
+#[test]
+fn gate_does_not_wait_for_workers_that_nothing_deletes() {
+    for (kind, name) in [(Kind::Pod, "x-2-1"), (Kind::StatefulSet, "x-2")] {
+        let mut world = gated();
+        world.worker_set(2);
+        world.worker(2, 1, "r", 3);
+        world.edit(kind, name, json!({"metadata": {"ownerReferences": null}}));
+        world.run("x-2");
+        assert_eq!(
+            world.pod("x-2")["spec"]["schedulingGates"],
+            json!([{"name": "theirs"}])
+        );
+    }
+}

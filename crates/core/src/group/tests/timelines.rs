@@ -421,3 +421,23 @@ fn fail_tl_14_set_deleted_with_retained_pods() {
         );
     }
 }
+
+#[test]
+fn backoff_marker_holds_the_time_and_any_value_counts() {
+    let marker = annotation::GROUP_RECREATE_PENDING;
+    let mut world = template(json!({"restartBackoff": {}}));
+    world.group(0);
+    for (value, recreated) in [("2026-10-16T08:00:00Z", true), ("true", true), ("", false)] {
+        let mut world = world.clone();
+        world.edit_pod("x-0", json!({"metadata": {"annotations": {marker: value}}}));
+        world.second = 10;
+        world.run("x-0");
+        assert_eq!(world.is_terminating(Kind::Pod, "x-0"), recreated, "{value}");
+    }
+    world.restart("x-0-1");
+    world.run("x-0");
+    assert_eq!(
+        world.pod("x-0")["metadata"]["annotations"][marker],
+        "2027-01-15T08:00:00Z"
+    );
+}

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::cache::{Cache, Change};
 use crate::group::{GroupPlan, GroupSnapshot, observe, plan};
-use crate::intent::{Kind, PlanError, Step};
+use crate::intent::{Kind, PlanError, Step, Why};
 use crate::model::{ObjectKey, Uid, VolcanoGroup, wire};
 use crate::run::{Class, Failure, Outcome, Request, Run};
 
@@ -63,9 +63,13 @@ impl Done {
             .collect()
     }
 
-    /// The writes as `<verb> <kind> <name>`.
+    /// The writes as `<verb> <kind> <name>`, except for the one-time record of the worker UIDs.
     pub fn writes(&self) -> Vec<String> {
-        self.plan.plan.steps.iter().map(write).collect()
+        let steps = self.plan.plan.steps.iter();
+        steps
+            .filter(|step| step.why != Why::WorkersRecorded)
+            .map(write)
+            .collect()
     }
 
     pub fn wake_seconds(&self) -> Option<u64> {

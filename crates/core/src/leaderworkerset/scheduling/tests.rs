@@ -32,7 +32,7 @@ fn new(scheduling: &str) -> Snapshot {
 
 fn templates(lws: &Lws) -> Vec<gang::Template> {
     let scheduling = lws.spec.scheduling.as_ref().unwrap();
-    gang::templates(&lws.spec, scheduling, gang::sizes(&lws.spec, &[]))
+    gang::templates(&lws.spec, scheduling, gang::sizes(&lws.spec, &[], 0))
         .unwrap()
         .1
 }

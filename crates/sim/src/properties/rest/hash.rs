@@ -29,10 +29,7 @@ impl Rest<'_> {
             return self.children_of_leaders(false);
         }
         if self.has_exhausted() {
-            // What somebody deleted may wait for a leader that is retained.
-            if !is_terminating(deployment) {
-                self.degraded(replicas)?;
-            }
+            self.degraded(replicas)?;
             return self.children_of_leaders(false);
         }
         let leaders: Vec<_> = self.pods().filter(|pod| leads(pod)).collect();

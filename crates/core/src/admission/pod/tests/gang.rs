@@ -124,7 +124,7 @@ fn pod_gate_2_nat_32_nat_35_ordinal_leaders_start_an_incarnation() {
 }
 
 #[test]
-fn pod_gate_2_nat_35_others_keep_the_plain_name_and_no_gate() {
+fn pod_gate_2_nat_35_others_keep_the_plain_name() {
     for (pod, mode) in [
         (Pod::leader("vllm-0", 2), "lws"),
         (Pod::worker("vllm-0-1", 2), "replica"),
@@ -133,7 +133,7 @@ fn pod_gate_2_nat_35_others_keep_the_plain_name_and_no_gate() {
             .admit_in(&with(SchedulerProvider::Kubernetes))
             .unwrap();
         assert_eq!(pod.annotation("workload-name"), WORKLOAD);
-        assert!(pod.gates().is_empty());
+        assert_eq!(pod.gates() == [GATE], pod.label("worker-index") == "0");
     }
     let hash = native(Pod::hash_leader(2), "replica", WORKLOAD);
     assert_eq!(

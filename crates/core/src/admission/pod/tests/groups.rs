@@ -63,7 +63,19 @@ fn pod_pa_3_ordinal_leader_gets_index_and_key() {
         "85c75a5bcf357a993c958ca839ff3faf70ec6b0b"
     );
     assert_eq!(pod.label("subgroup-index"), "-");
-    assert!(pod.gates().is_empty());
+    assert_eq!(pod.gates(), [lws_api::names::REPLACEMENT_GATE]);
+    assert_eq!(
+        pod.annotation("controller.kubernetes.io/pod-deletion-cost"),
+        "-"
+    );
+}
+
+#[test]
+fn leader_pinned_to_a_node_is_not_gated() {
+    for leader in [Pod::leader("my-lws-0", 2), Pod::hash_leader(2)] {
+        let pod = leader.with("/spec/nodeName", "n".into()).admit().unwrap();
+        assert!(pod.gates().is_empty());
+    }
 }
 
 #[test]
