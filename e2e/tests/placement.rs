@@ -99,3 +99,33 @@ async fn c29_node_without_the_label_holds_only_its_group() -> Result<()> {
     })
     .await
 }
+
+#[tokio::test]
+async fn unschedulable_leaders_are_reported_until_a_node_fits() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        let pool = json!({"type": "kwok", "pool": bench.namespace()});
+        let identities = [("ordinal", "Ordinal"), ("hash", "Hash")];
+        for (name, identity) in identities {
+            let set = Manifest::new(name, 2, 1)
+                .spec(json!({"groupIdentity": identity}))
+                .pod(template("default-scheduler"))
+                .pod(json!({"spec": {"nodeSelector": pool}}));
+            bench.create(set).await?;
+            bench
+                .until("the groups are reported as unschedulable", |world| {
+                    let progressing = world.set(name).condition_entry("Progressing");
+                    progressing.is_some_and(|entry| entry["reason"] == "GroupUnschedulable")
+                        && world.has_event("Warning", "GroupUnschedulable", "2 group")
+                })
+                .await?;
+        }
+        bench
+            .add_node(&format!("fits-{}", bench.namespace()), pool)
+            .await?;
+        for (name, _) in identities {
+            bench.until_available(name).await?;
+        }
+        Ok(())
+    })
+    .await
+}

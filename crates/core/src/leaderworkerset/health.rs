@@ -74,13 +74,16 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
     (!has_workers && !workers_wait && leader.group_size()? > 1).then_some(Kind::StatefulSet)
 }
 
-/// Adds failed writes and exhausted groups to `state`. `notices` are the events of this reconcile.
+/// Adds failed writes, and exhausted and unschedulable groups to `state`. `notices` are the events
+/// of this reconcile.
 pub(super) fn diagnose<'a>(
     state: &mut State,
     snapshot: &Snapshot,
     revision_key: &str,
     notices: impl Iterator<Item = &'a Notice>,
 ) {
+    let leaders = snapshot.leaders.iter();
+    state.unschedulable = leaders.filter(|pod| pod.is_unschedulable()).count();
     let own: Vec<_> = notices
         .filter(|notice| matches!(notice.reason, "FailedCreate" | "FailedUpdate"))
         .collect();

@@ -111,6 +111,7 @@ fn write_status(
             .event
             .map(|(reason, text)| events::conditions_changed(lws, reason, text)),
     );
+    step.on_success.extend(decided.warning);
     step.on_success.extend(fault);
     step.on_success.extend(health::pod_failure_event(snapshot));
     Some(step)

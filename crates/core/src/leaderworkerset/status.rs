@@ -11,10 +11,12 @@ use serde_json::{Value, json};
 
 use super::groups::Group;
 use super::rollout::Budget;
-use crate::conditions::{Cause, put};
+use crate::conditions::{Cause, put, set_or_remove};
 use crate::model::Lws;
+use crate::notice::{Action, Notice};
 
 pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
+const UNSCHEDULABLE: &str = "GroupUnschedulable";
 const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more replicas";
 
 /// ORD-103: sums over the groups of a set.
@@ -174,7 +176,27 @@ fn set(conditions: &mut Vec<Condition>, wanted: Wanted, generation: i64, now: Ti
     put(conditions, new)
 }
 
-/// Turns the stored conditions that no longer apply false. They keep their reason.
+/// Reports unschedulable groups in `Progressing`. Returns a warning if their number changed.
+fn set_unschedulable(
+    conditions: &mut Vec<Condition>,
+    lws: &Lws,
+    count: usize,
+    now: Timestamp,
+) -> Option<Notice> {
+    let message = format!("The leader pods of {count} group(s) cannot be scheduled");
+    let is_new = conditions.iter().all(|stored| stored.message != message);
+    let cause = Cause::new(UNSCHEDULABLE, &message);
+    set_or_remove(
+        conditions,
+        PROGRESSING.kind,
+        Some(cause),
+        lws.meta.generation,
+        now,
+    );
+    is_new.then(|| Notice::warning(lws, UNSCHEDULABLE, Action::Update, message))
+}
+
+/// Turns the stored conditions that no longer apply false. They keep their ordinary reason.
 fn clear_others(conditions: &mut [Condition], current: &[Wanted], now: Timestamp) {
     for condition in conditions {
         let message = match condition.type_.as_str() {
@@ -185,6 +207,9 @@ fn clear_others(conditions: &mut [Condition], current: &[Wanted], now: Timestamp
             _ => continue,
         };
         message.clone_into(&mut condition.message);
+        if condition.reason == UNSCHEDULABLE {
+            PROGRESSING.reason.clone_into(&mut condition.reason);
+        }
         if condition.status != "False" {
             "False".clone_into(&mut condition.status);
             condition.last_transition_time = Time(now);
@@ -209,6 +234,8 @@ pub(super) struct State {
     pub conditions: Vec<Wanted>,
     /// ORD-106: older revisions are of no use any more.
     pub is_update_done: bool,
+    /// Leaders that the scheduler cannot place, surge groups included.
+    pub unschedulable: usize,
     /// Why a child cannot be created or updated.
     pub failure: Option<Cause>,
     /// Why the desired state cannot be reached without a user.
@@ -226,6 +253,7 @@ pub(super) fn of_groups(groups: &[Group], budget: Budget, replicas: i32) -> Stat
         is_degraded: sums.exhausted > 0,
         conditions: wanted(sums, budget),
         is_update_done: sums.is_update_done(budget),
+        unschedulable: 0,
         failure: None,
         stalled: None,
     }
@@ -238,6 +266,8 @@ pub(super) struct Decided {
     pub status: LeaderWorkerSetStatus,
     /// ORD-108: reason and text of the event about changed conditions.
     pub event: Option<(&'static str, String)>,
+    /// The event about a changed number of unschedulable groups.
+    pub warning: Option<Notice>,
 }
 
 /// ORD-107, ORD-108, HASH-73. After a failure (`is_clean` false) the generation does not count as observed (ORD-23).
@@ -245,8 +275,13 @@ pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -
     let generation = lws.meta.generation;
     let mut conditions = lws.status.conditions.clone();
     let mut changed = false;
+    let mut warning = None;
     for condition in &state.conditions {
-        changed |= set(&mut conditions, *condition, generation, now);
+        if *condition == PROGRESSING && state.unschedulable > 0 {
+            warning = set_unschedulable(&mut conditions, lws, state.unschedulable, now);
+        } else {
+            changed |= set(&mut conditions, *condition, generation, now);
+        }
     }
     clear_others(&mut conditions, &state.conditions, now);
     for condition in &mut conditions {
@@ -276,7 +311,11 @@ pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -
             lws.status.observed_generation
         },
     };
-    Decided { status, event }
+    Decided {
+        status,
+        event,
+        warning,
+    }
 }
 
 /// ORD-102: set once, so that a selector that somebody relies on never changes.

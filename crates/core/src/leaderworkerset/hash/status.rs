@@ -38,6 +38,7 @@ pub(in crate::leaderworkerset) fn state(
         is_degraded: facts.is_degraded(),
         conditions: facts.conditions(),
         is_update_done: facts.is_available(),
+        unschedulable: 0,
         failure: None,
         stalled: None,
     }

@@ -244,3 +244,39 @@ fn ord_rt_20_groups_are_placed_by_their_index() {
         assert_eq!(states.into_keys().collect::<Vec<_>>(), placed);
     }
 }
+
+#[test]
+fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
+    let mut snapshot = settled(demo_with(json!({"spec": {"replicas": 2}})), (2, 0), "NN");
+    let ready = snapshot.leaders.clone();
+    for (count, status, reason, warnings) in [
+        (2, "True", "GroupUnschedulable", 1),
+        (2, "True", "GroupUnschedulable", 0),
+        (1, "True", "GroupUnschedulable", 1),
+        (0, "False", "GroupsProgressing", 0),
+    ] {
+        snapshot.leaders.clone_from(&ready);
+        for leader in snapshot.leaders.iter_mut().take(count).map(Arc::make_mut) {
+            leader.phase = crate::model::Phase::Pending;
+            leader.scheduling_failed = true;
+        }
+        let done = pass(&snapshot);
+        let events = done.report.steps.iter().flat_map(|step| &step.on_success);
+        assert_eq!(
+            events
+                .filter(|event| event.reason == "GroupUnschedulable")
+                .count(),
+            warnings
+        );
+        let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
+        if !done.report.steps.is_empty() {
+            *conditions = serde_json::from_value(done.status()["conditions"].clone()).unwrap();
+        }
+        let found = conditions
+            .iter()
+            .find(|c| c.type_ == "Progressing")
+            .unwrap();
+        assert_eq!((&*found.status, &*found.reason), (status, reason));
+        assert_eq!(found.message.contains(&format!("{count} group")), count > 0);
+    }
+}
