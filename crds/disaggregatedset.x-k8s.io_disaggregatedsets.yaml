@@ -8,6 +8,9 @@ spec:
   names:
     kind: DisaggregatedSet
     plural: disaggregatedsets
+    shortNames:
+    - dset
+    - disaggset
     singular: disaggregatedset
   scope: Namespaced
   versions:
@@ -51,7 +54,6 @@ spec:
                   their next rollout.
                 properties:
                   topology:
-                    default: ""
                     description: Node label whose values are the domains; required unless type is None.
                     type: string
                   type:
@@ -8331,11 +8333,63 @@ spec:
                           required:
                           - subdomainPolicy
                           type: object
+                        placementPolicy:
+                          description: >-
+                            Exclusive placement of groups and subgroups (newer than v1.0.0). A change rolls
+                            all groups.
+                          properties:
+                            subGroup:
+                              description: Exclusive placement of subgroups. Requires leaderWorkerTemplate.subGroupPolicy.
+                              properties:
+                                topology:
+                                  description: >-
+                                    Node label whose values are the topology domains. Required with
+                                    ExclusiveTopology, and must be empty with None.
+                                  type: string
+                                type:
+                                  default: None
+                                  description: "ExclusiveTopology: each subgroup gets its own topology domain. None: the subgroup-exclusive-topology annotation applies, if present."
+                                  enum:
+                                  - None
+                                  - ExclusiveTopology
+                                  type: string
+                              type: object
+                              x-kubernetes-validations:
+                              - fieldPath: .topology
+                                message: topology is required when type is ExclusiveTopology
+                                rule: >-
+                                  self.type != 'ExclusiveTopology' || (has(self.topology) && size(self.topology)
+                                  > 0)
+                              - fieldPath: .topology
+                                message: topology must be empty when type is None
+                                rule: self.type != 'None' || !(has(self.topology) && size(self.topology) > 0)
+                            topology:
+                              description: >-
+                                Node label whose values are the topology domains. Required with
+                                ExclusiveTopology, and must be empty with None.
+                              type: string
+                            type:
+                              default: None
+                              description: "ExclusiveTopology: each group gets its own topology domain. None: the exclusive-topology annotation applies, if present."
+                              enum:
+                              - None
+                              - ExclusiveTopology
+                              type: string
+                          type: object
+                          x-kubernetes-validations:
+                          - fieldPath: .topology
+                            message: topology is required when type is ExclusiveTopology
+                            rule: >-
+                              self.type != 'ExclusiveTopology' || (has(self.topology) && size(self.topology)
+                              > 0)
+                          - fieldPath: .topology
+                            message: topology must be empty when type is None
+                            rule: self.type != 'None' || !(has(self.topology) && size(self.topology) > 0)
                         podTerminationPolicy:
-                          default: Default
-                          description: "Order in which the pods of a group end (alpha): Default, workers after the leader is gone; Parallel, together with it."
+                          default: Sequential
+                          description: "Order in which the pods of a group terminate (alpha): Sequential, workers after the leader is gone; Parallel, together with it. Immutable on a LeaderWorkerSet."
                           enum:
-                          - Default
+                          - Sequential
                           - Parallel
                           type: string
                         replicas:
@@ -8346,9 +8400,12 @@ spec:
                           minimum: 0
                           type: integer
                         rolloutStrategy:
+                          default:
+                            type: RollingUpdate
                           description: How groups are replaced when the template changes.
                           properties:
                             rollingUpdateConfiguration:
+                              default: {}
                               description: Limits of a rolling update.
                               properties:
                                 maxSurge:

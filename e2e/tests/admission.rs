@@ -150,11 +150,11 @@ async fn c03_subgroups_cannot_be_changed_later() -> Result<()> {
 #[tokio::test]
 async fn c05_names() -> Result<()> {
     on_shared_cluster(async |bench| {
-        for name in [&"a".repeat(64), "1demo", "de.mo"] {
+        for name in [&"a".repeat(64), &"a".repeat(60), "1demo", "de.mo"] {
             let denial = bench.refused(Manifest::new(name, 1, 1)).await?;
             denial.names("metadata.name", "");
         }
-        let long = Manifest::new(&"b".repeat(60), 1, 2).json().to_string();
+        let long = Manifest::new(&"b".repeat(52), 1, 2).json().to_string();
         let file = std::env::temp_dir().join(format!("{}.json", bench.namespace()));
         std::fs::write(&file, long)?;
         let arguments = ["-n", bench.namespace(), "create", "--dry-run=server", "-f"];

@@ -157,15 +157,20 @@ async fn c05_name_of_fifty_characters_works() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c05_name_of_sixty_characters_fails_quietly() -> Result<()> {
+async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
     on_shared_cluster(async |bench| {
-        let name = "b".repeat(60);
+        let name = "demo".to_owned();
         let log = bench.plant().audit_log();
         let position = log.position()?;
-        bench.create(Manifest::new(&name, 1, 2)).await?;
+        let pod = json!({"spec": {"priorityClassName": "missing"}});
+        bench.create(Manifest::new(&name, 1, 2).pod(pod)).await?;
         bench
             .until("the API server refuses the leader", |world| {
-                world.has_event("Warning", "FailedCreate", "must be no more than 63 ")
+                world.has_event(
+                    "Warning",
+                    "FailedCreate",
+                    "no PriorityClass with name missing",
+                )
             })
             .await?;
         bench.pass(Duration::from_secs(20)).await;

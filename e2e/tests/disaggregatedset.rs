@@ -49,7 +49,7 @@ async fn ds_sts_3_lbl_2_lbl_5_own_1_dsr_svc_1_sc_30_two_roles() -> Result<()> {
             let pod = world.pod("nginx-disagg-0-907fa611-prefill-0");
             assert_eq!(pod.label(key), Some(value));
         }
-        assert_eq!(child.label("app"), None);
+        assert_eq!(child.label("app"), Some("nginx-disagg-0-prefill"));
         let owner = child.controller().expect("a controller");
         assert_eq!(
             (&owner["kind"], &owner["uid"]),

@@ -220,22 +220,17 @@ async fn colliding_sets_born_together_converge_to_one_owner_each() -> Result<()>
 }
 
 #[tokio::test]
-async fn c35_leader_with_a_leader_name_gets_no_workers() -> Result<()> {
+async fn leader_template_with_a_leader_name_is_denied() -> Result<()> {
     on_shared_cluster(async |bench| {
         let template = json!({
             "metadata": {"annotations": {annotation::LEADER_NAME: "demo-0"}},
             "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
         });
+        let set = Manifest::new("demo", 1, 2).group(json!({"leaderTemplate": template}));
         bench
-            .create(Manifest::new("demo", 1, 2).group(json!({"leaderTemplate": template})))
-            .await?;
-        bench
-            .until("it is complained about", |world| {
-                world.has_event("Warning", "FailedCreate", annotation::LEADER_NAME)
-            })
-            .await?;
-        bench.pass(Duration::from_secs(10)).await;
-        assert_eq!(bench.world().names(Kind::StatefulSet), ["demo"]);
+            .refused(set)
+            .await?
+            .names(annotation::LEADER_NAME, "Forbidden");
         Ok(())
     })
     .await

@@ -157,7 +157,7 @@ async fn hash_52_hash_57_a_rollout_without_unavailable_groups_never_drops_below_
 }
 
 #[tokio::test]
-async fn hash_55_changes_outside_the_revision_never_deadlock_a_rollout() -> Result<()> {
+async fn changed_placement_rolls_by_surge() -> Result<()> {
     on_shared_cluster(async |bench| {
         // One group, so that the old and the new one find racks of their own on three nodes.
         bench.create(hash(1, 2).budget(json!(1), json!(0))).await?;
@@ -174,8 +174,11 @@ async fn hash_55_changes_outside_the_revision_never_deadlock_a_rollout() -> Resu
                 .await?;
             bench.until_available("demo").await?;
         }
-        assert_eq!(bench.world().revisions_of("demo").len(), 1);
-        Ok(())
+        bench
+            .until("old revisions are deleted", |world| {
+                world.revisions_of("demo").len() == 1
+            })
+            .await
     })
     .await
 }

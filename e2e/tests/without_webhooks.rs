@@ -45,6 +45,18 @@ async fn rules_of_the_schema_hold_without_webhooks() -> Result<()> {
                 spec(json!({"podTerminationPolicy": "Sometime"})),
                 "spec.podTerminationPolicy".to_owned(),
             ),
+            (
+                group(json!({"restartBackoff": {"capSeconds": 5}})),
+                format!("{path}.restartBackoff.capSeconds"),
+            ),
+            (
+                spec(json!({"placementPolicy": {"type": "ExclusiveTopology"}})),
+                "spec.placementPolicy.topology".to_owned(),
+            ),
+            (
+                spec(json!({"placementPolicy": {"subGroup": {"topology": "rack"}}})),
+                "spec.placementPolicy.subGroup.topology".to_owned(),
+            ),
         ];
         for (manifest, field) in denied {
             let denial = bench.refused(manifest).await?;
@@ -66,6 +78,9 @@ async fn rules_of_the_schema_hold_without_webhooks() -> Result<()> {
             .patch_refused(Kind::Set, "demo", change)
             .await?
             .names("spec.groupIdentity", "");
+        let change = json!({"spec": {"podTerminationPolicy": "Parallel"}});
+        let denial = bench.patch_refused(Kind::Set, "demo", change).await?;
+        denial.names("spec.podTerminationPolicy", "immutable");
         // Nothing was defaulted by admission; the controller copes (ORD-22).
         bench.until_available("demo").await?;
         bench.plant().installation().add_webhooks()?;

@@ -3,9 +3,10 @@ apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
   name: rack-each
-  annotations:
-    leaderworkerset.sigs.k8s.io/exclusive-topology: example.com/rack
 spec:
+  placementPolicy: # newer than upstream v1.0.0
+    type: ExclusiveTopology
+    topology: example.com/rack
   replicas: 3
   leaderWorkerTemplate:
     size: 4

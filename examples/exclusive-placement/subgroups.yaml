@@ -3,9 +3,11 @@ apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
   name: rack-halves
-  annotations:
-    leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology: example.com/rack
 spec:
+  placementPolicy: # newer than upstream v1.0.0
+    subGroup:
+      type: ExclusiveTopology
+      topology: example.com/rack
   replicas: 1
   leaderWorkerTemplate:
     size: 5

@@ -3,9 +3,10 @@ apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
   name: vllm-tpu
-  annotations:
-    leaderworkerset.sigs.k8s.io/exclusive-topology: cloud.google.com/gke-nodepool
 spec:
+  placementPolicy: # newer than upstream v1.0.0
+    type: ExclusiveTopology
+    topology: cloud.google.com/gke-nodepool
   replicas: 2
   leaderWorkerTemplate:
     size: 4

@@ -8265,11 +8265,63 @@ spec:
                 required:
                 - subdomainPolicy
                 type: object
+              placementPolicy:
+                description: >-
+                  Exclusive placement of groups and subgroups (newer than v1.0.0). A change rolls
+                  all groups.
+                properties:
+                  subGroup:
+                    description: Exclusive placement of subgroups. Requires leaderWorkerTemplate.subGroupPolicy.
+                    properties:
+                      topology:
+                        description: >-
+                          Node label whose values are the topology domains. Required with
+                          ExclusiveTopology, and must be empty with None.
+                        type: string
+                      type:
+                        default: None
+                        description: "ExclusiveTopology: each subgroup gets its own topology domain. None: the subgroup-exclusive-topology annotation applies, if present."
+                        enum:
+                        - None
+                        - ExclusiveTopology
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - fieldPath: .topology
+                      message: topology is required when type is ExclusiveTopology
+                      rule: >-
+                        self.type != 'ExclusiveTopology' || (has(self.topology) && size(self.topology)
+                        > 0)
+                    - fieldPath: .topology
+                      message: topology must be empty when type is None
+                      rule: self.type != 'None' || !(has(self.topology) && size(self.topology) > 0)
+                  topology:
+                    description: >-
+                      Node label whose values are the topology domains. Required with
+                      ExclusiveTopology, and must be empty with None.
+                    type: string
+                  type:
+                    default: None
+                    description: "ExclusiveTopology: each group gets its own topology domain. None: the exclusive-topology annotation applies, if present."
+                    enum:
+                    - None
+                    - ExclusiveTopology
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .topology
+                  message: topology is required when type is ExclusiveTopology
+                  rule: >-
+                    self.type != 'ExclusiveTopology' || (has(self.topology) && size(self.topology)
+                    > 0)
+                - fieldPath: .topology
+                  message: topology must be empty when type is None
+                  rule: self.type != 'None' || !(has(self.topology) && size(self.topology) > 0)
               podTerminationPolicy:
-                default: Default
-                description: "Order in which the pods of a group end (alpha): Default, workers after the leader is gone; Parallel, together with it."
+                default: Sequential
+                description: "Order in which the pods of a group terminate (alpha): Sequential, workers after the leader is gone; Parallel, together with it. Immutable on a LeaderWorkerSet."
                 enum:
-                - Default
+                - Sequential
                 - Parallel
                 type: string
               replicas:
@@ -8280,9 +8332,12 @@ spec:
                 minimum: 0
                 type: integer
               rolloutStrategy:
+                default:
+                  type: RollingUpdate
                 description: How groups are replaced when the template changes.
                 properties:
                   rollingUpdateConfiguration:
+                    default: {}
                     description: Limits of a rolling update.
                     properties:
                       maxSurge:
@@ -8678,6 +8733,18 @@ spec:
           rule: >-
             self.?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orValue(10) <=
             self.?spec.?leaderWorkerTemplate.?restartBackoff.?capSeconds.orValue(300) ||
+            self.?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orValue(10) == 10 ||
+            (oldSelf.?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orValue(10) ==
+            self.?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orValue(10) &&
+            oldSelf.?spec.?leaderWorkerTemplate.?restartBackoff.?capSeconds.orValue(300) ==
+            self.?spec.?leaderWorkerTemplate.?restartBackoff.?capSeconds.orValue(300))
+        - fieldPath: .spec.leaderWorkerTemplate.restartBackoff.capSeconds
+          message: baseSeconds must not be greater than capSeconds
+          optionalOldSelf: true
+          rule: >-
+            self.?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orValue(10) <=
+            self.?spec.?leaderWorkerTemplate.?restartBackoff.?capSeconds.orValue(300) ||
+            self.?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orValue(10) != 10 ||
             (oldSelf.?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orValue(10) ==
             self.?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orValue(10) &&
             oldSelf.?spec.?leaderWorkerTemplate.?restartBackoff.?capSeconds.orValue(300) ==
@@ -8707,6 +8774,11 @@ spec:
           rule: >-
             (self.?spec.?groupIdentity.orValue('Ordinal') == 'Hash') ==
             (oldSelf.?spec.?groupIdentity.orValue('Ordinal') == 'Hash')
+        - fieldPath: .spec.podTerminationPolicy
+          message: field is immutable
+          rule: >-
+            (self.?spec.?podTerminationPolicy.orValue('Sequential') == 'Parallel') ==
+            (oldSelf.?spec.?podTerminationPolicy.orValue('Sequential') == 'Parallel')
     served: true
     storage: true
     subresources:

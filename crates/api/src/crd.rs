@@ -10,7 +10,7 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
 use crate::disaggregatedset::DisaggregatedSet;
-use crate::leaderworkerset::LeaderWorkerSet;
+use crate::leaderworkerset::{LeaderWorkerSet, LeaderWorkerTemplate};
 use crate::rolescaler::DisaggregatedSetRoleScaler;
 use crate::template::{CLAIM_TEMPLATE_FORMAT, POD_TEMPLATE_FORMAT};
 
@@ -187,12 +187,12 @@ fn in_place_of(placeholder: &Map<String, Value>, fragment: &Value) -> Value {
     schema
 }
 
-/// CRD-1: no `nullable`. CRD-6: both types of an int-or-string. A default that is an object would make members that users
-/// left out; bounds are integers, which the Rust type of the CRD turns into floats; descriptions flow in one line. The API server
+/// CRD-1: no `nullable`. CRD-6: both types of an int-or-string. The derived default of the required group template would
+/// hide its absence; bounds are integers, which the Rust type of the CRD turns into floats; descriptions flow in one line. The API server
 /// does not look at the format of integers, and nobody could read an object with a larger one (KRS-22).
 fn cure_keywords(schema: &mut Map<String, Value>) {
     schema.remove("nullable");
-    if schema.get("default").is_some_and(Value::is_object) {
+    if schema.get("default") == Some(&json!(LeaderWorkerTemplate::default())) {
         schema.remove("default");
     }
     if schema.get("x-kubernetes-int-or-string") == Some(&Value::Bool(true)) {

@@ -23,6 +23,8 @@ use crate::leaderworkerset::{LeaderWorkerSetSpec, empty_as_absent, is_zero};
     kind = "DisaggregatedSet",
     plural = "disaggregatedsets",
     singular = "disaggregatedset",
+    shortname = "dset",
+    shortname = "disaggset",
     namespaced,
     status = "DisaggregatedSetStatus",
     derive = "Default",
@@ -303,7 +305,6 @@ pub struct PlacementPolicy {
     pub type_: Option<PlacementType>,
     /// Node label whose values are the domains; required unless type is None.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("default" = ""))]
     pub topology: Option<String>,
 }
 

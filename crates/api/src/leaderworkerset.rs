@@ -13,6 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::crd::{conditions, undescribed};
+use crate::placement::GroupPlacement;
 pub use crate::scheduling::*;
 use crate::template::{ClaimTemplate, PodTemplate};
 
@@ -70,6 +71,7 @@ pub struct LeaderWorkerSetSpec {
     pub leader_worker_template: LeaderWorkerTemplate,
     /// How groups are replaced when the template changes.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = {"type": "RollingUpdate"}))]
     pub rollout_strategy: Option<RolloutStrategy>,
     /// When the workers of a group are created: LeaderCreated, as soon as the leader pod exists; LeaderReady, once it is
     /// ready.
@@ -102,13 +104,17 @@ pub struct LeaderWorkerSetSpec {
     )]
     #[schemars(extend("default" = "PostTermination"))]
     pub group_replacement_policy: Option<GroupReplacementPolicy>,
-    /// Order in which the pods of a group end (alpha): Default, workers after the leader is gone; Parallel, together with it.
+    /// Order in which the pods of a group terminate (alpha): Sequential, workers after the leader
+    /// is gone; Parallel, together with it. Immutable on a LeaderWorkerSet.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(extend("default" = "Default"))]
+    #[schemars(extend("default" = "Sequential"))]
     pub pod_termination_policy: Option<PodTerminationPolicy>,
+    /// Exclusive placement of groups and subgroups (newer than v1.0.0). A change rolls all groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub placement_policy: Option<GroupPlacement>,
 }
 
 impl LeaderWorkerSetSpec {
@@ -274,6 +280,7 @@ pub struct RolloutStrategy {
     pub type_: Option<RolloutStrategyType>,
     /// Limits of a rolling update.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = {}))]
     pub rolling_update_configuration: Option<RollingUpdateConfiguration>,
 }
 
@@ -365,9 +372,10 @@ pub enum GroupReplacementPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum PodTerminationPolicy {
-    /// Workers after the leader is gone.
+    /// Workers after the leader is gone. Release 0.1.0 stored this value as `Default`.
     #[default]
-    Default,
+    #[serde(alias = "Default")]
+    Sequential,
     /// Leader and workers together.
     Parallel,
 }

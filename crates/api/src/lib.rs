@@ -10,6 +10,7 @@ pub mod crd;
 pub mod disaggregatedset;
 pub mod leaderworkerset;
 pub mod names;
+pub mod placement;
 pub mod rolescaler;
 pub mod scheduling;
 pub mod template;

@@ -43,6 +43,8 @@ pub mod annotation {
     /// Node label key: one subgroup per value of it.
     pub const SUBGROUP_EXCLUSIVE_TOPOLOGY: &str =
         "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
+    /// `true` on a ControllerRevision whose data includes the exclusive placement, if there is any.
+    pub const PLACEMENT_RECORDED: &str = "leaderworkerset.sigs.k8s.io/placement-recorded";
     /// Presence adds the pending check to `RecreateGroupOnPodRestart` (FAIL-33).
     pub const RECREATE_AFTER_START: &str =
         "leaderworkerset.sigs.k8s.io/experimental-recreate-group-after-start";

@@ -28,6 +28,10 @@ pub const IMMEDIATE_NEEDS_HASH: &str = "Immediate needs groupIdentity Hash";
 pub const HASH_WITHOUT_CLAIMS: &str = "Hash is not supported together with volumeClaimTemplates";
 /// V-15, second part.
 pub const HASH_WITHOUT_PARTITION: &str = "Hash is not supported together with a partition";
+/// An exclusive placement level has no topology key.
+pub const TOPOLOGY_REQUIRED: &str = "topology is required when type is ExclusiveTopology";
+/// A placement level that is not exclusive has a topology key.
+pub const TOPOLOGY_UNUSED: &str = "topology must be empty when type is None";
 /// U-2.
 pub const SUBGROUP_POLICY_ADDED: &str = "subGroupPolicy cannot be added to an existing set";
 /// U-3.

@@ -68,6 +68,15 @@ fn lost(given: &Value, written: &Value, schema: &Value) -> Option<String> {
         }
         Value::Null => None,
         Value::String(text) if text.is_empty() => None,
+        // The schema does not know this enum value.
+        Value::String(_)
+            if schema
+                .get("enum")
+                .and_then(Value::as_array)
+                .is_some_and(|known| !known.contains(given)) =>
+        {
+            None
+        }
         Value::Bool(_) | Value::Number(_) | Value::String(_) => {
             (given != written).then(String::new)
         }

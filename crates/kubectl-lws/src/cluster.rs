@@ -130,7 +130,9 @@ impl FromStr for Named {
         let (kind, name) = text.split_once('/').unwrap_or(("lws", text));
         let kind = match kind.to_ascii_lowercase().as_str() {
             "lws" | "leaderworkerset" | "leaderworkersets" => Kind::LeaderWorkerSet,
-            "ds" | "disaggregatedset" | "disaggregatedsets" => Kind::DisaggregatedSet,
+            "ds" | "dset" | "disaggset" | "disaggregatedset" | "disaggregatedsets" => {
+                Kind::DisaggregatedSet
+            }
             other => return Err(format!("{other:?} is neither lws nor ds")),
         };
         if name.is_empty() {
@@ -167,6 +169,7 @@ mod tests {
             ("llm", Kind::LeaderWorkerSet, "llm"),
             ("lws/llm", Kind::LeaderWorkerSet, "llm"),
             ("LeaderWorkerSets/llm", Kind::LeaderWorkerSet, "llm"),
+            ("dset/llm", Kind::DisaggregatedSet, "llm"),
             ("ds/llm", Kind::DisaggregatedSet, "llm"),
             ("disaggregatedset/llm", Kind::DisaggregatedSet, "llm"),
         ] {

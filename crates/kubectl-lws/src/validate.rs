@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn adm_adm_8_validate_warns() {
-        let name = "a-name-that-is-far-too-long-for-the-pods-of-a-set-of-this-kind";
+        let name = &"n".repeat(52);
         let text = set(&format!(
             "{{leaderWorkerTemplate: {{size: 2, {TEMPLATE}}}}}"
         ));

@@ -195,7 +195,7 @@ async fn adm_adm_2_mutations_are_json_patches() {
 async fn adm_adm_8_warnings_reach_the_client() {
     let server = Running::start().await;
     let mut set = lws(json!({}));
-    set["metadata"]["name"] = "n".repeat(60).into();
+    set["metadata"]["name"] = "n".repeat(53).into();
     let response = ask(&server, VALIDATE_LWS, &review("CREATE", &set, &Value::Null)).await;
     assert_eq!(response["allowed"], true);
     assert_eq!(response["warnings"].as_array().unwrap().len(), 1);

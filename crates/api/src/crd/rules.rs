@@ -16,6 +16,8 @@ const SUBGROUP_FIELD: &str = ".spec.leaderWorkerTemplate.subGroupPolicy.subGroup
 const MAX_RESTARTS_FIELD: &str = ".spec.leaderWorkerTemplate.maxGroupRestarts";
 const BACKOFF_FIELD: &str = ".spec.leaderWorkerTemplate.restartBackoff";
 const BASE_FIELD: &str = ".spec.leaderWorkerTemplate.restartBackoff.baseSeconds";
+const CAP_FIELD: &str = ".spec.leaderWorkerTemplate.restartBackoff.capSeconds";
+const TERMINATION_FIELD: &str = ".spec.podTerminationPolicy";
 const IDENTITY_FIELD: &str = ".spec.groupIdentity";
 const REPLACEMENT_FIELD: &str = ".spec.groupReplacementPolicy";
 
@@ -32,6 +34,7 @@ const BASE: &str = "?spec.?leaderWorkerTemplate.?restartBackoff.?baseSeconds.orV
 const CAP: &str = "?spec.?leaderWorkerTemplate.?restartBackoff.?capSeconds.orValue(300)";
 const HASH: &str = "?spec.?groupIdentity.orValue('Ordinal') == 'Hash'";
 const IMMEDIATE: &str = "?spec.?groupReplacementPolicy.orValue('PostTermination') == 'Immediate'";
+const PARALLEL: &str = "?spec.?podTerminationPolicy.orValue('Sequential') == 'Parallel'";
 const CLAIMS: &str = "?spec.?leaderWorkerTemplate.?volumeClaimTemplates.orValue([]).size() > 0";
 const PARTITION: &str = "?spec.?rolloutStrategy.?rollingUpdateConfiguration.?partition.orValue(0)";
 
@@ -105,7 +108,14 @@ fn restart_rules() -> Vec<Rule> {
         lasting(
             wording::RESTART_BACKOFF_ORDER,
             BASE_FIELD,
-            format!("self.{BASE} <= self.{CAP}"),
+            format!("self.{BASE} <= self.{CAP} || self.{BASE} == 10"),
+            format!("oldSelf.{BASE} == self.{BASE} && oldSelf.{CAP} == self.{CAP}"),
+        ),
+        // With the default base, the cap is the field that the user set.
+        lasting(
+            wording::RESTART_BACKOFF_ORDER,
+            CAP_FIELD,
+            format!("self.{BASE} <= self.{CAP} || self.{BASE} != 10"),
             format!("oldSelf.{BASE} == self.{BASE} && oldSelf.{CAP} == self.{CAP}"),
         ),
     ]
@@ -153,7 +163,29 @@ fn transition_rules() -> Vec<Rule> {
             IDENTITY_FIELD,
             format!("(self.{HASH}) == (oldSelf.{HASH})"),
         ),
+        rule(
+            wording::IMMUTABLE,
+            TERMINATION_FIELD,
+            format!("(self.{PARALLEL}) == (oldSelf.{PARALLEL})"),
+        ),
     ]
+}
+
+/// Returns the rules of one placement level: it has a topology key only if it is exclusive.
+pub(crate) fn placement() -> Value {
+    let has_key = "(has(self.topology) && size(self.topology) > 0)";
+    json!([
+        rule(
+            wording::TOPOLOGY_REQUIRED,
+            ".topology",
+            format!("self.type != 'ExclusiveTopology' || {has_key}")
+        ),
+        rule(
+            wording::TOPOLOGY_UNUSED,
+            ".topology",
+            format!("self.type != 'None' || !{has_key}")
+        ),
+    ])
 }
 
 /// A rule about a spec by itself, which an object that already broke it in the same way may go on breaking.

@@ -104,7 +104,7 @@ fn ds_api_0_names_columns_and_subresources() {
     let ds = crd(DS);
     assert_eq!(
         ds["spec"]["names"],
-        json!({"kind": "DisaggregatedSet", "plural": "disaggregatedsets", "singular": "disaggregatedset"})
+        json!({"kind": "DisaggregatedSet", "plural": "disaggregatedsets", "singular": "disaggregatedset", "shortNames": ["dset", "disaggset"]})
     );
     assert_eq!(
         ds["spec"]["versions"][0]["subresources"],
@@ -317,15 +317,19 @@ fn lws_api_2_crd_9_each_fits_the_annotation_of_client_side_apply() {
 }
 
 #[test]
-fn crd_10_no_placeholder_and_no_default_object_is_left() {
+fn no_placeholder_or_derived_default_object_is_left() {
     for file in [LWS, DS, SCALER] {
         walk(&schema(file), "", &mut |path, schema| {
             let format = schema["format"].as_str().unwrap_or_default();
             assert!(!format.starts_with("lws-"), "{file} {path}");
-            assert!(
-                !schema["default"].is_object() || path.trim_start_matches('.') == "status",
-                "{file} {path}"
-            );
+            let expected = match path.rsplit('.').next() {
+                Some("rolloutStrategy") => Some(json!({"type": "RollingUpdate"})),
+                Some("rollingUpdateConfiguration") => Some(json!({})),
+                _ if path == ".status" => return,
+                _ => None,
+            };
+            let default = schema.get("default").filter(|default| default.is_object());
+            assert_eq!(default, expected.as_ref(), "{file} {path}");
         });
     }
 }
@@ -368,11 +372,23 @@ fn crd_11_fragments_are_complete() {
 }
 
 #[test]
-fn crd_11_rules_stand_at_the_root_of_lws_and_in_two_places_of_ds() {
-    assert_eq!(paths_with(LWS, "x-kubernetes-validations"), [""]);
+fn cel_rules_are_at_the_expected_paths() {
+    assert_eq!(
+        paths_with(LWS, "x-kubernetes-validations"),
+        [
+            "",
+            ".spec.placementPolicy",
+            ".spec.placementPolicy.subGroup"
+        ]
+    );
     assert_eq!(
         paths_with(DS, "x-kubernetes-validations"),
-        [".spec", ".spec.roles[].subRoles[]"]
+        [
+            ".spec",
+            ".spec.roles[].spec.placementPolicy",
+            ".spec.roles[].spec.placementPolicy.subGroup",
+            ".spec.roles[].subRoles[]"
+        ]
     );
     assert_eq!(
         paths_with(SCALER, "x-kubernetes-validations"),
@@ -432,6 +448,11 @@ fn lws_api_3_each_rule_has_its_words_and_its_field() {
             true,
         ),
         (
+            wording::RESTART_BACKOFF_ORDER,
+            template("restartBackoff.capSeconds"),
+            true,
+        ),
+        (
             wording::IMMEDIATE_NEEDS_HASH,
             ".spec.groupReplacementPolicy".to_string(),
             true,
@@ -453,6 +474,11 @@ fn lws_api_3_each_rule_has_its_words_and_its_field() {
             false,
         ),
         (wording::IMMUTABLE, ".spec.groupIdentity".to_string(), false),
+        (
+            wording::IMMUTABLE,
+            ".spec.podTerminationPolicy".to_string(),
+            false,
+        ),
     ]
     .map(|(message, field, lasting)| (message.to_string(), field, lasting));
     assert_eq!(rules, expected);

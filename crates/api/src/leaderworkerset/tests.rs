@@ -26,7 +26,10 @@ fn ord_22_absent_members_read_as_defaults() {
             spec.group_replacement_policy(),
             GroupReplacementPolicy::PostTermination
         );
-        assert_eq!(spec.pod_termination_policy(), PodTerminationPolicy::Default);
+        assert_eq!(
+            spec.pod_termination_policy(),
+            PodTerminationPolicy::Sequential
+        );
         assert_eq!(
             spec.leader_worker_template.restart_policy(),
             RestartPolicy::RecreateGroupOnPodRestart

@@ -1,5 +1,6 @@
 //! What validation found, and how it is worded (ADM-4).
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde_json::Value;
@@ -65,6 +66,22 @@ impl Findings {
                 ..finding
             }));
         self.warnings.extend(others.warnings);
+    }
+
+    /// Runs `check` on `new` and keeps the findings that `old` does not have, like validation
+    /// ratcheting in Kubernetes. A stored object that breaks a rule therefore stays editable.
+    pub(crate) fn ratchet<T>(&mut self, new: T, old: Option<T>, check: impl Fn(T, &mut Self)) {
+        let (mut found, mut before) = (Self::default(), Self::default());
+        check(new, &mut found);
+        if let Some(old) = old {
+            check(old, &mut before);
+        }
+        let before: BTreeSet<String> = before.iter().map(Finding::to_string).collect();
+        found
+            .findings
+            .retain(|finding| !before.contains(&finding.to_string()));
+        self.findings.extend(found.findings);
+        self.warnings.extend(found.warnings);
     }
 
     pub(crate) fn warn(&mut self, warning: String) {

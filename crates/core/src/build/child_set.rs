@@ -32,6 +32,20 @@ pub struct ChildSet<'a> {
     pub budget: (u32, u32),
 }
 
+impl ChildSet<'_> {
+    fn app(&self) -> String {
+        default_app(&self.set.key().name, self.slice, &self.role.name)
+    }
+}
+
+/// Label that selects one role of one slice across revisions, unless the user sets it.
+pub const APP_LABEL: &str = "app";
+
+/// Returns the default value of [`APP_LABEL`].
+pub fn default_app(set: &str, slice: u32, role: &str) -> String {
+    format!("{set}-{slice}-{role}")
+}
+
 /// API 9: name of a child.
 pub fn name(set: &str, slice: u32, revision: &str, role: &str) -> String {
     format!("{set}-{slice}-{revision}-{role}")
@@ -74,7 +88,9 @@ fn labels(child: &ChildSet<'_>) -> Map<String, Value> {
         .iter()
         .map(|(key, value)| (*key, value.as_str()))
         .collect();
-    over(pairs(theirs), &ours)
+    let mut labels = over(pairs(theirs), &ours);
+    labels.entry(APP_LABEL).or_insert(child.app().into());
+    labels
 }
 
 fn annotations(child: &ChildSet<'_>) -> Map<String, Value> {
@@ -131,44 +147,18 @@ pub fn rollout_budget((surge, unavailable): (u32, u32)) -> Value {
 }
 
 fn complete(template: &mut Value, child: &ChildSet<'_>) {
-    let labels: Map<String, Value> = injected(child)
+    let mut labels: Map<String, Value> = injected(child)
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value.into()))
         .collect();
-    json_patch::merge(template, &json!({"metadata": {"labels": labels}}));
-    for list in ["/spec/initContainers", "/spec/containers"] {
-        let containers = template.pointer_mut(list).and_then(Value::as_array_mut);
-        for container in containers.into_iter().flatten() {
-            add_variables(container, child);
-        }
+    if template.pointer("/metadata/labels/app").is_none() {
+        labels.insert(APP_LABEL.to_owned(), child.app().into());
     }
+    json_patch::merge(template, &json!({"metadata": {"labels": labels}}));
     Placement::of(&child.set.key().name, &child.set.spec, child.slice).add_to(template);
 }
 
-/// ENV-1: in front, in place of variables of the same names.
-fn add_variables(container: &mut Value, child: &ChildSet<'_>) {
-    let values = [
-        &*child.set.key().name,
-        &child.role.name,
-        &child.slice.to_string(),
-        child.revision,
-    ];
-    let ours = ds_env::ALL.into_iter().zip(values);
-    let mut env: Vec<Value> = ours
-        .map(|(name, value)| json!({"name": name, "value": value}))
-        .collect();
-    let theirs = container
-        .get("env")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten();
-    env.extend(theirs.filter(|variable| !is_injected(variable)).cloned());
-    if let Some(container) = container.as_object_mut() {
-        container.insert("env".to_owned(), Value::Array(env));
-    }
-}
-
-/// Whether a variable has one of our names.
+/// Returns whether the pod webhook sets this variable. Release 0.1.0 wrote them into templates.
 pub fn is_injected(variable: &Value) -> bool {
     let name = variable
         .get("name")
@@ -223,31 +213,21 @@ mod tests {
     }
 
     #[test]
-    fn ds_env_1_our_variables_stand_in_front_and_win() {
-        let env = json!([{"name": "A", "value": "1"}, {"name": "DISAGGREGATEDSET_ROLE", "valueFrom": {}},
-            {"name": "B", "value": "$(DISAGGREGATEDSET_ROLE)"}]);
-        let child = built(
-            json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [{"name": "c", "env": env}]}}}}}),
-        );
-        let env = &child["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]["containers"][0]
-            ["env"];
-        let pairs: Vec<_> = env
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|v| (v["name"].as_str().unwrap(), v["value"].as_str().unwrap()))
-            .collect();
-        assert_eq!(
-            pairs,
-            [
-                ("DISAGGREGATEDSET_NAME", "pd"),
-                ("DISAGGREGATEDSET_ROLE", "prefill"),
-                ("DISAGGREGATEDSET_SLICE", "1"),
-                ("DISAGGREGATEDSET_REVISION", "907fa611"),
-                ("A", "1"),
-                ("B", "$(DISAGGREGATEDSET_ROLE)"),
-            ]
-        );
+    fn app_label_is_set_only_where_the_user_has_none() {
+        let own = json!({"metadata": {"labels": {"app": "mine"}}});
+        let in_template = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": own}}});
+        for (patch, expected) in [
+            (json!({}), ["pd-1-prefill", "pd-1-prefill"]),
+            (own, ["mine", "pd-1-prefill"]),
+            (in_template, ["pd-1-prefill", "mine"]),
+        ] {
+            let child = built(patch);
+            let template = &child["spec"]["leaderWorkerTemplate"]["workerTemplate"];
+            assert_eq!(
+                [&child, template].map(|of| of["metadata"]["labels"]["app"].clone()),
+                expected
+            );
+        }
     }
 
     #[test]

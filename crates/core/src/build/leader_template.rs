@@ -61,8 +61,8 @@ pub(super) fn additions(template: &LeaderTemplate<'_>) -> Value {
         .as_ref()
         .map(|policy| policy.policy_type());
     let mut annotations = vec![(annotation::SIZE, group_size(spec).to_string())];
-    annotations.extend(exclusive_topology(lws));
-    annotations.extend(subgroup_annotations(lws, spec, kind));
+    annotations.extend(exclusive_topology(spec));
+    annotations.extend(subgroup_annotations(spec, kind));
     match spec.subdomain_policy() {
         SubdomainPolicy::Shared => {}
         SubdomainPolicy::UniquePerReplica => {

@@ -86,17 +86,13 @@ pub(crate) fn without_nulls(value: &Value) -> Value {
     }
 }
 
-/// PT-3: exclusive placement of the group, read from the set.
-fn exclusive_topology(lws: &Lws) -> Option<(&'static str, String)> {
-    not_empty(
-        annotation::EXCLUSIVE_TOPOLOGY,
-        lws.meta.annotation(annotation::EXCLUSIVE_TOPOLOGY),
-    )
+/// Returns the pod annotation for exclusive placement of the group.
+fn exclusive_topology(spec: &LeaderWorkerSetSpec) -> Option<(&'static str, String)> {
+    not_empty(annotation::EXCLUSIVE_TOPOLOGY, spec.group_topology()?)
 }
 
 /// PT-4, PT-5: what pods need to know of their subgroups; the type only when the caller has one.
 fn subgroup_annotations(
-    lws: &Lws,
     spec: &LeaderWorkerSetSpec,
     kind: Option<SubGroupPolicyType>,
 ) -> Vec<(&'static str, String)> {
@@ -107,7 +103,7 @@ fn subgroup_annotations(
         SubGroupPolicyType::LeaderWorker => "LeaderWorker",
         SubGroupPolicyType::LeaderExcluded => "LeaderExcluded",
     });
-    let topology = lws.meta.annotation(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY);
+    let topology = spec.subgroup_topology().unwrap_or_default();
     kind.map(|kind| (annotation::SUBGROUP_POLICY_TYPE, kind.to_owned()))
         .into_iter()
         .chain(

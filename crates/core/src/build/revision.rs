@@ -1,7 +1,7 @@
 //! ControllerRevisions (ORD-30 … ORD-32).
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate, SubdomainPolicy};
-use lws_api::names::label;
+use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::owner_reference;
@@ -27,6 +27,11 @@ pub fn revision_data(spec: &LeaderWorkerSetSpec) -> Value {
     };
     let network = json!({PATCH_DIRECTIVE: "replace", "subdomainPolicy": policy});
     let mut data = json!({"spec": {"leaderWorkerTemplate": template, "networkConfig": network}});
+    if let Some(placement) = &spec.placement_policy {
+        for patch in [json!(placement), json!({PATCH_DIRECTIVE: "replace"})] {
+            json_patch::merge(&mut data, &json!({"spec": {"placementPolicy": patch}}));
+        }
+    }
     data.sort_all_objects();
     data
 }
@@ -84,6 +89,7 @@ pub fn revision(lws: &Lws, name: &str, revision_key: &str, number: i64, data: &V
             "name": name,
             "namespace": &*lws.key().namespace,
             "labels": {label::NAME: &*lws.key().name, label::REVISION: revision_key},
+            "annotations": {annotation::PLACEMENT_RECORDED: "true"},
             "ownerReferences": owner_reference(Kind::LeaderWorkerSet, &lws.meta),
         },
         "data": data,

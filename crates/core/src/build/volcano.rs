@@ -57,7 +57,7 @@ pub fn volcano_group(group: &VolcanoGroupBody<'_>) -> Value {
     }
     let mut members = Map::from_iter([("minMember".to_owned(), json!(min_member))]);
     let requests = Requests::of_group(spec).as_json();
-    if *reserves && !requests.is_empty() {
+    if *reserves {
         members.insert("minResources".to_owned(), Value::Object(requests));
     }
     if let Some(queue) = lws.meta.annotations.get(annotation::VOLCANO_QUEUE_NAME) {
@@ -160,6 +160,6 @@ mod tests {
         lws.meta.annotations = Default::default();
         let body = body(&lws);
         assert_eq!(body["metadata"].get("annotations"), None);
-        assert_eq!(body["spec"], json!({"minMember": 2}));
+        assert_eq!(body["spec"], json!({"minMember": 2, "minResources": {}}));
     }
 }

@@ -126,8 +126,8 @@ fn template(group: &GroupTemplate<'_>) -> Value {
         (annotation::LEADER_NAME, leader.key().name.to_string()),
         (annotation::LEADER_ADDRESS, address),
     ];
-    annotations.extend(exclusive_topology(lws));
-    annotations.extend(subgroup_annotations(lws, spec, kind));
+    annotations.extend(exclusive_topology(spec));
+    annotations.extend(subgroup_annotations(spec, kind));
     if leader.is_hash() {
         annotations.push((annotation::GROUP_IDENTITY, "Hash".to_owned()));
     }

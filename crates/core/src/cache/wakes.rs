@@ -309,11 +309,12 @@ impl Cache {
             return false;
         };
         let set = leader.meta.set_key().and_then(|set| self.set(&set));
-        let is_exclusive = set.is_some_and(|set| {
-            !set.meta
+        // The leader may be of an older revision than the set.
+        let is_exclusive = set.is_some_and(|set| set.spec.group_topology().is_some())
+            || !leader
+                .meta
                 .annotation(annotation::EXCLUSIVE_TOPOLOGY)
-                .is_empty()
-        });
+                .is_empty();
         // ORD-4: the worker set is named after the leader's hostname.
         let name = if leader.hostname.is_empty() {
             &group.name

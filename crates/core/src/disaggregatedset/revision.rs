@@ -347,6 +347,29 @@ mod tests {
         }
     }
 
+    #[test]
+    fn changing_the_users_app_label_starts_a_rollout() {
+        let with = |app: &str| {
+            let template = json!({"metadata": {"labels": {"app": app}}});
+            nginx(
+                json!({"leaderWorkerTemplate": {"workerTemplate": template}}),
+                json!({}),
+            )
+        };
+        let children =
+            ["prefill", "decode"].map(|role| built_child(&with("a"), 0, "cccccccc", role));
+        assert_ne!(target(&with("b"), children.to_vec()).0, "cccccccc");
+    }
+
+    #[test]
+    fn upstream_children_with_an_exclusive_topology_annotation_are_adopted() {
+        let mut roles = json!(set().spec.roles);
+        let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
+        roles[0]["metadata"] = json!({"annotations": {key: "rack"}});
+        let set = ds("nginx-disagg", json!({"roles": roles}));
+        assert_eq!(target(&set, both(&set, "69150551")).0, "69150551");
+    }
+
     fn labelled_roles(set: &Ds) -> Value {
         let mut roles = json!(set.spec.roles);
         roles[0]["metadata"] = json!({"labels": {"queue": "q"}});

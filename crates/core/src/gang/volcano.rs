@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, StartupPolicy};
-use lws_api::names::{annotation, label};
+use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
 use super::{Fault, Level, Reason};
@@ -180,11 +180,7 @@ pub(crate) fn create(wanted: &Wanted<'_>) -> Step {
         name,
         group,
         revision,
-        min_member: if is_of_old_group {
-            1
-        } else {
-            min_member(lws, spec)
-        },
+        min_member: if is_of_old_group { 1 } else { min_member(spec) },
         reserves: !is_of_old_group,
         owner: match owner {
             Owner::Leader(leader) => (Kind::Pod, &leader.meta),
@@ -210,12 +206,9 @@ pub(crate) fn create(wanted: &Wanted<'_>) -> Step {
 
 /// VOL-4: workers that are made once their leader has a node, or is ready, cannot be waited for. VOL-17: but with `spec.scheduling` nobody asked for a
 /// gang of one.
-fn min_member(lws: &Lws, spec: &LeaderWorkerSetSpec) -> u32 {
-    let is_leader_first = spec.startup_policy() == StartupPolicy::LeaderReady
-        || !lws
-            .meta
-            .annotation(annotation::EXCLUSIVE_TOPOLOGY)
-            .is_empty();
+fn min_member(spec: &LeaderWorkerSetSpec) -> u32 {
+    let is_leader_first =
+        spec.startup_policy() == StartupPolicy::LeaderReady || spec.group_topology().is_some();
     if spec.scheduling.is_none() && is_leader_first {
         1
     } else {

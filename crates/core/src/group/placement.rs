@@ -2,21 +2,18 @@
 
 use std::ops::ControlFlow;
 
-use lws_api::names::annotation;
-
 use super::{Group, error};
 use crate::intent::Plan;
 
 /// The node label and value that the workers must share with the leader, or nothing if the set does not ask for it. Ends the run while
 /// the leader has no node, or its node no such label; an empty value counts as none, because it would match any node without domain.
 pub(super) fn topology<'a>(
-    group: &Group<'a>,
+    group: &'a Group<'_>,
     plan: &mut Plan,
 ) -> ControlFlow<(), Option<(&'a str, &'a str)>> {
-    let key = group.lws.meta.annotation(annotation::EXCLUSIVE_TOPOLOGY);
-    if key.is_empty() {
+    let Some(key) = group.spec.group_topology() else {
         return ControlFlow::Continue(None);
-    }
+    };
     if group.leader.node.is_empty() {
         return ControlFlow::Break(());
     }

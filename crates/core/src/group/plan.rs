@@ -18,7 +18,7 @@ use super::{
 };
 use crate::cache::Cache;
 use crate::intent::{Plan, PlanError, Step, Why};
-use crate::leaderworkerset::revision::{RestoreError, restore};
+use crate::leaderworkerset::revision::{RestoreError, placement_of, restore};
 use crate::model::{Lws, ObjectKey, Pod, Uid};
 
 /// FAIL-33: when a failed pod of a starting group is looked at again.
@@ -153,7 +153,11 @@ fn group<'a>(
     leader: &'a Arc<Pod>,
 ) -> Result<Group<'a>, PlanError> {
     let spec = match &snapshot.revision {
-        Some(revision) => Cow::Owned(restore(lws, revision).map_err(|e| error(told(&e)))?),
+        Some(revision) => {
+            let mut spec = restore(lws, revision).map_err(|e| error(told(&e)))?;
+            spec.placement_policy = placement_of(lws, revision, Some(&leader.meta.annotations));
+            Cow::Owned(spec)
+        }
         None => Cow::Borrowed(&lws.spec),
     };
     Ok(Group {
@@ -262,7 +266,7 @@ fn tear_down(snapshot: &GroupSnapshot) -> Vec<Step> {
 /// FAIL-90, while the set is there.
 fn is_parallel(lws: &Lws) -> bool {
     match lws.spec.pod_termination_policy() {
-        PodTerminationPolicy::Default => false,
+        PodTerminationPolicy::Sequential => false,
         PodTerminationPolicy::Parallel => true,
     }
 }

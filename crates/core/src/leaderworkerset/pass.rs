@@ -247,7 +247,8 @@ pub(super) fn current_revision(
 ) -> revision::Current {
     let lws = &*snapshot.lws;
     let key = workload.map(|workload| workload.meta.label(label::REVISION));
-    revision::current(lws, &snapshot.revisions, key, || {
+    let leader = workload.map(|workload| workload.template_annotations);
+    revision::current(lws, &snapshot.revisions, key, leader, || {
         workload.is_none_or(|workload| workload.is_made_of(&template(lws, kind, &workload)))
     })
 }

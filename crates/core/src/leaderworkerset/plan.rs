@@ -132,7 +132,7 @@ impl From<BudgetError> for Obstacle {
 /// FAIL-92: worker sets of a set that is being deleted end at once.
 fn end_in_parallel(snapshot: &Snapshot) -> Vec<Step> {
     match snapshot.lws.spec.pod_termination_policy() {
-        PodTerminationPolicy::Default => Vec::new(),
+        PodTerminationPolicy::Sequential => Vec::new(),
         PodTerminationPolicy::Parallel => {
             let ends = |set: &&Arc<StatefulSet>| {
                 let is_of_a_leader = set

@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig};
+use lws_api::names::annotation;
+use lws_api::placement::GroupPlacement;
 use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::meaning::meaning;
 use crate::build::revision::{canonical, revision_data, revision_hash, revision_name};
-use crate::model::{Lws, Revision, Uid};
+use crate::model::{Lws, Pairs, Revision, Uid};
 
 /// A revision whose data is no spec.
 #[derive(Debug, thiserror::Error)]
@@ -63,8 +65,46 @@ pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, Re
     Ok(LeaderWorkerSetSpec {
         leader_worker_template,
         network_config,
+        placement_policy: placement_of(lws, revision, None),
         ..lws.spec.clone()
     })
+}
+
+/// Returns the exclusive placement of a revision.
+///
+/// Revisions written by upstream v1.0.0 or by release 0.1.0 do not record it. It is then read from
+/// `leader`, the annotations of a leader or leader template of that revision, so that an upgrade
+/// restarts nothing. Without them, the live placement is assumed.
+pub fn placement_of(
+    lws: &Lws,
+    revision: &Revision,
+    leader: Option<&Pairs>,
+) -> Option<GroupPlacement> {
+    let recorded = revision.data.pointer("/spec/placementPolicy");
+    if recorded.is_some() || revision.meta.annotation(annotation::PLACEMENT_RECORDED) == "true" {
+        let policy = GroupPlacement::deserialize(recorded?).ok()?;
+        return GroupPlacement::exclusive(policy.group_topology(), policy.subgroup_topology());
+    }
+    let Some(leader) = leader else {
+        return lws.spec.placement_policy.clone();
+    };
+    let group = revision.data.pointer("/spec/leaderWorkerTemplate")?;
+    let template = group.get("leaderTemplate").or(group.get("workerTemplate"));
+    let own = template.and_then(|template| template.pointer("/metadata/annotations"));
+    // A value from the user's own pod template does not show what the set requested.
+    let level = |key: &str, live: Option<&str>| {
+        let own = own.and_then(|own| own.get(key)?.as_str());
+        leader
+            .get(key)
+            .filter(|value| Some(*value) != own || Some(*value) == live)
+    };
+    GroupPlacement::exclusive(
+        level(annotation::EXCLUSIVE_TOPOLOGY, lws.spec.group_topology()),
+        level(
+            annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
+            lws.spec.subgroup_topology(),
+        ),
+    )
 }
 
 /// ORD-34, ORD-35: revisions that this set controls, or nobody. A StatefulSet that was deleted with `--cascade=orphan` leaves its own revisions
@@ -160,10 +200,12 @@ pub struct Current {
 
 /// Steps 6 and 7 of ORD-20. `named` is the key on the leader set, `None` without one; `is_live` tells whether its leaders are made of the live spec,
 /// as far as their template shows. It is asked only when the named revision is missing.
+/// `leader` holds the annotations of that template.
 pub fn current(
     lws: &Lws,
     revisions: &[Arc<Revision>],
     named: Option<&str>,
+    leader: Option<&Pairs>,
     is_live: impl FnOnce() -> bool,
 ) -> Current {
     let wanted = Wanted(revision_data(&lws.spec));
@@ -171,7 +213,8 @@ pub fn current(
     let Some(stored) = by_key(revisions, &lws.meta.uid, key) else {
         return wanted.instead_of_missing(lws, revisions, key, is_live);
     };
-    if wanted.means_the_same_as(lws, stored) {
+    let same_placement = placement_of(lws, stored, leader) == lws.spec.placement_policy;
+    if same_placement && wanted.means_the_same_as(lws, stored) {
         return Current {
             key: key.to_owned(),
             template_changed: false,

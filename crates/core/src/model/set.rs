@@ -9,7 +9,8 @@ use super::{Meta, ObjectKey};
 pub struct Lws {
     /// Metadata with all labels and annotations: they are copied to workload objects (ORD-61).
     pub meta: Meta,
-    /// Spec; hostile input as every stored object, read through its accessors.
+    /// Spec; hostile input as every stored object, read through its accessors. Its placement
+    /// policy is the effective one, which includes the exclusive-topology annotations.
     pub spec: LeaderWorkerSetSpec,
     /// Status as last written.
     pub status: LeaderWorkerSetStatus,
@@ -26,7 +27,9 @@ impl From<LeaderWorkerSet> for Lws {
     fn from(lws: LeaderWorkerSet) -> Self {
         Self {
             meta: Meta::all(&lws.metadata),
-            spec: lws.spec,
+            spec: lws
+                .spec
+                .with_effective_placement(lws.metadata.annotations.as_ref()),
             status: lws.status.unwrap_or_default(),
         }
     }

@@ -164,7 +164,7 @@ async fn try_set(cluster: &Cluster) -> Trial {
         Err(error) => Err(error.to_string()),
     };
     match created {
-        Ok(set) if set.spec.rollout_strategy.is_some() => Trial::Completed,
+        Ok(set) if set.spec.network_config.is_some() => Trial::Completed,
         Ok(_) => Trial::Untouched,
         Err(words) => Trial::Refused(words),
     }

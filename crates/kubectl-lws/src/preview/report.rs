@@ -3,7 +3,6 @@
 use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
-use lws_api::names::annotation;
 use lws_core::disaggregatedset::foresight::{self, Course, Fate};
 use lws_core::disaggregatedset::planner;
 use lws_core::leaderworkerset::Snapshot;
@@ -18,12 +17,6 @@ use super::fetch::{Running, Seen};
 use crate::cluster::Kind;
 use crate::manifest::Manifest;
 use crate::validate::{self, Assumed};
-
-/// Annotations of a LeaderWorkerSet that say where its groups are placed.
-const PLACEMENT: [&str; 2] = [
-    annotation::EXCLUSIVE_TOPOLOGY,
-    annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
-];
 
 /// What applying one object would do.
 #[derive(Clone, Debug, Serialize)]
@@ -185,7 +178,6 @@ pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: Assumed) -> Resu
     }
     report.changes = changes(before.as_ref(), &after);
     match new.kind {
-        Kind::LeaderWorkerSet if report.is_replaced_apart(before.as_ref(), &after) => {}
         Kind::LeaderWorkerSet => {
             let after = lws(after)?;
             let before = before.map(lws).transpose()?;
@@ -220,9 +212,6 @@ pub fn live(new: &Manifest, seen: &Seen) -> Result<Report> {
         }
     };
     report.changes = changes(seen.old.as_ref(), after);
-    if new.kind == Kind::LeaderWorkerSet && report.is_replaced_apart(seen.old.as_ref(), after) {
-        return Ok(report);
-    }
     match &seen.running {
         Running::Nothing if new.kind == Kind::LeaderWorkerSet => {
             report.foretell_groups(&lws(after.clone())?, &Before::Nothing);
@@ -257,24 +246,6 @@ impl Report {
             slices: Vec::new(),
             unclear: None,
         }
-    }
-
-    /// ORD-65, HASH-55: an annotation that says where groups are placed is part of their leaders, but of no revision. Then nothing else can be told.
-    fn is_replaced_apart(&mut self, old: Option<&Value>, new: &Value) -> bool {
-        let annotation = |object: &Value, key: &str| {
-            let annotations = object.pointer("/metadata/annotations");
-            let value = annotations.and_then(|annotations| annotations.get(key));
-            value.and_then(Value::as_str).unwrap_or_default().to_owned()
-        };
-        let changed = PLACEMENT
-            .into_iter()
-            .find(|key| old.is_some_and(|old| annotation(old, key) != annotation(new, key)));
-        if let Some(key) = changed {
-            self.unclear = Some(format!(
-                "the annotation {key} changes all leaders, which Kubernetes replaces at once, outside of the rollout strategy"
-            ));
-        }
-        changed.is_some()
     }
 
     fn foretell_groups(&mut self, set: &Lws, before: &Before<'_>) {
@@ -547,14 +518,19 @@ mod tests {
     }
 
     #[test]
-    fn ord_65_hash_55_a_changed_placement_is_not_foretold() {
+    fn changed_placement_is_a_rollout() {
         for spec in ["replicas: 4", "replicas: 4, groupIdentity: Hash"] {
             let mut placed = set("a", spec);
             placed.object["metadata"]["annotations"] =
-                json!({annotation::EXCLUSIVE_TOPOLOGY: "rack"});
+                json!({lws_api::names::annotation::EXCLUSIVE_TOPOLOGY: "rack"});
             let changed = report(&placed, Some(&set("a", spec)));
-            assert!(changed.unclear.unwrap().contains("all leaders"));
-            assert!(changed.groups.is_none() && changed.hash_groups.is_none());
+            let ordinal = changed
+                .groups
+                .map(|groups| (groups.template_changed, groups.lowest_ready));
+            let hash = changed
+                .hash_groups
+                .map(|groups| (groups.template_changed, groups.lowest_ready));
+            assert_eq!(ordinal.or(hash), Some((true, 3)));
             assert_eq!(report(&placed, None).unclear, None, "as a new set");
         }
     }

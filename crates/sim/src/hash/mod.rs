@@ -121,15 +121,14 @@ pub fn edit(random: &mut Random) -> Deed {
             Deed::Edit(json!({"groupReplacementPolicy": policy}))
         }
         7 => {
-            let policies = ["Parallel", "Default"];
-            let policy = random.pick(&policies).copied().unwrap_or_default();
-            Deed::Edit(json!({"podTerminationPolicy": policy}))
+            let exclusive = json!({"type": "ExclusiveTopology", "topology": "rack"});
+            Deed::Edit(json!({"placementPolicy": random.chance(500).then_some(exclusive)}))
         }
         _ => place_exclusively(random.chance(500)),
     }
 }
 
-/// HASH-55: leaders get another template under the same revision.
+/// Sets or removes the exclusive-topology annotation.
 pub fn place_exclusively(wanted: bool) -> Deed {
     let topology = if wanted { json!("rack") } else { Value::Null };
     let set = key(Kind::LeaderWorkerSet, "demo");

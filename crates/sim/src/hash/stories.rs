@@ -118,6 +118,19 @@ fn of_rollouts() -> Vec<Story> {
                     |pod: &Value| annotation(pod, names::EXCLUSIVE_TOPOLOGY) == "rack";
                 all_pods(world, "placed exclusively", is_exclusive)
             },
+            guard: None,
+        },
+        Story {
+            name: "restart_of_the_deployment_in_a_full_set_rolls_by_surge",
+            setup: || {
+                let metadata = json!({"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}});
+                let patch = json!({"spec": {"template": {"metadata": metadata}}});
+                story(
+                    groups(2, 2, (0, 1)),
+                    [Deed::Patch(key(Kind::Deployment, "demo"), patch)],
+                )
+            },
+            judge: |world| ended(world, 2),
             guard: Some(Slip::OneCap),
         },
         Story {

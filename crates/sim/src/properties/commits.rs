@@ -341,16 +341,7 @@ fn worker_set(store: &Store, facts: &Facts, commit: &Commit) -> Result<(), Viola
 fn deployment(commit: &Commit, writing: &Writing) -> Result<(), Violation> {
     match &commit.before {
         Some(before) if writing.why == Some(Why::LeaderSetDiffers) => {
-            // HASH-55: exclusive placement shows in the template and is not part of the revision.
-            let without = |object: &Value| {
-                let mut object = object.clone();
-                let annotations = object.pointer_mut("/spec/template/metadata/annotations");
-                if let Some(annotations) = annotations.and_then(Value::as_object_mut) {
-                    annotations.remove(names::EXCLUSIVE_TOPOLOGY);
-                }
-                object
-            };
-            same_template(&without(before), &without(&commit.object))
+            same_template(before, &commit.object)
         }
         None | Some(_) => Ok(()),
     }

@@ -25,7 +25,7 @@ fn lws_api_4_schema_limits_and_defaults() {
         ),
         (
             "spec.podTerminationPolicy",
-            json!({"type": "string", "default": "Default", "enum": ["Default", "Parallel"]}),
+            json!({"type": "string", "default": "Sequential", "enum": ["Sequential", "Parallel"]}),
         ),
         (
             "spec.networkConfig.subdomainPolicy",
@@ -140,11 +140,6 @@ fn lws_required_members_and_lists() {
         assert_eq!(field(&schema, path)["required"], required, "{path}");
     }
     for (path, default) in [
-        ("spec.rolloutStrategy", Value::Null),
-        (
-            "spec.rolloutStrategy.rollingUpdateConfiguration",
-            Value::Null,
-        ),
         ("spec.networkConfig", Value::Null),
         ("spec.leaderWorkerTemplate.restartBackoff", Value::Null),
     ] {
@@ -200,10 +195,7 @@ fn ds_api_2_schema_limits_and_defaults() {
             "spec.placementPolicy.type",
             json!({"type": "string", "default": "None", "enum": ["None", "ExclusiveSlice", "ExclusiveTopology"]}),
         ),
-        (
-            "spec.placementPolicy.topology",
-            json!({"type": "string", "default": ""}),
-        ),
+        ("spec.placementPolicy.topology", json!({"type": "string"})),
         (
             "spec.roles[].spec.replicas",
             json!({"type": "integer", "format": "int32", "default": 1, "minimum": 0, "maximum": 1_000_000}),

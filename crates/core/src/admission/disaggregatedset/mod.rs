@@ -10,7 +10,7 @@ mod role;
 mod subroles;
 mod warnings;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::names::ds_label;
 use serde_json::{Value, json};
@@ -33,6 +33,9 @@ pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> 
         return findings;
     }
     let name = set.at("metadata").at("name").text();
+    if old.is_none() {
+        names::check_set(set, &mut findings);
+    }
     let (spec, roles) = (spec_of(set), roles(set));
     let mut scalers = BTreeSet::new();
     for role in &roles {
@@ -43,7 +46,7 @@ pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> 
             opts_in: !before.is_some_and(|before| before.at("spec").at("scheduling").is_present()),
             environment,
         };
-        check_role(name, role, context, &mut scalers, &mut findings);
+        check_role(name, role, before, context, &mut scalers, &mut findings);
     }
     check_slices(&spec, &roles, &mut findings);
     warnings::check_scaling_policy(spec.json, &mut findings);
@@ -51,6 +54,8 @@ pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> 
     for role in with_spec() {
         names::check_budget(name, spec.json, role, &mut findings);
     }
+    let old_spec = old.map(|old| spec_of(Json::of(old)));
+    findings.ratchet(&spec, old_spec.as_ref(), placement::check_key);
     placement::check(&spec, with_spec(), &mut findings);
     for role in with_spec() {
         warnings::check(name, role, &mut findings);
@@ -73,17 +78,29 @@ fn roles(set: Json<'_>) -> Vec<Role<'_>> {
         .collect()
 }
 
-/// An update touches what rules beyond upstream's are about.
+/// Returns whether an update changes a role. Scaling to 0 does not count, so that an invalid role
+/// can always be stopped.
 fn is_changed(role: &Role<'_>, before: Json<'_>) -> bool {
-    ["spec", "metadata"]
-        .iter()
-        .any(|member| before.at(member) != role.json().at(member))
+    let [replicas, previous] = [role.json(), before].map(|role| role::replicas(role.at("spec")));
+    !is_only_scaled(role, before) || (replicas != previous && replicas != 0)
+}
+
+/// Returns whether the metadata and the spec, apart from `replicas`, are unchanged.
+fn is_only_scaled<'a>(role: &Role<'a>, before: Json<'a>) -> bool {
+    let rest = |role: Json<'a>| {
+        role.at("spec")
+            .members()
+            .filter(|(name, _)| *name != "replicas")
+            .collect::<BTreeMap<_, _>>()
+    };
+    before.at("metadata") == role.json().at("metadata") && rest(before) == rest(role.json())
 }
 
 /// API-3, V-1 … V-10.
 fn check_role(
     set: &str,
     role: &Role<'_>,
+    before: Option<Json<'_>>,
     context: RoleContext<'_>,
     scalers: &mut BTreeSet<String>,
     findings: &mut Findings,
@@ -97,7 +114,8 @@ fn check_role(
     check_strategy(role, findings);
     budget::check(role, context.is_strict, findings);
     check_labels(role, findings);
-    check_child(role, context, findings);
+    check_metadata(role, before, findings);
+    check_child(role, before, context, findings);
     subroles::check(set, role, scalers, findings);
     names::check_scaler(set, role, scalers, findings);
 }
@@ -131,8 +149,26 @@ fn check_labels(role: &Role<'_>, findings: &mut Findings) {
     }
 }
 
+/// Denies labels and annotations with which no child could be created.
+fn check_metadata(role: &Role<'_>, before: Option<Json<'_>>, findings: &mut Findings) {
+    findings.ratchet(role.json(), before, |json, findings| {
+        let metadata = Field {
+            json,
+            path: role.path(),
+        }
+        .member("metadata");
+        lws::check_labels(metadata.member("labels"), findings);
+        lws::check_annotations(metadata.member("annotations"), findings);
+    });
+}
+
 /// V-6: the rules about the spec of a LeaderWorkerSet, which the child will be.
-fn check_child(role: &Role<'_>, context: RoleContext<'_>, findings: &mut Findings) {
+fn check_child(
+    role: &Role<'_>,
+    before: Option<Json<'_>>,
+    context: RoleContext<'_>,
+    findings: &mut Findings,
+) {
     let mut child = json!({
         "metadata": {
             "annotations": role.json().at("metadata").at("annotations").value(),
@@ -143,7 +179,11 @@ fn check_child(role: &Role<'_>, context: RoleContext<'_>, findings: &mut Finding
     json_patch::merge(&mut child, &json!({"spec": {"replicas": role.replicas()}}));
     let subject = Subject::of(&child);
     let mut of_child = Findings::default();
-    lws::check_role(&subject, context, &mut of_child);
+    // Only scaling keeps the existing children. A new child must pass every rule.
+    let old = before
+        .filter(|before| is_only_scaled(role, *before))
+        .map(|_| &subject);
+    lws::check_role(&subject, old, context, &mut of_child);
     findings.extend_below(&role.path(), of_child);
 }
 

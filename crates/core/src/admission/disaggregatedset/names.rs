@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use super::role::Role;
 use crate::admission::findings::Findings;
+use crate::admission::formats::is_dns1035_label;
 use crate::admission::json::Json;
+use crate::admission::lws::{DNS_LABEL, Field};
 
 /// Longest name of an object.
 const MAX_NAME: usize = 253;
@@ -18,6 +20,17 @@ const REVISION: usize = 8;
 const POD_REVISION: usize = 11;
 /// `-` and 8 characters of a group key.
 const GROUP_KEY: usize = 9;
+
+/// Denies a set name that cannot start the name of a LeaderWorkerSet.
+pub(super) fn check_set(set: Json<'_>, findings: &mut Findings) {
+    let name = Field {
+        json: set.at("metadata").at("name"),
+        path: "metadata.name".to_owned(),
+    };
+    if name.json.is_present() && !is_dns1035_label(name.json.text()) {
+        findings.push(name.invalid(DNS_LABEL));
+    }
+}
 
 /// V-10.
 pub(super) fn check_scaler(

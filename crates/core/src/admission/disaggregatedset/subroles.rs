@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::names;
-use super::role::{MOST, Role, is_external, replicas};
+use super::role::{Role, is_external, replicas};
 use crate::admission::findings::Findings;
+use crate::admission::lws::{MAX_PODS, MAX_REPLICAS};
 
 pub(super) fn check(
     set: &str,
@@ -23,8 +24,12 @@ pub(super) fn check(
     let sum = fixed
         .map(|child| replicas(child.json))
         .fold(0_i64, i64::saturating_add);
-    if sum > MOST {
-        let detail = format!("replicas of the sub-roles must not be more than {MOST} together");
+    if sum > MAX_REPLICAS {
+        let detail =
+            format!("replicas of the sub-roles must not be more than {MAX_REPLICAS} together");
+        findings.push(role.field("subRoles").invalid_value(sum, detail));
+    } else if sum.saturating_mul(role.size()) > MAX_PODS {
+        let detail = format!("the sub-roles must not have more than {MAX_PODS} pods together");
         findings.push(role.field("subRoles").invalid_value(sum, detail));
     }
     for child in role.children().filter(|child| is_external(child.json)) {

@@ -298,7 +298,7 @@ fn child(object: &Value, is_strict: bool, opts_in: bool, environment: &Environme
         opts_in,
         environment,
     };
-    lws::check_role(&Subject::of(&child), context, &mut findings);
+    lws::check_role(&Subject::of(&child), None, context, &mut findings);
     heads(&findings)
 }
 
@@ -329,8 +329,9 @@ fn ds_v_6_gang_scheduling_depends_on_the_installation_only_when_it_comes() {
     let claims = spec(
         json!({"groupIdentity": "Hash", "leaderWorkerTemplate": {"volumeClaimTemplates": [{}]}}),
     );
+    assert!(child(&claims, false, false, &native()).is_empty());
     assert_eq!(
-        child(&claims, false, false, &native()),
+        child(&claims, true, true, &native()),
         ["spec.groupIdentity: Invalid value"]
     );
 }
@@ -357,10 +358,10 @@ fn ds_v_8_too_many_groups() {
         ))
     };
     assert_eq!(
-        text(&most(2_147_483_647)),
-        "spec.roles[0].subRoles: Invalid value: 2147483648: replicas of the sub-roles must not be more than 2147483647 together"
+        text(&most(1_000_000)),
+        "spec.roles[0].subRoles: Invalid value: 1000001: replicas of the sub-roles must not be more than 1000000 together"
     );
-    let external = json!([{"name": "a", "replicas": 2_147_483_646}, {"name": "b"}, {"name": "c", "scaling": {"mode": "External"}}]);
+    let external = json!([{"name": "a", "replicas": 999_999}, {"name": "b"}, {"name": "c", "scaling": {"mode": "External"}}]);
     assert!(
         create(&role(children(external)))
             .iter()
@@ -398,6 +399,7 @@ fn ds_v_9_v_10_names_of_scalers() {
     assert_eq!(
         create(&too_long),
         [
+            "metadata.name: Invalid value",
             "spec.roles[0].name: Invalid value",
             "spec.roles[0].name: Invalid value"
         ]
@@ -413,7 +415,7 @@ fn ds_v_9_v_10_names_of_scalers() {
         children(json!([{"name": "a", "scaling": {"mode": "External"}}])),
     );
     assert_eq!(
-        create(&part)[0],
+        create(&part)[1],
         "spec.roles[0].subRoles[0].name: Invalid value"
     );
 }
@@ -487,12 +489,6 @@ fn check_names(object: &Value, length: usize, allowed: Option<usize>) {
 }
 
 #[test]
-fn ds_v_19_names_are_left_to_the_admission_of_the_children() {
-    let named = |name: &str| set_with(json!({"metadata": {"name": name}}), json!({}));
-    assert!(create(&named("9x")).is_empty());
-}
-
-#[test]
 fn ds_v_13_a_placement_needs_a_topology() {
     let policy = |policy: Value| set_with(json!({"spec": {"placementPolicy": policy}}), json!({}));
     assert_eq!(
@@ -517,6 +513,54 @@ fn ds_v_13_a_placement_needs_a_topology() {
 }
 
 #[test]
+fn input_that_yields_no_child_is_denied_but_a_stored_role_can_be_stopped() {
+    let placed =
+        json!({"spec": {"placementPolicy": {"type": "ExclusiveSlice", "topology": "a b"}}});
+    let hostname = json!({"workerTemplate": {"spec": {"hostname": "h"}}});
+    for (object, path) in [
+        (
+            set_with(json!({"metadata": {"name": "70b"}}), json!({})),
+            "metadata.name",
+        ),
+        (set_with(placed, json!({})), "spec.placementPolicy.topology"),
+        (
+            role(json!({"metadata": {"labels": {"a": "b c"}}})),
+            "spec.roles[0].metadata.labels",
+        ),
+        (
+            role(json!({"metadata": {"annotations": {"a b": ""}}})),
+            "spec.roles[0].metadata.annotations",
+        ),
+        (
+            spec(json!({"groupIdentity": "Hash", "leaderWorkerTemplate": hostname})),
+            "spec.roles[0].spec.groupIdentity",
+        ),
+        (
+            spec(json!({"groupReplacementPolicy": "Immediate"})),
+            "spec.roles[0].spec.groupReplacementPolicy",
+        ),
+    ] {
+        assert_eq!(create(&object), [format!("{path}: Invalid value")]);
+        let mut stopped = object.clone();
+        stopped["spec"]["roles"][0]["spec"]["replicas"] = 0.into();
+        assert!(update(&object, &stopped).is_empty(), "{path}");
+    }
+    let mut large = children(json!([{"name": "a", "replicas": 1_000_000}]));
+    large["spec"] = json!({"leaderWorkerTemplate": {"size": 3000}});
+    assert!(create(&role(large)).contains(&"spec.roles[0].subRoles: Invalid value".to_owned()));
+}
+
+#[test]
+fn role_can_be_exclusive_on_another_key_than_its_slice() {
+    let on = |key: &str| json!({"spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": key}}});
+    assert!(create(&set_with(on("zone"), on("rack"))).is_empty());
+    assert_eq!(
+        create(&set_with(on("rack"), on("rack"))),
+        ["spec.roles[0]: Forbidden"]
+    );
+}
+
+#[test]
 fn ds_v_14_one_placement_only() {
     const KEY: &str = "leaderworkerset.sigs.k8s.io/exclusive-topology";
     let annotated = json!({"metadata": {"annotations": {KEY: "rack"}}});
@@ -531,7 +575,7 @@ fn ds_v_14_one_placement_only() {
         assert_eq!(
             found,
             format!(
-                "spec.roles[0]: Forbidden: the annotation {KEY} cannot be combined with spec.placementPolicy.type ExclusiveSlice"
+                "spec.roles[0]: Forbidden: the annotation {KEY} must not use the topology key of spec.placementPolicy.type ExclusiveSlice"
             )
         );
         assert!(

@@ -23,7 +23,14 @@ pub fn default(object: &mut Value) {
     }
     set_if_empty(spec, "groupIdentity", "Ordinal");
     set_if_empty(spec, "groupReplacementPolicy", "PostTermination");
-    set_if_empty(spec, "podTerminationPolicy", "Default");
+    set_if_empty(spec, "podTerminationPolicy", "Sequential");
+    // Release 0.1.0 stored `Sequential` as `Default`.
+    if let Some(policy) = spec
+        .get_mut("podTerminationPolicy")
+        .filter(|policy| **policy == "Default")
+    {
+        *policy = "Sequential".into();
+    }
     default_rollout(spec);
     if let Some(network) = child(spec, "networkConfig") {
         set_if_absent(network, "subdomainPolicy", "Shared");

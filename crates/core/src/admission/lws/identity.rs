@@ -25,8 +25,11 @@ pub(super) fn check(subject: &Subject<'_>, findings: &mut Findings) {
 /// V-17.
 pub(super) fn check_termination(subject: &Subject<'_>, findings: &mut Findings) {
     let termination = subject.field("podTerminationPolicy");
-    if !matches!(termination.json.text(), "" | "Default" | "Parallel") {
-        findings.push(termination.unsupported("supported values: \"Default\", \"Parallel\""));
+    if !matches!(
+        termination.json.text(),
+        "" | "Default" | "Sequential" | "Parallel"
+    ) {
+        findings.push(termination.unsupported("supported values: \"Sequential\", \"Parallel\""));
     }
 }
 
@@ -69,5 +72,9 @@ fn check_hash(subject: &Subject<'_>, findings: &mut Findings) {
 pub(super) fn check_update(new: &Subject<'_>, old: &Subject<'_>, findings: &mut Findings) {
     if new.is_hash() != old.is_hash() {
         findings.push(new.field("groupIdentity").invalid(wording::IMMUTABLE));
+    }
+    let [policy, before] = [new, old].map(|set| set.field("podTerminationPolicy"));
+    if (policy.json.text() == "Parallel") != (before.json.text() == "Parallel") {
+        findings.push(policy.invalid(wording::IMMUTABLE));
     }
 }

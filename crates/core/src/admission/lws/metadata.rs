@@ -13,6 +13,9 @@ use crate::admission::json::Json;
 /// What Kubernetes allows for keys and values of all annotations together.
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
+pub(in crate::admission) const DNS_LABEL: &str = "must be a DNS-1035 label: at most 63 lower-case \
+    letters, digits and dashes, starting with a letter and ending with a letter or digit";
+
 /// V-1. The API server checks most of this too, but with other formats for names.
 pub(super) fn check_object(metadata: Json<'_>, findings: &mut Findings) {
     let metadata = Field {
@@ -62,24 +65,22 @@ fn check_common(metadata: &Field<'_>, findings: &mut Findings) {
 
 /// The name ends up in host names, so it must be a label; a generated one gets characters after the dash.
 fn check_name(metadata: &Field<'_>, findings: &mut Findings) {
-    const DETAIL: &str = "must be a DNS-1035 label: at most 63 lower-case letters, digits and dashes, starting with a \
-                          letter and ending with a letter or digit";
     let (name, generate) = (metadata.member("name"), metadata.member("generateName"));
     let prefix = generate.json.text();
     if !prefix.is_empty() && (prefix.len() > 63 || !is_dns1035_label(prefix.trim_end_matches('-')))
     {
-        findings.push(generate.invalid(DETAIL));
+        findings.push(generate.invalid(DNS_LABEL));
     }
     if name.json.text().is_empty() {
         if prefix.is_empty() {
             findings.push(name.required("name or generateName is needed"));
         }
     } else if !is_dns1035_label(name.json.text()) {
-        findings.push(name.invalid(DETAIL));
+        findings.push(name.invalid(DNS_LABEL));
     }
 }
 
-fn check_labels(labels: Field<'_>, findings: &mut Findings) {
+pub(in crate::admission) fn check_labels(labels: Field<'_>, findings: &mut Findings) {
     for (key, value) in labels.json.members() {
         if !is_qualified_name(key) {
             findings.push(
@@ -97,7 +98,7 @@ fn check_labels(labels: Field<'_>, findings: &mut Findings) {
     }
 }
 
-fn check_annotations(annotations: Field<'_>, findings: &mut Findings) {
+pub(in crate::admission) fn check_annotations(annotations: Field<'_>, findings: &mut Findings) {
     let mut bytes = 0_usize;
     for (key, value) in annotations.json.members() {
         if !is_qualified_name(&key.to_lowercase()) {
@@ -134,6 +135,24 @@ fn check_owners(owners: Field<'_>, findings: &mut Findings) {
         .filter(|owner| *owner.at("controller").value() == Value::Bool(true));
     if controllers.count() > 1 {
         findings.push(owners.invalid("only one owner can be the controller"));
+    }
+}
+
+/// Denies a name with which not even group 0 can be created.
+///
+/// The hash in the StatefulSet's revision label is sometimes one or two characters shorter than
+/// its maximum. Names within that margin can work and only get a warning.
+pub(super) fn check_name_length(subject: &Subject<'_>, findings: &mut Findings) {
+    let permitted = if subject.size() == 1 { 52 } else { 50 };
+    let name = Field {
+        json: subject.metadata.at("name"),
+        path: "metadata.name".to_owned(),
+    };
+    let text = name.json.text();
+    if !subject.is_hash() && text.len() > permitted + 2 && is_dns1035_label(text) {
+        findings.push(name.invalid(format!(
+            "is too long for StatefulSets to create the pods; use at most {permitted} characters"
+        )));
     }
 }
 

@@ -7,12 +7,14 @@ mod claims;
 mod defaults;
 mod identity;
 mod metadata;
+mod placement;
 mod replicas;
 mod restarts;
 mod rollout;
 mod scheduling;
 mod subgroups;
 mod subject;
+mod templates;
 
 use json_patch::Patch;
 use lws_api::names::annotation;
@@ -23,6 +25,9 @@ use super::findings::Findings;
 use super::json::Json;
 pub use defaults::default;
 pub use metadata::validate_metadata;
+pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
+pub(super) use placement::{check_topology_key, exclusive_key};
+pub(super) use replicas::{MAX_PODS, MAX_REPLICAS};
 pub(super) use rollout::Budget;
 pub(super) use subject::{Field, Subject};
 
@@ -60,6 +65,9 @@ pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> 
         return findings;
     }
     metadata::check_object(Json::of(new).at("metadata"), &mut findings);
+    if let Some(old) = old {
+        scheduling::check_owner(&Subject::of(new), &Subject::of(old), &mut findings);
+    }
     if old.is_some_and(|old| reads_the_same(new, old)) {
         return findings;
     }
@@ -101,7 +109,8 @@ fn check_rules(
     subgroups::check(new, findings);
     restarts::check(new, findings);
     identity::check(new, findings);
-    identity::check_termination(new, findings);
+    findings.ratchet(new, old, check_pods);
+    findings.ratchet(new, old, metadata::check_name_length);
     if let Some(old) = old {
         subgroups::check_update(new, old, findings);
         check_network_update(new, findings);
@@ -110,10 +119,17 @@ fn check_rules(
     scheduling::check(new, old, environment, findings);
 }
 
+/// Checks the settings from which the pods of a set or role are built.
+fn check_pods(subject: &Subject<'_>, findings: &mut Findings) {
+    identity::check_termination(subject, findings);
+    placement::check(subject, findings);
+    templates::check(subject, findings);
+}
+
 /// What the rules about a role of a DisaggregatedSet need to know besides its spec.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RoleContext<'a> {
-    /// Rules that upstream does not have are asked too.
+    /// The role is new, or changed in another way than being scaled to 0.
     pub is_strict: bool,
     /// `spec.replicas` is the number of groups of the role.
     pub is_static: bool,
@@ -124,21 +140,25 @@ pub(super) struct RoleContext<'a> {
 }
 
 /// V-6 of DisaggregatedSets: rules about the spec of a role, under the paths of a LeaderWorkerSet.
-pub(super) fn check_role(subject: &Subject<'_>, context: RoleContext<'_>, findings: &mut Findings) {
-    if context.is_strict {
-        if context.is_static {
-            replicas::check_replicas(subject, findings);
-        }
-        replicas::check_size(subject, findings);
-        subgroups::check(subject, findings);
-        claims::check(subject, None, findings);
+pub(super) fn check_role(
+    subject: &Subject<'_>,
+    old: Option<&Subject<'_>>,
+    context: RoleContext<'_>,
+    findings: &mut Findings,
+) {
+    if !context.is_strict {
+        return;
     }
+    if context.is_static {
+        replicas::check_replicas(subject, findings);
+    }
+    replicas::check_size(subject, findings);
+    subgroups::check(subject, findings);
+    claims::check(subject, None, findings);
     restarts::check(subject, findings);
     identity::check(subject, findings);
-    if context.is_strict {
-        identity::check_termination(subject, findings);
-        scheduling::check_role(subject, context.opts_in, context.environment, findings);
-    }
+    findings.ratchet(subject, old, check_pods);
+    scheduling::check_role(subject, context.opts_in, context.environment, findings);
 }
 
 /// U-4: unreachable behind our own defaults, but another webhook may run after them.

@@ -3,9 +3,9 @@
 use super::subject::Subject;
 use crate::admission::findings::Findings;
 
-const MAX_REPLICAS: i64 = 1_000_000;
+pub(in crate::admission) const MAX_REPLICAS: i64 = 1_000_000;
 /// Pods of a set must be countable in 32 bits.
-const MAX_PODS: i64 = 2_147_483_647;
+pub(in crate::admission) const MAX_PODS: i64 = 2_147_483_647;
 
 /// V-2.
 pub(super) fn check_replicas(subject: &Subject<'_>, findings: &mut Findings) {

@@ -10,10 +10,7 @@ const DEFAULT_CAP: i64 = 300;
 
 pub(super) fn check(subject: &Subject<'_>, findings: &mut Findings) {
     let template = subject.field("leaderWorkerTemplate");
-    let recreates = matches!(
-        template.json.at("restartPolicy").text(),
-        "" | "RecreateGroupOnPodRestart" | "RecreateGroupAfterStart"
-    );
+    let recreates = !matches!(template.json.at("restartPolicy").text(), "None" | "Default");
     let budget = template.member("maxGroupRestarts");
     if budget.json.is_present() && !recreates {
         findings.push(budget.invalid(wording::MAX_GROUP_RESTARTS_POLICY));
@@ -39,9 +36,12 @@ fn check_backoff(backoff: Field<'_>, recreates: bool, findings: &mut Findings) {
         );
     }
     if cap <= 0 {
-        findings.push(cap_field.invalid(wording::RESTART_BACKOFF_POSITIVE));
+        findings.push(cap_field.clone().invalid(wording::RESTART_BACKOFF_POSITIVE));
     }
-    if base > cap {
+    // Defaulting has already run. With the default base, the cap is the field that the user set.
+    if base > cap && base == DEFAULT_BASE {
+        findings.push(cap_field.invalid(wording::RESTART_BACKOFF_ORDER));
+    } else if base > cap {
         findings.push(base_field.invalid_value(base, wording::RESTART_BACKOFF_ORDER));
     }
 }

@@ -147,6 +147,11 @@ impl<'a> Draft<'a> {
             .map(str::to_owned)
     }
 
+    /// Returns whether the leader of this pod's group belongs to no subgroup.
+    pub(super) fn excludes_leader(&self) -> bool {
+        self.annotation(annotation::SUBGROUP_POLICY_TYPE) == Some("LeaderExcluded")
+    }
+
     /// SG-3: a pod that already has a subgroup keeps it.
     pub(super) fn wants_subgroup(&self) -> bool {
         let has_one = self

@@ -1,12 +1,13 @@
 //! The variables of every container of an LWS pod (pods.md section 6).
 
-use lws_api::names::{annotation, env, label};
+use lws_api::names::{annotation, ds_env, ds_label, env, label};
 
 use super::Denial;
 use super::draft::{Draft, Entry, Role};
 
-/// ENV-1: the three variables in front of all others, in their order.
-pub(super) fn group_variables(draft: &Draft<'_>) -> Result<[Entry; 3], Denial> {
+/// Returns the variables that precede the user's: those of the group, then one for each
+/// DisaggregatedSet label that the pod has.
+pub(super) fn group_variables(draft: &Draft<'_>) -> Result<Vec<Entry>, Denial> {
     let size = draft
         .annotation(annotation::SIZE)
         .unwrap_or_default()
@@ -15,11 +16,15 @@ pub(super) fn group_variables(draft: &Draft<'_>) -> Result<[Entry; 3], Denial> {
         .label(label::WORKER_INDEX)
         .unwrap_or_default()
         .to_owned();
-    Ok([
+    let mut variables = vec![
         (env::LEADER_ADDRESS, leader_address(draft)?),
         (env::GROUP_SIZE, size),
         (env::WORKER_INDEX, index),
-    ])
+    ];
+    for (name, key) in ds_env::ALL.into_iter().zip(ds_label::INJECTED) {
+        variables.extend(draft.label(key).map(|value| (name, value.to_owned())));
+    }
+    Ok(variables)
 }
 
 /// ENV-2: the controllers write the address on workers. A leader knows its own; an Ordinal worker without it can still

@@ -125,8 +125,7 @@ fn identify_leader(draft: &mut Draft<'_>, random: u128) -> Result<(), Denial> {
         draft.set_subdomain(own.to_owned());
     }
     draft.place(Level::Group, &key);
-    let excluded = draft.annotation(annotation::SUBGROUP_POLICY_TYPE) == Some("LeaderExcluded");
-    if draft.wants_subgroup() && !excluded {
+    if draft.wants_subgroup() && !draft.excludes_leader() {
         let group = if draft.is_hash() {
             key
         } else {

@@ -32,7 +32,7 @@ impl ContainerList {
 struct Operations(Vec<PatchOperation>);
 
 /// Everything that was decided about the pod; empty if the pod is so already.
-pub(super) fn build(draft: &Draft<'_>, front: &[Entry; 3], tpu: &[Addition]) -> Patch {
+pub(super) fn build(draft: &Draft<'_>, front: &[Entry], tpu: &[Addition]) -> Patch {
     let mut operations = Operations::default();
     let metadata = draft.metadata();
     operations.set_entries("labels", metadata.at("labels"), draft.labels());

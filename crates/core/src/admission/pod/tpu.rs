@@ -51,7 +51,8 @@ pub(super) fn variables(draft: &Draft<'_>, size: i64) -> Result<Vec<Addition>, D
     let named = [env::TPU_WORKER_HOSTNAMES, env::TPU_WORKER_ID]
         .iter()
         .any(|name| variable(first.env, name).is_present());
-    if named {
+    // An excluded leader is in no subgroup, so it is a member of no TPU slice.
+    if named || (in_subgroup && draft.role() == Role::Leader && draft.excludes_leader()) {
         Ok(Vec::new())
     } else if in_subgroup {
         Ok(vec![subgroup_variables(draft, first)?])
@@ -151,7 +152,8 @@ fn subgroup_variables(draft: &Draft<'_>, container: &TpuContainer<'_>) -> Result
     let size = draft.annotation_number(annotation::SUBGROUP_SIZE)?;
     let subgroup = draft.label_number(label::SUBGROUP_INDEX)?;
     let worker = draft.label_number(label::WORKER_INDEX)?;
-    let with_leader = draft.role() == Role::Leader || leader_requests_tpus(draft);
+    let with_leader =
+        draft.role() == Role::Leader || (leader_requests_tpus(draft) && !draft.excludes_leader());
     let position = if with_leader {
         worker
     } else {

@@ -261,6 +261,10 @@ mod tests {
             (group(json!({"maxGroupRestarts": 3})), false),
             (group(json!({"restartBackoff": {"baseSeconds": 1}})), false),
             (json!({"spec": {"podTerminationPolicy": "Default"}}), false),
+            (
+                json!({"spec": {"podTerminationPolicy": "Sequential"}}),
+                false,
+            ),
             (json!({"spec": {"podTerminationPolicy": "Parallel"}}), true),
             (json!({"spec": {"scheduling": {"replica": {}}}}), true),
             (json!({"spec": {"replicas": 7}}), false),

@@ -8,15 +8,13 @@ use serde_json::Value;
 
 use super::canonical::{normal, normalised, templates};
 use crate::build::affinity;
-use crate::build::child_set::is_injected;
+use crate::build::child_set::{APP_LABEL, default_app, is_injected};
 use crate::disaggregatedset::children::Child;
 use crate::leaderworkerset::meaning::meaning;
 use crate::model::{Ds, Pairs};
 
 /// Prefix of the keys that the controller of DisaggregatedSets writes.
 const OURS: &str = "disaggregatedset.x-k8s.io/";
-/// Label of children that were made by upstream up to 0.10 (LBL-5).
-const APP: &str = "app";
 
 /// Counts the tolerated differences between `child` and `role`. Returns `None` if pods of the child
 /// would not match the role.
@@ -24,14 +22,20 @@ const APP: &str = "app";
 /// A label or annotation that only an upstream child has was either added by a webhook or removed
 /// from the role. It is tolerated unless the spec `is_edited` since upstream reconciled it.
 pub(super) fn distance(set: &Ds, role: &Role, child: &Child, is_edited: bool) -> Option<usize> {
-    let spec = role.spec.as_ref()?;
-    let drops_app = has_upstream_app(set, child);
-    let strip = |spec, drops_app| stripped(normal(spec), set, child.slice, drops_app);
-    let mut found = strip(&child.lws.spec, drops_app);
+    let annotations = role
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.annotations.as_ref());
+    let spec = &role.spec.clone()?.with_effective_placement(annotations);
+    let app = default_app(&set.key().name, child.slice, child.role());
+    // Upstream overwrites the user's `app` label, so its children do not show that value.
+    let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
+    let strip = |spec| stripped(normal(spec), set, child.slice, &app, drops_app);
+    let mut found = strip(&child.lws.spec);
     if child.content_hash().is_some() {
-        return (strip(spec, false) == found && has_same_metadata(role, child)).then_some(0);
+        return (strip(spec) == found && has_same_metadata(role, child, &app)).then_some(0);
     }
-    let mut desired = strip(spec, drops_app);
+    let mut desired = strip(spec);
     if super::is_legacy(set) && !is_edited {
         (desired, found) = (template_only(desired), template_only(found));
     } else if !has_metadata(role, child, drops_app) {
@@ -83,21 +87,17 @@ fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
         .collect()
 }
 
-fn has_upstream_app(set: &Ds, child: &Child) -> bool {
-    let app = format!("{}-{}-{}", set.key().name, child.slice, child.role());
-    child.lws.meta.label(APP) == app
-}
-
 /// Takes off what the controller adds to templates, on either side.
-fn stripped(mut spec: Value, set: &Ds, slice: u32, drops_app: bool) -> Value {
+fn stripped(mut spec: Value, set: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
     for template in templates(&mut spec) {
         affinity::remove_from(template, &set.key().name, slice);
         if let Some(labels) = template
             .pointer_mut("/metadata/labels")
             .and_then(Value::as_object_mut)
         {
-            labels.retain(|key, _| {
-                !ds_label::INJECTED.contains(&key.as_str()) && (!drops_app || key != APP)
+            labels.retain(|key, value| {
+                let is_generated = key == APP_LABEL && (drops_app || *value == app);
+                !ds_label::INJECTED.contains(&key.as_str()) && !is_generated
             });
         }
         for list in ["/spec/containers", "/spec/initContainers"] {
@@ -146,15 +146,16 @@ fn take_pairs(spec: &mut Value) -> BTreeSet<(String, String, String)> {
 }
 
 /// Role metadata and the child's have the same pairs, apart from those of controllers.
-fn has_same_metadata(role: &Role, child: &Child) -> bool {
-    let is_users = |key: &str| {
-        !key.starts_with(OURS)
+fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
+    let is_users = |&(key, value): &(&str, &str)| {
+        (key, value) != (APP_LABEL, app)
+            && !key.starts_with(OURS)
             && key != annotation::GROUP_RESTART_COUNTS
             && key != annotation::GROUP_RESTART_CHARGED_LEADERS
     };
     let same = |wanted: Vec<(&str, &str)>, found: &Pairs| {
-        let found = found.iter().filter(|(key, _)| is_users(key));
-        found.eq(wanted.into_iter().filter(|(key, _)| is_users(key)))
+        let found = found.iter().filter(is_users);
+        found.eq(wanted.into_iter().filter(is_users))
     };
     same(labels(role), &child.lws.meta.labels)
         && same(annotations(role), &child.lws.meta.annotations)
@@ -164,7 +165,9 @@ fn has_same_metadata(role: &Role, child: &Child) -> bool {
 fn has_metadata(role: &Role, child: &Child, drops_app: bool) -> bool {
     let has = |wanted: Vec<(&str, &str)>, found: &Pairs| {
         wanted.into_iter().all(|(key, value)| {
-            key.starts_with(OURS) || (drops_app && key == APP) || found.get(key) == Some(value)
+            key.starts_with(OURS)
+                || (drops_app && key == APP_LABEL)
+                || found.get(key) == Some(value)
         })
     };
     has(labels(role), &child.lws.meta.labels) && has(annotations(role), &child.lws.meta.annotations)

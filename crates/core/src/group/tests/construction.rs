@@ -104,11 +104,9 @@ fn ord_126_the_live_startup_policy_counts() {
 #[test]
 fn pod_ex_6_exclusive_topology() {
     let mut world = with_leader(json!({}));
-    world.edit(
-        Kind::LeaderWorkerSet,
-        "x",
-        json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}}),
-    );
+    let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
+    world.edit(Kind::LeaderWorkerSet, "x", placed.clone());
+    world.edit_pod("x-0", placed);
     world.edit_pod("x-0", json!({"spec": {"nodeName": null}}));
     assert_nothing(&world.run("x-0"));
     world.edit_pod("x-0", json!({"spec": {"nodeName": "n"}}));
@@ -135,11 +133,9 @@ fn pod_ex_6_exclusive_topology() {
 #[test]
 fn pod_ex_6_empty_annotation_counts_as_absent() {
     let mut world = with_leader(json!({}));
-    world.edit(
-        Kind::LeaderWorkerSet,
-        "x",
-        json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: ""}}}),
-    );
+    let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: ""}}});
+    world.edit(Kind::LeaderWorkerSet, "x", placed.clone());
+    world.edit_pod("x-0", placed);
     world.edit_pod("x-0", json!({"spec": {"nodeName": null}}));
     assert_created(&world.run("x-0"));
 }
@@ -147,11 +143,9 @@ fn pod_ex_6_empty_annotation_counts_as_absent() {
 #[test]
 fn pod_ex_8_leader_ready_and_topology_both_hold() {
     let mut world = with_leader(json!({"startupPolicy": "LeaderReady"}));
-    world.edit(
-        Kind::LeaderWorkerSet,
-        "x",
-        json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}}),
-    );
+    let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
+    world.edit(Kind::LeaderWorkerSet, "x", placed.clone());
+    world.edit_pod("x-0", placed);
     node(&mut world, json!({"rack": "a"}));
     world.edit_pod("x-0", json!({"status": {"conditions": null}}));
     assert_nothing(&world.run("x-0"));
@@ -618,11 +612,10 @@ fn ord_81_a_worker_set_is_never_changed() {
 #[test]
 fn pod_ex_7_placement_of_subgroups_waits_for_nothing() {
     let mut world = with_leader(json!({}));
-    world.edit(
-        Kind::LeaderWorkerSet,
-        "x",
-        json!({"metadata": {"annotations": {annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY: "rack"}}}),
-    );
+    let placed =
+        json!({"metadata": {"annotations": {annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY: "rack"}}});
+    world.edit(Kind::LeaderWorkerSet, "x", placed.clone());
+    world.edit_pod("x-0", placed);
     world.edit_spec(json!({"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}));
     world.revision("r", 2);
     world.edit_pod("x-0", json!({"spec": {"nodeName": null}}));

@@ -53,7 +53,7 @@ fn gang_vol_3_vol_7_the_pod_group_comes_before_the_workers_and_is_never_written_
     let group = world.object(Kind::VolcanoPodGroup, GROUP).expect("a group");
     assert_eq!(group["apiVersion"], "scheduling.volcano.sh/v1beta1");
     assert_eq!(group["metadata"]["ownerReferences"], of_leader(&world));
-    assert_eq!(group["spec"], json!({"minMember": 3}));
+    assert_eq!(group["spec"], json!({"minMember": 3, "minResources": {}}));
     let workers = world.object(Kind::StatefulSet, "x-0").expect("workers");
     let annotations = &workers["spec"]["template"]["metadata"]["annotations"];
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
@@ -177,7 +177,8 @@ fn gang_vol_3_without_the_crd_a_group_gets_no_workers() {
 fn gang_vol_4_an_exclusive_leader_that_is_placed_first_is_waited_for_alone() {
     let mut world = with(json!({}));
     let exclusive = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
-    world.edit(Kind::LeaderWorkerSet, "x", exclusive);
+    world.edit(Kind::LeaderWorkerSet, "x", exclusive.clone());
+    world.edit_pod("x-0", exclusive);
     world.run("x-0");
     let group = world.object(Kind::VolcanoPodGroup, GROUP).expect("a group");
     assert_eq!(group["spec"]["minMember"], 1);

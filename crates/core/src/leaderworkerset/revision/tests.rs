@@ -27,7 +27,7 @@ fn ours(key: &str, number: i64, spec: &LeaderWorkerSetSpec) -> Arc<Revision> {
 
 /// With leaders that are made of the live spec.
 fn current(live: &Lws, revisions: &[Arc<Revision>], named: Option<&str>) -> Current {
-    super::current(live, revisions, named, || true)
+    super::current(live, revisions, named, None, || true)
 }
 
 impl Current {
@@ -211,7 +211,7 @@ fn ord_33_missing_revision_is_made_under_the_key_that_is_there() {
 #[test]
 fn ord_33_36_leaders_of_another_template_are_rolled_when_their_revision_is_not_seen() {
     let live = lws(demo());
-    let of = |key| super::current(&live, &[], Some(key), || false);
+    let of = |key| super::current(&live, &[], Some(key), None, || false);
     let changed = of("unseen");
     assert_eq!(
         (changed.key.clone(), changed.template_changed),
@@ -315,4 +315,42 @@ fn ord_32_numbers_do_not_overflow() {
     let live = lws(demo());
     let current = current(&live, &[ours("x", i64::MAX, &live.spec)], None);
     assert_eq!(current.created().map(|new| new.number), Some(i64::MAX));
+}
+
+#[test]
+fn revision_without_recorded_placement_is_compared_by_its_leaders() {
+    let key = annotation::EXCLUSIVE_TOPOLOGY;
+    // The annotation in the user's pod template, on the running leaders, and on the set.
+    for (own, running, desired, rolls) in [
+        ("", "rack", "rack", false),
+        ("", "", "", false),
+        ("rack", "rack", "", false),
+        ("rack", "rack", "rack", false),
+        ("", "rack", "zone", true),
+        ("", "rack", "", true),
+        ("", "", "rack", true),
+    ] {
+        let spec = json!({"leaderWorkerTemplate": {"leaderTemplate": {"metadata": {"annotations": {key: own}}}}});
+        let old = [ours("old", 1, &changed(json!({"spec": spec})).spec)];
+        let live = changed(json!({"metadata": {"annotations": {key: desired}}, "spec": spec}));
+        let leader = Pairs::all(Some(&[(key.to_owned(), running.to_owned())].into()));
+        let found = super::current(&live, &old, Some("old"), Some(&leader), || true);
+        assert_eq!(found.template_changed, rolls, "{own}/{running}/{desired}");
+    }
+}
+
+#[test]
+fn placement_field_and_annotation_give_the_same_revision() {
+    let field = |policy: Value| changed(json!({"spec": {"placementPolicy": policy}}));
+    let on = |key: &str| field(json!({"type": "ExclusiveTopology", "topology": key}));
+    let annotated =
+        changed(json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}}));
+    assert_eq!(hash_of(&on("rack")), hash_of(&annotated));
+    assert_ne!(hash_of(&on("zone")), hash_of(&annotated));
+    assert_eq!(
+        hash_of(&field(json!({"type": "None"}))),
+        hash_of(&changed(json!({})))
+    );
+    let old = restore(&on("zone"), &ours("old", 1, &annotated.spec)).unwrap();
+    assert_eq!(old.group_topology(), Some("rack"));
 }

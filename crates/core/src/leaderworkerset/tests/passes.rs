@@ -251,19 +251,21 @@ fn with_new_metadata(metadata: Value) -> Snapshot {
 }
 
 #[test]
-fn ord_65_pod_ex_9_a_changed_topology_changes_the_template_without_a_rollout() {
+fn changed_topology_starts_a_rollout() {
     let topology = "leaderworkerset.sigs.k8s.io/exclusive-topology";
     let snapshot = with_new_metadata(json!({"annotations": {topology: "rack"}}));
     let pass = pass(&snapshot);
-    assert_eq!(pass.writes(), ["apply StatefulSet leader_set_differs"]);
+    assert_eq!(
+        pass.body("ControllerRevision")["data"]["spec"]["placementPolicy"]["topology"],
+        "rack"
+    );
     let template = pass.body("StatefulSet")["spec"]["template"]["metadata"].clone();
     assert_eq!(template["annotations"][topology], "rack");
     assert_eq!(
         template["labels"]["leaderworkerset.sigs.k8s.io/template-revision-hash"],
         key_of(&snapshot.lws).as_str()
     );
-    assert_eq!(pass.parameters(), (0, 2));
-    assert!(pass.follow_up().is_empty(), "the conditions stay");
+    assert_eq!(pass.parameters(), (2, 2));
 }
 
 #[test]

@@ -28,7 +28,7 @@ pub(super) fn check(subject: &Subject<'_>, level: Option<Level>, findings: &mut 
             "must name a template",
         ));
     }
-    if template.is_present() && !has_controller(subject) {
+    if template.is_present() && controller_uid(subject).is_none() {
         findings.push(finding(
             GROUP_TEMPLATE_NAME,
             Fault::Forbidden,
@@ -61,9 +61,29 @@ pub(super) fn check_update(new: &Subject<'_>, old: &Subject<'_>, findings: &mut 
     }
 }
 
-fn has_controller(subject: &Subject<'_>) -> bool {
+/// Denies replacing the controller whose Workload the set uses. Removing the reference stays
+/// allowed, because the garbage collector must do so to finish an orphaning deletion.
+pub(in crate::admission) fn check_owner(
+    new: &Subject<'_>,
+    old: &Subject<'_>,
+    findings: &mut Findings,
+) {
+    let is_delegated =
+        old.spec.at("scheduling").is_present() && old.annotation(GROUP_TEMPLATE_NAME).is_present();
+    let owners = controller_uid(new).zip(controller_uid(old));
+    if is_delegated && owners.is_some_and(|(new, old)| new != old) {
+        findings.push(Finding {
+            path: "metadata.ownerReferences".to_owned(),
+            fault: Fault::Forbidden,
+            detail: "the controller cannot change while scheduling is delegated to it".to_owned(),
+        });
+    }
+}
+
+fn controller_uid<'a>(subject: &Subject<'a>) -> Option<&'a str> {
     let mut owners = subject.metadata.at("ownerReferences").items();
-    owners.any(|owner| *owner.at("controller").value() == Value::Bool(true))
+    let controller = owners.find(|owner| *owner.at("controller").value() == Value::Bool(true))?;
+    Some(controller.at("uid").text())
 }
 
 fn finding(key: &str, fault: Fault, detail: &str) -> Finding {

@@ -13,6 +13,7 @@ use crate::admission::environment::{Environment, SchedulerProvider};
 use crate::admission::findings::Findings;
 use crate::gang::Level;
 use blocks::Block;
+pub(super) use delegation::check_owner;
 use level::active_level;
 
 const ONE_LEVEL: &str = "requires exactly one active scheduling level";
@@ -163,10 +164,11 @@ fn check_level(subject: &Subject<'_>, level: Level, blocks: &[Block<'_>], findin
     let exclusive = !subject
         .annotation(annotation::EXCLUSIVE_TOPOLOGY)
         .text()
-        .is_empty();
+        .is_empty()
+        || super::exclusive_key(subject.spec.at("placementPolicy")).is_some();
     if exclusive && (is_gang || blocks.iter().any(Block::has_topology)) {
         let detail = format!(
-            "cannot be combined with the annotation {}",
+            "cannot be combined with exclusive placement by spec.placementPolicy or the annotation {}",
             annotation::EXCLUSIVE_TOPOLOGY
         );
         findings.push(scheduling().forbidden(detail));

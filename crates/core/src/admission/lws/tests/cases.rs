@@ -132,9 +132,14 @@ fn c05_long_names() {
     };
     let fits = named("n".repeat(50));
     assert!(fits.is_empty() && fits.warnings().is_empty());
-    let warned = named("n".repeat(60));
+    let warned = named("n".repeat(52));
     assert!(warned.is_empty() && warned.warnings().len() == 1);
-    for name in ["n".repeat(64), "1demo".to_owned(), "de.mo".to_owned()] {
+    for name in [
+        "n".repeat(53),
+        "n".repeat(64),
+        "1demo".to_owned(),
+        "de.mo".to_owned(),
+    ] {
         assert!(
             named(name.clone())
                 .to_string()

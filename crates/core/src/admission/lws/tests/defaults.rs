@@ -54,7 +54,18 @@ fn adm_d_1_to_d_10_each_default() {
             "/groupReplacementPolicy",
             json!("PostTermination"),
         ),
-        ("D-6", json!({}), "/podTerminationPolicy", json!("Default")),
+        (
+            "D-6",
+            json!({}),
+            "/podTerminationPolicy",
+            json!("Sequential"),
+        ),
+        (
+            "old spelling",
+            json!({"podTerminationPolicy": "Default"}),
+            "/podTerminationPolicy",
+            json!("Sequential"),
+        ),
         (
             "D-6 keeps",
             json!({"podTerminationPolicy": "Parallel"}),

@@ -4,6 +4,7 @@ mod cases;
 mod claims;
 mod defaults;
 mod metadata;
+mod pods;
 mod robust;
 mod scheduling;
 mod spec;

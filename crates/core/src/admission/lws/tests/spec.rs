@@ -186,13 +186,13 @@ fn adm_v_12_v_13_restarts() {
         ),
         (
             with_backoff(json!({"baseSeconds": 10, "capSeconds": -1})),
-            vec![&cap, &base],
+            vec![&cap, &cap],
         ),
         (
             with_backoff(json!({"baseSeconds": 600, "capSeconds": 300})),
             vec![&base],
         ),
-        (with_backoff(json!({"capSeconds": 5})), vec![&base]),
+        (with_backoff(json!({"capSeconds": 5})), vec![&cap]),
         (with_backoff(json!({"baseSeconds": 600})), vec![&base]),
         (with_backoff(json!({"baseSeconds": 20})), vec![]),
         (with_backoff(json!({"capSeconds": 60})), vec![]),
@@ -228,7 +228,7 @@ fn adm_v_12_v_13_texts() {
         ),
         (
             json!({"restartBackoff": {"capSeconds": 5}}),
-            "10: baseSeconds must not be greater than capSeconds".to_owned(),
+            "5: baseSeconds must not be greater than capSeconds".to_owned(),
         ),
     ] {
         let found = text(members.clone());

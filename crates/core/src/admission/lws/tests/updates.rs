@@ -52,8 +52,6 @@ fn adm_u_7_mutable_members() {
             network("Shared"),
         ),
         ("U-5 empty", identity(""), identity("Ordinal")),
-        ("U-7", policy("Default"), policy("Parallel")),
-        ("U-7 back", policy("Parallel"), policy("Default")),
         (
             "U-7 empty",
             no_termination_policy,
@@ -235,4 +233,45 @@ fn kue_usr_3_chk_3_the_stored_spec_can_be_applied_again() {
 fn kue_usr_4_a_subgroup_may_be_the_whole_group() {
     assert!(update(&subgroups(4, 4), &with_image(subgroups(4, 4), "other")).is_empty());
     assert!(validate(&subgroups(4, 4), None, &Environment::default()).is_empty());
+}
+
+#[test]
+fn termination_policy_is_immutable() {
+    let stored = |policy: &str| {
+        let mut object = spec(json!({}));
+        object["spec"]["podTerminationPolicy"] = policy.into();
+        object
+    };
+    for (old, new, is_denied) in [
+        ("Sequential", "Parallel", true),
+        ("Parallel", "Sequential", true),
+        ("", "Parallel", true),
+        ("Default", "Sequential", false),
+        ("Future", "Future", false),
+        ("Future", "Sequential", false),
+    ] {
+        let expected = is_denied.then_some("spec.podTerminationPolicy: Invalid value");
+        assert_eq!(
+            update(&stored(old), &with_image(stored(new), "other")),
+            expected.as_slice(),
+            "{old} to {new}"
+        );
+    }
+}
+
+#[test]
+fn controller_of_a_delegated_set_can_be_removed_but_not_replaced() {
+    let owned_by = |uid: Option<&str>| {
+        let owners = uid.map(|uid| json!([{"apiVersion": "v1", "kind": "K", "name": "n", "uid": uid, "controller": true}]));
+        let annotations = json!({"scheduling.k8s.io/group-template-name": "t"});
+        lws(
+            json!({"metadata": {"ownerReferences": owners, "annotations": annotations}, "spec": {"scheduling": {}}}),
+        )
+    };
+    let old = owned_by(Some("a"));
+    assert_eq!(
+        update(&old, &owned_by(Some("b"))),
+        ["metadata.ownerReferences: Forbidden"]
+    );
+    assert!(update(&old, &owned_by(None)).is_empty());
 }

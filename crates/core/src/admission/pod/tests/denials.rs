@@ -21,7 +21,6 @@ fn without_label(pod: Pod, key: &str) -> Pod {
 fn adm_pw_4_denials() {
     let leader = || Pod::leader("demo-0", 4);
     let worker = || Pod::worker("demo-0-1", 4);
-    let excluded = with_tpus(leader()).annotation("subgroup-policy-type", "LeaderExcluded");
     for (pod, told) in [
         (
             leader().without_annotation("size"),
@@ -45,7 +44,6 @@ fn adm_pw_4_denials() {
             with_tpus(leader()).annotation("subgroup-size", "two"),
             "leaderworkerset.sigs.k8s.io/subgroup-size",
         ),
-        (excluded, "leaderworkerset.sigs.k8s.io/subgroup-index"),
         (
             with_tpus(worker()).label("subgroup-index", "x"),
             "leaderworkerset.sigs.k8s.io/subgroup-index",

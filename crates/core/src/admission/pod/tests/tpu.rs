@@ -336,16 +336,29 @@ fn pod_tpu_10_only_the_first_container_and_its_own_port() {
 }
 
 #[test]
-fn pod_tpu_12_excluded_leader_is_denied() {
-    let pod = tpu(Pod::leader("demo-0", 5)).annotation("subgroup-size", "2");
-    let denied = pod
-        .annotation("subgroup-policy-type", "LeaderExcluded")
-        .admit()
-        .unwrap_err();
-    assert!(
-        matches!(denied, Denial::Missing { kind: "label", .. }),
-        "{denied}"
+fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
+    let admit = |pod: Pod| {
+        tpu(pod)
+            .annotation("subgroup-size", "2")
+            .annotation("subgroup-policy-type", "LeaderExcluded")
+            .annotation("leader-requests-tpus", "true")
+            .admit()
+            .unwrap()
+    };
+    let leader = admit(Pod::leader("demo-0", 3));
+    assert_eq!(
+        ALL.map(|name| leader.variable("containers/0", name)),
+        ["-"; 5]
     );
+    for (name, id) in [("demo-0-1", "0"), ("demo-0-2", "1")] {
+        assert_slice(
+            &admit(Pod::worker(name, 3)),
+            &hosts("demo-0", "demo", 1..=2),
+            id,
+            "demo-0",
+            "8476",
+        );
+    }
 }
 
 #[test]

@@ -163,3 +163,28 @@ fn pod_env_5_nothing_else_is_injected() {
         ["LWS_LEADER_ADDRESS", "LWS_GROUP_SIZE", "LWS_WORKER_INDEX"]
     );
 }
+
+#[test]
+fn disaggregated_set_variables_come_from_the_labels() {
+    let env = json!([{"name": "A", "value": "1"}, {"name": "DISAGGREGATEDSET_ROLE", "value": "x"}]);
+    let containers = json!([{"name": "c", "env": env}]);
+    let pod = Pod::worker("demo-0-1", 2)
+        .label("disaggregatedset.x-k8s.io/name", "pd")
+        .label("disaggregatedset.x-k8s.io/role", "decode")
+        .label("disaggregatedset.x-k8s.io/revision", "r")
+        .with("/spec/initContainers", containers.clone())
+        .containers(containers)
+        .admit()
+        .unwrap();
+    for container in ["containers/0", "initContainers/0"] {
+        assert_eq!(
+            pod.env(container)[3..],
+            [
+                "DISAGGREGATEDSET_NAME=pd",
+                "DISAGGREGATEDSET_ROLE=decode",
+                "DISAGGREGATEDSET_REVISION=r",
+                "A=1"
+            ]
+        );
+    }
+}

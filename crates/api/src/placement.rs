@@ -1,0 +1,126 @@
+//! `spec.placementPolicy` of a LeaderWorkerSet, which is newer than upstream v1.0.0.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::crd::{rules, undescribed};
+use crate::leaderworkerset::{LeaderWorkerSetSpec, empty_as_absent};
+use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
+
+/// Exclusive placement of groups and subgroups.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(extend("x-kubernetes-validations" = rules::placement()))]
+pub struct GroupPlacement {
+    /// ExclusiveTopology: each group gets its own topology domain. None: the exclusive-topology
+    /// annotation applies, if present.
+    #[serde(
+        rename = "type",
+        deserialize_with = "empty_as_absent",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(extend("default" = "None"))]
+    pub type_: Option<GroupPlacementType>,
+    /// Node label whose values are the topology domains. Required with ExclusiveTopology, and must
+    /// be empty with None.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topology: Option<String>,
+    /// Exclusive placement of subgroups. Requires leaderWorkerTemplate.subGroupPolicy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sub_group: Option<SubGroupPlacement>,
+}
+
+/// Exclusive placement of subgroups.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(extend("x-kubernetes-validations" = rules::placement()))]
+pub struct SubGroupPlacement {
+    /// ExclusiveTopology: each subgroup gets its own topology domain. None: the
+    /// subgroup-exclusive-topology annotation applies, if present.
+    #[serde(
+        rename = "type",
+        deserialize_with = "empty_as_absent",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(extend("default" = "None"))]
+    pub type_: Option<GroupPlacementType>,
+    /// Node label whose values are the topology domains. Required with ExclusiveTopology, and must
+    /// be empty with None.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topology: Option<String>,
+}
+
+/// Placement of one level: groups or subgroups.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[schemars(transform = undescribed)]
+pub enum GroupPlacementType {
+    /// No constraint.
+    None,
+    /// One group or subgroup per topology domain.
+    ExclusiveTopology,
+}
+
+impl GroupPlacement {
+    /// Returns the canonical policy for two topology keys, or `None` if neither level has one.
+    pub fn exclusive(group: Option<&str>, subgroup: Option<&str>) -> Option<Self> {
+        let [group, subgroup] = [group, subgroup].map(|key| key.filter(|key| !key.is_empty()));
+        group.or(subgroup)?;
+        Some(Self {
+            type_: Some(match group {
+                Some(_) => GroupPlacementType::ExclusiveTopology,
+                None => GroupPlacementType::None,
+            }),
+            topology: group.map(str::to_owned),
+            sub_group: subgroup.map(|key| SubGroupPlacement {
+                type_: Some(GroupPlacementType::ExclusiveTopology),
+                topology: Some(key.to_owned()),
+            }),
+        })
+    }
+
+    /// Returns the topology key if groups are placed exclusively.
+    pub fn group_topology(&self) -> Option<&str> {
+        exclusive_key(self.type_, self.topology.as_deref())
+    }
+
+    /// Returns the topology key if subgroups are placed exclusively.
+    pub fn subgroup_topology(&self) -> Option<&str> {
+        let level = self.sub_group.as_ref()?;
+        exclusive_key(level.type_, level.topology.as_deref())
+    }
+}
+
+fn exclusive_key(type_: Option<GroupPlacementType>, key: Option<&str>) -> Option<&str> {
+    key.filter(|_| type_ == Some(GroupPlacementType::ExclusiveTopology))
+}
+
+impl LeaderWorkerSetSpec {
+    /// Returns the topology key if groups are placed exclusively.
+    pub fn group_topology(&self) -> Option<&str> {
+        self.placement_policy.as_ref()?.group_topology()
+    }
+
+    /// Returns the topology key if subgroups are placed exclusively.
+    pub fn subgroup_topology(&self) -> Option<&str> {
+        self.placement_policy.as_ref()?.subgroup_topology()
+    }
+
+    /// Replaces `placement_policy` with the canonical form of the effective placement. A level
+    /// that the field does not make exclusive falls back to its annotation on the set.
+    pub fn with_effective_placement(
+        mut self,
+        annotations: Option<&BTreeMap<String, String>>,
+    ) -> Self {
+        let annotation = |key: &str| annotations?.get(key).map(String::as_str);
+        let has_subgroups = self.leader_worker_template.sub_group_policy.is_some();
+        self.placement_policy = GroupPlacement::exclusive(
+            self.group_topology().or(annotation(EXCLUSIVE_TOPOLOGY)),
+            self.subgroup_topology()
+                .or(annotation(SUBGROUP_EXCLUSIVE_TOPOLOGY))
+                .filter(|_| has_subgroups),
+        );
+        self
+    }
+}

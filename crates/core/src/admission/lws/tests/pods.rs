@@ -1,0 +1,97 @@
+//! Exclusive placement, and templates that never yield a group.
+
+use lws_api::names::annotation::{self, EXCLUSIVE_TOPOLOGY};
+use serde_json::{Value, json};
+
+use super::{create, create_complete, lws, native, spec, template, update, validate};
+
+fn exclusive(key: &str) -> Value {
+    json!({"type": "ExclusiveTopology", "topology": key})
+}
+
+#[test]
+fn placement_keys_must_be_valid_and_consistent() {
+    let subgroup = |key| json!({"subGroup": exclusive(key)});
+    let of_annotation = format!("metadata.annotations[{EXCLUSIVE_TOPOLOGY}]");
+    for (policy, annotated, denied) in [
+        (exclusive("rack"), "", None),
+        (exclusive("rack"), "rack", None),
+        (json!({"type": "None"}), "rack", None),
+        (subgroup("host"), "rack", None),
+        (exclusive("a b"), "", Some("spec.placementPolicy.topology")),
+        (
+            exclusive("rack"),
+            "zone",
+            Some("spec.placementPolicy.topology"),
+        ),
+        (
+            subgroup("rack"),
+            "rack",
+            Some("spec.placementPolicy.subGroup.topology"),
+        ),
+        (Value::Null, "a b", Some(of_annotation.as_str())),
+    ] {
+        let set = lws(json!({
+            "metadata": {"annotations": {EXCLUSIVE_TOPOLOGY: annotated}},
+            "spec": {"placementPolicy": policy, "leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 1}}},
+        }));
+        let expected = denied.map(|path| format!("{path}: Invalid value"));
+        assert_eq!(create(&set), expected.as_slice(), "{policy} {annotated}");
+        let warnings = validate(&set, None, &native()).warnings().len();
+        assert_eq!(warnings, usize::from(!annotated.is_empty()));
+    }
+    assert_eq!(
+        create(&spec(json!({"placementPolicy": subgroup("host")}))),
+        ["spec.placementPolicy.subGroup.type: Invalid value"]
+    );
+}
+
+#[test]
+fn placement_field_conflicts_with_gangs_and_kueue_topology() {
+    let gang = json!({"replica": {"schedulingPolicy": {"gang": {}}}});
+    let set = spec(json!({"placementPolicy": exclusive("rack"), "scheduling": gang}));
+    assert_eq!(
+        create_complete(&set, &native()),
+        ["spec.scheduling: Forbidden"]
+    );
+    let key = "kueue.x-k8s.io/podset-required-topology";
+    let mut set = template(json!({"workerTemplate": {"metadata": {"annotations": {key: "rack"}}}}));
+    set["spec"]["placementPolicy"] = exclusive("rack");
+    assert!(validate(&set, None, &native()).warnings()[0].contains(key));
+}
+
+#[test]
+fn templates_that_yield_no_group_are_denied_but_stored_ones_scale() {
+    let annotated = |key: &'static str, value: &str| {
+        (
+            "Ordinal",
+            json!({"metadata": {"annotations": {key: value}}}),
+            key,
+        )
+    };
+    for (identity, pod, path) in [
+        (
+            "Hash",
+            json!({"spec": {"hostname": "h"}}),
+            "spec.groupIdentity",
+        ),
+        ("Hash", json!({"spec": {"nodeName": "n"}}), "spec.nodeName"),
+        annotated(annotation::LEADER_NAME, "x"),
+        annotated(annotation::GROUP_IDENTITY, "Hash"),
+        annotated(annotation::SUBGROUP_SIZE, "0"),
+        annotated(annotation::WORKLOAD_AWARE_SCHEDULING, "replica"),
+        annotated(EXCLUSIVE_TOPOLOGY, "a b"),
+    ] {
+        for name in ["leaderTemplate", "workerTemplate"] {
+            let set = spec(json!({"groupIdentity": identity, "leaderWorkerTemplate": {name: pod}}));
+            let found = create(&set);
+            assert!(
+                found.len() == 1 && found[0].contains(path),
+                "{path}: {found:?}"
+            );
+            let mut scaled = set.clone();
+            scaled["spec"]["replicas"] = 0.into();
+            assert!(update(&set, &scaled).is_empty(), "{path}");
+        }
+    }
+}
