@@ -7,23 +7,30 @@ use std::borrow::Cow;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
 use kube::core::error_boundary::InvalidObject;
+use kube::core::object::HasSpec;
+use lws_core::unsupported::Unsupported;
 use serde::de::{DeserializeOwned, Error as _};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// An object, or what is wrong with it.
+/// An object or its decoding error, and the parts of its spec that decoding dropped.
 #[derive(Clone, Debug)]
-pub struct Guarded<K>(pub Result<K, InvalidObject>);
+pub struct Guarded<K>(pub Result<K, InvalidObject>, pub Unsupported);
 
-impl<'de, K: DeserializeOwned> Deserialize<'de> for Guarded<K> {
+impl<'de, K: DeserializeOwned + HasSpec<Spec: Serialize>> Deserialize<'de> for Guarded<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
         struct Object {
             metadata: ObjectMeta,
         }
+        #[derive(Deserialize)]
+        struct Stored {
+            spec: Value,
+        }
         let text = Box::<RawValue>::deserialize(deserializer)?;
         let text = text.get();
-        let read = match serde_json::from_str(text) {
+        let read = match serde_json::from_str::<K>(text) {
             Ok(object) => Ok(object),
             Err(error) => {
                 let Object { metadata } = serde_json::from_str(text).map_err(D::Error::custom)?;
@@ -31,7 +38,11 @@ impl<'de, K: DeserializeOwned> Deserialize<'de> for Guarded<K> {
                 Err(InvalidObject { error, metadata })
             }
         };
-        Ok(Self(read))
+        let unsupported = match (&read, serde_json::from_str(text)) {
+            (Ok(object), Ok(Stored { spec })) => Unsupported::find(&spec, object.spec()),
+            _ => Unsupported::default(),
+        };
+        Ok(Self(read, unsupported))
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use k8s_openapi::api::{apps::v1 as apps, core::v1 as core, scheduling::v1beta1 as scheduling};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PartialObjectMeta;
+use kube::core::error_boundary::InvalidObject;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource};
 use lws_api::disaggregatedset::DisaggregatedSet;
@@ -225,21 +226,36 @@ pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<
     watches.add(
         Kind::LeaderWorkerSet,
         all(),
-        readable::<LeaderWorkerSet, _>,
+        |Guarded::<LeaderWorkerSet>(object, unsupported)| {
+            Ok(Lws {
+                unsupported,
+                ..readable(object)?
+            })
+        },
         Lws::key,
         Cache::apply_sets,
     );
     watches.add(
         Kind::DisaggregatedSet,
         all(),
-        readable::<DisaggregatedSet, _>,
+        |Guarded::<DisaggregatedSet>(object, unsupported)| {
+            Ok(Ds {
+                unsupported,
+                ..readable(object)?
+            })
+        },
         Ds::key,
         Cache::apply_disaggregated_sets,
     );
     watches.add(
         Kind::RoleScaler,
         all(),
-        readable::<DisaggregatedSetRoleScaler, _>,
+        |Guarded::<DisaggregatedSetRoleScaler>(object, unsupported)| {
+            Ok(RoleScaler {
+                unsupported,
+                ..readable(object)?
+            })
+        },
         RoleScaler::key,
         Cache::apply_scalers,
     );
@@ -385,8 +401,8 @@ fn give_up(kind: Watched, object: &Unreadable, store: &Store, notices: &Notices)
 }
 
 /// KRS-22: the API server's schema lets numbers through that the types cannot hold.
-fn readable<K, T: From<K>>(object: Guarded<K>) -> Result<T, Unreadable> {
-    object.0.map(T::from).map_err(|invalid| Unreadable {
+fn readable<K, T: From<K>>(object: Result<K, InvalidObject>) -> Result<T, Unreadable> {
+    object.map(T::from).map_err(|invalid| Unreadable {
         key: ObjectKey::new(
             invalid.metadata.namespace.as_deref().unwrap_or_default(),
             invalid.metadata.name.as_deref().unwrap_or_default(),

@@ -22,9 +22,9 @@ impl Bench {
                 text = text.replace(old, new);
             }
             let object: Value = serde_json::from_str(&text)?;
-            let uid = object["metadata"]["uid"].as_str();
-            let uid = uid.context("a recorded object has a UID")?.to_owned();
-            uids.insert(uid, self.restore_one(object).await?);
+            let recorded = object["metadata"]["uid"].as_str().map(str::to_owned);
+            let created = self.restore_one(object).await?;
+            uids.extend(recorded.map(|recorded| (recorded, created)));
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ mod real_node;
 mod releases;
 mod restart;
 mod rights;
+mod stored_objects;
 mod takeover;
 mod unlabelled;
 mod volcano;

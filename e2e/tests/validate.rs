@@ -27,6 +27,8 @@ replcas 1 | null
 startupPolicy LeaderReady | leaderReady | ''
 groupIdentity Hash | Ordinal | Random
 groupReplacementPolicy Immediate | PostTermination
+podTerminationPolicy Sequential | Parallel | Default
+placementPolicy {} | {topology: a} | {type: ExclusiveTopology} | {type: ExclusiveTopology, topology: a} | {type: ExclusiveTopology, topology: a b}
 networkConfig {} | {subdomainPolicy: UniquePerReplica} | {subdomainPolicy: None}
 rolloutStrategy {} | {type: Recreate} | {type: ''}
 rolloutStrategy.rollingUpdateConfiguration {maxSurge: 50%} | {maxSurge: half} | {maxSurge: 1.5} | {maxUnavailable: 0} | {maxUnavailable: 101%} | {partition: 1} | {partition: -1}

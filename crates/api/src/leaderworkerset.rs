@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::CustomResource;
 use schemars::JsonSchema;
+use serde::de::value::StrDeserializer;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::crd::{conditions, undescribed};
@@ -493,7 +494,8 @@ pub struct LeaderWorkerSetStatus {
     pub observed_generation: i64,
 }
 
-/// Reads an enum in which an empty text means absent.
+/// Reads an enum whose empty or unknown value counts as absent, so that an object stored under a
+/// newer CRD can still be decoded.
 pub(crate) fn empty_as_absent<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     D: Deserializer<'de>,
@@ -501,7 +503,7 @@ where
 {
     match Option::<String>::deserialize(deserializer)?.as_deref() {
         None | Some("") => Ok(None),
-        Some(text) => T::deserialize(serde::de::value::StrDeserializer::new(text)).map(Some),
+        Some(text) => Ok(T::deserialize(StrDeserializer::<D::Error>::new(text)).ok()),
     }
 }
 

@@ -27,4 +27,5 @@ mod quantity;
 pub mod queue;
 pub mod restart_counts;
 pub mod run;
+pub mod unsupported;
 mod version;

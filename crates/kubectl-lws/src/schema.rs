@@ -17,7 +17,7 @@ use crate::cluster::Kind;
 
 static CRDS: LazyLock<serde_json::Result<Vec<PublishedCrd>>> = LazyLock::new(crd::all);
 
-fn schema_of(kind: Kind) -> Result<&'static Value> {
+fn schema_of(kind: impl std::fmt::Display) -> Result<&'static Value> {
     let name = Value::from(kind.to_string());
     let crds = CRDS.as_ref().context("the schemas cannot be read")?;
     crds.iter()
@@ -37,6 +37,27 @@ pub fn refusal(kind: Kind, object: &Value) -> Result<Option<String>> {
     let mut faults = Faults::default();
     faults.object("", schema_of(kind)?, &defaulted(kind, object)?);
     Ok(faults.words())
+}
+
+/// Returns what the CRD of `kind` would drop from a stored spec, and what it would reject.
+pub fn incompatibilities(kind: &str, spec: &Value) -> Result<Vec<String>> {
+    let schema = schema_of(kind)?;
+    let mut object = json!({"spec": spec});
+    apply_defaults(schema, &mut object);
+    let mut faults = Faults::default();
+    faults.object("", schema, &object);
+    if faults.refused.is_empty() {
+        rules::check("", schema, &object, None, &mut faults.refused)?;
+    }
+    let dropped = faults
+        .unknown
+        .iter()
+        .map(|path| format!("would drop {path}"));
+    let rejected = faults
+        .refused
+        .iter()
+        .map(|fault| format!("would reject {fault}"));
+    Ok(dropped.chain(rejected).collect())
 }
 
 /// Returns the CEL rules that a defaulted object violates; with `old`, as an update.

@@ -66,9 +66,13 @@ fn lws_empty_text_in_an_enum_reads_as_absent() {
         spec(json!({"groupIdentity": "", "startupPolicy": "", "rolloutStrategy": {"type": ""}}));
     assert_eq!((spec.group_identity, spec.startup_policy), (None, None));
     assert_eq!(spec.rollout_strategy.unwrap().type_, None);
-    assert!(
-        serde_json::from_value::<LeaderWorkerSetSpec>(json!({"groupIdentity": "Numbered"}))
-            .is_err()
+}
+
+#[test]
+fn unknown_enum_value_reads_as_absent() {
+    assert_eq!(
+        spec(json!({"groupIdentity": "Numbered"})).group_identity,
+        None
     );
 }
 

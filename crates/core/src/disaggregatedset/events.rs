@@ -5,8 +5,20 @@ use lws_api::names::{ds_annotation, ds_label};
 use super::children::Child;
 use super::targets::LeafKey;
 use crate::intent::{Kind, Target};
-use crate::model::Ds;
+use crate::model::{Ds, RoleScaler};
 use crate::notice::{Action, Notice, Reference};
+
+impl From<&RoleScaler> for Reference {
+    fn from(scaler: &RoleScaler) -> Self {
+        Self {
+            target: Target {
+                kind: Kind::RoleScaler,
+                key: scaler.key().clone(),
+            },
+            uid: scaler.meta.uid.clone(),
+        }
+    }
+}
 
 impl From<&Ds> for Reference {
     fn from(set: &Ds) -> Self {

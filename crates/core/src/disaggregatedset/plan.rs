@@ -94,6 +94,9 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         // REC-6.
         None => pass.plan.wake_after = Some(UNFINISHED_WAIT),
     }
+    if is_paused(snapshot) {
+        pass.plan = Plan::default();
+    }
     SetPlan {
         plan: pass.plan,
         blocked: pass.blocked,
@@ -105,6 +108,22 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         }),
         left_alone: pass.left_alone,
     }
+}
+
+/// Returns whether only the status may be written, because an unknown value would otherwise be
+/// replaced by its default in a replica count or in a new child.
+fn is_paused(snapshot: &Snapshot) -> bool {
+    let set = &snapshot.set;
+    let has_children = |slice| {
+        set.spec.roles.iter().all(|role| {
+            let mut children = snapshot.children.in_slice(slice);
+            children.any(|child| {
+                child.role() == role.name && child.revision() == snapshot.target.revision
+            })
+        })
+    };
+    set.unsupported.blocks_scaling()
+        || (set.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children))
 }
 
 struct Pass<'a> {
@@ -227,6 +246,9 @@ impl<'a> Pass<'a> {
 
     /// SCL-3 … SCL-6. Whether the targets may be read from the scalers: one that is only just made is looked at first.
     fn reconcile_scalers(&mut self, scalers: &Scalers) -> bool {
+        if is_paused(self.snapshot) {
+            return true;
+        }
         for scaler in scalers.obsolete() {
             let step = self.remove_scaler(scaler);
             self.push(step);

@@ -63,7 +63,13 @@ fn write_scalers<'a>(
     now: Timestamp,
 ) -> impl Iterator<Item = Step> + 'a {
     basis.scalers.usable().filter_map(move |(leaf, scaler)| {
-        let status = status::of_scaler(snapshot, leaf, scaler, now);
+        let mut status = status::of_scaler(snapshot, leaf, scaler, now);
+        let event = scaler.unsupported.report(
+            &**scaler,
+            scaler.meta.generation,
+            &mut status.conditions,
+            now,
+        );
         if status == scaler.status {
             return None;
         }
@@ -78,7 +84,9 @@ fn write_scalers<'a>(
             subresource: Subresource::Status,
             body: status::scaler_patch(&status),
         };
-        Some(Step::new(Why::StatusDiffers, intent).if_failed(IfFailed::Continue))
+        let mut step = Step::new(Why::StatusDiffers, intent).if_failed(IfFailed::Continue);
+        step.on_success.extend(event);
+        Some(step)
     })
 }
 
@@ -91,7 +99,10 @@ fn write_set(
     now: Timestamp,
 ) -> Option<Step> {
     let set = &*snapshot.set;
-    let status = status::decide(snapshot, &basis.wanted, failure, now);
+    let mut status = status::decide(snapshot, &basis.wanted, failure, now);
+    let event = set
+        .unsupported
+        .report(set, set.meta.generation, &mut status.conditions, now);
     if status == set.status {
         return None;
     }
@@ -111,5 +122,7 @@ fn write_set(
         subresource: Subresource::Status,
         body: status::patch(&status),
     };
-    Some(Step::new(Why::StatusDiffers, intent))
+    let mut step = Step::new(Why::StatusDiffers, intent);
+    step.on_success.extend(event);
+    Some(step)
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
+use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy, RestartPolicy};
 use lws_api::names::{annotation, label};
 
 use super::budget::{self, Retained};
@@ -152,7 +152,7 @@ fn group<'a>(
     lws: &'a Arc<Lws>,
     leader: &'a Arc<Pod>,
 ) -> Result<Group<'a>, PlanError> {
-    let spec = match &snapshot.revision {
+    let mut spec = match &snapshot.revision {
         Some(revision) => {
             let mut spec = restore(lws, revision).map_err(|e| error(told(&e)))?;
             spec.placement_policy = placement_of(lws, revision, Some(&leader.meta.annotations));
@@ -160,6 +160,9 @@ fn group<'a>(
         }
         None => Cow::Borrowed(&lws.spec),
     };
+    if lws.unsupported.blocks_recreation() {
+        spec.to_mut().leader_worker_template.restart_policy = Some(RestartPolicy::None);
+    }
     Ok(Group {
         snapshot,
         leader,

@@ -42,7 +42,7 @@ impl<'a> Pass<'a> {
     /// ORD-20 steps 6 and 7. `kind` is that of the leader workload.
     pub fn new(snapshot: &'a Snapshot, kind: Kind, workload: Found<'a>) -> Self {
         let lws = &*snapshot.lws;
-        Self {
+        let mut pass = Self {
             snapshot,
             lws,
             kind,
@@ -52,7 +52,32 @@ impl<'a> Pass<'a> {
                 remarks: revision::ambiguous_keys(&snapshot.revisions, &lws.meta.uid),
                 ..Plan::default()
             },
+        };
+        if lws.unsupported.blocks_rollout() {
+            pass.keep_revision();
         }
+        pass
+    }
+
+    /// Stays on the revision of the leader workload, and reports a change that is held back.
+    fn keep_revision(&mut self) {
+        let Some(workload) = self
+            .workload
+            .ours()
+            .filter(|_| self.revision.template_changed)
+        else {
+            return;
+        };
+        let key = workload.meta.label(label::REVISION);
+        if let Some(stored) = revision::by_key(&self.snapshot.revisions, &self.lws.meta.uid, key) {
+            self.revision.object = Stored::Existing(stored.clone());
+        }
+        self.revision.key = key.to_owned();
+        self.revision.template_changed = false;
+        self.is_blocked(
+            events::leaders_not_updated(self.lws, self.kind),
+            self.lws.unsupported.message(),
+        );
     }
 
     /// ORD-33, ORD-36.
@@ -127,7 +152,14 @@ impl<'a> Pass<'a> {
     }
 
     /// ORD-20 steps 11 and 12, HASH-12 step 5. `told` follows an update.
-    pub fn write_workload(&mut self, desired: Value, told: Vec<Notice>) -> Written {
+    pub fn write_workload(&mut self, mut desired: Value, told: Vec<Notice>) -> Written {
+        let is_paused = self.lws.unsupported.blocks_rollout();
+        if is_paused
+            && let Some(stored) = self.workload.ours().and_then(|workload| workload.template)
+            && let Some(template) = desired.pointer_mut("/spec/template")
+        {
+            *template = build::without_nulls(stored);
+        }
         let desired_hash = hash(&desired);
         let step = match self.workload {
             Found::Ours(workload)
@@ -138,6 +170,13 @@ impl<'a> Pass<'a> {
             Found::Ours(workload) => {
                 self.confirm(workload);
                 Some(self.apply(workload, desired, told))
+            }
+            Found::Nothing if is_paused => {
+                self.is_blocked(
+                    events::leaders_not_created(self.lws, self.kind),
+                    self.lws.unsupported.message(),
+                );
+                None
             }
             Found::Nothing => Some(self.create(desired)),
             Found::Foreign => {

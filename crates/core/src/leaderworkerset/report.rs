@@ -57,8 +57,13 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
     health::set_conditions(conditions, &state, snapshot.lws.meta.generation, now);
     let prepared = basis.prepared.as_ref();
     let fault = prepared.and_then(|of| of.tell(&snapshot.lws, outcome, conditions, now));
+    let lws = &*snapshot.lws;
+    let unsupported = lws
+        .unsupported
+        .report(lws, lws.meta.generation, conditions, now);
+    let warnings = fault.into_iter().chain(unsupported).collect();
     let is_update_done = is_clean && state.is_update_done;
-    let mut steps = Vec::from_iter(write_status(snapshot, basis, outcome, decided, fault));
+    let mut steps = Vec::from_iter(write_status(snapshot, basis, outcome, decided, warnings));
     if is_update_done {
         // A write of the status changes the version that the counts were read from; they go in the pass that it wakes.
         let counts = if steps.is_empty() {
@@ -83,7 +88,7 @@ fn write_status(
     basis: &Basis,
     outcome: &Outcome,
     decided: status::Decided,
-    fault: Option<Notice>,
+    warnings: Vec<Notice>,
 ) -> Option<Step> {
     let lws = &*snapshot.lws;
     if decided.status == lws.status {
@@ -112,7 +117,7 @@ fn write_status(
             .map(|(reason, text)| events::conditions_changed(lws, reason, text)),
     );
     step.on_success.extend(decided.warning);
-    step.on_success.extend(fault);
+    step.on_success.extend(warnings);
     step.on_success.extend(health::pod_failure_event(snapshot));
     Some(step)
 }

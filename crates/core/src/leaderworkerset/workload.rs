@@ -16,7 +16,7 @@ use crate::ownership::{Expected, Ownership, is_orphan, judge};
 pub(super) struct Workload<'a> {
     pub meta: &'a Meta,
     pub template_annotations: &'a Pairs,
-    template: Option<&'a Value>,
+    pub template: Option<&'a Value>,
     selector: Option<&'a BTreeMap<String, String>>,
     metadata_hash: u64,
     /// Fields that our POST wrote are not yet part of our apply (KRS-54).

@@ -5,6 +5,7 @@ use lws_api::names::ds_label;
 use lws_api::rolescaler::{DisaggregatedSetRoleScaler, DisaggregatedSetRoleScalerStatus};
 
 use super::{Meta, ObjectKey};
+use crate::unsupported::Unsupported;
 
 /// A DisaggregatedSet as its controller sees it.
 #[derive(Clone, Debug, PartialEq)]
@@ -15,6 +16,8 @@ pub struct Ds {
     pub spec: DisaggregatedSetSpec,
     /// Status as last written.
     pub status: DisaggregatedSetStatus,
+    /// The parts of the stored spec that decoding dropped.
+    pub unsupported: Unsupported,
 }
 
 impl Ds {
@@ -30,6 +33,7 @@ impl From<DisaggregatedSet> for Ds {
             meta: Meta::ours(&set.metadata),
             spec: set.spec,
             status: set.status.unwrap_or_default(),
+            unsupported: Unsupported::default(),
         }
     }
 }
@@ -43,6 +47,8 @@ pub struct RoleScaler {
     pub replicas: i32,
     /// Status as last written.
     pub status: DisaggregatedSetRoleScalerStatus,
+    /// The parts of the stored spec that decoding dropped.
+    pub unsupported: Unsupported,
 }
 
 impl RoleScaler {
@@ -66,6 +72,7 @@ impl From<DisaggregatedSetRoleScaler> for RoleScaler {
             meta: Meta::ours(&scaler.metadata),
             replicas: scaler.spec.replicas,
             status: scaler.status.unwrap_or_default(),
+            unsupported: Unsupported::default(),
         }
     }
 }

@@ -3,6 +3,7 @@
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorkerSetStatus};
 
 use super::{Meta, ObjectKey};
+use crate::unsupported::Unsupported;
 
 /// A LeaderWorkerSet as the controllers see it.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,6 +15,8 @@ pub struct Lws {
     pub spec: LeaderWorkerSetSpec,
     /// Status as last written.
     pub status: LeaderWorkerSetStatus,
+    /// The parts of the stored spec that decoding dropped.
+    pub unsupported: Unsupported,
 }
 
 impl Lws {
@@ -31,6 +34,7 @@ impl From<LeaderWorkerSet> for Lws {
                 .spec
                 .with_effective_placement(lws.metadata.annotations.as_ref()),
             status: lws.status.unwrap_or_default(),
+            unsupported: Unsupported::default(),
         }
     }
 }

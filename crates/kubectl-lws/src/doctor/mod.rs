@@ -5,6 +5,7 @@
 mod checks;
 mod facts;
 mod gang;
+mod stored;
 
 #[cfg(test)]
 mod tests;
@@ -39,7 +40,8 @@ pub struct Arguments {
 pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<Found> {
     let cluster = connection.connect().await?;
     let facts = facts::gather(&cluster, &arguments.system_namespace).await;
-    let checks = checks::checks(&facts);
+    let mut checks = checks::checks(&facts);
+    checks.extend(stored::checks(&cluster).await);
     let text = match output::structured(&checks, arguments.output)? {
         Some(text) => text,
         None => render(&checks, paint),

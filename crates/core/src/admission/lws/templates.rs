@@ -13,18 +13,11 @@ pub(super) fn check(subject: &Subject<'_>, findings: &mut Findings) {
     let worker = subject.field("leaderWorkerTemplate.workerTemplate");
     let leader = if own.json.is_present() { &own } else { &worker };
     if subject.is_hash() {
-        let spec = leader.member("spec");
         // All leaders would share one address and one worker StatefulSet name.
-        let hostname = spec.member("hostname");
+        let hostname = leader.member("spec").member("hostname");
         if !hostname.json.text().is_empty() {
             let detail = format!("Hash is not supported together with {}", hostname.path);
             findings.push(subject.field("groupIdentity").invalid(detail));
-        }
-        // Kubernetes rejects a pod that has both a node and a scheduling gate.
-        let node = spec.member("nodeName");
-        if !node.json.text().is_empty() {
-            findings
-                .push(node.forbidden("is not supported with groupIdentity Hash; use nodeSelector"));
         }
     }
     // A leader with this annotation is taken for a worker and gets no workers.

@@ -261,6 +261,18 @@ fn fail_31_32_row_14_policy_none() {
 }
 
 #[test]
+fn unknown_restart_policy_recreates_no_group() {
+    let mut world = World::new(policy("Future"));
+    world.group(0);
+    let mut set = (*world.snapshot("x-0").lws.unwrap()).clone();
+    set.unsupported = crate::unsupported::Unsupported::find(&policy("Future"), &set.spec);
+    set.meta.resource_version = "1000".into();
+    world.cache.apply_sets(crate::cache::Change::Applied(set));
+    world.restart("x-0-2");
+    assert_nothing(&world.run("x-0"));
+}
+
+#[test]
 fn fail_31_row_15_policy_of_the_group_s_revision() {
     let mut world = World::new(policy("None"));
     world.group(0);

@@ -75,7 +75,6 @@ fn templates_that_yield_no_group_are_denied_but_stored_ones_scale() {
             json!({"spec": {"hostname": "h"}}),
             "spec.groupIdentity",
         ),
-        ("Hash", json!({"spec": {"nodeName": "n"}}), "spec.nodeName"),
         annotated(annotation::LEADER_NAME, "x"),
         annotated(annotation::GROUP_IDENTITY, "Hash"),
         annotated(annotation::SUBGROUP_SIZE, "0"),

@@ -1,0 +1,62 @@
+//! Checks the stored objects of all namespaces against the CRDs of this version.
+
+use anyhow::Result;
+use kube::ResourceExt;
+use kube::api::{Api, ApiResource, DynamicObject, ListParams};
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::rolescaler::DisaggregatedSetRoleScaler;
+use serde_json::Value;
+
+use super::checks::{Check, Verdict};
+use crate::cluster::Cluster;
+use crate::schema;
+
+const AREA: &str = "stored objects";
+const ADVICE: &str = "change or remove these fields before you install the CRDs of this version";
+
+/// Returns one check for each incompatible field, or a single good one.
+pub async fn checks(cluster: &Cluster) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for resource in [
+        ApiResource::erase::<LeaderWorkerSet>(&()),
+        ApiResource::erase::<DisaggregatedSet>(&()),
+        ApiResource::erase::<DisaggregatedSetRoleScaler>(&()),
+    ] {
+        match check_kind(cluster, &resource).await {
+            Ok(found) => checks.extend(found),
+            Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
+        }
+    }
+    if checks.is_empty() {
+        checks.push(Check::new(
+            AREA,
+            Verdict::Good,
+            "all fields and values are supported",
+        ));
+    }
+    checks
+}
+
+async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Check>> {
+    let api = Api::<DynamicObject>::all_with(cluster.client.clone(), resource);
+    let objects = match api.list(&ListParams::default()).await {
+        // Older installations do not have all three CRDs.
+        Err(kube::Error::Api(status)) if status.code == 404 => Vec::new(),
+        listed => listed?.items,
+    };
+    let kind = &resource.kind;
+    let mut checks = Vec::new();
+    for object in objects {
+        let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
+        let spec = object.data.get("spec").unwrap_or(&Value::Null);
+        for problem in schema::incompatibilities(kind, spec)? {
+            let found = format!("{kind} {namespace}/{name}: {problem}");
+            checks.push(Check::new(AREA, Verdict::Doubtful, found));
+        }
+    }
+    if let Some(last) = checks.last_mut() {
+        last.advice = Some(ADVICE.to_owned());
+    }
+    Ok(checks)
+}
