@@ -8862,6 +8862,22 @@ spec:
                       items:
                         description: A share of the groups of a role.
                         properties:
+                          maxSurge:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: 'Groups that a rollout may add to this sub-role:
+                              a number, or a percentage of its replicas (rounded up).
+                              Defaults to the role''s maxSurge.'
+                            x-kubernetes-int-or-string: true
+                          maxUnavailable:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: 'Groups of this sub-role that may be unavailable
+                              in a rollout: a number, or a percentage of its replicas
+                              (rounded down). Defaults to the role''s maxUnavailable.'
+                            x-kubernetes-int-or-string: true
                           name:
                             description: Name of the share, unique in its role.
                             maxLength: 63
@@ -8915,13 +8931,21 @@ spec:
                 description: How a changed number of replicas meets a running rollout.
                 properties:
                   duringRollout:
-                    default: RolloutCoupled
-                    description: 'RolloutCoupled: a rollout only grows the new revision,
-                      and a smaller number waits for its end. AdvanceRollout: the
-                      newest number counts at once.'
+                    description: 'Deprecated, and not part of upstream v1.0.0: use
+                      scaleDownDuringRollout. AdvanceRollout means Immediate and takes
+                      precedence.'
                     enum:
                     - RolloutCoupled
                     - AdvanceRollout
+                    type: string
+                  scaleDownDuringRollout:
+                    default: Deferred
+                    description: 'Deferred: the new revision is scaled down after
+                      the rollout. Immediate: it is scaled down during the rollout,
+                      as far as availability allows.'
+                    enum:
+                    - Deferred
+                    - Immediate
                     type: string
                 type: object
               slices:
