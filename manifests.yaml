@@ -18269,6 +18269,7 @@ rules:
   resources:
   - pods
   verbs:
+  - create
   - delete
   - get
   - list
@@ -18801,6 +18802,29 @@ webhooks:
     - CREATE
     resources:
     - pods
+    scope: '*'
+  sideEffects: None
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: lws-system
+      path: /mutate-apps-v1-statefulset
+  failurePolicy: Ignore
+  name: mstatefulset.kb.io
+  objectSelector:
+    matchLabels:
+      leaderworkerset.sigs.k8s.io/role: leader
+  rules:
+  - apiGroups:
+    - apps
+    apiVersions:
+    - v1
+    operations:
+    - UPDATE
+    resources:
+    - statefulsets
     scope: '*'
   sideEffects: None
 ---

@@ -37,6 +37,7 @@ pub struct Gateway {
 fn verb(request: &Request) -> &'static str {
     match request {
         Request::Create { .. } => "create",
+        Request::DryRun { .. } => "dry-run",
         Request::Read { .. } => "get",
         Request::Apply { .. } => "apply",
         Request::Patch { .. } | Request::MergeStatus { .. } => "patch",

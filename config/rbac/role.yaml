@@ -12,10 +12,10 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# Groups.
+# Groups. Pods are created only as dry runs, to check a new template.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [delete, get, list, patch, update, watch]
+  verbs: [create, delete, get, list, patch, update, watch]
 # Hash: the readiness of a group is a condition of its leader.
 - apiGroups: [""]
   resources: [pods/status]

@@ -28,6 +28,9 @@ impl World {
             if change.kind != Kind::StatefulSet || change.object.name() != set {
                 continue;
             }
+            if change.object.at("/spec/updateStrategy/type") == "OnDelete" {
+                continue;
+            }
             let pair = (
                 change.object.number("/spec/replicas"),
                 change

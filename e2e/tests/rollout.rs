@@ -2,7 +2,9 @@
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
-use lws_e2e::{Bench, Kind, Manifest, World, on_shared_cluster, shown_max_unavailable};
+use lws_e2e::{
+    Bench, Kind, Manifest, RESERVED, Roles, World, on_shared_cluster, shown_max_unavailable,
+};
 use serde_json::{Value, json};
 
 /// A row of a rollout table.
@@ -484,6 +486,192 @@ async fn c28_removed_members_are_gone_after_the_rollout() -> Result<()> {
         assert_eq!(world.seen_uids(Kind::Pod, "demo-0").len(), 2, "one rollout");
         assert_eq!(world.rollout("demo", mark), []);
         Ok(())
+    })
+    .await
+}
+
+const GPU: &str = "nvidia.com/gpu";
+
+#[tokio::test]
+async fn one_group_of_eight_gpus_becomes_two_of_four_on_a_full_node() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
+            let node = format!("{name}-{}", bench.namespace());
+            let labels = json!({"type": "kwok", "pool": node});
+            bench.add_node_with(&node, labels, json!({GPU: "8"})).await?;
+            let set = |replicas, gpus_per_pod: &str| {
+                let resources = json!({"limits": {GPU: gpus_per_pod}});
+                Manifest::new(name, replicas, 2).spec(json!({"groupIdentity": identity})).pod(json!({"spec": {
+                        "nodeSelector": {"pool": node},
+                        "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+                        "containers": [{"name": "c", "image": "nginx:1.27", "resources": resources}],
+                    }}))
+            };
+            bench.apply(set(1, "4")).await?;
+            bench.until_available(name).await?;
+
+            let arguments = ["preview", "-f", "-", "-o", "json"];
+            let preview = bench.plugin_json(&arguments, &set(2, "2").json()).await?;
+            assert!(preview[0]["warnings"].to_string().contains("gap in serving"), "{preview}");
+
+            bench.apply(set(2, "2")).await?;
+            bench.until("two small groups serve", |world| {
+                let small = world.pods_of(name).filter(|pod| {
+                    pod.is_ready() && pod.container("c")["resources"]["limits"][GPU] == "2"
+                });
+                small.count() == 4 && world.is_available(name)
+            }).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn unready_old_group_does_not_block_the_rollout() -> Result<()> {
+    for (surge, unavailable) in [(0, 1), (1, 0)] {
+        on_shared_cluster(async |bench| {
+            let set = Manifest::new("demo", 3, 2).budget(surge.into(), unavailable.into());
+            bench.start_by_hand(set).await?;
+            bench.make_unready("demo-0-1").await?;
+            bench
+                .until("group 0 is unready", |world| {
+                    world.set("demo").number("/status/readyReplicas") == 2
+                })
+                .await?;
+            let mark = bench.mark();
+            bench.update_image("demo", "nginx:1.28").await?;
+            play_new_groups(bench).await?;
+            bench.until_available("demo").await?;
+            let world = bench.world();
+            assert_eq!(world.fewest_ready_groups("demo", mark), 2);
+            assert_eq!(world.seen_uids(Kind::Pod, "demo-0").len(), 2);
+            let leaders = world.stateful_set("demo");
+            assert_eq!(leaders.at("/spec/updateStrategy/type"), "RollingUpdate");
+            assert_eq!(leaders.annotation(annotation::ROLLOUT_BASELINE), None);
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn restart_of_the_leader_stateful_set_is_paced_by_whole_groups() -> Result<()> {
+    for (surge, unavailable, floor) in [(0, 1, 2), (1, 0, 3)] {
+        on_shared_cluster(async |bench| {
+            // Leaders become ready by themselves, workers only when the test says so.
+            let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+            let set = Manifest::new("demo", 3, 2).group(json!({"leaderTemplate": leader}));
+            bench
+                .start_by_hand(set.budget(surge.into(), unavailable.into()))
+                .await?;
+            let (mark, before) = (bench.mark(), bench.world().all_uids("demo"));
+            bench
+                .kubectl(&["rollout", "restart", "statefulset/demo"])
+                .await?;
+            bench.play("demo").await?;
+            bench.until_available("demo").await?;
+            let world = bench.world();
+            assert_eq!(world.fewest_ready_groups("demo", mark), floor);
+            for (pod, uid) in &before {
+                assert_ne!(world.pod(pod).uid(), uid, "{pod}");
+            }
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+fn mounting(volume: &str) -> Value {
+    let mounts = json!([{"name": volume, "mountPath": "/data"}]);
+    json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.28", "volumeMounts": mounts}]}})
+}
+
+async fn until_rejected(bench: &Bench, kind: Kind, name: &str, part: &str) -> Result<()> {
+    bench
+        .until(&format!("{name} is stalled by {part}"), |world| {
+            let set = world.get(kind, name);
+            set.at("/status/observedGeneration") == set.at("/metadata/generation")
+                && set.condition_entry("Stalled").is_some_and(|stalled| {
+                    stalled["reason"] == "TemplateRejected"
+                        && stalled["message"].to_string().contains(part)
+                })
+        })
+        .await
+}
+
+#[tokio::test]
+async fn rejected_template_deletes_no_group() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
+            let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+            let set = Manifest::new(name, 1, 2)
+                .spec(json!({"groupIdentity": identity}))
+                .group(json!({"leaderTemplate": leader}));
+            bench.apply(set.clone()).await?;
+            bench.until_available(name).await?;
+            let before = bench.world().all_uids(name);
+            for (worker, part) in [
+                (mounting("missing"), "volumeMounts"),
+                (json!({"spec": {"restartPolicy": "Never"}}), "restartPolicy"),
+                (
+                    json!({"spec": {"priorityClassName": "no"}}),
+                    "PriorityClass",
+                ),
+            ] {
+                bench.apply(set.clone().pod(worker)).await?;
+                until_rejected(bench, Kind::Set, name, part).await?;
+            }
+            bench.settled().await?;
+            assert_eq!(bench.world().all_uids(name), before);
+            assert_eq!(bench.world().set(name).number("/status/updatedReplicas"), 0);
+
+            bench.apply(set.image("nginx:1.28")).await?;
+            bench.until_available(name).await?;
+            assert!(!bench.world().set(name).is("Stalled"));
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rejected_template_drains_no_role() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        let set = Roles::new("demo", &[("prefill", 1), ("decode", 2)]);
+        bench.create(set.clone()).await?;
+        bench.until_roles_available("demo").await?;
+        let before = bench.world().pods_of_roles("demo");
+        let group = json!({"leaderWorkerTemplate": {"workerTemplate": mounting("missing")}});
+        bench
+            .replace_roles(set.clone().role("decode", json!({"spec": group})))
+            .await?;
+        until_rejected(bench, Kind::DisaggregatedSet, "demo", "volumeMounts").await?;
+        bench.settled().await?;
+        assert_eq!(bench.world().pods_of_roles("demo"), before);
+        assert_eq!(bench.world().children("demo").len(), 2);
+
+        bench.replace_roles(set.image("nginx:1.28")).await?;
+        bench.until_roles_available("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rollout_with_a_scale_up_finishes_within_a_full_quota() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        bench
+            .kubectl(&["create", "quota", "pods", "--hard=pods=2"])
+            .await?;
+        bench
+            .kubectl(&["wait", "quota/pods", "--for=jsonpath={.status.used}"])
+            .await?;
+        bench.apply(Manifest::new("demo", 1, 2)).await?;
+        bench.until_available("demo").await?;
+        bench.apply(Manifest::new("demo", 2, 1)).await?;
+        bench.until_available("demo").await
     })
     .await
 }

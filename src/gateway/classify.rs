@@ -40,7 +40,7 @@ pub(super) fn failure(
 }
 
 fn class(request: &Request, code: StatusCode, status: &Status) -> Class {
-    let is_create = matches!(request, Request::Create { .. });
+    let is_create = matches!(request, Request::Create { .. } | Request::DryRun { .. });
     match code {
         // A create finds no namespace; nothing else of a create's URL can be missing in a cluster that we are installed in.
         StatusCode::NOT_FOUND if is_create && is_about(status, "namespaces") => Class::Terminating,

@@ -2,7 +2,7 @@
 
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE};
-use lws_api::names::FIELD_MANAGER;
+use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
 use lws_core::intent::{Kind, Propagation, Subresource, Target};
 use lws_core::run::Request;
 use serde_json::{Value, json};
@@ -14,11 +14,21 @@ const METADATA: &str =
 
 /// The HTTP request for `request`; the client adds the server's address.
 pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, http::Error> {
-    let by = format!("fieldManager={FIELD_MANAGER}");
+    let manager = match request {
+        Request::Patch { target, .. } if target.kind == Kind::StatefulSet => PATCH_FIELD_MANAGER,
+        _ => FIELD_MANAGER,
+    };
+    let by = format!("fieldManager={manager}");
     let (method, uri, media_type, body) = match request {
         Request::Create { target, body, .. } => (
             Method::POST,
             format!("{}?{by}", collection(target)),
+            JSON,
+            bytes(body),
+        ),
+        Request::DryRun { target, body } => (
+            Method::POST,
+            format!("{}?{by}&dryRun=All", collection(target)),
             JSON,
             bytes(body),
         ),

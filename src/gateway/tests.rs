@@ -260,6 +260,7 @@ async fn krs_20_every_class() {
                 body: (**body).clone(),
             },
             Intent::Patch { target, .. }
+            | Intent::DryRun { target, .. }
             | Intent::SetCondition { target, .. }
             | Intent::Delete { target, .. } => Request::Delete {
                 target: target.clone(),

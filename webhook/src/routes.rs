@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use http_body_util::BodyExt;
-use lws_core::admission::{Environment, Findings, disaggregatedset, lws, pod};
+use lws_core::admission::{Environment, Findings, disaggregatedset, leader_set, lws, pod};
 use rustls::crypto::{CryptoProvider, SecureRandom};
 use serde_json::{Value, json};
 use tracing::{debug, error, info};
@@ -64,7 +64,7 @@ impl Admission {
 }
 
 fn router(admission: &Arc<Admission>) -> Router {
-    let hooks: [(&'static str, Hook); 5] = [
+    let hooks: [(&'static str, Hook); 6] = [
         (
             "/mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset",
             default_lws,
@@ -77,6 +77,7 @@ fn router(admission: &Arc<Admission>) -> Router {
             "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset",
             validate_disaggregated_set,
         ),
+        ("/mutate-apps-v1-statefulset", hold_leaders),
         ("/mutate--v1-pod", complete_pod),
         ("/validate--v1-pod", allow),
     ];
@@ -96,6 +97,13 @@ fn default_lws(_admission: &Admission, request: &Request) -> Verdict {
             warnings: Vec::new(),
         }),
         Operation::Delete | Operation::Connect => allowed(),
+    }
+}
+
+fn hold_leaders(_admission: &Admission, request: &Request) -> Verdict {
+    Verdict::Allowed {
+        patch: leader_set::mutate(&request.object, &request.old_object),
+        warnings: Vec::new(),
     }
 }
 
@@ -199,6 +207,8 @@ fn kind(path: &str) -> &'static str {
         "leaderworkerset"
     } else if path.ends_with("-disaggregatedset") {
         "disaggregatedset"
+    } else if path.ends_with("-statefulset") {
+        "statefulset"
     } else {
         "pod"
     }

@@ -33,7 +33,7 @@ rules:
 # Groups.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [delete, get, list, patch, update, watch]
+  verbs: [create, delete, get, list, patch, update, watch]
 # Hash: the readiness of a group is a condition of its leader.
 - apiGroups: [""]
   resources: [pods/status]

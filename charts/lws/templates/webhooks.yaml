@@ -36,6 +36,22 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+# Optional: without it, the controller paces an edit of the leaders' template only once it sees it.
+- name: mstatefulset.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /mutate-apps-v1-statefulset
+  failurePolicy: Ignore
+  objectSelector:
+    matchLabels:
+      leaderworkerset.sigs.k8s.io/role: leader
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration

@@ -7,6 +7,9 @@ pub const GROUP: &str = "leaderworkerset.x-k8s.io";
 pub const DS_GROUP: &str = "disaggregatedset.x-k8s.io";
 /// Field manager of every write (API 5.3).
 pub const FIELD_MANAGER: &str = "lws";
+/// Field manager of merge patches to StatefulSets. An `Update` entry of [`FIELD_MANAGER`] would be
+/// mistaken for the one that a create leaves, and would replace the entry of our apply.
+pub const PATCH_FIELD_MANAGER: &str = "lws-patch";
 /// Reporting controller of events about a LeaderWorkerSet (ORD-115).
 pub const REPORTING_CONTROLLER: &str = "leaderworkerset";
 /// Reporting controller of events about a DisaggregatedSet.
@@ -34,6 +37,8 @@ pub mod label {
     pub const SUBGROUP_KEY: &str = "leaderworkerset.sigs.k8s.io/subgroup-key";
     /// Which ReplicaSet of its Deployment made a pod.
     pub const POD_TEMPLATE_HASH: &str = "pod-template-hash";
+    /// Which revision of its StatefulSet a pod was created from.
+    pub const CONTROLLER_REVISION_HASH: &str = "controller-revision-hash";
 }
 
 /// Annotations (API 5.2).
@@ -52,6 +57,10 @@ pub mod annotation {
     pub const SIZE: &str = "leaderworkerset.sigs.k8s.io/size";
     /// `spec.replicas` at the last apply, on the leader workload (ORD-54).
     pub const REPLICAS: &str = "leaderworkerset.sigs.k8s.io/replicas";
+    /// Number of groups before the rollout, on the leader workload while old groups exist.
+    pub const ROLLOUT_BASELINE: &str = "leaderworkerset.sigs.k8s.io/rollout-baseline-replicas";
+    /// `true`, set by the user on a set of either kind: new templates roll out without a dry run.
+    pub const SKIP_DRY_RUN: &str = "leaderworkerset.sigs.k8s.io/skip-template-dry-run";
     /// Name of the leader pod, on workers.
     pub const LEADER_NAME: &str = "leaderworkerset.sigs.k8s.io/leader-name";
     /// `<hostname>.<subdomain>.<namespace>` of the leader, on workers.

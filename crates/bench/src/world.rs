@@ -143,7 +143,10 @@ impl World {
                 Request::Apply { target, body } | Request::Patch { target, body, .. } => {
                     self.merge(target, body)
                 }
-                Request::Read { .. } | Request::MergeStatus { .. } | Request::Delete { .. } => {
+                Request::Read { .. }
+                | Request::DryRun { .. }
+                | Request::MergeStatus { .. }
+                | Request::Delete { .. } => {
                     bail!("not expected of a set that has everything: {request:?}")
                 }
             };

@@ -162,6 +162,13 @@ pub enum Intent {
         /// Make the fields of the POST part of a later apply (KRS-54).
         claim: bool,
     },
+    /// POST with `dryRun=All`, which stores nothing.
+    DryRun {
+        /// The object to check.
+        target: Target,
+        /// Its whole body.
+        body: Arc<Value>,
+    },
     /// Server-side apply, forced, with the UID in the body (ORD-60), and where it matters the resourceVersion (KRS-54).
     Apply {
         /// What is applied.
@@ -253,6 +260,7 @@ impl Intent {
     pub fn target(&self) -> &Target {
         match self {
             Self::Create { target, .. }
+            | Self::DryRun { target, .. }
             | Self::Apply { target, .. }
             | Self::Patch { target, .. }
             | Self::SetCondition { target, .. }
@@ -373,6 +381,8 @@ pub enum Why {
     ClaimScaledDown,
     /// The leaders are to be made of an earlier template again.
     TemplateReturned,
+    /// A new template is checked before it is rolled out.
+    TemplateChanged,
     /// A headless Service does not exist.
     ServiceMissing,
     /// A headless Service was changed in what peers rely on.
@@ -437,7 +447,7 @@ pub enum Why {
     PodGroupObsolete,
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
-    /// A rollout waits for a broken group that it would replace anyway.
+    /// A rollout replaces an old group that the StatefulSet controller would not reach.
     GroupInTheWay,
 }
 
@@ -457,6 +467,7 @@ impl Why {
             Self::ClaimDiffers => "claim_differs",
             Self::ClaimScaledDown => "claim_scaled_down",
             Self::TemplateReturned => "template_returned",
+            Self::TemplateChanged => "template_changed",
             Self::ServiceMissing => "service_missing",
             Self::ServiceDiffers => "service_differs",
             Self::WorkerSetMissing => "worker_set_missing",

@@ -11,6 +11,7 @@ pub mod build;
 pub mod cache;
 pub mod conditions;
 pub mod disaggregatedset;
+pub mod dry_run;
 pub mod gang;
 mod gate;
 pub mod group;

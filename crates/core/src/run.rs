@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1 as core;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::dry_run;
 use crate::intent::{Accept, IfFailed, Intent, Propagation, Step, Subresource, Target};
 use crate::model::{Meta, Service, Uid, wire};
 use crate::notice::Notice;
@@ -27,6 +28,13 @@ pub enum Request {
         body: Arc<Value>,
         /// The answer is read, and its fields are claimed.
         claim: bool,
+    },
+    /// POST with `dryRun=All`, which stores nothing.
+    DryRun {
+        /// The object to check.
+        target: Target,
+        /// Its whole body.
+        body: Arc<Value>,
     },
     /// GET.
     Read {
@@ -74,6 +82,7 @@ impl Request {
     pub fn target(&self) -> &Target {
         match self {
             Self::Create { target, .. }
+            | Self::DryRun { target, .. }
             | Self::Read { target }
             | Self::Apply { target, .. }
             | Self::Patch { target, .. }
@@ -86,7 +95,7 @@ impl Request {
     pub fn reads_metadata_only(&self) -> bool {
         match self {
             Self::Create { claim, .. } => !claim,
-            Self::Patch { .. } | Self::MergeStatus { .. } => true,
+            Self::Patch { .. } | Self::MergeStatus { .. } | Self::DryRun { .. } => true,
             // A deletion may be answered with something that has no metadata.
             Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } => false,
         }
@@ -94,7 +103,7 @@ impl Request {
 
     /// Whether it can change anything.
     pub fn is_write(&self) -> bool {
-        !matches!(self, Self::Read { .. })
+        !matches!(self, Self::Read { .. } | Self::DryRun { .. })
     }
 }
 
@@ -163,6 +172,8 @@ pub struct Outcome {
     pub failure: Option<Failure>,
     /// Position of the step that failed first.
     pub failed_at: Option<usize>,
+    /// Why the API server rejected the object of a dry run.
+    pub rejected_dry_run: Option<String>,
     /// A write was refused because the cache was behind; plan again from a newer one.
     pub conflict: bool,
     /// The pass ended early: no status is written.
@@ -316,6 +327,7 @@ impl Run {
             | Intent::Apply { .. }
             | Intent::Patch { .. }
             | Intent::SetCondition { .. } => self.note_version(step, &object),
+            Intent::DryRun { .. } => {}
         }
         self.outcome.notices.extend(step.on_success.iter().cloned());
         if matches!(step.intent, Intent::Create { claim: true, .. }) {
@@ -329,6 +341,14 @@ impl Run {
 
     fn failed(&mut self, step: &Step, failure: Failure) {
         match (&step.intent, failure.class) {
+            (Intent::DryRun { .. }, Class::Rejected) if dry_run::is_rejection(&failure.message) => {
+                let doing = step.doing.as_deref().unwrap_or_default();
+                self.outcome.rejected_dry_run = Some(format!("{doing}: {}", failure.message));
+                self.report(step, failure);
+            }
+            (Intent::DryRun { .. }, Class::Exists | Class::Rejected) => {
+                self.done(step, Value::Null)
+            }
             (
                 Intent::Delete {
                     target,
@@ -463,6 +483,7 @@ impl Run {
             Intent::Create { .. }
             | Intent::Patch { .. }
             | Intent::SetCondition { .. }
+            | Intent::DryRun { .. }
             | Intent::Delete { .. } => true,
         };
         if !is_same {
@@ -545,6 +566,10 @@ fn refused_version(intent: &Intent) -> Option<Written> {
 
 fn request(intent: &Intent) -> Request {
     match intent {
+        Intent::DryRun { target, body } => Request::DryRun {
+            target: target.clone(),
+            body: body.clone(),
+        },
         Intent::Create {
             target,
             body,

@@ -148,7 +148,7 @@ impl Cluster {
                 Request::Apply { body, .. }
                 | Request::Patch { body, .. }
                 | Request::MergeStatus { body, .. } => body,
-                Request::Read { .. } | Request::Delete { .. } => json!({}),
+                Request::Read { .. } | Request::DryRun { .. } | Request::Delete { .. } => json!({}),
             };
             run.answer(Ok(answer));
         }

@@ -215,12 +215,9 @@ pub fn pause(set: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32
     let own = set.spec.partition();
     let reached = leaders
         .and_then(|set| {
-            set.spec
-                .update_strategy
-                .as_ref()?
-                .rolling_update
-                .as_ref()?
-                .partition
+            // Under `OnDelete` a group is replaced out of order, so only holding all of them pauses.
+            let rolling = set.spec.update_strategy.as_ref()?.rolling_update.as_ref();
+            rolling.map_or(set.spec.replicas, |rolling| rolling.partition)
         })
         .unwrap_or_default();
     // Until the last leader is ready, a higher partition recreates leaders from the old revision.

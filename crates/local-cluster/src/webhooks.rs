@@ -58,6 +58,16 @@ pub(crate) fn documents(route: &Route<'_>) -> [Value; 2] {
     if let Some(pods) = pods.as_object_mut() {
         pods.insert("objectSelector".to_owned(), group_pods());
     }
+    let mut leaders = webhook(
+        "mstatefulset.kb.io",
+        "/mutate-apps-v1-statefulset",
+        rule("apps", "statefulsets", &["UPDATE"]),
+    );
+    if let Some(leaders) = leaders.as_object_mut() {
+        let selector = json!({"matchLabels": {"leaderworkerset.sigs.k8s.io/role": "leader"}});
+        leaders.insert("objectSelector".to_owned(), selector);
+        leaders.insert("failurePolicy".to_owned(), json!("Ignore"));
+    }
     let sets = || {
         rule(
             "leaderworkerset.x-k8s.io",
@@ -72,6 +82,7 @@ pub(crate) fn documents(route: &Route<'_>) -> [Value; 2] {
             sets(),
         ),
         pods,
+        leaders,
     ];
     let validating = [
         webhook(
@@ -182,6 +193,7 @@ mod tests {
                     false
                 ),
                 entry("mpod.kb.io", "/mutate--v1-pod", true),
+                entry("mstatefulset.kb.io", "/mutate-apps-v1-statefulset", true),
             ]
         );
         assert_eq!(
@@ -225,9 +237,11 @@ mod tests {
             ] {
                 assert_eq!(hook.get(member), None, "{hook}");
             }
+            let is_optional = hook["name"] == "mstatefulset.kb.io";
+            let policy = if is_optional { "Ignore" } else { "Fail" };
             assert_eq!(
                 (&hook["failurePolicy"], &hook["sideEffects"]),
-                (&json!("Fail"), &json!("None"))
+                (&json!(policy), &json!("None"))
             );
             assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lws_core::admission::{Environment, disaggregatedset, lws, pod};
+use lws_core::admission::{Environment, disaggregatedset, leader_set, lws, pod};
 use lws_core::intent::{Propagation, Subresource};
 use lws_core::run::{Class, Failure, Request};
 use serde_json::{Value, json};
@@ -23,6 +23,7 @@ fn change(store: &mut Store, by: &'static str, request: &Request) -> Answer {
     let key = Key::from(request.target());
     match request {
         Request::Create { body, .. } => create(store, by, key, (**body).clone()),
+        Request::DryRun { body, .. } => dry_run(store, &key, (**body).clone()),
         Request::Read { .. } => store.get(&key).cloned().ok_or_else(|| gone(&key)),
         Request::Apply { body, .. } => store.apply(by, &key, body),
         Request::Patch {
@@ -102,7 +103,20 @@ pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) ->
     store.create(by, key, body)
 }
 
+/// Runs pod admission without storing anything.
+fn dry_run(store: &Store, key: &Key, mut body: Value) -> Answer {
+    if key.kind == Kind::Pod {
+        admit_pod(store, &key.namespace, &mut body)?;
+    }
+    Ok(Arc::new(body))
+}
+
 fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Failure> {
+    if store::text(pod, "/spec/containers/0/image") == Some("") {
+        return Err(rejected(
+            r#"Pod "" is invalid: spec.containers[0].image: Required value"#.to_owned(),
+        ));
+    }
     let request = pod::Request {
         pod,
         namespace,
@@ -132,6 +146,11 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> An
         if key.kind == Kind::LeaderWorkerSet {
             lws::default(new);
             validate(new, Some(old), &environment)?;
+        }
+        if key.kind == Kind::StatefulSet
+            && let Some(patch) = leader_set::mutate(new, old)
+        {
+            json_patch::patch(new, &patch).map_err(|error| rejected(error.to_string()))?;
         }
         if key.kind == Kind::DisaggregatedSet {
             validate_roles(new, Some(old), &environment)?;

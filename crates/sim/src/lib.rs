@@ -21,6 +21,7 @@ pub mod planted;
 pub mod properties;
 pub mod random;
 pub mod replica;
+pub mod rollouts;
 pub mod runner;
 pub mod scenarios;
 pub mod seeds;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use lws_sim::actors::user::Deed;
 use lws_sim::hash;
 use lws_sim::level::{is_full, number, runs};
+use lws_sim::rollouts::Case;
 use lws_sim::runner::{Plan, conclude, run};
 use lws_sim::seeds::{case, ends_once, rolling};
 
@@ -59,4 +60,19 @@ fn a_rollout_ends_every_leader_once() {
     };
     let outcome = run(plan, rolling, |_, world| ends_once(world));
     conclude("rollouts", outcome);
+}
+
+#[test]
+fn rollouts_keep_their_budget_and_finish_despite_a_broken_group() {
+    let plan = Plan {
+        name: "budgets",
+        runs: runs(150, 3_000),
+        ..Plan::default()
+    };
+    let outcome = run(
+        plan,
+        |seed| ("budgets", Case::of(seed).setup()),
+        |seed, world| Case::of(seed).judge(world),
+    );
+    conclude("budgets", outcome);
 }

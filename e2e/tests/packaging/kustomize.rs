@@ -256,7 +256,7 @@ fn permissions(role: &Value) -> BTreeSet<String> {
 const MANAGER: [Row; 22] = [
     ("core", "namespaces", "LW"),
     ("core", "nodes", "GLW"),
-    ("core", "pods", "DGLPUW"),
+    ("core", "pods", "CDGLPUW"),
     ("core", "pods/status", "GPU"),
     ("core", "pods/finalizers", "U"),
     ("core", "services", "CDGLPUW"),
@@ -440,6 +440,13 @@ fn ops_whk_2_webhook_configurations_lead_to_the_service() {
             json!(["CREATE"]),
         ),
         (
+            "Mutating",
+            "mstatefulset.kb.io",
+            "/mutate-apps-v1-statefulset",
+            "apps/statefulsets",
+            json!(["UPDATE"]),
+        ),
+        (
             "Validating",
             "vleaderworkerset.kb.io",
             "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset",
@@ -470,12 +477,17 @@ fn ops_whk_2_webhook_configurations_lead_to_the_service() {
             hook["rules"],
             json!([{"apiGroups": [group], "apiVersions": ["v1"], "operations": operations, "resources": [resource], "scope": "*"}])
         );
+        let is_optional = hook["name"] == "mstatefulset.kb.io";
+        let policy = if is_optional { "Ignore" } else { "Fail" };
         assert_eq!(
             (&hook["failurePolicy"], &hook["sideEffects"]),
-            (&json!("Fail"), &json!("None"))
+            (&json!(policy), &json!("None"))
         );
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
-        assert_eq!(hook.get("objectSelector").is_some(), name == "mpod.kb.io");
+        assert_eq!(
+            hook.get("objectSelector").is_some(),
+            is_optional || name == "mpod.kb.io"
+        );
         found += 1;
     }
     let hooks = tree()

@@ -11,6 +11,7 @@ mod findings;
 pub(crate) mod fixture;
 mod formats;
 mod json;
+pub mod leader_set;
 pub mod lws;
 pub mod pod;
 

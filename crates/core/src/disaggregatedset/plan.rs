@@ -7,6 +7,7 @@ mod divisions;
 mod orphans;
 mod patches;
 mod slices;
+mod template_check;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,6 +61,8 @@ pub(super) struct Basis {
     pub set_step: Option<usize>,
     /// Scalers are being created. The status waits for them, unless that fails.
     pub awaits_scalers: bool,
+    /// The recorded rejection of the target revision.
+    pub rejection: Option<String>,
 }
 
 /// REC-1 … REC-7.
@@ -97,6 +100,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
     if is_paused(snapshot) {
         pass.plan = Plan::default();
     }
+    let rejection = pass.check_templates();
     SetPlan {
         plan: pass.plan,
         blocked: pass.blocked,
@@ -105,6 +109,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
             scalers,
             set_step,
             awaits_scalers,
+            rejection,
         }),
         left_alone: pass.left_alone,
     }

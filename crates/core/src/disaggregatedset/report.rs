@@ -8,6 +8,7 @@ use super::observe::Snapshot;
 use super::plan::{Basis, SetPlan};
 use super::status;
 use crate::conditions::{Cause, REPLICA_FAILURE, find_true};
+use crate::dry_run;
 use crate::intent::{IfFailed, Intent, Kind, Step, Subresource, Target, Why};
 use crate::notice::Action;
 use crate::run::{Class, Outcome};
@@ -22,7 +23,9 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
     }
     let failure = failure(snapshot, plan, outcome);
     let mut steps: Vec<Step> = write_scalers(snapshot, basis, now).collect();
-    steps.extend(write_set(snapshot, basis, outcome, failure, now));
+    let rejection = dry_run::rejection(basis.rejection.as_deref(), &plan.plan.steps, outcome);
+    let stalled = rejection.map(|message| Cause::new(dry_run::TEMPLATE_REJECTED, message));
+    steps.extend(write_set(snapshot, basis, outcome, failure, stalled, now));
     steps
 }
 
@@ -96,10 +99,11 @@ fn write_set(
     basis: &Basis,
     outcome: &Outcome,
     failure: Option<Cause>,
+    stalled: Option<Cause>,
     now: Timestamp,
 ) -> Option<Step> {
     let set = &*snapshot.set;
-    let mut status = status::decide(snapshot, &basis.wanted, failure, now);
+    let mut status = status::decide(snapshot, &basis.wanted, failure, stalled, now);
     let event = set
         .unsupported
         .report(set, set.meta.generation, &mut status.conditions, now);

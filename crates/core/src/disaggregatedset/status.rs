@@ -20,11 +20,13 @@ use crate::model::RoleScaler;
 /// Most roles that a message lists.
 const MAX_LISTED: usize = 10;
 
-/// Computes the status. `failure` explains why this reconcile could not write a child or scaler.
+/// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
+/// and `stalled` why the rollout cannot start.
 pub(super) fn decide(
     snapshot: &Snapshot,
     desired: &[Wanted],
     failure: Option<Cause>,
+    stalled: Option<Cause>,
     now: Timestamp,
 ) -> DisaggregatedSetStatus {
     let generation = snapshot.set.meta.generation;
@@ -34,7 +36,7 @@ pub(super) fn decide(
         conditions: snapshot.set.status.conditions.clone(),
     };
     let entries = status.entries();
-    let stalled = child_condition(snapshot, STALLED);
+    let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
     let child_failure = child_condition(snapshot, REPLICA_FAILURE);
     let pending = pending(&entries, desired)
         .or_else(|| stalled.clone())

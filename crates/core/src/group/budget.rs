@@ -194,7 +194,7 @@ fn recover(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<Vec<Step
 fn is_torn_down(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<bool, PlanError> {
     match lws.spec.group_identity() {
         GroupIdentity::Ordinal => match snapshot.our_leader_set(lws) {
-            Some(leader_set) => is_ordinal_torn_down(leader_set, leader),
+            Some(leader_set) => is_ordinal_torn_down(lws, leader_set, leader),
             None => Ok(false),
         },
         GroupIdentity::Hash => Ok(snapshot
@@ -218,7 +218,11 @@ fn is_hash_torn_down(
         || surplus(&snapshot.leaders, leader, replicas)
 }
 
-fn is_ordinal_torn_down(leader_set: &StatefulSet, leader: &Pod) -> Result<bool, PlanError> {
+fn is_ordinal_torn_down(
+    lws: &Lws,
+    leader_set: &StatefulSet,
+    leader: &Pod,
+) -> Result<bool, PlanError> {
     let index = leader.meta.group_index().ok_or_else(|| PlanError {
         message: format!(
             "parsing group index for pod {}: {:?} is no index",
@@ -229,7 +233,12 @@ fn is_ordinal_torn_down(leader_set: &StatefulSet, leader: &Pod) -> Result<bool, 
     })?;
     let index = i64::from(index);
     let revision = leader_set.meta.label(label::REVISION);
-    let is_replaced = !revision.is_empty() && revision != leader.meta.label(label::REVISION);
-    Ok(index >= i64::from(leader_set.replicas)
-        || (is_replaced && index >= i64::from(leader_set.partition)))
+    let is_replaced = (!revision.is_empty() && revision != leader.meta.label(label::REVISION))
+        || (leader_set.is_observed() && leader_set.supersedes(&leader.meta));
+    let partition = if leader_set.on_delete {
+        lws.spec.partition()
+    } else {
+        leader_set.partition
+    };
+    Ok(index >= i64::from(leader_set.replicas) || (is_replaced && index >= i64::from(partition)))
 }

@@ -112,10 +112,9 @@ pub(super) fn updating(
     Some(Notice::normal(lws, "GroupsUpdating", Action::Update, text).related(revision))
 }
 
-/// A group that does not serve goes, since a rollout waits for it.
-pub(super) fn making_way(lws: &Lws, leader: &Pod, index: u32) -> Notice {
-    let text =
-        format!("Replacing replica {index}, which is not ready and keeps the rollout waiting");
+/// Reports that the controller itself deleted the leader of an old group.
+pub(super) fn replacing(lws: &Lws, leader: &Pod, index: u32) -> Notice {
+    let text = format!("Deleted the outdated leader of replica {index} to continue the rollout");
     Notice::normal(lws, "GroupsUpdating", Action::Delete, text).related(leader)
 }
 

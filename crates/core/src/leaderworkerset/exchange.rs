@@ -7,6 +7,7 @@
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 
+use super::hash::baseline::baseline;
 use super::observe::Snapshot;
 use super::pass::current_revision;
 use super::rehearsal::{Unclear, is_new_template, running};
@@ -37,7 +38,7 @@ pub struct Exchange {
 impl Exchange {
     /// A set that does not exist yet.
     pub fn of_nothing(budget: Budget) -> Self {
-        Self::new(budget, false, Groups::default())
+        Self::new(budget, false, Groups::default(), None)
     }
 
     /// A set that runs `old` with every group ready, and gets `new`.
@@ -49,7 +50,7 @@ impl Exchange {
             ready: groups,
             updated: if template_changed { 0 } else { groups },
         };
-        Self::new(budget, template_changed, groups)
+        Self::new(budget, template_changed, groups, Some(groups.all))
     }
 
     /// What runs now. The set of the snapshot may have another spec than the stored one.
@@ -66,15 +67,25 @@ impl Exchange {
         let revision = current_revision(snapshot, Kind::Deployment, Some(workload));
         let leaders = snapshot.leaders.iter().map(|leader| &**leader);
         let groups = Groups::of(leaders.filter(|leader| leader.is_hash()), &revision.key);
-        Ok(Self::new(budget, revision.template_changed, groups))
+        let baseline = baseline(snapshot, budget, &revision);
+        Ok(Self::new(
+            budget,
+            revision.template_changed,
+            groups,
+            baseline,
+        ))
     }
 
-    fn new(budget: Budget, template_changed: bool, groups: Groups) -> Self {
+    fn new(budget: Budget, template_changed: bool, groups: Groups, baseline: Option<u32>) -> Self {
         let desired = budget.desired_replicas;
         let kept = groups.all.min(desired);
         let replaced = kept.saturating_sub(groups.updated);
         let is_rolled = replaced > 0;
-        let missing = if is_rolled { budget.max_unavailable } else { 0 };
+        let floor = if is_rolled {
+            budget.floor(baseline)
+        } else {
+            desired
+        };
         let more = if is_rolled { budget.max_surge } else { 0 };
         Self {
             template_changed,
@@ -82,7 +93,7 @@ impl Exchange {
             created: desired - kept,
             removed: groups.all - kept,
             ready: groups.ready,
-            lowest: groups.ready.min(desired.saturating_sub(missing)),
+            lowest: groups.ready.min(floor),
             highest: groups.all.max(desired + more),
         }
     }
@@ -146,8 +157,8 @@ mod tests {
             (4, 4, true, (json!(1), json!(0)), [4, 0, 0, 4, 5]),
             (4, 4, true, (json!("50%"), json!("50%")), [4, 0, 0, 2, 6]),
             (4, 4, true, (json!(0), json!(0)), [4, 0, 0, 3, 4]),
-            (4, 6, true, (json!(0), json!(3)), [4, 2, 0, 3, 6]),
-            (4, 6, true, (json!(0), json!(1)), [4, 2, 0, 4, 6]),
+            (4, 6, true, (json!(0), json!(3)), [4, 2, 0, 1, 6]),
+            (4, 6, true, (json!(0), json!(1)), [4, 2, 0, 3, 6]),
             (6, 4, true, (json!(0), json!(1)), [4, 0, 2, 3, 6]),
             (4, 4, false, (json!(0), json!(1)), [0, 0, 0, 4, 4]),
             (4, 6, false, (json!(0), json!(1)), [0, 2, 0, 4, 6]),
@@ -184,7 +195,7 @@ mod tests {
         leaving.meta.deleted = Some(jiff::Timestamp::UNIX_EPOCH);
         let leaders = [pod("old", true), pod(&key, false), leaving];
         let groups = Groups::of(leaders.iter(), &key);
-        let exchange = Exchange::new(Budget::of(&set.spec).unwrap(), false, groups);
+        let exchange = Exchange::new(Budget::of(&set.spec).unwrap(), false, groups, None);
         assert_eq!(numbers(exchange), [1, 1, 0, 1, 3]);
     }
 }

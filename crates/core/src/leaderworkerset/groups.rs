@@ -18,9 +18,11 @@ pub(super) struct Group {
     pub is_in_place: bool,
     /// The worker set exists, or the group is of size 1.
     pub is_complete: bool,
-    /// The leader is Running and Ready.
-    pub has_ready_leader: bool,
-    /// It is, and so are all workers.
+    /// The leader was created from the current template.
+    pub has_updated_leader: bool,
+    /// The leader is being deleted, and the StatefulSet will recreate it.
+    pub is_recreating: bool,
+    /// The leader and all workers are ready.
     pub is_ready: bool,
     /// It is on its way out, however ready its pods are until then.
     pub is_ending: bool,
@@ -32,11 +34,31 @@ pub(super) struct Group {
 
 /// ORD-103: the groups of all leaders with an index.
 pub(super) fn groups(snapshot: &Snapshot, revision_key: &str) -> Vec<Group> {
+    let set = template_source(snapshot, revision_key);
     snapshot
         .leaders
         .iter()
-        .filter_map(|leader| group(snapshot, leader, revision_key))
+        .filter_map(|leader| group(snapshot, leader, revision_key, set))
         .collect()
+}
+
+/// Returns whether the StatefulSet's template changed under leaders of the current revision.
+pub(super) fn is_edited(snapshot: &Snapshot, revision_key: &str) -> bool {
+    template_source(snapshot, revision_key).is_some_and(|set| {
+        snapshot.leaders.iter().any(|leader| {
+            leader.meta.label(label::REVISION) == revision_key && set.supersedes(&leader.meta)
+        })
+    })
+}
+
+/// Returns the leader StatefulSet, unless its status is known to describe another revision.
+fn template_source<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a StatefulSet> {
+    let set = snapshot.leader_set.as_deref()?;
+    let is_stale = set.meta.label(label::REVISION) != revision_key
+        || snapshot.leaders.iter().any(|leader| {
+            leader.meta.label(label::REVISION) != revision_key && !set.supersedes(&leader.meta)
+        });
+    (!is_stale).then_some(set)
 }
 
 /// ORD-103: leaders without a usable index, for the log.
@@ -54,24 +76,31 @@ pub(super) fn misfits(snapshot: &Snapshot) -> impl Iterator<Item = String> {
     })
 }
 
-/// ORD-45: states of the groups below `replicas`. A group that is not complete or not in place counts as neither ready nor updated. One that is ending
-/// is not ready: another one may not be taken away meanwhile (S-10).
+/// Returns the states of the groups below `replicas`.
+///
+/// A group that is being recreated counts as missing: the partition decides its next revision.
 pub(super) fn states(groups: &[Group], replicas: u32) -> GroupStates {
     let counted = groups
         .iter()
-        .filter(|group| group.index < replicas && group.is_in_place);
+        .filter(|group| group.index < replicas && group.is_in_place && !group.is_recreating);
     counted
         .map(|group| {
+            let is_mixed = group.has_updated_leader && !group.is_updated;
             let state = GroupState {
-                is_ready: group.is_ready && !group.is_ending,
-                is_updated: group.is_updated,
+                is_ready: group.is_ready && !group.is_ending && !is_mixed,
+                is_updated: group.has_updated_leader,
             };
             (group.index, state)
         })
         .collect()
 }
 
-fn group(snapshot: &Snapshot, leader: &Pod, revision_key: &str) -> Option<Group> {
+fn group(
+    snapshot: &Snapshot,
+    leader: &Pod,
+    revision_key: &str,
+    leader_set: Option<&StatefulSet>,
+) -> Option<Group> {
     let index = leader.meta.group_index()?;
     let has_workers = size_of(snapshot, leader) > 1;
     let worker_set = worker_set(snapshot, leader);
@@ -82,15 +111,18 @@ fn group(snapshot: &Snapshot, leader: &Pod, revision_key: &str) -> Option<Group>
     let workers_hold = |holds: fn(&StatefulSet, &str) -> bool| {
         !has_workers || worker_set.is_some_and(|set| holds(set, revision_key))
     };
+    let has_updated_leader = leader.meta.label(label::REVISION) == revision_key
+        && leader_set.is_none_or(|set| !set.supersedes(&leader.meta));
     Some(Group {
         index,
         is_in_place,
         is_complete,
-        has_ready_leader: leader.is_running_and_ready(),
+        has_updated_leader,
+        is_recreating: leader.meta.is_terminating() && !leader.is_exhausted(),
         is_ready: leader.is_running_and_ready() && workers_hold(|set, _| set.is_ready()),
         is_ending: leader.meta.is_terminating()
             || worker_set.is_some_and(|set| set.meta.is_terminating()),
-        is_updated: leader.meta.label(label::REVISION) == revision_key
+        is_updated: has_updated_leader
             && workers_hold(|set, key| set.meta.label(label::REVISION) == key),
         is_exhausted: leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true",
     })

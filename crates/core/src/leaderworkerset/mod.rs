@@ -21,6 +21,7 @@ pub mod revision;
 pub mod rollout;
 mod scheduling;
 mod status;
+mod template_check;
 mod workload;
 
 pub use health::{CreateFailure, incomplete_owners};

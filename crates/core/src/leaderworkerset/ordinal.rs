@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::SubdomainPolicy;
-use lws_api::names::{annotation, label};
+use serde_json::{Value, json};
 
 use super::groups::{self, Group};
 use super::observe::Snapshot;
@@ -10,13 +10,12 @@ use super::pass::{Pass, write_counts};
 use super::plan::{self, Basis, Obstacle, SetPlan, Written};
 use super::rollout::{self, Budget, GroupStates, Parameters};
 use super::scheduling::Clearance;
-use super::workload::{Found, Workload};
+use super::workload::{Found, Workload, record_baseline};
 use super::{claims, events};
 use crate::build::leader_set::{LeaderSet, leader_set};
 use crate::gang::Membership;
-use crate::group::steps;
-use crate::intent::{IfFailed, Kind, Why};
-use crate::model::StatefulSet;
+use crate::intent::{IfFailed, Intent, Kind, Propagation, Step, Subresource, Target, Why};
+use crate::model::{Pod, StatefulSet};
 use crate::notice::Notice;
 
 /// What the status counts.
@@ -54,7 +53,7 @@ impl<'a> Ordinal<'a> {
     /// ORD-20 step 8: everything that is decided before something is written.
     fn new(pass: Pass<'a>, set: Option<&'a StatefulSet>, budget: Budget) -> Self {
         let groups = groups::groups(pass.snapshot, &pass.revision.key);
-        let have = set.map(|set| have(set, budget));
+        let have = set.map(|set| have(pass.snapshot, set, budget, &pass.revision.key));
         let replicas = have.map_or(budget.desired_replicas, |have| have.replicas);
         let states = groups::states(&groups, replicas);
         let want = rollout::parameters(budget, have, pass.revision.template_changed, &states);
@@ -75,9 +74,9 @@ impl<'a> Ordinal<'a> {
             .plan
             .remarks
             .extend(groups::misfits(self.pass.snapshot));
+        self.pass.check_template();
         self.pass.create_revision();
         let set_step = self.forget_counts();
-        self.make_way();
         let (clearance, prepared) = self.pass.prepare_gangs(Some(self.want), now);
         let workload = match clearance {
             Clearance::Given(membership) => Some(self.write_leaders(membership.as_ref())),
@@ -106,10 +105,20 @@ impl<'a> Ordinal<'a> {
         if let Some(set) = self.set {
             told.extend(claims::keep_templates(self.pass.lws, set, &mut desired));
         }
+        record_baseline(
+            &mut desired,
+            self.want.baseline.or(self.pass.pending_baseline()),
+        );
+        if self.want.on_delete && self.set.is_some_and(|set| set.on_delete) {
+            json_patch::merge(&mut desired, &on_delete_patch());
+        }
         let workload = self.pass.write_workload(desired, told);
         match self.pass.lws.spec.subdomain_policy() {
             SubdomainPolicy::Shared => self.pass.ensure_service(),
             SubdomainPolicy::UniquePerReplica => {}
+        }
+        if workload.step.is_none() {
+            self.replace_blocked_groups();
         }
         workload
     }
@@ -130,53 +139,46 @@ impl<'a> Ordinal<'a> {
         Some(self.pass.push(step.if_failed(IfFailed::Report)))
     }
 
-    /// After a rollback a rollout would wait for ever for a group that the template in between broke: it uses up what may be missing, and the partition
-    /// does not reach it as long as one above it serves. So its leader goes. Kubernetes makes it anew of the wanted template, since it has no other left
-    /// to make leaders of. (better than upstream, where somebody has to delete it)
-    fn make_way(&mut self) {
-        let (Some(set), Some(have), false) =
-            (self.set, self.have, self.pass.revision.template_changed)
-        else {
+    /// Replaces the old groups that the budget releases but the StatefulSet controller leaves.
+    ///
+    /// That controller waits while leaders are unready or cannot be created, even if they need the
+    /// resources of the old groups. It also never updates a leader below the partition.
+    fn replace_blocked_groups(&mut self) {
+        let Some(set) = self.set.filter(|set| set.is_observed()) else {
             return;
         };
-        if !set.has_rolled() {
+        if self.want.on_delete && !set.on_delete {
+            self.pass.push(switch_to_on_delete(set));
             return;
         }
-        for index in rollout::in_the_way(self.budget, have, self.want, &self.states) {
-            let lws = self.pass.lws;
-            let mut leaders = self.pass.snapshot.leaders.iter();
-            let given_up = leaders.find(|leader| {
-                leader.meta.group_index() == Some(index)
-                    && leader.meta.label(label::REVISION) != self.pass.revision.key
-                    && !leader.meta.is_terminating()
-                    && !leader.is_exhausted()
-            });
-            if let Some(leader) = given_up {
-                let notice = events::making_way(lws, leader, index);
-                let step = steps::delete_pod(leader, Why::GroupInTheWay);
-                self.pass.push(step.then(notice));
-            }
-        }
-    }
-
-    /// ORD-63: Kubernetes replaces fewer leaders for each one that is not ready. Those below the partition have no part in that: it would wait for them
-    /// for ever. They are counted only while there is something to replace, so that nothing is written for them at rest.
-    fn replaced_at_once(&self) -> u32 {
-        let partition = self.want.partition;
-        let mut from_partition = self.states.range(partition..);
-        let unready = self.groups.iter().filter(|group| {
-            group.index < partition && group.is_in_place && !group.has_ready_leader
+        let leaders = self.pass.snapshot.leaders.iter().filter(|leader| {
+            leader.meta.is_controlled_by(&set.meta.uid) && !leader.meta.is_terminating()
         });
-        let unready = if from_partition.any(|(_, group)| !group.is_updated) {
-            unready.count()
-        } else {
-            0
-        };
-        let unready = u32::try_from(unready).unwrap_or(u32::MAX);
-        self.budget
-            .replaced_at_once()
-            .saturating_add(unready)
-            .min(rollout::API_MAX)
+        let ready = leaders
+            .clone()
+            .filter(|leader| leader.is_running_and_ready());
+        if !set.on_delete && i32::try_from(ready.count()) == Ok(set.replicas) {
+            return;
+        }
+        let indexes = rollout::replaceable(self.budget, self.want, &self.states);
+        // The group controller releases the leader of an exhausted group.
+        let deletions: Vec<Step> = leaders
+            .filter(|leader| !leader.is_exhausted())
+            .filter_map(|leader| {
+                let index = leader
+                    .meta
+                    .group_index()
+                    .filter(|at| indexes.contains(at))?;
+                Some(delete_leader(leader).then(events::replacing(self.pass.lws, leader, index)))
+            })
+            .collect();
+        if !deletions.is_empty() {
+            // A stale StatefulSet in the cache would make newer leaders look outdated.
+            let confirm = Intent::confirm(Kind::StatefulSet, &set.meta, Subresource::Status);
+            self.pass
+                .push(Step::new(Why::GroupInTheWay, confirm).if_failed(IfFailed::Report));
+            self.pass.plan.steps.extend(deletions);
+        }
     }
 
     fn desired<'s>(&'s self, membership: Option<&'s Membership>) -> LeaderSet<'s> {
@@ -186,7 +188,7 @@ impl<'a> Ordinal<'a> {
             desired_replicas: self.budget.desired_replicas,
             replicas: self.want.replicas,
             partition: self.want.partition,
-            max_unavailable: self.replaced_at_once(),
+            max_unavailable: self.budget.replaced_at_once(),
             parallel_hint: self.pass.parallel_hint(),
             membership,
         }
@@ -199,7 +201,7 @@ impl<'a> Ordinal<'a> {
             return Vec::new();
         };
         let mut told: Vec<_> = events::reclaiming(lws, have, want).into_iter().collect();
-        if !self.pass.revision.template_changed {
+        if !self.pass.revision.template_changed && !have.on_delete {
             told.extend(events::updating(
                 lws,
                 have,
@@ -211,16 +213,62 @@ impl<'a> Ordinal<'a> {
     }
 }
 
-/// ORD-54: an annotation that is no number reads as the wanted replicas.
-pub(super) fn have(set: &StatefulSet, budget: Budget) -> rollout::Current {
+fn on_delete_patch() -> Value {
+    json!({"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}})
+}
+
+/// Switches the strategy with a merge patch. An apply cannot remove `rollingUpdate` if another
+/// field manager shares it, as one does after a restore.
+fn switch_to_on_delete(set: &StatefulSet) -> Step {
+    let intent = Intent::Patch {
+        target: Target {
+            kind: Kind::StatefulSet,
+            key: set.key().clone(),
+        },
+        uid: set.meta.uid.clone(),
+        resource_version: Some(set.meta.resource_version.clone()),
+        subresource: Subresource::None,
+        body: on_delete_patch(),
+    };
+    Step::new(Why::GroupInTheWay, intent).if_failed(IfFailed::Report)
+}
+
+/// Deletes a leader as the StatefulSet controller does: its workers stop after it.
+fn delete_leader(leader: &Pod) -> Step {
+    let intent = Intent::Delete {
+        target: Target {
+            kind: Kind::Pod,
+            key: leader.key().clone(),
+        },
+        uid: leader.meta.uid.clone(),
+        resource_version: Some(leader.meta.resource_version.clone()),
+        propagation: Propagation::Background,
+    };
+    Step::new(Why::GroupInTheWay, intent).if_failed(IfFailed::Report)
+}
+
+/// Reads the state of the rollout from the leader StatefulSet.
+pub(super) fn have(
+    snapshot: &Snapshot,
+    set: &StatefulSet,
+    budget: Budget,
+    revision_key: &str,
+) -> rollout::Current {
     let number = |number: i32| u32::try_from(number).unwrap_or_default();
+    let workload = Workload::from(set);
     rollout::Current {
         replicas: number(set.replicas),
-        partition: number(set.partition),
-        desired_replicas: set
-            .meta
-            .annotation(annotation::REPLICAS)
-            .parse()
+        partition: number(if set.on_delete {
+            set.replicas
+        } else {
+            set.partition
+        }),
+        desired_replicas: workload
+            .desired_replicas()
             .unwrap_or(budget.desired_replicas),
+        baseline: workload.baseline(),
+        on_delete: set.on_delete,
+        is_unobserved: !set.is_observed(),
+        is_edited: groups::is_edited(snapshot, revision_key),
     }
 }

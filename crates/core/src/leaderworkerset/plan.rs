@@ -29,6 +29,8 @@ pub struct SetPlan {
     pub(super) basis: Option<Basis>,
     /// PodGroups of the set that nothing needs (NAT-44).
     pub unneeded: Vec<Uid>,
+    /// The recorded rejection of the current template.
+    pub(super) rejection: Option<String>,
 }
 
 /// What `report` goes by.
@@ -69,6 +71,7 @@ impl SetPlan {
             plan,
             unneeded: prepared.map_or_else(Vec::new, |prepared| prepared.unneeded.clone()),
             basis: Some(basis),
+            rejection: None,
         }
     }
 }
@@ -92,10 +95,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         }
         .into();
     }
-    let planned = match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => ordinal::plan(snapshot, now),
-        GroupIdentity::Hash => hash::plan(snapshot, now),
-    };
+    let planned = super::template_check::plan(snapshot, now);
     planned.unwrap_or_else(|obstacle| match obstacle {
         Obstacle::Leftover => Plan {
             wake_after: Some(LEFTOVER_WAIT),
@@ -112,6 +112,13 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         }
         .into(),
     })
+}
+
+pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {
+    match snapshot.lws.spec.group_identity() {
+        GroupIdentity::Ordinal => ordinal::plan(snapshot, now),
+        GroupIdentity::Hash => hash::plan(snapshot, now),
+    }
 }
 
 /// Why nothing can be planned.

@@ -72,6 +72,7 @@ impl Start {
                 replicas,
                 partition: number(spec.partition()),
                 desired_replicas: replicas,
+                ..Current::default()
             }),
             template_changed,
             groups: (0..replicas).map(|index| (index, group)).collect(),
@@ -90,7 +91,7 @@ impl Start {
             return Ok(Self::nothing());
         };
         let revision = current_revision(snapshot, Kind::StatefulSet, Some(workload));
-        let current = set.map(|set| have(set, budget));
+        let current = set.map(|set| have(snapshot, set, budget, &revision.key));
         let groups = groups::groups(snapshot, &revision.key);
         Ok(Self {
             current,
@@ -196,14 +197,17 @@ impl Play {
             replicas: want.replicas,
             partition: want.partition,
             desired_replicas: self.budget.desired_replicas,
+            baseline: want.baseline,
+            ..Current::default()
         };
-        let is_new = self.current != Some(wanted) || self.template_changed;
-        if is_new {
+        let scenes = self.scenes.len();
+        if self.current != Some(wanted) || self.template_changed {
             self.write(want, wanted);
-        } else if !self.make_ready() {
-            return false;
+        } else if self.is_settled(want) {
+            return self.make_ready();
         }
-        self.settle();
+        self.settle(want);
+        let is_new = self.scenes.len() > scenes;
         if is_new {
             self.note_waiting();
         }
@@ -217,15 +221,25 @@ impl Play {
             (had.replicas, had.partition) == (wanted.replicas, wanted.partition)
         });
         if !is_same {
-            self.scenes.push(Scene {
-                parameters: want,
-                created: Vec::new(),
-                removed: Vec::new(),
-                replaced: Vec::new(),
-                waiting: Vec::new(),
-                ready: u32::MAX,
-            });
+            self.begin_scene(want);
         }
+    }
+
+    fn begin_scene(&mut self, parameters: Parameters) {
+        self.scenes.push(Scene {
+            parameters,
+            created: Vec::new(),
+            removed: Vec::new(),
+            replaced: Vec::new(),
+            waiting: Vec::new(),
+            ready: u32::MAX,
+        });
+    }
+
+    /// Returns whether no group is left to create or replace.
+    fn is_settled(&self, applied: Parameters) -> bool {
+        u32::try_from(self.groups.len()) == Ok(applied.replicas)
+            && rollout::replaceable(self.budget, applied, &self.groups).is_empty()
     }
 
     fn note_waiting(&mut self) {
@@ -243,10 +257,7 @@ impl Play {
     }
 
     /// What Kubernetes makes of the leader set.
-    fn settle(&mut self) {
-        let Some(current) = self.current else {
-            return;
-        };
+    fn settle(&mut self, current: Parameters) {
         let removed: Vec<u32> = self
             .groups
             .split_off(&current.replicas)
@@ -257,11 +268,22 @@ impl Play {
         for index in &created {
             let born = GroupState {
                 is_ready: false,
-                is_updated: *index >= current.partition,
+                is_updated: current.on_delete
+                    || *index >= current.partition
+                    || current.baseline.is_none(),
             };
             self.groups.insert(*index, born);
         }
-        let replaced = self.replace(current.partition);
+        let replaced = rollout::replaceable(self.budget, current, &self.groups);
+        let starting = GroupState {
+            is_ready: false,
+            is_updated: true,
+        };
+        self.groups
+            .extend(replaced.iter().map(|index| (*index, starting)));
+        if self.scenes.is_empty() && !replaced.is_empty() {
+            self.begin_scene(current);
+        }
         let ready = ready(&self.groups);
         if let Some(scene) = self.scenes.last_mut() {
             scene.removed.extend(removed);
@@ -270,43 +292,10 @@ impl Play {
             scene.ready = scene.ready.min(ready);
         }
     }
-
-    /// ORD-63: old groups that do not serve go at once, of those that serve as many as may be missing.
-    fn replace(&mut self, partition: u32) -> Vec<u32> {
-        let at_once = self.budget.replaced_at_once();
-        let mut replaced = Vec::new();
-        loop {
-            let old = |serves: bool| {
-                let groups = self.groups.range(partition..).rev();
-                let mut old = groups.filter(|(_, group)| !group.is_updated);
-                old.find(|(_, group)| group.is_ready == serves)
-                    .map(|(index, _)| *index)
-            };
-            let has_room = missing(&self.groups) < at_once;
-            let next = old(false).or_else(|| old(true).filter(|_| has_room));
-            let Some(index) = next else {
-                return replaced;
-            };
-            let made_anew = GroupState {
-                is_ready: false,
-                is_updated: true,
-            };
-            self.groups.insert(index, made_anew);
-            replaced.push(index);
-        }
-    }
 }
 
 fn ready(groups: &GroupStates) -> u32 {
-    count(groups, true)
-}
-
-fn missing(groups: &GroupStates) -> u32 {
-    count(groups, false)
-}
-
-fn count(groups: &GroupStates, is_ready: bool) -> u32 {
-    let groups = groups.values().filter(|group| group.is_ready == is_ready);
+    let groups = groups.values().filter(|group| group.is_ready);
     u32::try_from(groups.count()).unwrap_or(u32::MAX)
 }
 
@@ -421,7 +410,7 @@ mod tests {
             .iter()
             .map(|scene| scene.waiting.as_slice())
             .collect();
-        assert_eq!(waiting, [&[2][..], &[2, 3], &[1], &[0], &[]]);
+        assert_eq!(waiting, [&[2][..], &[2, 3], &[1, 2], &[0, 1], &[]]);
         let born = rehearse(budget, Start::nothing());
         assert_eq!(pairs(&born), [(3, 0)]);
         assert_eq!(born.scenes[0].created, [0, 1, 2]);

@@ -13,6 +13,8 @@ use super::plan::{Basis, Counted, SetPlan};
 use super::workload::Workload;
 use super::{events, hash, health, status};
 use crate::cache::Applied;
+use crate::conditions::Cause;
+use crate::dry_run;
 use crate::intent::{Intent, Kind, Propagation, Step, Subresource, Target, Why};
 use crate::model::{Deployment, Revision, StatefulSet, wire};
 use crate::notice::Notice;
@@ -50,9 +52,16 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
             answer.and_then(deployment),
         ),
     };
+    let rejection = dry_run::rejection(plan.rejection.as_deref(), &plan.plan.steps, outcome);
+    // Deployment tools read `Stalled` only for an observed generation.
+    let is_observed = is_clean || rejection.is_some();
+    state.is_update_done &= plan.rejection.is_none();
+    if let Some(message) = rejection {
+        state.stalled = Some(Cause::new(dry_run::TEMPLATE_REJECTED, message));
+    }
     let notices = plan.plan.notices.iter().chain(&outcome.notices);
     health::diagnose(&mut state, snapshot, &basis.revision_key, notices);
-    let mut decided = status::decide(&snapshot.lws, &state, is_clean, now);
+    let mut decided = status::decide(&snapshot.lws, &state, is_observed, now);
     let conditions = &mut decided.status.conditions;
     health::set_conditions(conditions, &state, snapshot.lws.meta.generation, now);
     let prepared = basis.prepared.as_ref();

@@ -57,6 +57,19 @@ impl Workload<'_> {
             .is_none_or(|stored| covers(&meaning(stored), &meaning(template)))
     }
 
+    /// Returns `spec.replicas` of the set as of the last apply.
+    pub fn desired_replicas(&self) -> Option<u32> {
+        self.meta.annotation(annotation::REPLICAS).parse().ok()
+    }
+
+    /// Returns the recorded baseline of the rollout.
+    pub fn baseline(&self) -> Option<u32> {
+        self.meta
+            .annotation(annotation::ROLLOUT_BASELINE)
+            .parse()
+            .ok()
+    }
+
     /// FAIL-94: leaders carry the hint that groups end in parallel.
     pub fn has_parallel_hint(&self) -> bool {
         has_parallel_hint(self.template_annotations)
@@ -76,6 +89,13 @@ impl Workload<'_> {
             metadata_hash: self.metadata_hash,
         }
     }
+}
+
+/// Records the baseline of a rollout in the desired leader workload.
+pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
+    let baseline = baseline.map(|groups| groups.to_string());
+    let patch = json!({"metadata": {"annotations": {annotation::ROLLOUT_BASELINE: baseline}}});
+    json_patch::merge(workload, &patch);
 }
 
 /// FAIL-94, of the annotations of a leader or its template.

@@ -288,6 +288,7 @@ pub(super) fn is_ours(key: &str) -> bool {
         || key == annotation::POD_DELETION_COST
         || key == annotation::VOLCANO_GROUP_NAME
         || key == label::POD_TEMPLATE_HASH
+        || key == label::CONTROLLER_REVISION_HASH
 }
 
 /// Keys and kinds that occur on every pod are kept once, not once per pod.
@@ -306,6 +307,7 @@ const KNOWN: &[&str] = &[
     ds_label::REVISION,
     ds_label::SUBROLE,
     label::POD_TEMPLATE_HASH,
+    label::CONTROLLER_REVISION_HASH,
     annotation::SIZE,
     annotation::LEADER_NAME,
     annotation::LEADER_ADDRESS,

@@ -22,6 +22,8 @@ pub struct StatefulSet {
     pub replicas: i32,
     /// `spec.updateStrategy.rollingUpdate.partition`, 0 if absent (ORD-134).
     pub partition: i32,
+    /// `spec.updateStrategy.type` is `OnDelete`.
+    pub on_delete: bool,
     /// `spec.selector.matchLabels`, or nothing when the selector has expressions.
     pub selector: Option<BTreeMap<String, String>>,
     /// `spec.volumeClaimTemplates`. Not cached for workers.
@@ -67,10 +69,21 @@ impl StatefulSet {
             && self.status.current_revision == self.status.update_revision
     }
 
+    /// Returns whether the status describes the current spec.
+    pub fn is_observed(&self) -> bool {
+        self.status.observed_generation >= self.meta.generation
+    }
+
+    /// Returns whether a pod was created from another template than the one last observed.
+    pub fn supersedes(&self, pod: &Meta) -> bool {
+        let own = pod.label(label::CONTROLLER_REVISION_HASH);
+        let update = &*self.status.update_revision;
+        !own.is_empty() && !update.is_empty() && own != update
+    }
+
     /// Kubernetes has seen the template as it is, and makes pods of no other.
     pub fn has_rolled(&self) -> bool {
-        self.status.observed_generation >= self.meta.generation
-            && self.status.current_revision == self.status.update_revision
+        self.is_observed() && self.status.current_revision == self.status.update_revision
     }
 }
 
@@ -115,6 +128,10 @@ impl From<wire::StatefulSet> for StatefulSet {
             metadata_hash: hash,
             is_unclaimed,
             replicas: spec.replicas.unwrap_or(1),
+            on_delete: spec
+                .update_strategy
+                .as_ref()
+                .is_some_and(|strategy| strategy.type_.as_deref() == Some("OnDelete")),
             partition: spec
                 .update_strategy
                 .and_then(|s| s.rolling_update)

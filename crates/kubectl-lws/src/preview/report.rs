@@ -18,6 +18,9 @@ use crate::cluster::Kind;
 use crate::manifest::Manifest;
 use crate::validate::{self, Assumed};
 
+const GROUP_GAP: &str = "gap in serving: no group is ready during part of this change. \
+    A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
+
 /// What applying one object would do.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -260,6 +263,17 @@ impl Report {
         if let Err(unclear) = foretold {
             self.unclear = Some(unclear.to_string());
         }
+        let ordinal = self.groups.iter().map(|it| (it.ready, it.lowest_ready));
+        let hash = self
+            .hash_groups
+            .iter()
+            .map(|it| (it.ready, it.lowest_ready));
+        let has_gap = ordinal
+            .chain(hash)
+            .any(|(now, lowest)| now > 0 && lowest == 0);
+        if has_gap && set.spec.replicas() > 0 {
+            self.warnings.push(GROUP_GAP.to_owned());
+        }
     }
 
     fn foretell_slices(&mut self, fates: Result<Vec<Fate>, foresight::Unclear>) {
@@ -483,6 +497,26 @@ mod tests {
             (groups.ready, groups.lowest_ready, groups.rolls),
             (4, 2, vec![3, 2, 1, 0])
         );
+    }
+
+    #[test]
+    fn preview_warns_if_no_group_serves() {
+        let surge =
+            "rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}},";
+        for identity in ["Ordinal", "Hash"] {
+            for (from, to, budget, has_gap) in [
+                (1, 1, "", true),
+                (1, 2, "", true),
+                (1, 2, surge, false),
+                (4, 8, "", false),
+                (1, 0, "", false),
+            ] {
+                let spec =
+                    |replicas| format!("{budget} replicas: {replicas}, groupIdentity: {identity}");
+                let report = report(&set("b", &spec(to)), Some(&set("a", &spec(from))));
+                assert_eq!(report.warnings == [GROUP_GAP], has_gap, "{report:?}");
+            }
+        }
     }
 
     #[test]

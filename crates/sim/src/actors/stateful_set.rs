@@ -71,8 +71,16 @@ pub fn next(store: &Store, key: &Key, gate: bool) -> Option<Write> {
         Some(Write::Create(key, _)) if store.get(&key).is_some() => {
             sync.status().or(sync.pod(store, gate))
         }
+        // Kubernetes observes an update even if a quota denies the pods that it asks for.
+        Some(Write::Create(pod, _)) if pod.kind == Kind::Pod && is_update_unobserved(set) => {
+            sync.status()
+        }
         work => work.or_else(|| sync.status()),
     }
+}
+
+fn is_update_unobserved(set: &Value) -> bool {
+    number(set, "/status/observedGeneration").max(1) < number(set, "/metadata/generation")
 }
 
 fn pods<'a>(store: &'a Store, key: &Key, set: &Value) -> BTreeMap<i64, &'a Arc<Value>> {

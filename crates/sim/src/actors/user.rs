@@ -62,6 +62,8 @@ pub enum Deed {
     Edit(Value),
     /// Patches some object.
     Patch(Key, Value),
+    /// Patches some object through the admission webhooks.
+    AdmittedPatch(Key, Value),
     /// Deletes an object.
     Delete(Key, Cascade, Option<i64>),
     /// Creates some object.

@@ -98,6 +98,7 @@ fn spoil_step(defect: Defect, step: &mut Step) {
         }
         Intent::Patch { .. }
         | Intent::Apply { .. }
+        | Intent::DryRun { .. }
         | Intent::SetCondition { .. }
         | Intent::Delete { .. } => {}
     }

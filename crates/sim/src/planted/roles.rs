@@ -184,6 +184,7 @@ fn spoil_step(flaw: Flaw, seen: &Snapshot, step: &mut Step) {
         }
         Intent::Create { .. }
         | Intent::Apply { .. }
+        | Intent::DryRun { .. }
         | Intent::SetCondition { .. }
         | Intent::Delete { .. } => {}
     }

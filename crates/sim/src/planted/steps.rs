@@ -68,7 +68,7 @@ fn spoil_step(bug: Bug, step: &mut Step, at: Timestamp) {
                 spoil_status(bug, body, at);
             }
         }
-        Intent::SetCondition { .. } | Intent::Delete { .. } => {}
+        Intent::DryRun { .. } | Intent::SetCondition { .. } | Intent::Delete { .. } => {}
     }
 }
 

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::{Facts, Known, Violation, claims, placement, violated};
 use crate::actors::kubelet::{CONTAINERS, holds};
 use crate::actors::{annotation, controller, is_ready, label, number, restarts, uid};
+use crate::rollouts::{awaits_restart, is_restarted};
 use crate::store::{Change, Commit, Kind, Store, is_terminating, text};
 
 /// Who makes a commit of ours, and why.
@@ -370,7 +371,10 @@ fn partition(
     let revision = label(new, labels::REVISION);
     let same = label(before, labels::REVISION) == revision
         && writing.seen_revision.as_deref() == Some(revision);
-    if same && of(new) > of(before) && of(new) > facts.user_partition {
+    // `OnDelete` has no partition, and a restart is a new rollout under the same revision.
+    let may_rise = before["spec"]["updateStrategy"]["type"] == "OnDelete"
+        || is_restarted(&new["spec"]["template"]);
+    if same && !may_rise && of(new) > of(before) && of(new) > facts.user_partition {
         return Err(violated(
             "S-9",
             format!("the partition rose from {} to {}", of(before), of(new)),
@@ -407,7 +411,8 @@ fn pod(
         }
         Some(Why::GroupSplit) => Ok(()),
         Some(Why::GroupInTheWay)
-            if writing.seen_revision.as_deref() != Some(label(pod, labels::REVISION)) =>
+            if writing.seen_revision.as_deref() != Some(label(pod, labels::REVISION))
+                || awaits_restart(store, pod) =>
         {
             Ok(())
         }

@@ -110,6 +110,7 @@ fn no_birth_in_the_dying(steps: &[Step], owner: &str, dying: bool) -> Result<(),
         Intent::Create { body, .. } => Some(body),
         Intent::Apply { .. }
         | Intent::Patch { .. }
+        | Intent::DryRun { .. }
         | Intent::SetCondition { .. }
         | Intent::Delete { .. } => None,
     });
@@ -205,43 +206,37 @@ fn surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
     Ok(())
 }
 
-/// S-10 with the exceptions of ORD-53: lowering the partition takes no ready old group that the bound needs. Groups that are broken above the floor
-/// are not counted.
+/// Checks that a write releases no serving group that the budget needs.
 fn availability(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
     let (Ok(budget), Some(have)) = (Budget::of(&snapshot.lws.spec), &snapshot.leader_set) else {
         return Ok(());
     };
-    let key = body["metadata"]["labels"][label::REVISION]
-        .as_str()
-        .unwrap_or_default();
-    let new = number(body, "/spec/updateStrategy/rollingUpdate/partition");
-    let wanted = i64::from(budget.desired_replicas);
-    let scales = have.meta.annotation(annotation::REPLICAS) != wanted.to_string();
-    let is_new = have.meta.label(label::REVISION) != key;
-    if scales || (!is_new && new >= i64::from(have.partition)) {
-        return Ok(());
+    let key = crate::actors::label(body, label::REVISION);
+    let serving = |replicas: i64, partition: i64| {
+        let stays = |index: &i64| {
+            seen(snapshot, *index, key)
+                .is_some_and(|group| group.serves_on() && (group.updated || *index < partition))
+        };
+        let groups = 0..replicas.min(have.replicas.into());
+        u32::try_from(groups.filter(stays).count()).unwrap_or(u32::MAX)
+    };
+    let releases_none = have.on_delete || have.meta.label(label::REVISION) != key;
+    let old = if releases_none {
+        have.replicas
+    } else {
+        have.partition
+    };
+    let new = body["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_i64();
+    let before = serving(budget.burst_replicas().into(), old.into());
+    let after = serving(number(body, "/spec/replicas"), new.unwrap_or(i64::MAX));
+    let recorded = |name| have.meta.annotation(name).parse().ok();
+    let floor =
+        budget.floor(recorded(annotation::ROLLOUT_BASELINE).or(recorded(annotation::REPLICAS)));
+    if after < before.min(floor) {
+        let text = format!("partition {old} → {new:?} leaves {after} of {floor} needed groups");
+        return Err(violated("S-10", text));
     }
-    let group = |i: i64| seen(snapshot, i, key);
-    let done = |i: &i64| group(*i).is_some_and(|s| s.serves_on() && s.updated);
-    let from_the_top = (0..i64::from(have.replicas)).rev().take_while(done).count();
-    let from_the_top = i64::try_from(from_the_top).unwrap_or(0);
-    let floor = (wanted - from_the_top - i64::from(budget.max_unavailable)).max(0);
-    let broken = (0..floor).filter(|i| !group(*i).is_some_and(|s| s.serves_on()));
-    let least = floor + i64::try_from(broken.count()).unwrap_or(0);
-    // ORD-50 case 2: with a new template every surge group is made anew.
-    let least = if is_new { least.min(wanted) } else { least };
-    let taken = (new..least.min(i64::from(have.replicas)))
-        .find(|i| group(*i).is_some_and(|s| s.serves_on() && !s.updated));
-    match taken {
-        Some(index) => Err(violated(
-            "S-10",
-            format!(
-                "partition {} → {new} takes group {index}, which is needed",
-                have.partition
-            ),
-        )),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 /// The status says that the set is available.

@@ -24,6 +24,7 @@ pub fn check_rest(
     nothing_left_behind(store, &sets)?;
     for (key, lws) in sets {
         Rest { store, key, lws }.check()?;
+        crate::rollouts::check_updated(store, lws)?;
     }
     recreated(store, facts, leading)
 }

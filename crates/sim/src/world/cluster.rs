@@ -172,6 +172,7 @@ impl World {
             }
             Deed::Edit(spec) => api::edit(&mut self.store, &demo, &spec),
             Deed::Patch(key, patch) => self.store.patch("user", &key, false, &patch),
+            Deed::AdmittedPatch(key, patch) => api::patch(&mut self.store, "user", &key, &patch),
             Deed::Create(key, body) => api::create(&mut self.store, "user", key, body),
             Deed::Delete(key, cascade, grace) => {
                 return self.delete("user", &key, None, cascade, grace);

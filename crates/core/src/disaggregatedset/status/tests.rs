@@ -54,6 +54,7 @@ fn decided(seen: &Snapshot) -> DisaggregatedSetStatus {
         seen,
         &wanted(&seen.set.spec, |leaf| scalers.replicas(leaf)),
         None,
+        None,
         LATER,
     )
 }

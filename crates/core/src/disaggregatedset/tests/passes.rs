@@ -31,6 +31,7 @@ pub(super) fn verbs(steps: &[Step]) -> Vec<String> {
             Intent::Create { .. } => "create",
             Intent::Apply { .. } => "apply",
             Intent::Patch { .. } => "patch",
+            Intent::DryRun { .. } => "dry-run",
             Intent::SetCondition { .. } => "condition",
             Intent::Delete { .. } => "delete",
         };
@@ -42,7 +43,9 @@ pub(super) fn verbs(steps: &[Step]) -> Vec<String> {
 
 pub(super) fn body(step: &Step) -> &Value {
     match &step.intent {
-        Intent::Create { body, .. } | Intent::Apply { body, .. } => body,
+        Intent::Create { body, .. } | Intent::DryRun { body, .. } | Intent::Apply { body, .. } => {
+            body
+        }
         Intent::Patch { body, .. } => body,
         Intent::SetCondition { condition, .. } => condition,
         Intent::Delete { .. } => &Value::Null,

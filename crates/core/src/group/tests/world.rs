@@ -83,6 +83,7 @@ fn write(step: &Step) -> String {
         Intent::Create { .. } => "create",
         Intent::Apply { .. } => "apply",
         Intent::Patch { .. } => "patch",
+        Intent::DryRun { .. } => "dry-run",
         Intent::SetCondition { .. } => "condition",
         Intent::Delete { .. } => "delete",
     };
@@ -384,7 +385,7 @@ impl World {
                 Ok(object)
             }
             (_, None) => Err(failure(Class::Gone)),
-            (Request::Read { .. }, Some(object)) => Ok(object),
+            (Request::Read { .. } | Request::DryRun { .. }, Some(object)) => Ok(object),
             (Request::Delete { uid, .. }, Some(object)) => {
                 if object["metadata"]["uid"] != uid.as_str() {
                     return Err(failure(Class::Conflict));

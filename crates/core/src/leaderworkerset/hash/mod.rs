@@ -3,6 +3,7 @@
 //! Groups have no order here: the Deployment scales and rolls, and this decides which of the leaders that it made may be scheduled
 //! ([`replacement`]), whose restart count they take over ([`counts`]), and what the status says ([`status`]). It never deletes a leader (HASH-14).
 
+pub(super) mod baseline;
 mod counts;
 mod leaders;
 mod pass;

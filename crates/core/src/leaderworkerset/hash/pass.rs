@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::SubdomainPolicy;
 use lws_api::names::{annotation, label};
 
+use super::baseline::{apply_baseline, baseline};
 use super::counts::{hand_over, prune};
 use super::replacement::{Question, Verdict, decide};
 use crate::build::leader_deployment::{LeaderDeployment, leader_deployment};
@@ -44,8 +45,10 @@ pub(in crate::leaderworkerset) fn plan(
     let deployment = snapshot.deployment.as_deref().map(Workload::from);
     let found = Found::judge(&snapshot.lws, deployment).ok_or(Obstacle::Leftover)?;
     let budget = Budget::of(&snapshot.lws.spec)?;
+    let pass = Pass::new(snapshot, Kind::Deployment, found);
     let hash = Hash {
-        pass: Pass::new(snapshot, Kind::Deployment, found),
+        baseline: baseline(snapshot, budget, &pass.revision).or(pass.pending_baseline()),
+        pass,
         budget,
     };
     Ok(hash.plan(now))
@@ -54,6 +57,7 @@ pub(in crate::leaderworkerset) fn plan(
 struct Hash<'a> {
     pass: Pass<'a>,
     budget: Budget,
+    baseline: Option<u32>,
 }
 
 impl<'a> Hash<'a> {
@@ -65,6 +69,7 @@ impl<'a> Hash<'a> {
             let step = gate::lift(self.pass.lws, leader);
             self.pass.push(step.if_failed(IfFailed::Continue));
         }
+        self.pass.check_template();
         self.pass.create_revision();
         let (clearance, prepared) = self.pass.prepare_gangs(None, now);
         let workload = match clearance {
@@ -88,13 +93,14 @@ impl<'a> Hash<'a> {
 
     /// HASH-12 steps 5 and 6.
     fn write_leaders(&mut self, membership: Option<&Membership>) -> Written {
-        let desired = leader_deployment(&LeaderDeployment {
+        let mut desired = leader_deployment(&LeaderDeployment {
             lws: self.pass.lws,
             revision_key: &self.pass.revision.key,
             replicas: self.budget.desired_replicas,
             parallel_hint: self.pass.parallel_hint(),
             membership,
         });
+        apply_baseline(&mut desired, self.budget, self.baseline);
         let workload = self.pass.write_workload(desired, Vec::new());
         match self.pass.lws.spec.subdomain_policy() {
             SubdomainPolicy::Shared => self.pass.ensure_service(),
@@ -113,11 +119,7 @@ impl<'a> Hash<'a> {
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
             replicas: groups(self.budget.desired_replicas),
             most: groups(self.budget.burst_replicas()),
-            fewest: groups(
-                self.budget
-                    .desired_replicas
-                    .saturating_sub(self.budget.max_unavailable),
-            ),
+            fewest: groups(self.budget.floor(self.baseline)),
             policy: lws.spec.group_replacement_policy(),
         });
         let mut admitted = Vec::new();

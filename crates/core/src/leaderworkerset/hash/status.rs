@@ -30,10 +30,18 @@ pub(in crate::leaderworkerset) fn state(
     facts.is_current &=
         deployment.is_some_and(|found| found.meta.label(label::REVISION) == revision_key);
     let numbers = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
+    // The Deployment counts against the template that it last observed, which may be an old one.
+    let old = snapshot
+        .leaders
+        .iter()
+        .filter(|leader| is_older(leader, revision_key));
+    let others = numbers
+        .replicas
+        .saturating_sub(i32::try_from(old.count()).unwrap_or(i32::MAX));
     State {
         replicas: numbers.replicas,
         ready: numbers.ready,
-        updated: numbers.updated,
+        updated: numbers.updated.min(others.max(0)),
         desired: counted.replicas,
         is_degraded: facts.is_degraded(),
         conditions: facts.conditions(),

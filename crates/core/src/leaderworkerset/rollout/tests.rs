@@ -47,7 +47,8 @@ impl Table {
             parameters(self.budget(), None, false, &GroupStates::new()),
             Parameters {
                 partition,
-                replicas
+                replicas,
+                ..Parameters::default()
             }
         );
         self
@@ -84,6 +85,7 @@ impl Table {
             replicas: input.0,
             partition: input.1,
             desired_replicas: annotated,
+            ..Current::default()
         };
         let result = parameters(self.budget(), Some(current), changed, &states(groups));
         assert_eq!(
@@ -122,8 +124,8 @@ fn ord_rt_1_one_at_a_time() {
         .row((4, 3), "OOO-", (3, 4))
         .row((4, 3), "OOON", (2, 4))
         .row((4, 2), "OOnN", (2, 4))
-        .row((4, 2), "ONON", (2, 4))
-        .row((4, 2), "ONOn", (2, 4))
+        .row((4, 2), "ONON", (1, 4))
+        .row((4, 2), "ONOn", (1, 4))
         .row((4, 2), "OOnn", (2, 4))
         .row((4, 2), "OONN", (1, 4))
         .row((4, 1), "ONNN", (0, 4))
@@ -136,7 +138,7 @@ fn ord_rt_2_two_at_a_time() {
         .updated((4, 0), "OOOO", (4, 4))
         .row((4, 4), "OOOO", (2, 4))
         .row((4, 2), "OOnN", (1, 4))
-        .row((4, 2), "OONn", (2, 4))
+        .row((4, 2), "OONn", (1, 4))
         .row((4, 1), "OnNN", (0, 4));
 }
 
@@ -181,9 +183,9 @@ fn ord_rt_6_two_unavailable_two_surge() {
         .updated((4, 0), "OOOO", (4, 6))
         .row((6, 4), "OOOO--", (2, 6))
         .row((6, 2), "OOnnnn", (2, 6))
-        .row((6, 2), "OOnnNn", (2, 6))
+        .row((6, 2), "OOnnNn", (1, 6))
         .row((6, 2), "OOnnNN", (0, 6))
-        .row((6, 2), "OONNnn", (2, 4))
+        .row((6, 2), "OONNnn", (0, 4))
         .row((4, 2), "OONN", (0, 4))
         .row((6, 0), "nnnnNN", (0, 6))
         .row((6, 0), "nnNNNN", (0, 4));
@@ -229,7 +231,7 @@ fn ord_rt_10_first_step_with_one_unready_group() {
 }
 
 #[test]
-fn ord_rt_11_template_and_scale_up_together() {
+fn without_a_recorded_baseline_added_groups_count_as_unavailable() {
     let rows = table(6, 1, 0);
     rows.updated((4, 0), "OOOO", (4, 6));
     for groups in ["OOOO--", "OOOOnn", "OOOOnN", "OOOONn"] {
@@ -306,7 +308,7 @@ fn ord_57_rt_15_user_partition_and_surge() {
     table(3, 1, 1)
         .partition(2)
         .first((2, 3))
-        .row((3, 2), "---", (2, 4))
+        .row((3, 2), "---", (2, 3))
         .row((4, 2), "NNnn", (2, 3))
         .updated((3, 2), "OOO", (3, 4))
         .row((4, 3), "OOO-", (2, 4))
@@ -470,6 +472,7 @@ fn ord_22_ord_59_hostile_numbers_are_bounded() {
             desired_replicas: 0,
             user_partition: 0,
             max_unavailable: 0,
+            unavailable_percent: None,
             max_surge: 0
         }
     );
@@ -484,46 +487,124 @@ fn below(replicas: u32, groups: &str) -> GroupStates {
     states
 }
 
-/// ORD-53 literally, group by group, to compare with.
-fn step_by_the_letter(budget: Budget, current: Current, groups: &GroupStates) -> i64 {
-    let (wanted, replicas, cur) = (
-        i64::from(budget.desired_replicas),
-        i64::from(current.replicas),
-        i64::from(current.partition),
-    );
-    let at = |index: i64| groups.get(&u32::try_from(index).unwrap()).copied();
-    let is_done = |index: i64| at(index).is_some_and(|g| g.is_ready && g.is_updated);
-    let continuous = (0..replicas)
-        .rev()
-        .take_while(|index| is_done(*index))
-        .map(|_| 1)
-        .sum::<i64>();
-    let size = i64::from(budget.max_unavailable) + replicas - wanted;
-    let floor = (replicas - continuous - size).max(0);
-    let mut partition = floor
-        + (0..floor)
-            .filter(|index| !at(*index).is_some_and(|g| g.is_ready))
-            .map(|_| 1)
-            .sum::<i64>();
-    for index in (floor..=partition.min(replicas - 1)).rev() {
-        if at(index).is_some_and(|g| g.is_ready && !g.is_updated) {
-            break;
-        }
-        partition = index;
+/// Returns the next parameters for `groups`, and the groups that they release.
+fn next(table: &Table, partition: u32, baseline: u32, groups: &str) -> (Parameters, Vec<u32>) {
+    let (budget, states) = (table.budget(), states(groups));
+    let current = Current {
+        replicas: u32::try_from(groups.len()).unwrap(),
+        partition,
+        desired_replicas: budget.desired_replicas,
+        baseline: Some(baseline),
+        ..Current::default()
+    };
+    let next = parameters(budget, Some(current), false, &states);
+    (next, replaceable(budget, next, &states))
+}
+
+#[test]
+fn added_groups_use_no_budget() {
+    for (table, baseline, floor, groups, released) in [
+        (table(2, 1, 0), 1, 0, "On", vec![0]),
+        (table(8, 1, 0), 4, 3, "OOOOnnnn", vec![3]),
+        (table(8, 1, 0), 4, 3, "OOOO----", vec![3]),
+        (table(8, 1, 0), 4, 3, "OOOOnNnn", vec![3, 2]),
+        (Table::percent(8, "25%", "0%"), 4, 3, "OOOOnnnn", vec![3]),
+        (Table::percent(4, "25%", "0%"), 2, 1, "OOnn", vec![1]),
+        (table(8, 0, 1), 4, 4, "OOOOnnnnn", vec![]),
+        (table(8, 0, 1), 4, 4, "OOOOnnnnN", vec![3]),
+    ] {
+        assert_eq!(table.budget().floor(Some(baseline)), floor, "{groups}");
+        assert_eq!(
+            next(&table, baseline, baseline, groups).1,
+            released,
+            "{groups}"
+        );
     }
-    partition.min(cur)
+}
+
+#[test]
+fn baseline_is_recorded_raised_and_removed() {
+    let changed = |baseline, desired_replicas, groups: &str| {
+        let replicas = u32::try_from(groups.len()).unwrap();
+        let current = Current {
+            replicas,
+            desired_replicas,
+            baseline,
+            ..Current::default()
+        };
+        parameters(
+            table(4, 1, 1).budget(),
+            Some(current),
+            true,
+            &states(groups),
+        )
+        .baseline
+    };
+    assert_eq!(changed(None, 2, "Oo"), Some(2));
+    assert_eq!(changed(Some(2), 4, "Oooo"), Some(2));
+    assert_eq!(changed(Some(2), 4, "OoOO"), Some(3));
+    assert_eq!(changed(Some(2), 4, "OOOOO"), Some(4));
+    assert_eq!(next(&table(4, 1, 0), 0, 2, "nnNN").0.baseline, None);
+}
+
+#[test]
+fn groups_added_while_paused_are_not_all_replaced_at_once() {
+    assert_eq!(next(&table(6, 1, 0), 6, 2, "OOOOOO").1, [5]);
+    let canary = table(6, 1, 0).partition(2);
+    assert_eq!(next(&canary, 2, 3, "OONNNN").0.baseline, Some(6));
+}
+
+#[test]
+fn unready_old_groups_are_replaced_out_of_order() {
+    for (table, groups, on_delete, released) in [
+        (table(3, 1, 0), "oOO", true, vec![0]),
+        (table(3, 1, 0), "-OO", true, vec![]),
+        (table(3, 1, 0), "nOO", false, vec![]),
+        (table(3, 1, 0), "NOO", false, vec![2]),
+        (table(3, 1, 0), "ooO", true, vec![1]),
+        (table(3, 1, 0), "o-O", true, vec![]),
+        (table(3, 0, 1), "oOOn", false, vec![]),
+        (table(3, 0, 1), "oOON", true, vec![0]),
+        (table(3, 1, 0).partition(1), "oOO", false, vec![]),
+        (table(3, 1, 0).partition(1), "OoO", true, vec![1]),
+        (table(3, 1, 0).partition(1), "-oO", false, vec![]),
+    ] {
+        let (next, indexes) = next(&table, 3, 3, groups);
+        assert_eq!((next.on_delete, indexes), (on_delete, released), "{groups}");
+    }
+}
+
+#[test]
+fn surge_is_added_only_to_replace_old_groups() {
+    for groups in ["---", "nnn", "NNn", "OnN"] {
+        table(3, 1, 2).partition(1).row((3, 1), groups, (1, 3));
+    }
+}
+
+#[test]
+fn surge_groups_that_the_floor_needs_stay() {
+    table(3, 0, 1).updated((4, 2), "OOoO", (4, 4));
+    table(4, 1, 2).row((6, 0), "nnNNnN", (0, 6));
+}
+
+#[test]
+fn pending_surge_group_does_not_block_the_rollout() {
+    table(4, 1, 1).row((5, 3), "OOONn", (2, 5));
 }
 
 proptest! {
     #[test]
-    fn ord_53_shortcuts_give_what_the_letter_gives(
-        wanted in 0..8i32, unavailable in 0..6i32, surge in 0..6i32, extra in 0..4u32, cur in 0..10u32, groups in "[OoNn-]{12}",
+    fn no_step_takes_ready_groups_below_the_floor(
+        unavailable in 0..4i32, surge in 2..5i32, baseline in 0..8u32, groups in "[OoNn-]{5,7}",
     ) {
-        let budget = table(wanted, unavailable, surge).budget();
-        let replicas = budget.desired_replicas + extra.min(budget.max_surge);
-        let groups = below(replicas, &groups);
-        let current = Current { replicas, partition: cur, desired_replicas: budget.desired_replicas };
-        prop_assert_eq!(i64::from(step(budget, current, &groups)), step_by_the_letter(budget, current, &groups));
+        let table = table(5, unavailable, surge);
+        let (next, _) = next(&table, 7, baseline, &groups);
+        let ready: Vec<_> = states(&groups).into_iter().filter(|(_, it)| it.is_ready).collect();
+        let left = ready.iter().filter(|(index, group)| {
+            *index < next.replicas && (group.is_updated || *index < next.partition)
+        });
+        let floor = baseline.min(5).saturating_sub(unavailable.unsigned_abs());
+        prop_assert!(left.count() >= ready.len().min(usize::try_from(floor).unwrap()));
     }
 
     #[test]
@@ -531,7 +612,7 @@ proptest! {
         wanted in 1..8i32, unavailable in 0..4i32, surge in 0..4i32, cur in 0..8u32, groups in "[OoNn-]{12}",
     ) {
         let budget = table(wanted, unavailable, surge).budget();
-        let current = Current { replicas: budget.burst_replicas(), partition: cur, desired_replicas: budget.desired_replicas };
+        let current = Current { replicas: budget.burst_replicas(), partition: cur, desired_replicas: budget.desired_replicas, ..Current::default() };
         let groups = below(current.replicas, &groups);
         prop_assert!(parameters(budget, Some(current), false, &groups).partition <= cur);
     }
@@ -543,7 +624,7 @@ proptest! {
         let [replicas, unavailable, surge, partition] = numbers;
         let budget = table(replicas, unavailable, surge).partition(partition).budget();
         let [replicas, partition, desired_replicas] = current;
-        let result = parameters(budget, Some(Current { replicas, partition, desired_replicas }), changed, &states(&groups));
+        let result = parameters(budget, Some(Current { replicas, partition, desired_replicas, ..Current::default() }), changed, &states(&groups));
         prop_assert!(i32::try_from(result.partition).is_ok() && i32::try_from(result.replicas).is_ok());
     }
 }

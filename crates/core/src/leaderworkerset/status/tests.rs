@@ -11,7 +11,8 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
             index,
             is_in_place: true,
             is_complete: true,
-            has_ready_leader: code.is_uppercase(),
+            has_updated_leader: code.eq_ignore_ascii_case(&'n'),
+            is_recreating: false,
             is_ready: code.is_uppercase(),
             is_updated: code.eq_ignore_ascii_case(&'n'),
             is_ending: false,
@@ -37,6 +38,7 @@ fn budget(desired_replicas: u32, user_partition: u32) -> Budget {
         desired_replicas,
         user_partition,
         max_unavailable: 1,
+        unavailable_percent: None,
         max_surge: 0,
     }
 }

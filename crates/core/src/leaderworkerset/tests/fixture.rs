@@ -189,7 +189,12 @@ pub(crate) struct Pass {
 impl Pass {
     /// `kind name` of every write of the plan.
     pub fn writes(&self) -> Vec<String> {
-        self.plan.plan.steps.iter().map(shown).collect()
+        self.real_steps().map(shown).collect()
+    }
+
+    fn real_steps(&self) -> impl Iterator<Item = &Step> {
+        let steps = self.plan.plan.steps.iter();
+        steps.filter(|step| step.why != crate::intent::Why::TemplateChanged)
     }
 
     /// The same of the report.
@@ -215,10 +220,7 @@ impl Pass {
     /// Body of the write of this kind of the plan.
     pub fn body(&self, kind: &str) -> Value {
         let step = self
-            .plan
-            .plan
-            .steps
-            .iter()
+            .real_steps()
             .find(|step| step.intent.target().kind.name() == kind);
         body(
             &step
@@ -245,12 +247,13 @@ impl Pass {
 }
 
 fn shown(step: &Step) -> String {
-    use crate::intent::Intent::{Apply, Create, Delete, Patch, SetCondition};
+    use crate::intent::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition};
     let verb = match &step.intent {
         Create { claim: true, .. } => "create+claim",
         Create { claim: false, .. } => "create",
         Apply { claim: true, .. } => "claim+apply",
         Apply { claim: false, .. } => "apply",
+        DryRun { .. } => "dry-run",
         Patch { .. } => "patch",
         SetCondition { .. } => "condition",
         Delete { .. } => "delete",
@@ -263,9 +266,9 @@ fn shown(step: &Step) -> String {
 }
 
 pub(crate) fn body(intent: &crate::intent::Intent) -> Value {
-    use crate::intent::Intent::{Apply, Create, Delete, Patch, SetCondition};
+    use crate::intent::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition};
     match intent {
-        Create { body, .. } | Apply { body, .. } => (**body).clone(),
+        Create { body, .. } | DryRun { body, .. } | Apply { body, .. } => (**body).clone(),
         Patch { body, .. } => body.clone(),
         SetCondition { condition, .. } => condition.clone(),
         Delete { .. } => Value::Null,
@@ -304,7 +307,7 @@ fn answered(snapshot: &Snapshot, request: &Request) -> Value {
         Request::Apply { body, .. }
         | Request::Patch { body, .. }
         | Request::MergeStatus { body, .. } => body.clone(),
-        Request::Read { .. } | Request::Delete { .. } => json!({}),
+        Request::Read { .. } | Request::DryRun { .. } | Request::Delete { .. } => json!({}),
     };
     let mut object = body;
     let identity = json!({"metadata": {"name": &*request.target().key.name, "namespace": "ns", "resourceVersion": "99"}});

@@ -9,4 +9,5 @@ mod revisions;
 mod rollouts;
 mod service;
 mod status;
+mod template_check;
 mod unseen;

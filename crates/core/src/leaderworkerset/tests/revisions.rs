@@ -27,15 +27,15 @@ fn ord_36_an_earlier_template_returns_only_if_the_set_still_asks_for_it() {
             "apply StatefulSet leader_set_differs"
         ]
     );
-    let outdated = |_: &Request| {
-        Some(Failure {
+    let outdated = |request: &Request| {
+        request.is_write().then(|| Failure {
             class: Class::Conflict,
             message: "the object has been modified".to_owned(),
             retry_after: None,
         })
     };
     let outcome = pass_with(&snapshot, outdated).outcome;
-    assert!(outcome.stopped && outcome.answers.iter().all(Option::is_none));
+    assert!(outcome.stopped && outcome.answers.last() == Some(&None));
 }
 
 #[test]

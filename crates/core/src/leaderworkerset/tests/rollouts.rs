@@ -3,6 +3,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::fixture::{NOW, change_leader_set, demo_with, key_of, pass, running};
+use crate::leaderworkerset::Snapshot;
 
 #[test]
 fn ord_36_ord_50_template_change_starts_a_rollout() {
@@ -97,59 +98,58 @@ fn ord_53_a_rollout_waits_for_a_group_that_is_ending() {
     assert_eq!(pass(&snapshot).parameters(), (3, 4), "it is still Ready");
 }
 
-/// Otherwise a rollback stands still for ever: the broken group uses up what may be missing, and the one above it serves.
-#[test]
-fn ord_53_a_group_that_another_template_broke_goes_when_a_rollback_waits_for_it() {
-    let four = json!({"replicas": 4});
-    let pinned =
-        json!({"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 4}}});
-    for (spec, partition, groups, is_rollback, replaced) in [
-        (&four, 4, "NNoO", true, vec!["demo-2"]),
-        (&four, 4, "NooO", true, vec!["demo-1", "demo-2"]),
-        (&four, 4, "NNoO", false, vec![]),
-        (&four, 4, "NNnO", true, vec![]),
-        (&four, 4, "NNOo", true, vec![]),
-        (&four, 3, "NNoO", true, vec![]),
-        (&pinned, 4, "NNoO", true, vec![]),
-    ] {
-        let mut snapshot = running(demo_with(json!({"spec": spec})), (4, partition), groups);
-        change_leader_set(&mut snapshot, |set| {
-            set.status.current_revision = "a".into();
-            set.status.update_revision = if is_rollback { "a" } else { "c" }.into();
-        });
-        let pass = pass(&snapshot);
-        let steps = pass.plan.plan.steps.iter();
-        let deleted = steps.filter(|step| step.why.as_str() == "group_in_the_way");
-        let names: Vec<_> = deleted
-            .map(|step| step.intent.target().key.name.to_string())
-            .collect();
-        assert_eq!(
-            names, replaced,
-            "{groups} at {partition}, rollback: {is_rollback}"
-        );
+/// Makes the leader StatefulSet own the leaders, and remembers it as applied.
+fn applied(mut snapshot: Snapshot) -> Snapshot {
+    let mut owner = snapshot
+        .leader_set
+        .as_ref()
+        .unwrap()
+        .meta
+        .owner
+        .clone()
+        .unwrap();
+    owner.uid = "demo-set-uid".into();
+    for leader in &mut snapshot.leaders {
+        Arc::make_mut(leader).meta.owner = Some(owner.clone());
     }
+    snapshot.applied = pass(&snapshot).report.applied;
+    let hash = snapshot.applied.as_ref().unwrap().metadata_hash;
+    change_leader_set(&mut snapshot, |set| set.metadata_hash = hash);
+    snapshot
+}
+
+const DELETION: [&str; 2] = [
+    "patch StatefulSet group_in_the_way",
+    "delete Pod group_in_the_way",
+];
+
+#[test]
+fn leader_below_the_partition_is_deleted_only_under_on_delete() {
+    let mut snapshot = applied(running(demo_with(json!({})), (2, 2), "oO"));
+    let switch = pass(&snapshot);
+    assert_eq!(switch.writes(), ["patch StatefulSet group_in_the_way"]);
+    assert_eq!(
+        switch.body("StatefulSet")["spec"]["updateStrategy"]["type"],
+        "OnDelete"
+    );
+
+    change_leader_set(&mut snapshot, |set| set.on_delete = true);
+    let mut snapshot = applied(snapshot);
+    assert_eq!(pass(&snapshot).writes(), DELETION);
+    change_leader_set(&mut snapshot, |set| set.status.observed_generation = 0);
+    assert!(pass(&snapshot).writes().is_empty());
 }
 
 #[test]
-fn ord_63_leaders_below_the_partition_hold_up_no_replacement() {
-    for (groups, ready_leader, at_once) in [("oo", Some(1), 2), ("oo", None, 2), ("OO", None, 1)] {
-        let mut snapshot = running(demo_with(json!({})), (2, 2), groups);
-        if let Some(index) = ready_leader {
-            Arc::make_mut(&mut snapshot.leaders[index]).ready = true;
-        }
-        let pass = pass(&snapshot);
-        assert_eq!(pass.parameters(), (1, 2));
-        let strategy = pass.body("StatefulSet")["spec"]["updateStrategy"].clone();
-        assert_eq!(
-            strategy["rollingUpdate"]["maxUnavailable"], at_once,
-            "{groups}"
-        );
-    }
+fn released_leader_is_deleted_only_if_the_stateful_set_may_wait() {
+    let writes = |groups| pass(&applied(running(demo_with(json!({})), (2, 1), groups))).writes();
+    assert_eq!(writes("oo"), DELETION);
+    assert!(writes("OO").is_empty());
 }
 
 #[test]
 fn ord_50_leaders_of_a_deleted_leader_set_are_updated_in_steps() {
-    for (groups, partition) in [("OO", 2), ("NO", 2), ("NN", 0), ("", 0)] {
+    for (groups, partition) in [("OO", 2), ("NO", 2), ("NN", 2), ("", 0)] {
         let mut snapshot = running(demo_with(json!({})), (2, 0), groups);
         snapshot.leader_set = None;
         assert_eq!(pass(&snapshot).parameters(), (partition, 2), "{groups}");

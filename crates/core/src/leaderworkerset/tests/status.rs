@@ -59,10 +59,9 @@ fn ord_45_46_123_lws_api_21_what_makes_a_group_ready_and_updated() {
         let mut snapshot = running(demo_with(json!({})), (1, 1), "N");
         change(&mut snapshot);
         let key = key_of(&snapshot.lws);
-        let states =
-            super::super::groups::states(&super::super::groups::groups(&snapshot, &key), 1);
+        let groups = super::super::groups::groups(&snapshot, &key);
         assert_eq!(
-            (states[&0].is_ready, states[&0].is_updated),
+            (groups[0].is_ready, groups[0].is_updated),
             expected,
             "{name}"
         );

@@ -76,6 +76,7 @@ fn budget(desired_replicas: u32, max_surge: u32) -> Budget {
         desired_replicas,
         user_partition: 0,
         max_unavailable: 1,
+        unavailable_percent: None,
         max_surge,
     }
 }

@@ -353,3 +353,30 @@ fn hash_3_hash_55_numbers_outside_the_revision_change_the_deployment_in_place() 
         json!({"maxUnavailable": "50%", "maxSurge": 1})
     );
 }
+
+#[test]
+fn scale_up_with_a_new_template_lets_added_groups_be_unavailable() {
+    for (from, to, unavailable, surge, floor) in [
+        (1, 2, json!(1), 0, 0),
+        (4, 8, json!(1), 0, 3),
+        (4, 8, json!("25%"), 0, 3),
+        (4, 8, json!(0), 1, 4),
+    ] {
+        let mut snapshot = running(hash_set(json!({"spec": {"replicas": from}})), Vec::new());
+        let limits = json!({"maxUnavailable": unavailable, "maxSurge": surge});
+        snapshot.lws = Arc::new(hash_set(json!({"spec": {
+            "replicas": to,
+            "leaderWorkerTemplate": {"size": 4},
+            "rolloutStrategy": {"rollingUpdateConfiguration": limits},
+        }})));
+        let body = pass(&snapshot).body("Deployment");
+        assert_eq!(
+            body["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"],
+            to - floor
+        );
+        assert_eq!(
+            body["metadata"]["annotations"][annotation::ROLLOUT_BASELINE],
+            format!("{from}")
+        );
+    }
+}

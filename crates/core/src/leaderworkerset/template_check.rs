@@ -1,0 +1,96 @@
+//! Keeps a set on its previous revision while the API server rejects the new template.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::label;
+
+use super::observe::Snapshot;
+use super::pass::Pass;
+use super::plan::{Obstacle, SetPlan, plan_by_identity};
+use super::revision::{by_key, restore};
+use crate::conditions::{STALLED, find_true};
+use crate::dry_run;
+use crate::intent::Why;
+use crate::model::Lws;
+
+impl Pass<'_> {
+    /// Checks a changed template before anything is written for it.
+    pub fn check_template(&mut self) {
+        if self.revision.template_changed && !dry_run::is_skipped(&self.lws.meta) {
+            self.plan
+                .steps
+                .extend(dry_run::steps(self.lws, &self.revision.key));
+        }
+    }
+
+    /// Returns the baseline to keep while a rollout waits for a valid template. Replicas that were
+    /// added together with the rejected one must not count against its budget.
+    pub fn pending_baseline(&self) -> Option<u32> {
+        find_true(&self.lws.status.conditions, STALLED)
+            .filter(|stalled| stalled.reason == dry_run::TEMPLATE_REJECTED)?;
+        let workload = self.workload.ours()?;
+        workload.baseline().or(workload.desired_replicas())
+    }
+}
+
+/// Plans a set. If its template is known to be rejected, the previous revision is reconciled
+/// instead, so that scaling and repairs continue. The status still refers to the spec.
+pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {
+    let lws = &*snapshot.lws;
+    let mut desired = plan_by_identity(snapshot, now)?;
+    let basis = desired.basis.as_ref().filter(|_| has_dry_run(&desired));
+    let Some(basis) = basis else {
+        return Ok(desired);
+    };
+    let Some(rejection) = dry_run::recorded(&lws.meta, &lws.status.conditions, &basis.revision_key)
+    else {
+        return Ok(desired);
+    };
+    let previous = with_previous_template(snapshot).and_then(|it| plan_by_identity(&it, now).ok());
+    let Some(mut previous) = previous.filter(|plan| !has_dry_run(plan)) else {
+        desired.rejection = Some(rejection);
+        return Ok(desired);
+    };
+    if !dry_run::is_permanent(&rejection) {
+        previous
+            .plan
+            .steps
+            .extend(dry_run::steps(lws, &basis.revision_key));
+    }
+    if let Some(reported) = &mut previous.basis {
+        reported.revision_key.clone_from(&basis.revision_key);
+        reported.counted.clone_from(&basis.counted);
+    }
+    previous.rejection = Some(rejection);
+    Ok(previous)
+}
+
+fn has_dry_run(plan: &SetPlan) -> bool {
+    plan.plan
+        .steps
+        .iter()
+        .any(|step| step.why == Why::TemplateChanged)
+}
+
+fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
+    let lws = &*snapshot.lws;
+    let workload = match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => &snapshot.leader_set.as_ref()?.meta,
+        GroupIdentity::Hash => &snapshot.deployment.as_ref()?.meta,
+    };
+    let revision = by_key(
+        &snapshot.revisions,
+        &lws.meta.uid,
+        workload.label(label::REVISION),
+    )?;
+    let spec = restore(lws, revision).ok()?;
+    Some(Snapshot {
+        lws: Arc::new(Lws {
+            spec,
+            ..lws.clone()
+        }),
+        ..snapshot.clone()
+    })
+}

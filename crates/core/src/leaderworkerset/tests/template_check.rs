@@ -1,0 +1,90 @@
+use std::sync::Arc;
+
+use lws_api::names::{annotation, label};
+use serde_json::json;
+
+use super::fixture::{Pass, demo_with, key_of, pass, pass_with, running};
+use crate::conditions::{STALLED, find_true};
+use crate::intent::Why;
+use crate::leaderworkerset::Snapshot;
+use crate::run::{Class, Failure, Request};
+
+const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
+const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;
+
+/// Returns a set of two groups that just got a new template and a third replica.
+fn edited() -> Snapshot {
+    let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
+    let spec = json!({"replicas": 3, "leaderWorkerTemplate": {"size": 4}});
+    snapshot.lws = Arc::new(demo_with(json!({"spec": spec})));
+    snapshot
+}
+
+fn denied(snapshot: &Snapshot, class: Class, message: &str) -> Pass {
+    pass_with(snapshot, |request| {
+        matches!(request, Request::DryRun { .. }).then(|| Failure {
+            class,
+            message: message.to_owned(),
+            retry_after: None,
+        })
+    })
+}
+
+/// Stores the conditions that `pass` wrote, and returns whether the set is stalled.
+fn record(snapshot: &mut Snapshot, pass: &Pass) -> bool {
+    let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
+    *conditions = serde_json::from_value(pass.status()["conditions"].clone()).unwrap();
+    find_true(conditions, STALLED).is_some()
+}
+
+#[test]
+fn only_a_fault_of_the_template_stalls_the_rollout() {
+    for (class, message, rolls, stalls) in [
+        (Class::Rejected, INVALID, false, true),
+        (Class::Rejected, FORBIDDEN, false, true),
+        (Class::Unknown, "timeout", false, false),
+        (Class::Exists, "already exists", true, false),
+        (Class::Rejected, "exceeded quota: gpus", true, false),
+        (Class::Rejected, "cannot create resource", true, false),
+    ] {
+        let mut snapshot = edited();
+        let pass = denied(&snapshot, class, message);
+        assert_eq!(!pass.outcome.written.is_empty(), rolls, "{message}");
+        assert_eq!(record(&mut snapshot, &pass), stalls, "{message}");
+    }
+}
+
+#[test]
+fn stalled_set_scales_on_its_previous_revision() {
+    for (message, is_retried) in [(INVALID, false), (FORBIDDEN, true)] {
+        let mut snapshot = edited();
+        let first = denied(&snapshot, Class::Rejected, message);
+        record(&mut snapshot, &first);
+        let second = pass(&snapshot);
+        let metadata = second.body("StatefulSet")["metadata"].clone();
+        assert_eq!(second.parameters(), (0, 3));
+        assert_eq!(
+            metadata["labels"][label::REVISION],
+            key_of(&demo_with(json!({})))
+        );
+        assert_eq!(metadata["annotations"][annotation::ROLLOUT_BASELINE], "2");
+        let mut steps = second.plan.plan.steps.iter();
+        assert_eq!(
+            steps.any(|step| step.why == Why::TemplateChanged),
+            is_retried
+        );
+        assert_eq!(record(&mut snapshot, &second), !is_retried);
+    }
+}
+
+#[test]
+fn annotation_turns_the_dry_run_off() {
+    let mut snapshot = edited();
+    let metadata = json!({"annotations": {annotation::SKIP_DRY_RUN: "true"}});
+    Arc::make_mut(&mut snapshot.lws).meta = demo_with(json!({"metadata": metadata})).meta;
+    assert!(
+        denied(&snapshot, Class::Rejected, INVALID)
+            .outcome
+            .is_complete()
+    );
+}
