@@ -1,4 +1,4 @@
-//! Compares `kubectl lws validate` with a strict server-side dry run of the same YAML files.
+//! Compares the verdicts of the plugin with those of the API server.
 
 use std::fs;
 
@@ -148,10 +148,53 @@ async fn verdicts_match_the_api_server() -> Result<()> {
         assert!(differences.is_empty(), "{}", differences.join("\n"));
         let valid = accepted.lines().count();
         assert!(
-            valid >= 100 && cases.len() - valid >= 100,
+            valid >= 100 && cases.len() - valid >= 100 && cases.len() > 300,
             "{valid} of {}",
             cases.len()
         );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn preview_reports_rejected_pod_templates() -> Result<()> {
+    on_shared_cluster(async |bench| {
+        let baseline = "pod-security.kubernetes.io/enforce=baseline";
+        bench
+            .kubectl(&["label", "namespace", bench.namespace(), baseline])
+            .await?;
+        let set = Manifest::new("demo", 1, 2);
+        bench.create(set.clone()).await?;
+        bench.until_available("demo").await?;
+        let hash = Manifest::new("hash", 1, 2).spec(json!({"groupIdentity": "Hash"}));
+        let roles = Roles::new("pd", &[("prefill", 1), ("decode", 1)]);
+        let mounts = json!([{"name": "missing", "mountPath": "/m"}]);
+        let container = json!({"name": "c", "image": "i", "volumeMounts": mounts});
+        for (spec, is_valid, expected) in [
+            (json!({}), true, "valid"),
+            (
+                json!({"containers": [container]}),
+                false,
+                "volumeMounts[0].name",
+            ),
+            (json!({"hostPID": true}), false, "violates PodSecurity"),
+            (json!({"restartPolicy": "Never"}), false, "restartPolicy"),
+            (json!({"priorityClassName": "later"}), true, "inconclusive"),
+        ] {
+            let pod = || json!({"spec": spec});
+            for object in [
+                set.clone().pod(pod()).json(),
+                hash.clone().pod(pod()).json(),
+                roles.clone().pods(pod()).into(),
+            ] {
+                let output = bench
+                    .plugin_with(&["preview", "-f", "-"], &object.to_string())
+                    .await?;
+                assert_eq!(output.is_good, is_valid, "{output:?}");
+                assert!(output.text.contains(expected), "{output:?}");
+            }
+        }
         Ok(())
     })
     .await

@@ -90,7 +90,7 @@ async fn apply(
 ) -> Result<Result<Value, String>> {
     let parameters = PatchParams::apply(KUBECTL).dry_run().validation_strict();
     let outcome = match old {
-        None => create(cluster, api, &manifest.object).await?,
+        None => create(cluster, api, &manifest.object, "Strict").await?,
         Some(old) if is_applied_by_server(old) => {
             let patch = Patch::Apply(&manifest.object);
             api.patch(manifest.name(), &parameters.force(), &patch)
@@ -108,10 +108,12 @@ async fn apply(
     }
 }
 
-async fn create(
+/// Creates an object in a dry run, with the given level of field validation.
+pub(super) async fn create(
     cluster: &Cluster,
     api: &Api<DynamicObject>,
     object: &Value,
+    validation: &str,
 ) -> Result<kube::Result<DynamicObject>> {
     let dry = PostParams {
         dry_run: true,
@@ -119,7 +121,7 @@ async fn create(
     };
     let body = serde_json::to_vec(object)?;
     let mut request = Request::new(api.resource_url()).create(&dry, body)?;
-    *request.uri_mut() = format!("{}&fieldValidation=Strict", request.uri()).parse()?;
+    *request.uri_mut() = format!("{}&fieldValidation={validation}", request.uri()).parse()?;
     Ok(cluster.client.request(request).await)
 }
 

@@ -7,6 +7,7 @@ mod fetch;
 mod render;
 mod report;
 mod slice_warnings;
+mod templates;
 
 use std::path::PathBuf;
 
@@ -66,7 +67,21 @@ pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -
         let cluster = connection.connect().await?;
         for new in &manifests {
             let seen = fetch::fetch(&cluster, new).await?;
-            reports.push(report::live(new, &seen)?);
+            let mut report = report::live(new, &seen)?;
+            if let Ok(object) = &seen.new
+                && let Some(rejection) =
+                    templates::check(&cluster, new.kind, object, &mut report.warnings).await?
+            {
+                // The controller does not roll out a rejected template, so there are no steps.
+                report = report::live(
+                    new,
+                    &fetch::Seen {
+                        new: Err(rejection),
+                        ..seen
+                    },
+                )?;
+            }
+            reports.push(report);
         }
     }
     let text = match output::structured(&reports, arguments.output)? {

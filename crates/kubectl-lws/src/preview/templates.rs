@@ -1,0 +1,79 @@
+//! Checks pod templates with the dry runs that the controller makes before a rollout.
+
+use anyhow::Result;
+use kube::api::{Api, ApiResource, GroupVersionKind};
+use lws_core::build::child_set::{ChildSet, child_set};
+use lws_core::dry_run;
+use lws_core::model::Lws;
+use serde_json::Value;
+
+use super::fetch::create;
+use super::report::{ds, lws};
+use crate::cluster::{Cluster, Kind};
+
+/// A placeholder that is as long as the revision in the name of a role's LeaderWorkerSet.
+const REVISION: &str = "00000000";
+
+/// Dry-runs the workloads and pods of `object`, and returns the first rejection.
+pub async fn check(
+    cluster: &Cluster,
+    kind: Kind,
+    object: &Value,
+    warnings: &mut Vec<String>,
+) -> Result<Option<String>> {
+    for set in sets(kind, object)? {
+        for (target, body) in dry_run::objects(&set, REVISION) {
+            let version = target.kind.api_version();
+            let (group, version) = version.split_once('/').unwrap_or(("", version));
+            let resource =
+                ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, target.kind.name()));
+            let api =
+                Api::namespaced_with(cluster.client.clone(), &target.key.namespace, &resource);
+            let status = match create(cluster, &api, &body, "Ignore").await? {
+                Ok(_) => continue,
+                Err(kube::Error::Api(status)) if status.is_already_exists() => continue,
+                Err(kube::Error::Api(status)) => status,
+                Err(error) => return Err(error.into()),
+            };
+            let message = &status.message;
+            if is_template_fault(status.code, message) {
+                return Ok(Some(format!(
+                    "the cluster rejects a pod template: {message}"
+                )));
+            }
+            let warning = format!("the dry run of a pod template is inconclusive: {message}");
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
+    }
+    Ok(None)
+}
+
+fn is_template_fault(code: u16, message: &str) -> bool {
+    // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the set.
+    let lacks_dependency =
+        code == 403 && (message.ends_with("not found") || message.contains("no PriorityClass"));
+    matches!(code, 400 | 403 | 422) && dry_run::is_rejection(message) && !lacks_dependency
+}
+
+/// Returns the set itself, or one LeaderWorkerSet for each role.
+fn sets(kind: Kind, object: &Value) -> Result<Vec<Lws>> {
+    if kind == Kind::LeaderWorkerSet {
+        return Ok(vec![lws(object.clone())?]);
+    }
+    let set = ds(object.clone())?;
+    let child = |role| {
+        lws(child_set(&ChildSet {
+            set: &set,
+            role,
+            slice: 0,
+            revision: REVISION,
+            content_hash: REVISION,
+            replicas: 1,
+            initial_replicas: 1,
+            budget: (0, 1),
+        }))
+    };
+    set.spec.roles.iter().map(child).collect()
+}
