@@ -77,6 +77,7 @@ impl Duty {
             Kind::Service,
             Kind::Pod,
             Kind::Node,
+            Kind::Namespace,
             Kind::PersistentVolumeClaim,
         ],
         ..Self::SETS
