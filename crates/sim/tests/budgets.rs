@@ -130,6 +130,34 @@ impl Case {
         self
     }
 
+    /// Turns the two roles into sub-roles of one role.
+    fn into_sub_roles(mut self) -> Self {
+        let Deed::Create(_, manifest) = &mut self.setup.deeds[0] else {
+            panic!("the case has no DisaggregatedSet");
+        };
+        let mut role = manifest["spec"]["roles"][0].take();
+        let sub_role = |(name, pool): (&str, &Pool)| {
+            json!({
+                "name": name, "replicas": pool.replicas,
+                "maxSurge": pool.surge, "maxUnavailable": pool.unavailable,
+            })
+        };
+        role["subRoles"] = ["a", "b"]
+            .into_iter()
+            .zip(&self.pools)
+            .map(sub_role)
+            .collect();
+        manifest["spec"]["roles"] = json!([role]);
+        self
+    }
+
+    fn with_broken_group(self, random: &mut Random) -> Self {
+        let groups: i64 = self.pools.iter().map(|pool| pool.replicas).sum();
+        let mut index = |count: i64| usize::try_from(random.below(count.unsigned_abs())).unwrap();
+        let broken = Deed::Group(index(groups), index(self.size), Blow::Hold);
+        self.then([broken, Deed::Wait(30)])
+    }
+
     fn with_faults(mut self) -> Self {
         self.setup.faults = Faults::view();
         self.setup.fault_steps = 1_500;
@@ -192,7 +220,8 @@ impl Case {
             let ready = members.entry(group).or_default();
             *ready += 1;
             if annotation(pod, annotations::SIZE) == ready.to_string() {
-                let pool = usize::from(matches!(label(pod, ds_label::ROLE), "b" | "renamed"));
+                let is_second = |key| matches!(label(pod, key), "b" | "renamed");
+                let pool = usize::from(is_second(ds_label::ROLE) || is_second(ds_label::SUBROLE));
                 let revision = revisions.entry(label(pod, ds_label::REVISION));
                 revision.or_insert_with(|| vec![0; self.pools.len()])[pool] += 1;
             }
@@ -252,7 +281,7 @@ fn disaggregated_set_rolls_out_on_a_full_cluster() {
 
 #[test]
 fn renamed_role_keeps_serving_on_a_full_cluster() {
-    check("full-rename", 20, |random| {
+    check("full-rename", 21, |random| {
         let rename = Deed::Change(Box::new(Change::Rename(1, "renamed")));
         Case::random_roles(random)
             .on_full_cluster(random)
@@ -263,7 +292,7 @@ fn renamed_role_keeps_serving_on_a_full_cluster() {
 
 #[test]
 fn third_image_or_rollback_needs_no_more_than_max_surge() {
-    check("full-interrupted", 20, |random| {
+    check("full-interrupted", 21, |random| {
         let pool = Pool {
             replicas: 4,
             surge: 1,
@@ -280,10 +309,46 @@ fn third_image_or_rollback_needs_no_more_than_max_surge() {
 #[test]
 fn disaggregated_set_converges_with_any_one_old_group_broken() {
     check("broken-old-group", 30, |random| {
-        let case = Case::random_roles(random);
-        let groups: i64 = case.pools.iter().map(|pool| pool.replicas).sum();
-        let mut index = |count: i64| usize::try_from(random.below(count.unsigned_abs())).unwrap();
-        let broken = Deed::Group(index(groups), index(case.size), Blow::Hold);
+        Case::random_roles(random)
+            .with_broken_group(random)
+            .then([images("v2")])
+    });
+}
+
+#[test]
+fn broken_group_on_full_nodes_does_not_make_an_allowed_outage_permanent() {
+    check("full-broken", 12, |random| {
+        let decode = *random.pick(&[2, 3]).unwrap();
+        let pools = [1, decode].map(|replicas| Pool {
+            replicas,
+            surge: 0,
+            unavailable: 1,
+        });
+        let mut case = Case::disaggregated_set(random, pools);
+        case.setup.capacity = Capacity::Nodes(((1 + decode) * case.size).try_into().unwrap());
+        // The broken group uses up the budget, so the fallback has to remove one more.
+        case.pools[1].unavailable += 1;
+        let broken = Deed::Group(*random.pick(&[0, 1, 2]).unwrap(), 0, Blow::Hold);
         case.then([broken, Deed::Wait(30), images("v2")])
+    });
+}
+
+#[test]
+fn sub_roles_keep_their_own_budgets_on_a_full_cluster() {
+    check("full-sub-roles", 21, |random| {
+        Case::random_roles(random)
+            .into_sub_roles()
+            .on_full_cluster(random)
+            .then([images("v2")])
+    });
+}
+
+#[test]
+fn sub_roles_converge_with_any_one_old_group_broken() {
+    check("broken-sub-role", 21, |random| {
+        Case::random_roles(random)
+            .into_sub_roles()
+            .with_broken_group(random)
+            .then([images("v2")])
     });
 }

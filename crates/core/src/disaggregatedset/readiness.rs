@@ -13,6 +13,7 @@ use lws_api::names::{annotation, ds_label};
 
 use self::workload::Workload;
 use crate::cache::Cache;
+use crate::conditions::{REPLICA_FAILURE, find_true};
 use crate::model::{Lws, Phase, Pod, StatefulSet};
 
 /// One group of a child set.
@@ -66,7 +67,7 @@ pub struct Observation {
     pub replicas: u32,
     /// RDY-6: fewer groups are seen Ready than the child's status tells of, so what is seen is old.
     pub is_behind: bool,
-    /// ROL-13: since when the first pod of it finds no place.
+    /// Since when a pod has been unschedulable or rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
 }
 
@@ -161,7 +162,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         && workload.has_taken_up(replicas);
     let mut seen = Observation {
         is_acknowledged,
-        unschedulable_since: waiting.min(),
+        unschedulable_since: waiting.chain(exceeds_quota_since(child)).min(),
         groups,
         replicas,
         is_behind: false,
@@ -230,6 +231,13 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
 /// The number in `<set>-<number>`.
 fn ordinal(pod: &str, set: &str) -> Option<u32> {
     pod.strip_prefix(set)?.strip_prefix('-')?.parse().ok()
+}
+
+/// Returns since when a quota has rejected pods of `child`. Those never become unschedulable.
+fn exceeds_quota_since(child: &Lws) -> Option<Timestamp> {
+    find_true(&child.status.conditions, REPLICA_FAILURE)
+        .filter(|failure| failure.message.contains("exceeded quota"))
+        .map(|failure| failure.last_transition_time.0)
 }
 
 /// ROL-13.

@@ -183,7 +183,18 @@ impl Slice {
     /// Returns the groups of a role that must stay ready, with `more` of them given up.
     fn floor(&self, active: &Revision, role: usize, more: i64) -> i64 {
         let row = &self.rows[role];
-        if row.wanted > 0 || !self.is_renamed(active) {
+        let serves = |sizes: &[i64], of: &Revision| at(&if_full(sizes, &of.raw, &of.raw), role) > 0;
+        let is_down = !serves(&self.wanted(), &self.new)
+            && !self.old.iter().any(|old| serves(&old.baseline, old));
+        if more > 0 && row.waits && is_down && self.allows_outage(active) {
+            let ready = self
+                .old
+                .iter()
+                .chain([&self.new])
+                .map(|of| at(&of.raw, role));
+            return ready.sum::<i64>().min(row.wanted - row.unavailable) - more;
+        }
+        if row.wanted > 0 || !self.is_renamed(active) || at(&active.spec, role) == 0 {
             let floor = row.wanted - row.unavailable;
             return if floor > 1 { floor - more } else { floor };
         }

@@ -120,9 +120,13 @@ pub(super) fn lower_floors(view: &mut View) {
         view.allows_outage = true;
         return;
     }
+    let is_down = view.allows_outage && view.rows.iter().all(|row| row.observed == 0);
     for row in &mut view.rows {
         let lowest = u64::from(!is_serving || row.replaced_size == 0);
-        if row.floor > lowest {
+        if is_down && row.role.is_unschedulable && row.all_spec() > row.ceiling() {
+            // Keeping this group would make the outage permanent.
+            row.floor = row.floor.min(row.own_observed).saturating_sub(1);
+        } else if row.floor > lowest {
             row.floor -= 1;
         }
     }

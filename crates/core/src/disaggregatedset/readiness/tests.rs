@@ -128,6 +128,27 @@ fn unready_tail_follows_the_scale_down_order_of_the_identity() {
 }
 
 #[test]
+fn exceeded_quota_counts_as_lack_of_capacity() {
+    for (message, expected) in [
+        ("pods is forbidden: exceeded quota: gpus", true),
+        ("denied by a webhook", false),
+    ] {
+        let failure = json!({
+            "type": REPLICA_FAILURE, "status": "True", "reason": "FailedCreate",
+            "message": message, "lastTransitionTime": "2026-01-01T00:00:00Z",
+        });
+        let world = World::with(
+            1,
+            1,
+            json!({"status": {"conditions": [failure]}}),
+            json!({}),
+        );
+        let seen = observe(&world.child, &world.cache).unwrap();
+        assert_eq!(seen.unschedulable_since.is_some(), expected, "{message}");
+    }
+}
+
+#[test]
 fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
     for (replicas, last_pod, expected) in [
         (2, json!({}), true),
