@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use lws_api::names::{ds_annotation, label, role};
+use lws_api::names::{annotation, ds_annotation, label, role};
 use lws_e2e::{Bench, Kind, Verb, on_own_cluster_in};
 use lws_local_cluster::Component;
 use serde_json::{Value, json};
@@ -108,9 +108,35 @@ async fn ops_14_upg_2_sets_of_upstream_are_taken_over_without_a_restart() -> Res
                 assert_eq!(world.events(reason), Vec::<&str>::new(), "{reason}");
             }
         }
-        works(bench).await
+        works(bench).await?;
+        change_placement(bench).await
     })
     .await
+}
+
+/// Moves the topology key of an adopted set to the field, which restarts nothing, then removes it.
+async fn change_placement(bench: &Bench) -> Result<()> {
+    let key = annotation::EXCLUSIVE_TOPOLOGY;
+    let before = bench.world().all_uids("subgroups");
+    let moved = json!({
+        "metadata": {"annotations": {key: null}},
+        "spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": "rack"}},
+    });
+    bench.patch(Kind::Set, "subgroups", moved).await?;
+    bench.until_available("subgroups").await?;
+    bench.settled().await?;
+    assert_eq!(bench.world().all_uids("subgroups"), before);
+
+    let removed = json!({"spec": {"placementPolicy": null}});
+    bench.patch(Kind::Set, "subgroups", removed).await?;
+    bench
+        .until("no pod is placed exclusively", |world| {
+            let free = world
+                .pods_of("subgroups")
+                .filter(|pod| pod.annotation(key).is_none());
+            free.count() == before.len() && world.is_available("subgroups")
+        })
+        .await
 }
 
 /// What was taken over is managed: a label goes, a group fails, a set grows, a template changes.

@@ -62,7 +62,7 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
             return Some(Kind::Service);
         }
     }
-    let is_exclusive = !lws
+    let is_exclusive = !leader
         .meta
         .annotation(annotation::EXCLUSIVE_TOPOLOGY)
         .is_empty();

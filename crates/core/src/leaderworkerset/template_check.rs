@@ -9,7 +9,8 @@ use lws_api::names::label;
 use super::observe::Snapshot;
 use super::pass::Pass;
 use super::plan::{Obstacle, SetPlan, plan_by_identity};
-use super::revision::{by_key, restore};
+use super::revision::{by_key, placement_of, restore};
+use super::workload::Workload;
 use crate::conditions::{STALLED, find_true};
 use crate::dry_run;
 use crate::intent::Why;
@@ -77,15 +78,16 @@ fn has_dry_run(plan: &SetPlan) -> bool {
 fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
     let lws = &*snapshot.lws;
     let workload = match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => &snapshot.leader_set.as_ref()?.meta,
-        GroupIdentity::Hash => &snapshot.deployment.as_ref()?.meta,
+        GroupIdentity::Ordinal => Workload::from(snapshot.leader_set.as_deref()?),
+        GroupIdentity::Hash => Workload::from(snapshot.deployment.as_deref()?),
     };
     let revision = by_key(
         &snapshot.revisions,
         &lws.meta.uid,
-        workload.label(label::REVISION),
+        workload.meta.label(label::REVISION),
     )?;
-    let spec = restore(lws, revision).ok()?;
+    let mut spec = restore(lws, revision).ok()?;
+    spec.placement_policy = placement_of(lws, revision, Some(workload.template_annotations));
     Some(Snapshot {
         lws: Arc::new(Lws {
             spec,
