@@ -27,12 +27,13 @@ impl Pass<'_> {
     }
 
     /// Returns the baseline to keep while a rollout waits for a valid template. Replicas that were
-    /// added together with the rejected one must not count against its budget.
+    /// added together with the rejected one do not count against its budget until they are ready.
     pub fn pending_baseline(&self) -> Option<u32> {
         find_true(&self.lws.status.conditions, STALLED)
             .filter(|stalled| stalled.reason == dry_run::TEMPLATE_REJECTED)?;
         let workload = self.workload.ours()?;
-        workload.baseline().or(workload.desired_replicas())
+        let recorded = workload.baseline().or(workload.desired_replicas())?;
+        Some(recorded.max(u32::try_from(self.lws.status.ready_replicas).unwrap_or_default()))
     }
 }
 
