@@ -179,7 +179,10 @@ async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
             assert!(world.has(Kind::StatefulSet, &name));
             let set = world.set(&name);
             assert_eq!(set.number("/status/readyReplicas"), 0);
-            assert_eq!(set.true_conditions(), ["Progressing", "Reconciling"]);
+            assert_eq!(
+                set.true_conditions(),
+                ["Progressing", "Reconciling", "ReplicaFailure"]
+            );
         }
         let requests = log.since(position)?;
         let writes = requests
