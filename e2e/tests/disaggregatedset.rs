@@ -37,7 +37,10 @@ async fn ds_sts_3_lbl_2_lbl_5_own_1_dsr_svc_1_sc_30_two_roles() -> Result<()> {
             set.annotation(ds_annotation::REVISION_HASH_VERSION),
             Some("v2")
         );
-        assert_eq!(set.true_conditions(), ["Available"]);
+        assert_eq!(
+            set.true_conditions(),
+            ["Available", "MinimumReplicasAvailable"]
+        );
         let child = world.set("nginx-disagg-0-907fa611-prefill");
         for (key, value) in [
             (ds_label::NAME, "nginx-disagg"),

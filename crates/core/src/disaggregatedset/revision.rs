@@ -10,7 +10,7 @@ mod shape;
 use std::collections::BTreeMap;
 
 use super::children::{Child, Children, newest_first};
-use crate::conditions::{RECONCILING, find_true};
+use crate::conditions::{RECONCILING, STALLED, find_true};
 use crate::model::Ds;
 use lws_api::names::ds_annotation;
 
@@ -100,7 +100,8 @@ fn is_edited(set: &Ds, children: &Children) -> bool {
         .list
         .iter()
         .any(|child| child.content_hash().is_some())
-        || find_true(&status.conditions, RECONCILING).is_some();
+        || find_true(&status.conditions, RECONCILING).is_some()
+        || find_true(&status.conditions, STALLED).is_some();
     is_taken_over || (1..set.meta.generation).contains(&status.observed_generation)
 }
 

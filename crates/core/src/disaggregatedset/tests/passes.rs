@@ -433,6 +433,7 @@ fn dsr_rol_3_a_rollout_begins_with_empty_children() {
         .plan
         .steps
         .iter()
+        .filter(|step| step.why == Why::ChildMissing)
         .map(|step| &body(step)["spec"]["replicas"])
         .collect();
     assert_eq!(created, [0, 0]);
