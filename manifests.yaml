@@ -18680,7 +18680,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: ghcr.io/lws-rs/lws:v0.1.0
+        image: localhost/lws:v0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:

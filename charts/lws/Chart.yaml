@@ -5,6 +5,3 @@ type: application
 version: 0.1.0
 appVersion: v0.1.0
 kubeVersion: ">=1.34.0-0"
-home: https://github.com/lws-rs/lws
-sources:
-- https://github.com/lws-rs/lws

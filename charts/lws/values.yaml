@@ -23,7 +23,7 @@ podDisruptionBudget:
 imagePullSecrets: []
 image:
   manager:
-    repository: ghcr.io/lws-rs/lws
+    repository: localhost/lws
     # Empty: the version of the chart's application.
     tag: ""
     pullPolicy: IfNotPresent

@@ -14,5 +14,5 @@ generatorOptions:
   disableNameSuffixHash: true
 images:
 - name: controller
-  newName: ghcr.io/lws-rs/lws
+  newName: localhost/lws
   newTag: v0.1.0

@@ -257,7 +257,7 @@ fn ops_helm_1_helm_7_values_of_the_deployment() {
         (
             r#"image.manager.tag="t1""#,
             "/spec/template/spec/containers/0/image",
-            json!("ghcr.io/lws-rs/lws:t1"),
+            json!("localhost/lws:t1"),
         ),
         (
             r#"image.manager.pullPolicy="Always""#,
