@@ -117,6 +117,7 @@ fn labels(samples: &Samples, name: &str) -> Option<Vec<String>> {
 fn others(samples: &Samples) -> Vec<(&'static str, Option<Vec<String>>)> {
     let found = FAMILIES
         .iter()
+        .filter(|(name, _)| cfg!(target_os = "linux") || !name.starts_with("process_"))
         .map(|(name, wanted)| (*name, *wanted, labels(samples, name)));
     found
         .filter(|(_, wanted, labels)| labels.as_ref().is_none_or(|labels| labels != wanted))

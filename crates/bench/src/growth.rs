@@ -85,6 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
     fn every_group_is_timed() {
         let figures = measure(5, 2).unwrap();
         assert_eq!(figures["pods"], 10);

@@ -1,24 +1,28 @@
 //! Processes that outlive the command that started them, known by id *and* start time.
 //!
-//! An id alone is not enough: after the process ended the system may give it to another one. Signals go through a
-//! process descriptor that was opened before the start time was compared, so that they cannot hit a stranger.
+//! A PID alone is not enough, because the system reuses it after the process exits.
 
-use std::fs::{self, File};
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(any(test, not(target_os = "linux")))]
+mod portable;
+
+use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
-use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{
-    Pid, PidfdFlags, Signal, WaitOptions, pidfd_open, pidfd_send_signal, waitpid,
-};
+use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, Result};
+#[cfg(target_os = "linux")]
+use linux::{Handle, StartTime};
+#[cfg(not(target_os = "linux"))]
+use portable::{Handle, StartTime};
 
 /// How much of a log is shown when its process ended.
 const TAIL_BYTES: u64 = 4_000;
@@ -28,23 +32,15 @@ const TAIL_LINES: usize = 12;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProcessId {
     pub(crate) pid: u32,
-    /// Start time in clock ticks since boot, field 22 of `/proc/<pid>/stat`.
-    started: u64,
-    /// Id of the boot, since ticks start anew with each.
-    boot: String,
+    #[serde(flatten)]
+    start: StartTime,
 }
 
 impl ProcessId {
     /// The process that has this id now; `None` if none has, or if it ended and only waits to be collected.
     pub(crate) fn of(pid: u32) -> Option<Self> {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-        let started = start_time(&stat)?;
-        Some(Self {
-            pid,
-            started,
-            boot: boot.trim().to_owned(),
-        })
+        let start = StartTime::of(to_pid(pid)?)?;
+        Some(Self { pid, start })
     }
 
     /// The process that runs this code.
@@ -78,9 +74,7 @@ impl ProcessId {
 
     /// Sends a signal that does not end the process.
     pub(crate) fn send(&self, name: &str, signal: Signal) -> Result<()> {
-        let sent = self
-            .open()
-            .map(|descriptor| pidfd_send_signal(&descriptor, signal));
+        let sent = self.open().map(|handle| handle.signal(signal));
         match sent {
             Some(Ok(())) => Ok(()),
             Some(Err(_)) | None => Err(Error::Signal {
@@ -92,46 +86,32 @@ impl ProcessId {
 
     /// Sends a signal and waits for the end; true if the process is gone.
     fn signal_and_wait(&self, signal: Signal, limit: Duration) -> bool {
-        let Some(descriptor) = self.open() else {
+        let Some(handle) = self.open() else {
             return true;
         };
         // A failure means that it ended in between, which the wait finds out.
-        let _ = pidfd_send_signal(&descriptor, signal);
-        let gone = wait_for_end(&descriptor, limit);
+        let _ = handle.signal(signal);
+        let gone = handle.wait(limit);
         self.collect();
         gone
     }
 
-    fn open(&self) -> Option<OwnedFd> {
-        let pid = Pid::from_raw(i32::try_from(self.pid).ok()?)?;
-        let descriptor = pidfd_open(pid, PidfdFlags::empty()).ok()?;
-        self.is_running().then_some(descriptor)
+    fn open(&self) -> Option<Handle> {
+        // Open before comparing start times, so that the handle cannot refer to a later process.
+        let handle = Handle::open(to_pid(self.pid)?)?;
+        self.is_running().then_some(handle)
     }
 
     /// Collects the exit status if the process is a child of this one; no zombie stays behind.
     fn collect(&self) {
-        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
-        if let Some(pid) = pid {
+        if let Some(pid) = to_pid(self.pid) {
             let _ = waitpid(Some(pid), WaitOptions::NOHANG);
         }
     }
 }
 
-fn wait_for_end(descriptor: &OwnedFd, limit: Duration) -> bool {
-    let mut descriptors = [PollFd::new(descriptor, PollFlags::IN)];
-    let timeout = Timespec::try_from(limit).ok();
-    matches!(poll(&mut descriptors, timeout.as_ref()), Ok(1))
-}
-
-/// Start time from `/proc/<pid>/stat`; `None` for a process that ended. The command name in it may hold spaces
-/// and brackets, so the fields are counted from its closing bracket.
-fn start_time(stat: &str) -> Option<u64> {
-    let (_, fields) = stat.rsplit_once(')')?;
-    let mut fields = fields.split_whitespace();
-    let status = fields.next()?;
-    let ended = matches!(status, "Z" | "X");
-    let started = fields.nth(18)?.parse().ok()?;
-    (!ended).then_some(started)
+fn to_pid(pid: u32) -> Option<Pid> {
+    Pid::from_raw(i32::try_from(pid).ok()?)
 }
 
 /// Starts a program in a process group of its own (so that Ctrl-C does not reach it), with its output in `log`.
@@ -247,21 +227,6 @@ mod tests {
     }
 
     #[test]
-    fn start_time_is_field_22_whatever_the_command_is_called() {
-        let rest = "S 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 4711 20 21";
-        assert_eq!(start_time(&format!("12 (cat) {rest}")), Some(4711));
-        assert_eq!(start_time(&format!("12 (a) b (c)) {rest}")), Some(4711));
-        assert_eq!(start_time("12 (cat) S 1"), None);
-        assert_eq!(start_time(""), None);
-    }
-
-    #[test]
-    fn ended_process_has_no_start_time() {
-        let rest = "1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 4711 20 21";
-        assert_eq!(start_time(&format!("12 (cat) Z {rest}")), None);
-    }
-
-    #[test]
     fn stop_ends_the_process() {
         let folder = tempfile::tempdir().unwrap();
         let process = sleeper(&folder.path().join("log"));
@@ -286,17 +251,13 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn reused_id_is_another_process() {
         let folder = tempfile::tempdir().unwrap();
         let process = sleeper(&folder.path().join("log"));
-        let earlier = ProcessId {
-            started: process.started - 1,
-            ..process.clone()
-        };
-        let other_boot = ProcessId {
-            boot: "other".to_owned(),
-            ..process.clone()
-        };
+        let (mut earlier, mut other_boot) = (process.clone(), process.clone());
+        earlier.start.started -= 1;
+        other_boot.start.boot = "other".to_owned();
         for stale in [earlier, other_boot] {
             assert!(!stale.is_running());
             stale.kill("stale").unwrap();
@@ -330,7 +291,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         let lines: Vec<String> = (0..1000).map(|line| format!("line {line}")).collect();
-        fs::write(&log, lines.join("\n")).unwrap();
+        std::fs::write(&log, lines.join("\n")).unwrap();
         assert_eq!(tail(&log), lines[1000 - TAIL_LINES..].join("\n"));
         assert_eq!(tail(&folder.path().join("absent")), "");
     }

@@ -102,6 +102,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
     fn memory_of_this_process_is_found() {
         let mut memory = Memory::default();
         memory.look(std::process::id(), Duration::ZERO);

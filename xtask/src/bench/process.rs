@@ -53,6 +53,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
     fn this_process_uses_something() {
         assert!(cpu_seconds(std::process::id()).unwrap() >= 0.0);
         assert!(peak_mib(std::process::id()).unwrap() > 1.0);
