@@ -1,10 +1,10 @@
-//! `cargo xtask release`: sets the version everywhere, and makes what a release consists of (KUS-5, DEP-1). Nothing is published.
+//! `cargo xtask release`: sets the version everywhere, and makes what a release consists of. Nothing is published.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
-use clap::ValueEnum;
+use anyhow::{Context, Result, ensure};
+use lws_local_cluster::ReleaseBuild;
 
 use crate::manifests;
 use crate::repository;
@@ -15,11 +15,12 @@ mod notes;
 mod version;
 
 const EXAMPLES: &str = "Examples:
-  cargo xtask release 0.2.0                     all artifacts, for all platforms
-  cargo xtask release 0.2.0 --platform amd64    on a machine without a compiler for arm64
+  cargo xtask release 0.2.0
+  cargo xtask release 0.2.0 --target x86_64-unknown-linux-musl,aarch64-unknown-linux-musl
 
-Needs the musl targets of rustup, and as C compilers musl-gcc for amd64 and aarch64-linux-gnu-gcc for arm64 (on Debian: musl-tools,
-gcc-aarch64-linux-gnu). Changes the files that carry the version; commit and tag them afterwards.";
+Linux binaries are statically linked. Another target than the host's needs `rustup target add`, a C
+compiler (CC_<target>) and a linker (CARGO_TARGET_<TARGET>_LINKER). The command updates the files
+that contain the version; commit and tag them afterwards.";
 
 /// Arguments of `cargo xtask release`.
 #[derive(clap::Args)]
@@ -27,53 +28,86 @@ gcc-aarch64-linux-gnu). Changes the files that carry the version; commit and tag
 pub struct Arguments {
     /// The new version, without a leading v.
     version: Version,
-    /// Build binaries for these platforms only.
-    #[arg(long, value_delimiter = ',', default_value = "amd64,arm64")]
-    platform: Vec<Platform>,
-    /// Folder of the artifacts; emptied first [target/release-VERSION].
-    #[arg(long, value_name = "FOLDER")]
+    /// Build binaries for these target triples [default: the host's].
+    #[arg(long, value_delimiter = ',', value_name = "TRIPLE")]
+    target: Vec<String>,
+    /// A new or empty directory for the artifacts [default: target/release-VERSION, replaced].
+    #[arg(long, value_name = "DIRECTORY")]
     output: Option<PathBuf>,
-}
-
-/// What binaries are built for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Platform {
-    Amd64,
-    Arm64,
 }
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {
     let Arguments {
         version,
-        platform,
+        target,
         output,
     } = arguments;
     let root = repository::root();
-    // Before the version changes: what is released is what was committed.
+    let default = root.join(format!("target/release-{version}"));
+    let directory = prepare_output(output.as_deref(), &default)?;
+    let builds = if target.is_empty() {
+        vec![ReleaseBuild::host()?]
+    } else {
+        target
+            .iter()
+            .map(|target| ReleaseBuild::for_target(target))
+            .collect::<Result<_, _>>()?
+    };
     let notes = notes::write(&root, version)?;
     version::set_everywhere(&root, version)?;
     manifests::write()?;
-    let folder = output
-        .clone()
-        .unwrap_or_else(|| root.join(format!("target/release-{version}")));
-    empty(&folder)?;
-    fs::write(folder.join("notes.md"), notes).context("failed to write the notes")?;
-    fs::copy(root.join(manifests::FILE), folder.join(manifests::FILE))
-        .context("failed to copy the manifests")?;
-    artifacts::package_chart(&folder, version)?;
-    for platform in platform {
-        artifacts::build(*platform, &folder, version)?;
+    // Build first, so that a compiler error leaves the directory empty for the next attempt.
+    for build in &builds {
+        artifacts::build(build, version)?;
     }
-    artifacts::write_checksums(&folder)?;
-    println!("{}", folder.display());
+    artifacts::package_chart(&directory, version)?;
+    for build in &builds {
+        artifacts::copy_binaries(build, &directory)?;
+    }
+    fs::write(directory.join("notes.md"), notes).context("failed to write the notes")?;
+    fs::copy(root.join(manifests::FILE), directory.join(manifests::FILE))
+        .context("failed to copy the manifests")?;
+    artifacts::write_checksums(&directory)?;
+    println!("{}", directory.display());
     Ok(())
 }
 
-fn empty(folder: &Path) -> Result<()> {
-    if folder.exists() {
-        fs::remove_dir_all(folder)
-            .with_context(|| format!("failed to empty {}", folder.display()))?;
+/// Returns the absolute path of an empty output directory. Only the default is ever cleared.
+fn prepare_output(requested: Option<&Path>, default: &Path) -> Result<PathBuf> {
+    let directory = requested.unwrap_or(default);
+    let name = directory.display();
+    if requested.is_none() && default.exists() {
+        fs::remove_dir_all(default).with_context(|| format!("failed to remove {name}"))?;
     }
-    fs::create_dir_all(folder).with_context(|| format!("failed to make {}", folder.display()))
+    fs::create_dir_all(directory).with_context(|| format!("failed to create {name}"))?;
+    let mut entries = fs::read_dir(directory).with_context(|| format!("failed to list {name}"))?;
+    ensure!(
+        entries.next().is_none(),
+        "{name} is not empty; pass a new or empty directory to --output"
+    );
+    Ok(directory.canonicalize()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_default_output_directory_is_cleared() {
+        let temporary = tempfile::tempdir().unwrap();
+        let directory = temporary.path().join("new/output");
+        let unused = temporary.path().join("default");
+        let file = prepare_output(Some(&directory), &unused)
+            .unwrap()
+            .join(".hidden");
+        fs::write(&file, "data").unwrap();
+
+        for requested in [&directory, &file] {
+            assert!(prepare_output(Some(requested), &unused).is_err());
+            assert!(file.exists());
+        }
+        prepare_output(None, &directory).unwrap();
+        assert!(!file.exists());
+    }
 }

@@ -80,9 +80,9 @@ fn build_programs() -> Result<PathBuf> {
 
 /// Builds a binary of a package as it is released, and returns its path.
 pub fn build_release(package: &str, binary: &str) -> Result<PathBuf> {
-    let arguments = ["build", "--release", "--package", package, "--bin", binary];
-    run(&mut cargo(&arguments))?;
-    Ok(target_folder()?.join("release").join(binary))
+    let build = lws_local_cluster::ReleaseBuild::host()?;
+    run(build.command().args(["--package", package]))?;
+    Ok(build.directory.join(binary))
 }
 
 /// Cargo's target folder: this binary was built into `<target>/<profile>`.

@@ -5,50 +5,14 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use lws_local_cluster::{Progress, Tool, Tools};
+use lws_local_cluster::{Progress, ReleaseBuild, Tool, Tools};
 use sha2::{Digest, Sha256};
 
-use super::Platform;
 use super::version::Version;
-use crate::repository::{self, cargo};
+use crate::repository;
 
-/// Package and binary of each program that is released.
-const PROGRAMS: [(&str, &str); 2] = [("lws", "lws-manager"), ("kubectl-lws", "kubectl-lws")];
+const PROGRAMS: [&str; 2] = ["lws-manager", "kubectl-lws"];
 const CHECKSUMS: &str = "checksums.txt";
-
-impl Platform {
-    /// Name in file names, as container platforms have it.
-    fn name(self) -> &'static str {
-        match self {
-            Self::Amd64 => "linux-amd64",
-            Self::Arm64 => "linux-arm64",
-        }
-    }
-
-    /// Static binaries for any distribution.
-    fn target(self) -> &'static str {
-        match self {
-            Self::Amd64 => "x86_64-unknown-linux-musl",
-            Self::Arm64 => "aarch64-unknown-linux-musl",
-        }
-    }
-
-    /// Compiler of C parts.
-    fn compiler(self) -> &'static str {
-        match self {
-            Self::Amd64 => "musl-gcc",
-            Self::Arm64 => "aarch64-linux-gnu-gcc",
-        }
-    }
-
-    /// What links, if it is not this machine's own linker. The target brings its C library, so one for another will do.
-    fn linker(self) -> Option<&'static str> {
-        match self {
-            Self::Amd64 => None,
-            Self::Arm64 => Some("aarch64-linux-gnu-gcc"),
-        }
-    }
-}
 
 /// HELM-1: the chart as `lws-chart-<version>.tgz`.
 pub fn package_chart(folder: &Path, version: &Version) -> Result<()> {
@@ -65,8 +29,8 @@ pub fn package_chart(folder: &Path, version: &Version) -> Result<()> {
     fs::rename(folder.join(made), folder.join(wanted)).context("Helm made no archive")
 }
 
-/// Builds the programs for a platform, and puts them into the folder.
-pub fn build(platform: Platform, folder: &Path, version: &Version) -> Result<()> {
+/// Builds the programs with their version, commit and date.
+pub fn build(build: &ReleaseBuild, version: &Version) -> Result<()> {
     let git = |arguments: &[&str]| {
         repository::output(
             Command::new("git")
@@ -77,26 +41,19 @@ pub fn build(platform: Platform, folder: &Path, version: &Version) -> Result<()>
     let commit = git(&["rev-parse", "HEAD"])?;
     // The date of the commit, so that building twice makes the same file.
     let date = git(&["log", "-1", "--format=%cI"])?;
-    let target = platform.target();
-    let variable = target.replace('-', "_");
-    for (package, program) in PROGRAMS {
-        let mut command = cargo(&["build", "--locked", "--release", "--target", target]);
-        command.args(["--package", package, "--bin", program]);
-        command.env("LWS_GIT_VERSION", format!("v{version}"));
-        command.env("LWS_GIT_COMMIT", commit.trim());
-        command.env("LWS_BUILD_DATE", date.trim());
-        command.env(format!("CC_{variable}"), platform.compiler());
-        if let Some(linker) = platform.linker() {
-            let variable = format!("CARGO_TARGET_{}_LINKER", variable.to_uppercase());
-            command.env(variable, linker);
-        }
-        repository::run(&mut command)?;
-        let built = repository::target_folder()?
-            .join(target)
-            .join("release")
-            .join(program);
-        let name = format!("{program}-{}", platform.name());
-        fs::copy(&built, folder.join(&name)).with_context(|| format!("failed to copy {name}"))?;
+    let mut command = build.command();
+    command.env("LWS_GIT_VERSION", format!("v{version}"));
+    command.env("LWS_GIT_COMMIT", commit.trim());
+    command.env("LWS_BUILD_DATE", date.trim());
+    repository::run(&mut command)
+}
+
+/// Copies the built programs to `<program>-<target>`.
+pub fn copy_binaries(build: &ReleaseBuild, directory: &Path) -> Result<()> {
+    for program in PROGRAMS {
+        let name = format!("{program}-{}", build.target);
+        fs::copy(build.directory.join(program), directory.join(&name))
+            .with_context(|| format!("failed to copy {name}"))?;
     }
     Ok(())
 }
