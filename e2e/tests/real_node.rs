@@ -1,13 +1,15 @@
 //! Real containers on a real node: the manager installed as operators install it, and groups whose members talk to each other.
 
+mod host;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use lws_e2e::{build_manager, with_own_turn};
+use lws_e2e::with_own_turn;
 use lws_local_cluster::{
-    Cache, Cluster, Error, Image, Interrupt, Options, Packages, Progress, Wheels,
+    Cache, Cluster, Image, Interrupt, Options, Packages, Progress, ReleaseBuild, Wheels,
     can_run_containers,
 };
 use serde_json::{Value, json};
@@ -38,7 +40,20 @@ fn packages(packages: Packages) -> Result<PathBuf> {
     Ok(packages.ensure(&Cache::from_env()?, Progress::Quiet)?)
 }
 
-/// What the Dockerfile puts into the image, with the libraries of the build that the tests use.
+/// Builds the manager as a release does, unless `LWS_RELEASE_MANAGER` names a released binary.
+fn release_manager() -> Result<PathBuf> {
+    if let Some(path) = std::env::var_os("LWS_RELEASE_MANAGER") {
+        return Ok(root().join(path));
+    }
+    let build = ReleaseBuild::host()?;
+    ensure!(
+        build.command().status()?.success(),
+        "the release build failed"
+    );
+    Ok(build.directory.join("lws-manager"))
+}
+
+/// Follows the Dockerfile's last stage on an empty base, where only a static binary can run.
 fn manager_image() -> Result<Image> {
     let manifests = std::fs::read_to_string(root().join("manifests.yaml"))?;
     let mut images = manifests
@@ -46,11 +61,19 @@ fn manager_image() -> Result<Image> {
         .filter_map(|line| line.trim().strip_prefix("image: "));
     let name = images.next().context("manifests.yaml names no image")?;
     ensure!(images.next().is_none(), "manifests.yaml names more images");
+    let dockerfile = std::fs::read_to_string(root().join("Dockerfile"))?;
+    let last_argument = |instruction: &str| {
+        let line = dockerfile
+            .lines()
+            .rfind(|line| line.starts_with(instruction));
+        line.and_then(|line| line.rsplit(' ').next())
+            .with_context(|| format!("the Dockerfile has no {instruction}"))
+    };
+    let entrypoint: Vec<&str> = serde_json::from_str(last_argument("ENTRYPOINT")?)?;
     Ok(Image::new(name)
-        .with(&packages(Packages::LIBRARIES)?, "/")
-        .with(&build_manager()?, "/manager")
-        .user("65532:65532")
-        .entrypoint(&["/manager"]))
+        .with(&release_manager()?, last_argument("COPY")?)
+        .user(last_argument("USER")?)
+        .entrypoint(&entrypoint))
 }
 
 fn web_server_image() -> Result<Image> {
@@ -128,8 +151,8 @@ fn in_shell(cluster: &Cluster, pod: &str, script: &str) -> Result<String> {
 }
 
 /// `kubectl apply` and `kubectl wait`, as the installation guide says; the webhooks answer through their Service.
-fn install(cluster: &Cluster) -> Result<()> {
-    cluster.import_image(&manager_image()?)?;
+fn install(cluster: &Cluster, manager: &Image) -> Result<()> {
+    cluster.import_image(manager)?;
     apply(cluster, "manifests.yaml")?;
     cluster.kubectl(&[
         "wait",
@@ -187,15 +210,10 @@ fn check_primes(cluster: &Cluster) -> Result<()> {
 }
 
 /// A Ray cluster of three that meets by the environment of its pods, and that one lost process brings down and back as a
-/// whole. Skipped, and says so, where its packages cannot be had.
+/// whole.
 fn job_that_meets_by_environment(cluster: &Cluster) -> Result<()> {
-    match Wheels::RAY.ensure(&Cache::from_env()?, Progress::Quiet) {
-        Err(error @ Error::Wheels { .. }) => {
-            println!("the Ray job is skipped: {error}");
-            return Ok(());
-        }
-        wheels => cluster.import_image(&ray_image(&wheels?)?)?,
-    }
+    let wheels = Wheels::RAY.ensure(&Cache::from_env()?, Progress::Quiet)?;
+    cluster.import_image(&ray_image(&wheels)?)?;
     apply(cluster, "e2e/jobs/primes.yaml")?;
     wait_until_available(cluster, "primes")?;
     check_primes(cluster)?;
@@ -232,29 +250,30 @@ fn wait_for_sums(cluster: &Cluster, group: &BTreeMap<String, String>) -> Result<
     Ok(())
 }
 
-fn everything() -> Result<()> {
+fn run_workloads(manager: &Image) -> Result<()> {
     let mut options = Options::new(&format!("e2e-real-{}", std::process::id()));
     options.nodes = 0;
     options.real_node = true;
     let cluster = Cluster::temporary(&options)?;
-    install(&cluster)?;
+    install(&cluster, manager)?;
     first_sample(&cluster)?;
     job_that_meets_by_environment(&cluster)?;
     cluster.import_image(&python_image(PYTHON)?)?;
     job_that_meets_at_a_master(&cluster)
 }
 
-/// Skipped, and says so, where the machine cannot run containers.
 #[tokio::test]
-async fn groups_of_an_installed_manager_run_in_real_containers() -> Result<()> {
-    match can_run_containers() {
-        Err(Error::NoContainers(reason)) => {
-            println!("skipped: {reason}");
-            Ok(())
-        }
-        outcome => {
-            outcome?;
-            with_own_turn(everything).await
-        }
-    }
+#[ignore = "suite real-node: needs root on Linux"]
+async fn release_image_runs_groups_and_leaves_the_host_unchanged() -> Result<()> {
+    with_own_turn(|| {
+        can_run_containers()?;
+        let manager = manager_image()?;
+        let before = host::snapshot()?;
+        run_workloads(&manager)?;
+        let after = host::snapshot()?;
+        let changes: Vec<_> = before.symmetric_difference(&after).collect();
+        ensure!(changes.is_empty(), "the host changed: {changes:#?}");
+        Ok(())
+    })
+    .await
 }

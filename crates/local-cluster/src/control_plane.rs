@@ -297,6 +297,8 @@ fn controller_manager(layout: &Layout, ports: &Ports) -> Vec<String> {
             "/healthz,/livez,/readyz,/metrics",
         ),
         flag("leader-elect", "false"),
+        // The default is created in /usr/libexec.
+        file("flex-volume-plugin-dir", &layout.config("volume-plugins")),
         flag("use-service-account-credentials", "true"),
         file("service-account-private-key-file", &pki.join("sa.key")),
         file("root-ca-file", &pki.join("ca.crt")),

@@ -52,13 +52,15 @@ const GROUPS: &str = "/sys/fs/cgroup";
 /// # Errors
 /// [`Error::NoContainers`] with what is missing.
 pub fn can_run_containers() -> Result<()> {
-    if !rustix::process::geteuid().is_root() {
-        return Err(Error::NoContainers("this is not root".to_owned()));
+    if !cfg!(target_os = "linux") || !rustix::process::geteuid().is_root() {
+        return Err(Error::NoContainers(
+            "a real node needs root on Linux".to_owned(),
+        ));
     }
     let mut isolated = Command::new(PROGRAM);
     isolated
         .args(ISOLATION)
-        .args(["mount", "-t", "tmpfs", "node", "/run"]);
+        .args(["mount", "--no-mtab", "-t", "tmpfs", "node", "/run"]);
     process::output(&mut isolated).map_err(|error| Error::NoContainers(error.to_string()))?;
     let probe = format!("lws-probe-{}", std::process::id());
     for parent in hierarchies() {
@@ -134,7 +136,7 @@ impl<'a> Node<'a> {
         write("egress.json", &config::egress(layout).to_string())?;
         write(
             "kubelet.json",
-            &config::kubelet(layout, &group, tainted).to_string(),
+            &config::kubelet(layout, tainted).to_string(),
         )?;
         write(
             "containerd.toml",
@@ -143,19 +145,22 @@ impl<'a> Node<'a> {
         write("Corefile", &config::corefile(layout, cluster))?;
         let network = config::pod_network(layout).to_string();
         cache::write(&folder.join("cni/pods.conflist"), &network)?;
-        cache::write(&folder.join("init.sh"), &self.script()?)?;
+        cache::write(&folder.join("init.sh"), &self.script(group)?)?;
         image::pause(&self.runtime).write(&folder.join("pause.tar"))
     }
 
     /// The script that the first process runs, with what it needs to know.
-    fn script(&self) -> Result<String> {
+    fn script(&self, cgroup: String) -> Result<String> {
         let layout = self.layout;
         let text = |path: PathBuf| path.display().to_string();
         let path = format!(
             "{0}/usr/bin:{0}/usr/sbin:/usr/sbin:/usr/bin:/sbin:/bin",
             self.runtime.display()
         );
+        let hierarchies: Vec<_> = hierarchies().into_iter().map(text).collect();
         let variables = [
+            ("CGROUP", cgroup),
+            ("HIERARCHIES", hierarchies.join(" ")),
             ("PATH", path),
             ("BUSYBOX", text(self.runtime.join("bin/busybox"))),
             ("NODE", text(layout.node())),

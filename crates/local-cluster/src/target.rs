@@ -123,6 +123,7 @@ impl Target {
         let mut command = Command::new(&self.kubectl);
         command
             .env_remove("KUBECONFIG")
+            .env("KUBECACHEDIR", self.folder.join("kubectl-cache"))
             .arg("--kubeconfig")
             .arg(&self.kubeconfig)
             .args(arguments);

@@ -36,7 +36,7 @@ pub(super) fn egress(layout: &Layout) -> Value {
 }
 
 /// The kubelet's. Everybody who reaches it may do all: only the API server and the node's own pods do.
-pub(super) fn kubelet(layout: &Layout, group: &str, tainted: bool) -> Value {
+pub(super) fn kubelet(layout: &Layout, tainted: bool) -> Value {
     let taint = json!({"key": "type", "value": REAL, "effect": "NoSchedule"});
     let taints: Vec<Value> = tainted.then_some(taint).into_iter().collect();
     json!({
@@ -46,7 +46,6 @@ pub(super) fn kubelet(layout: &Layout, group: &str, tainted: bool) -> Value {
         "authentication": {"anonymous": {"enabled": true}, "webhook": {"enabled": false}},
         "authorization": {"mode": "AlwaysAllow"},
         "cgroupDriver": "cgroupfs",
-        "cgroupRoot": format!("/{group}"),
         "cgroupsPerQOS": false,
         "enforceNodeAllocatable": [],
         "failCgroupV1": false,
@@ -57,6 +56,8 @@ pub(super) fn kubelet(layout: &Layout, group: &str, tainted: bool) -> Value {
         "clusterDNS": [DNS_ADDRESS],
         "resolvConf": "",
         "registerWithTaints": taints,
+        "makeIPTablesUtilChains": false,
+        "volumePluginDir": layout.node().join("volume-plugins"),
         "podLogsDir": layout.node().join("pods"),
         // The disk and the memory are those of somebody's machine: the node is no judge of them.
         "evictionHard": {"memory.available": "1Mi", "nodefs.available": "1Mi", "imagefs.available": "1Mi"},
@@ -140,7 +141,7 @@ mod tests {
 
     #[test]
     fn only_a_node_beside_others_is_tainted() {
-        let taints = |tainted| kubelet(&layout(), "g", tainted)["registerWithTaints"].clone();
+        let taints = |tainted| kubelet(&layout(), tainted)["registerWithTaints"].clone();
         assert_eq!(taints(false), json!([]));
         assert_eq!(taints(true)[0]["value"], REAL);
     }

@@ -186,6 +186,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs GNU cp and tar")]
     fn archive_holds_what_containerd_looks_for() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("program");

@@ -3,6 +3,20 @@
 # starts what runs on the node. The node ends when any of it does, and with the first process everything ends.
 set -eu
 
+# Make the node's cgroup the root of a cgroup namespace, so that containers are created below it.
+if [ "${1:-}" != in-cgroup ]; then
+    for hierarchy in $HIERARCHIES; do
+        # A new cpuset of cgroup v1 accepts no process until it has CPUs and memory nodes.
+        for file in cpuset.cpus cpuset.mems; do
+            if [ -f "$hierarchy/$file" ] && [ -f "$hierarchy/$CGROUP/$file" ]; then
+                cat "$hierarchy/$file" >"$hierarchy/$CGROUP/$file"
+            fi
+        done
+        echo $$ >"$hierarchy/$CGROUP/cgroup.procs"
+    done
+    exec unshare --cgroup sh "$0" in-cgroup
+fi
+
 trap 'exit 1' TERM
 
 run() {
@@ -16,12 +30,44 @@ run() {
     ) &
 }
 
-# Nothing of the machine's own folders is written to.
-mount --make-rprivate /
-for folder in /run /var/log /var/lib/cni /var/lib/kubelet; do
-    mkdir -p "$folder"
-    mount -t tmpfs node "$folder"
+mount --no-mtab --make-rprivate /
+mount --no-mtab -t tmpfs node /run
+mount -t tmpfs node /var/log
+mkdir /run/staging /run/sysctl
+
+for hierarchy in $HIERARCHIES; do
+    mount --bind "$hierarchy/$CGROUP" /run/staging
+    umount --lazy "$hierarchy"
+    mount --move /run/staging "$hierarchy"
 done
+# In cgroup v2, a cgroup with processes cannot delegate controllers.
+if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
+    mkdir -p /sys/fs/cgroup/init
+    echo $$ >/sys/fs/cgroup/init/cgroup.procs
+fi
+
+# The kubelet and CNI have fixed paths in /var/lib. Replace it, but keep the cache if it is there.
+mount -t tmpfs node /run/staging
+cache="$(realpath "$NODE")"
+case "$cache" in /var/lib/*)
+    name="$(echo "$cache" | cut -d/ -f4)"
+    mkdir "/run/staging/$name"
+    mount --rbind "/var/lib/$name" "/run/staging/$name"
+    ;;
+esac
+mount --move /run/staging /var/lib
+
+# These sysctls apply to the whole host. The kubelet insists on setting six, so it gets copies.
+for directory in fs kernel vm; do
+    mount --bind -o ro "/proc/sys/$directory" "/proc/sys/$directory"
+done
+for sysctl in kernel/panic kernel/panic_on_oops kernel/keys/root_maxbytes \
+    kernel/keys/root_maxkeys vm/overcommit_memory vm/panic_on_oom; do
+    copy="/run/sysctl/${sysctl##*/}"
+    cat "/proc/sys/$sysctl" >"$copy"
+    mount --bind "$copy" "/proc/sys/$sysctl"
+done
+
 mount --bind "$NODE" "$NODE"
 mount --make-rshared "$NODE"
 

@@ -33,11 +33,6 @@ impl Packages {
         names: &["busybox-static"],
         whole: true,
     };
-    /// The libraries of programs that were built on this machine.
-    pub const LIBRARIES: Self = Self {
-        names: &["libc6", "libgcc-s1"],
-        whole: true,
-    };
     /// Python with its standard library and the C++ library that packages of PyPI may need, and a shell.
     pub const PYTHON: Self = Self {
         names: &[
@@ -83,27 +78,53 @@ impl Packages {
     fn fetch(self, folder: &Path) -> Result<()> {
         let downloads = folder.join("downloads");
         cache::make_folder(&downloads)?;
-        process::output(Command::new("apt-get").args(["--quiet", "update"]))?;
+        let state = folder.join("apt");
+        let config = configure_apt(&state)?;
+        process::output(apt("apt-get", &config).args(["--quiet", "update"]))?;
         let mut names: Vec<String> = self.names.iter().map(|&name| name.to_owned()).collect();
         if self.whole {
-            names = closure(&names)?;
+            names = closure(&names, &config)?;
         }
-        let mut download = Command::new("apt-get");
-        // As the user that runs it: the folder is nobody else's.
-        download.args(["--quiet", "--option", "APT::Sandbox::User=root", "download"]);
+        let mut download = apt("apt-get", &config);
+        download.args(["--quiet", "download"]);
         process::output(download.args(&names).current_dir(&downloads))?;
         let archives = fs::read_dir(&downloads).map_err(Error::file("list", &downloads))?;
         for archive in archives.flatten() {
             let mut unpack = Command::new("dpkg-deb");
             process::output(unpack.arg("--extract").arg(archive.path()).arg(folder))?;
         }
+        cache::remove(&state)?;
         cache::remove(&downloads)
     }
 }
 
+/// Writes an APT configuration that uses the host's sources, but keeps the package lists in
+/// `directory` and runs none of the host's update hooks.
+fn configure_apt(directory: &Path) -> Result<PathBuf> {
+    cache::make_folder(&directory.join("lists/partial"))?;
+    let path = directory.join("apt.conf");
+    let directory = directory.display();
+    let config = format!(
+        r#"Dir::State::Lists "{directory}/lists";
+Dir::Cache "{directory}";
+APT::Sandbox::User "root";
+Acquire::Languages "none";
+#clear APT::Update;
+"#
+    );
+    cache::write(&path, &config)?;
+    Ok(path)
+}
+
+fn apt(program: &str, config: &Path) -> Command {
+    let mut command = Command::new(program);
+    command.arg("--config-file").arg(config);
+    command
+}
+
 /// The packages and all that they depend on.
-fn closure(names: &[String]) -> Result<Vec<String>> {
-    let mut command = Command::new("apt-cache");
+fn closure(names: &[String], config: &Path) -> Result<Vec<String>> {
+    let mut command = apt("apt-cache", config);
     command.args([
         "depends",
         "--recurse",

@@ -56,7 +56,7 @@ impl Wheels {
         let mut pip = Command::new("python3");
         pip.args(["-m", "pip", "install", "--quiet", "--quiet"])
             .args(["--disable-pip-version-check", "--root-user-action=ignore"])
-            .args(["--retries=2", "--no-deps", "--no-compile"])
+            .args(["--retries=2", "--no-deps", "--no-compile", "--no-cache-dir"])
             .args(["--only-binary=:all:", "--implementation=cp"])
             .arg(format!("--python-version={python}"))
             .arg(format!(
