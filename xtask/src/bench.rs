@@ -21,6 +21,7 @@ mod audit;
 mod docs;
 mod figure;
 mod in_process;
+mod lag;
 mod manifest;
 mod plant;
 mod plot;
@@ -69,6 +70,9 @@ pub struct Arguments {
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {
+    if !cfg!(target_os = "linux") {
+        bail!("the benchmark reads /proc, so it needs Linux");
+    }
     let start = Instant::now();
     let rows: BTreeSet<Row> = if arguments.rows.is_empty() {
         Row::all().into_iter().collect()

@@ -9,6 +9,8 @@ use super::row::Row;
 pub enum Limit {
     /// This value.
     AtMost(f64),
+    /// This time, however fast or slow the machine is.
+    Deadline(f64),
     /// Exactly this value.
     Exactly(f64),
     /// So many times what bare StatefulSets need in the same run.
@@ -118,7 +120,7 @@ impl Figure {
     /// Whether it keeps its limit; `None` without one.
     pub fn is_kept(&self) -> Option<bool> {
         Some(match self.limit? {
-            Limit::AtMost(most) => self.value <= most,
+            Limit::AtMost(most) | Limit::Deadline(most) => self.value <= most,
             Limit::Exactly(wanted) => (self.value - wanted).abs() < 0.5,
             Limit::TimesBare(most) => self.ratio()? <= most,
         })
@@ -127,7 +129,9 @@ impl Figure {
     fn limit_text(&self) -> String {
         match self.limit {
             None => String::new(),
-            Some(Limit::AtMost(most)) => format!("≤ {}", self.unit.show(most)),
+            Some(Limit::AtMost(most) | Limit::Deadline(most)) => {
+                format!("≤ {}", self.unit.show(most))
+            }
             Some(Limit::Exactly(wanted)) => self.unit.show(wanted),
             Some(Limit::TimesBare(most)) => format!("≤ {most} × bare"),
         }

@@ -120,11 +120,13 @@ fn plans(program: &Path) -> Result<Vec<Figure>> {
             many.set_reconcile_p99_microseconds / 1000.0,
         )
         .limit(Limit::AtMost(10.0)),
-        figure(
+        Figure::new(
+            Row::Plans,
             "reconcile of a group of it, p99",
-            many.group_reconcile_p99_microseconds / 1000.0,
+            Unit::Microseconds,
+            many.group_reconcile_p99_microseconds,
         )
-        .limit(Limit::AtMost(10.0)),
+        .limit(Limit::AtMost(10_000.0)),
     ])
 }
 

@@ -20,7 +20,7 @@ use super::watch::{Watch, Workload};
 /// The slowest that is waited for; upstream needs more than 500 s for a rollout.
 const READY_LIMIT: Duration = Duration::from_secs(900);
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// After this time without a request of the controller a row is over; events are held back for a second.
+/// After this time without a request of the controller a row is over.
 const QUIET: Duration = Duration::from_secs(3);
 const QUIET_LIMIT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(50);
@@ -54,6 +54,8 @@ pub struct Course {
     pub seconds: f64,
     /// All requests that were answered until it was quiet.
     pub entries: Vec<Entry>,
+    /// Each `readyReplicas` value that a watching client received, and when.
+    pub ready_counts: Vec<(Timestamp, usize)>,
     /// CPU of the controller until it was quiet; none without a controller.
     pub cpu_seconds: f64,
     /// CPU of Kubernetes itself in the same time.
@@ -201,7 +203,7 @@ impl Plant {
         let cluster_cpu = self.cluster_cpu_seconds()?;
         let mut watch = Watch::start(&self.cluster, workload)?;
         action(&self.cluster)?;
-        watch.until_ready(count, generation, READY_LIMIT, &self.interrupt)?;
+        let ready_counts = watch.until_ready(count, generation, READY_LIMIT, &self.interrupt)?;
         let seen = Timestamp::now();
         drop(watch);
         let entries = self.settle(QUIET)?;
@@ -209,6 +211,7 @@ impl Plant {
             seconds: seconds(&entries, workload, seen)
                 .context("the audit log lacks the requests that were made")?,
             entries,
+            ready_counts,
             cpu_seconds: self.cpu_seconds()? - cpu,
             cluster_cpu_seconds: self.cluster_cpu_seconds()? - cluster_cpu,
         })

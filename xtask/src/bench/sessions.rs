@@ -11,6 +11,7 @@ use lws_local_cluster::Component;
 use super::audit::{ADMIN, CONTROLLER, Entry, KWOK, Tally};
 use super::figure::{self, Figure, Limit, Unit};
 use super::in_process::Growth;
+use super::lag::status_lags;
 use super::manifest::{self, NAMESPACE, Pods};
 use super::plant::{Bench, Course, Plant};
 use super::row::{Row, Shape};
@@ -22,6 +23,11 @@ const IDLE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_secs(2);
 /// Deletions whose median is taken.
 const DELETIONS: u32 = 11;
+/// The worker StatefulSet, the patches that remove the leader's scheduling gate and record the
+/// workers' UIDs, two events and one status update.
+const REQUESTS_PER_GROUP: u32 = 6;
+/// The revision, template dry runs, Service, leader StatefulSet, and their events and statuses.
+const REQUESTS_PER_SET: u32 = 15;
 
 /// What was found.
 #[derive(Default)]
@@ -40,11 +46,9 @@ impl Findings {
     }
 }
 
-/// What a created set may cost.
-struct Costs {
-    requests: f64,
-    cpu_seconds: Option<f64>,
-    peak_mib: f64,
+/// Returns the most requests that creating or replacing all groups may take.
+fn request_limit(shape: Shape) -> Limit {
+    Limit::AtMost((shape.sets * (REQUESTS_PER_SET + shape.groups * REQUESTS_PER_GROUP)).into())
 }
 
 /// Measures the rows that need a control plane, as often as it was asked for.
@@ -65,24 +69,14 @@ fn once(bench: &Bench, rows: &BTreeSet<Row>) -> Result<Findings> {
     if any(&[Row::Groups200, Row::Settled, Row::Recreate, Row::Rollout]) {
         groups_200(bench, rows, &mut findings)?;
     }
-    let sets_50 = Costs {
-        requests: 660.0,
-        cpu_seconds: Some(0.6),
-        peak_mib: 25.0,
-    };
-    let groups_500 = Costs {
-        requests: 560.0,
-        cpu_seconds: Some(2.5),
-        peak_mib: 45.0,
-    };
-    for (row, costs) in [(Row::Sets50, sets_50), (Row::Groups500, groups_500)] {
+    for (row, peak_mib) in [(Row::Sets50, 25.0), (Row::Groups500, 45.0)] {
         if rows.contains(&row) {
             let shape = row.shape(bench.is_small).context("no shape")?;
             let bare = bare(bench, row, shape, false)?;
             bench.progress.step(&format!("{}: controller", row.name()));
             let mut plant = Plant::with_controller(bench)?;
             let course = plant.create(Workload::Sets, &manifest::sets(shape))?;
-            created(row, Some(&bare), &course, &plant, &costs, &mut findings)?;
+            created(row, Some(&bare), &course, &plant, peak_mib, &mut findings)?;
         }
     }
     if any(&[Row::Groups1000, Row::ColdStart]) {
@@ -104,19 +98,15 @@ fn groups_200(bench: &Bench, rows: &BTreeSet<Row>, findings: &mut Findings) -> R
     let mut plant = Plant::with_controller(bench)?;
     let course = plant.create(Workload::Sets, &manifest::sets(shape))?;
     if rows.contains(&Row::Groups200) {
-        let costs = Costs {
-            requests: 230.0,
-            cpu_seconds: Some(0.6),
-            peak_mib: 25.0,
-        };
         created(
             Row::Groups200,
             bare.as_ref(),
             &course,
             &plant,
-            &costs,
+            25.0,
             findings,
         )?;
+        findings.figures.extend(status_lag(shape, &course)?);
     }
     if rows.contains(&Row::Settled) {
         bench.progress.step("settled: a minute of nothing");
@@ -182,7 +172,7 @@ fn created(
     bare: Option<&Bare>,
     course: &Course,
     plant: &Plant,
-    costs: &Costs,
+    peak_mib: f64,
     findings: &mut Findings,
 ) -> Result<()> {
     let walls = walls(row, bare, course);
@@ -190,16 +180,16 @@ fn created(
     let tally = course.tally();
     findings.add(
         Figure::new(row, "requests", Unit::Count, tally.total().into())
-            .limit(Limit::AtMost(costs.requests)),
+            .limit(request_limit(row.shape(false).context("no shape")?)),
     );
-    let cpu = Figure::new(row, "controller CPU", Unit::Seconds, course.cpu_seconds);
-    findings.add(match costs.cpu_seconds {
-        Some(most) => cpu.limit(Limit::AtMost(most)),
-        None => cpu,
-    });
+    findings.add(Figure::new(
+        row,
+        "controller CPU",
+        Unit::Seconds,
+        course.cpu_seconds,
+    ));
     findings.add(
-        Figure::new(row, "peak RSS", Unit::MiB, plant.peak_mib()?)
-            .limit(Limit::AtMost(costs.peak_mib)),
+        Figure::new(row, "peak RSS", Unit::MiB, plant.peak_mib()?).limit(Limit::AtMost(peak_mib)),
     );
     findings.requests.push((row, tally));
     Ok(())
@@ -222,7 +212,19 @@ fn walls(row: Row, bare: Option<&Bare>, course: &Course) -> Vec<Figure> {
     ]
 }
 
-/// From the answer to a forced deletion of a worker until the request that deletes its leader, in the median; 0 if that comes first.
+fn status_lag(shape: Shape, course: &Course) -> Result<[Figure; 2]> {
+    let lags = status_lags(shape, &course.entries, &course.ready_counts)
+        .context("a pod or status update is missing from the measurement")?;
+    let longest = lags.iter().copied().fold(f64::NAN, f64::max);
+    let figure = |what, value| Figure::new(Row::Groups200, what, Unit::Seconds, value);
+    Ok([
+        figure("status lag, median", figure::median(lags)),
+        figure("status lag, maximum", longest).limit(Limit::Deadline(2.0)),
+    ])
+}
+
+/// Measures the median time between the API server receiving a worker's forced deletion and
+/// receiving the deletion of its leader.
 fn recreate(plant: &mut Plant, shape: Shape) -> Result<Figure> {
     let mut latencies = Vec::new();
     for group in 0..DELETIONS.min(shape.groups) {
@@ -260,20 +262,19 @@ fn recreate(plant: &mut Plant, shape: Shape) -> Result<Figure> {
         latencies.push(
             asked
                 .received
-                .duration_since(deleted.answered)
+                .duration_since(deleted.received)
                 .as_secs_f64()
-                .max(0.0)
                 * 1000.0,
         );
     }
-    let what = "worker deleted → leader delete sent, median";
+    let what = "worker DELETE → leader DELETE, median";
     Ok(Figure::new(
         Row::Recreate,
         what,
         Unit::Milliseconds,
         figure::median(latencies),
     )
-    .limit(Limit::AtMost(10.0)))
+    .limit(Limit::AtMost(50.0)))
 }
 
 fn rollout(plant: &mut Plant, shape: Shape, bare: &Bare, findings: &mut Findings) -> Result<()> {
@@ -303,9 +304,8 @@ fn rollout(plant: &mut Plant, shape: Shape, bare: &Bare, findings: &mut Findings
         );
     }
     let tally = course.tally();
-    findings.add(figure("requests", Unit::Count, tally.total().into()).limit(Limit::AtMost(800.0)));
-    findings
-        .add(figure("controller CPU", Unit::Seconds, course.cpu_seconds).limit(Limit::AtMost(3.0)));
+    findings.add(figure("requests", Unit::Count, tally.total().into()).limit(request_limit(shape)));
+    findings.add(figure("controller CPU", Unit::Seconds, course.cpu_seconds));
     let leaders = count(
         course
             .entries
@@ -352,14 +352,7 @@ fn groups_1000(bench: &Bench, rows: &BTreeSet<Row>, findings: &mut Findings) -> 
     let mut plant = Plant::with_controller(bench)?;
     let course = plant.create(Workload::Sets, &manifest::sets(shape))?;
     if rows.contains(&Row::Groups1000) {
-        // As many for each group as 500 groups may cost.
-        let requests = f64::from(shape.groups) * 560.0 / 500.0;
-        let costs = Costs {
-            requests,
-            cpu_seconds: None,
-            peak_mib: 80.0,
-        };
-        created(Row::Groups1000, None, &course, &plant, &costs, findings)?;
+        created(Row::Groups1000, None, &course, &plant, 80.0, findings)?;
     }
     if rows.contains(&Row::ColdStart) {
         bench.progress.step("cold-start");

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use jiff::Timestamp;
 use lws_local_cluster::{Interrupt, Target};
 
 use super::manifest::NAMESPACE;
@@ -65,7 +66,7 @@ pub struct Watch {
     target: Target,
     workload: Workload,
     process: Child,
-    lines: Receiver<String>,
+    lines: Receiver<(Timestamp, String)>,
 }
 
 impl Watch {
@@ -97,14 +98,16 @@ impl Watch {
         })
     }
 
-    /// Waits until `count` objects of at least this generation are ready.
+    /// Waits until `count` objects of at least this generation are ready. Returns each
+    /// `readyReplicas` value with the time at which it arrived.
     pub fn until_ready(
         &mut self,
         count: usize,
         generation: u64,
         limit: Duration,
         interrupt: &Interrupt,
-    ) -> Result<()> {
+    ) -> Result<Vec<(Timestamp, usize)>> {
+        let mut counts = Vec::new();
         let start = Instant::now();
         let mut ready = BTreeSet::new();
         while ready.len() < count {
@@ -119,7 +122,10 @@ impl Watch {
                 );
             }
             match self.lines.recv_timeout(LOOK) {
-                Ok(line) => ready.extend(self.workload.ready(&line, generation).map(str::to_owned)),
+                Ok((time, line)) => {
+                    counts.extend(ready_replicas(&line).map(|count| (time, count)));
+                    ready.extend(self.workload.ready(&line, generation).map(str::to_owned));
+                }
                 Err(RecvTimeoutError::Timeout) => {}
                 // The API server ends a watch that does not keep up. The next begins with what is there.
                 Err(RecvTimeoutError::Disconnected) => {
@@ -127,7 +133,7 @@ impl Watch {
                 }
             }
         }
-        Ok(())
+        Ok(counts)
     }
 }
 
@@ -139,13 +145,17 @@ impl Drop for Watch {
     }
 }
 
+fn ready_replicas(line: &str) -> Option<usize> {
+    line.split('|').nth(4)?.parse().ok()
+}
+
 /// The lines of an output, as they come.
-fn follow(output: ChildStdout) -> Receiver<String> {
+fn follow(output: ChildStdout) -> Receiver<(Timestamp, String)> {
     let (sender, receiver) = channel();
     thread::spawn(move || {
         let lines = BufReader::new(output).lines().map_while(Result::ok);
         for line in lines {
-            if sender.send(line).is_err() {
+            if sender.send((Timestamp::now(), line)).is_err() {
                 break;
             }
         }
