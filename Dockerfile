@@ -1,9 +1,9 @@
-# The manager as an image (DEP-1): a static binary, nothing else, no root.
+# The manager as an image: a static binary, nothing else, no root.
 #
 #   docker buildx build --platform linux/amd64,linux/arm64 --tag IMAGE .
 #
 # Each platform builds for itself; on this base the compiler's own target is musl, so the binary is static.
-FROM rust:1-alpine AS build
+FROM docker.io/library/rust:1-alpine AS build
 ARG LWS_GIT_VERSION=v0.0.0-main
 ARG LWS_GIT_COMMIT
 ARG LWS_BUILD_DATE=N/A

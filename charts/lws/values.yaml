@@ -23,6 +23,7 @@ podDisruptionBudget:
 imagePullSecrets: []
 image:
   manager:
+    # No image is published. Build one as docs/install.md describes.
     repository: localhost/lws
     # Empty: the version of the chart's application.
     tag: ""

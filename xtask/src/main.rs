@@ -9,6 +9,7 @@ mod check;
 mod cluster;
 mod crds;
 mod demo;
+mod deploy;
 mod docs;
 mod fuzz;
 mod interrupt;
@@ -42,6 +43,8 @@ enum Command {
     Manifests(manifests::Arguments),
     /// Writes the pages and pictures of docs/ that are made from the code, or checks that they are up to date.
     Docs(docs::Arguments),
+    /// Builds the image and installs the manager in a cluster.
+    Deploy(deploy::Arguments),
     /// Sets a version, and makes manifests, chart archive, binaries, checksums and notes of it.
     Release(release::Arguments),
     /// Runs the quick checks: format, clippy, generated files.
@@ -72,6 +75,7 @@ fn main() -> ExitCode {
         Command::Crds(arguments) => crds::run(&arguments),
         Command::Manifests(arguments) => manifests::run(&arguments),
         Command::Docs(arguments) => docs::run(&arguments),
+        Command::Deploy(arguments) => deploy::run(&arguments),
         Command::Release(arguments) => release::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Soak(arguments) => simulate::soak(&arguments),

@@ -107,6 +107,8 @@ impl Suite {
             }),
             Self::E2e => {
                 report.step("packaging", |report| {
+                    let chart_archive = ["test", "--bin=xtask", "--", "--ignored", "release::"];
+                    report.tests(&mut cargo(&chart_archive))?;
                     report.tests(&mut e2e(&["packaging"])?)
                 });
                 report.step("e2e on a shared cluster", |report| {

@@ -1,6 +1,7 @@
 //! What operators install, rendered by the tools that they use: kustomize (of kubectl) and Helm.
 
 mod chart;
+mod deploy;
 mod documents;
 mod image;
 mod kustomize;

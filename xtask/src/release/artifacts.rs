@@ -97,7 +97,8 @@ mod tests {
     }
 
     #[test]
-    fn ops_kus_5_chart_archive_carries_the_version() {
+    #[ignore = "suite e2e: downloads Helm"]
+    fn chart_archive_carries_the_version() {
         let folder = tempfile::tempdir().unwrap();
         let version: Version = env!("CARGO_PKG_VERSION").parse().unwrap();
         package_chart(folder.path(), &version).unwrap();
