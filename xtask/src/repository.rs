@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 /// Unlike a separate profile, they reuse the compiled dependencies.
 pub const OPTIMIZED: [&str; 2] = [
     "--config=profile.dev.package.lws-core.opt-level=2",
-    "--config=profile.dev.package.lws-sim.opt-level=2",
+    "--config=profile.dev.package.lws-core.debug-assertions=false",
 ];
 
 /// Top of the checkout.
