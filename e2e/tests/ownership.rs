@@ -76,6 +76,16 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
         assert_eq!(owned_claims(bench, 4).await?, claims);
         assert_eq!(bench.world().events("ClaimTemplatesOutdated"), [""; 0]);
 
+        // The new policy applies although the rest of the template is rejected.
+        let container = json!({"name": "c", "image": "x", "volumeMounts": [{"name": "none", "mountPath": "/x"}]});
+        bench.replace_spec(manifest("1Gi", "Retain").pod(json!({"spec": {"containers": [container]}}))).await?;
+        bench.until("the set is stalled", |world| world.set("demo").is("Stalled")).await?;
+        bench.scale("demo", 1).await?;
+        bench.until("group 1 is gone", |world| world.group("demo", 1).is_empty()).await?;
+        bench.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28")).await?;
+        bench.until_available("demo").await?;
+        assert_eq!(owned_claims(bench, 4).await?, claims);
+
         bench.scale("demo", 1).await?;
         assert_eq!(owned_claims(bench, 2).await?, claims.into_iter().take(2).collect());
         bench.delete(Kind::Set, "demo").await?;
@@ -105,7 +115,7 @@ async fn apply_set_does_not_prune_children() -> Result<()> {
         let file = target.folder().join(format!("{}.json", bench.namespace()));
         std::fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string())?;
         for _ in 0..2 {
-            let mut kubectl = target.command(&["apply", "-n", bench.namespace(), "--prune", "--applyset=release", "-f"]);
+            let mut kubectl = target.command(&["apply", "-n", bench.namespace(), "--prune", "--validate=false", "--applyset=release", "-f"]);
             kubectl.arg(&file).env("KUBECTL_APPLYSET", "true");
             let output = tokio::task::spawn_blocking(move || kubectl.output()).await??;
             ensure!(output.status.success(), "{output:?}");
@@ -173,6 +183,12 @@ async fn delete_sets(bench: &Bench, cascade: &str) -> Result<()> {
 #[tokio::test]
 async fn reapplied_sets_adopt_their_orphans() -> Result<()> {
     on_shared_cluster(async |bench| {
+        // The garbage collector cannot orphan reliably until it has discovered the CRDs.
+        bench.create(Roles::new("probe", &[("a", 0)])).await?;
+        bench
+            .kubectl(&["delete", "disaggregatedset/probe", "--cascade=foreground"])
+            .await?;
+
         create_sets(bench).await?;
         delete_sets(bench, "--cascade=orphan").await?;
         create_sets(bench).await?;

@@ -6,6 +6,7 @@
 //! enough: a claim may have been retained by an earlier policy or set, or belong to a surge group.
 
 use lws_api::names::annotation;
+use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
 use super::meaning::meaning;
@@ -27,11 +28,7 @@ pub(super) fn plan(snapshot: &Snapshot) -> impl Iterator<Item = Step> {
 fn reconcile(snapshot: &Snapshot, claim: &VolumeClaim) -> Option<Step> {
     let (lws, meta) = (&*snapshot.lws, &claim.meta);
     let group = group_of(lws, claim)?;
-    let policy = lws
-        .spec
-        .leader_worker_template
-        .persistent_volume_claim_retention_policy
-        .as_ref();
+    let policy = snapshot.retention.as_ref();
     let when_deleted =
         policy.is_some_and(|policy| policy.when_deleted.as_deref() == Some("Delete"));
     let when_scaled = policy.is_some_and(|policy| policy.when_scaled.as_deref() == Some("Delete"));
@@ -137,6 +134,23 @@ pub(super) fn keep_templates(
         Action::Update,
         message,
     ))
+}
+
+/// Returns the set with the claim templates that its leaders really get, so that a dry run rejects
+/// a mount of a template that was added after the leader StatefulSet was created.
+pub(super) fn with_stored_templates(snapshot: &Snapshot) -> Lws {
+    let mut lws = Lws::clone(&snapshot.lws);
+    if let Some(set) = &snapshot.leader_set
+        && lws
+            .spec
+            .leader_worker_template
+            .volume_claim_templates
+            .is_some()
+    {
+        let stored = set.claim_templates.iter().cloned().map(ClaimTemplate::new);
+        lws.spec.leader_worker_template.volume_claim_templates = Some(stored.collect());
+    }
+    lws
 }
 
 /// Returns a form of claim templates that ignores spelling and API server defaults.

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use lws_api::leaderworkerset::ClaimRetentionPolicy;
+
 use super::CreateFailure;
 use super::adoption::Orphans;
 use super::scheduling::Gangs;
@@ -30,6 +32,9 @@ pub struct Snapshot {
     pub service: Option<Arc<Service>>,
     /// PersistentVolumeClaims that have the name label of the set.
     pub claims: Vec<Arc<VolumeClaim>>,
+    /// The retention policy of the live spec. It also applies while `lws` holds the previous
+    /// revision because the new template is rejected.
+    pub retention: Option<ClaimRetentionPolicy>,
     /// Candidates for adoption.
     pub orphans: Orphans,
     /// Leader pods, by name.
@@ -75,6 +80,11 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         leader_set: cache.stateful_set(key).cloned(),
         service: cache.service(key).cloned(),
         claims: cache.claims_of(key).cloned().collect(),
+        retention: lws
+            .spec
+            .leader_worker_template
+            .persistent_volume_claim_retention_policy
+            .clone(),
         orphans: Orphans::observe(key, cache),
         leaders,
         stateful_sets,

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
+use super::claims::with_stored_templates;
 use super::observe::Snapshot;
 use super::pass::Pass;
 use super::plan::{Obstacle, SetPlan, plan_by_identity};
@@ -20,9 +21,10 @@ impl Pass<'_> {
     /// Checks a changed template before anything is written for it.
     pub fn check_template(&mut self) {
         if self.revision.template_changed && !dry_run::is_skipped(&self.lws.meta) {
-            self.plan
-                .steps
-                .extend(dry_run::steps(self.lws, &self.revision.key));
+            self.plan.steps.extend(dry_run::steps(
+                &with_stored_templates(self.snapshot),
+                &self.revision.key,
+            ));
         }
     }
 
@@ -56,10 +58,10 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obsta
         return Ok(desired);
     };
     if !dry_run::is_permanent(&rejection) {
-        previous
-            .plan
-            .steps
-            .extend(dry_run::steps(lws, &basis.revision_key));
+        previous.plan.steps.extend(dry_run::steps(
+            &with_stored_templates(snapshot),
+            &basis.revision_key,
+        ));
     }
     if let Some(reported) = &mut previous.basis {
         reported.revision_key.clone_from(&basis.revision_key);

@@ -1,6 +1,7 @@
 //! Adopts the children and scalers that a restore or an orphaning deletion left without an owner.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_api::names::ds_label;
 
 use super::Pass;
 use crate::build::{child_set, role_scaler};
@@ -22,7 +23,10 @@ impl Pass<'_> {
             .iter()
             .filter_map(Child::of)
             .filter(|child| {
-                **child.name() == child_set::name(name, child.slice, child.revision(), child.role())
+                let pods = &child.lws.spec.leader_worker_template.worker_template;
+                pods.label(ds_label::NAME) == Some(&**name)
+                    && **child.name()
+                        == child_set::name(name, child.slice, child.revision(), child.role())
             })
             .map(|child| {
                 let owner = OwnerReference {

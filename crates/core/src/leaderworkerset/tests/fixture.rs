@@ -39,6 +39,7 @@ pub(crate) fn bare(lws: Lws) -> Snapshot {
         served: Default::default(),
         service: None,
         claims: Vec::new(),
+        retention: None,
         orphans: Default::default(),
         leaders: Vec::new(),
         stateful_sets: Default::default(),

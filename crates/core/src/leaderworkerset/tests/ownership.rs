@@ -9,7 +9,7 @@ use super::fixture::{
 use crate::build::service::{replica_service, shared_service};
 use crate::build::worker_set::{GroupTemplate, worker_set};
 use crate::cache::{Cache, Change};
-use crate::intent::{Kind, Step, Why};
+use crate::intent::{Intent, Kind, Step, Why};
 use crate::leaderworkerset::{observe, plan};
 use crate::model::{Lws, Pod, VolcanoGroup, VolumeClaim};
 
@@ -209,4 +209,21 @@ fn leaders_keep_their_claim_templates_with_a_warning() {
             .iter()
             .any(|event| event.contains("--cascade=orphan"))
     );
+}
+
+#[test]
+fn dry_run_has_no_volume_for_a_claim_template_that_leaders_lack() {
+    for (stored, has_volume) in [(set("1Gi"), true), (demo_with(json!({})), false)] {
+        let mut snapshot = running(stored, (2, 0), "");
+        snapshot.lws = set("2Gi").into();
+        let steps = plan(&snapshot, NOW).plan.steps;
+        let pod = steps.iter().find_map(|step| match &step.intent {
+            Intent::DryRun { target, body } if target.kind == Kind::Pod => Some(body),
+            _ => None,
+        });
+        assert_eq!(
+            pod.unwrap()["spec"]["volumes"][0]["name"] == "data",
+            has_volume
+        );
+    }
 }
