@@ -219,7 +219,9 @@ async fn lws_api_16_hash_42_a_replacement_waits_for_the_last_pod_of_the_old_grou
         bench.delete(Kind::Pod, &failed).await?;
         bench
             .until("the replacement is told to wait", |world| {
-                world.has_event("Normal", "GroupReplacementDeferred", "waits for 1")
+                // The event can arrive before the status shows the lost group.
+                !world.is_available("demo")
+                    && world.has_event("Normal", "GroupReplacementDeferred", "waits for 1")
             })
             .await?;
         let gated = |world: &World| {
