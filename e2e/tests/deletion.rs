@@ -31,28 +31,6 @@ async fn foreground_delete_leaves_nothing() -> Result<()> {
 }
 
 #[tokio::test]
-async fn exhausted_group_does_not_block_namespace_deletion() -> Result<()> {
-    on_shared_cluster(async |bench| {
-        let budget = serde_json::json!({"maxGroupRestarts": 0});
-        bench
-            .create(Manifest::new("demo", 2, 2).group(budget))
-            .await?;
-        bench.until_available("demo").await?;
-        bench.delete(Kind::Pod, "demo-0-1").await?;
-        bench
-            .until("the group is retained", |world| {
-                world.set("demo").is("Degraded")
-            })
-            .await?;
-        bench
-            .kubectl(&["delete", "namespace", bench.namespace(), "--timeout=60s"])
-            .await?;
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
 async fn c23_nothing_is_born_while_the_set_is_deleted() -> Result<()> {
     on_shared_cluster(async |bench| {
         bench.create(Manifest::new("demo", 3, 2).manual()).await?;

@@ -10,6 +10,7 @@ mod large;
 mod leader;
 mod manifests;
 mod metrics;
+mod namespace;
 mod real_node;
 mod releases;
 mod restart;
