@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_api::names::label;
 
 use super::Prepared;
 use crate::gang::{Level, Part, carried, pod_group_name};
@@ -38,11 +39,34 @@ impl Pass<'_> {
             let since = gangs.unneeded.get(&group.key.name);
             match left(since.copied(), now) {
                 Some(left) => self.wake(left),
+                None if self.has_unseen_leader(group) => {}
                 None => {
                     self.push(delete(kind, group));
                 }
             }
         }
+    }
+
+    /// Returns whether the StatefulSets point to a leader that is not cached and may use `group`.
+    ///
+    /// A replica that takes over with a stalled pod watch would otherwise delete the PodGroups that
+    /// its predecessor created. The event that resolves the difference triggers a reconcile.
+    fn has_unseen_leader(&self, group: &Meta) -> bool {
+        let leaders = &self.snapshot.leaders;
+        let reported = self
+            .snapshot
+            .leader_set
+            .as_ref()
+            .map_or(0, |set| set.status.replicas);
+        let mut owners = self
+            .snapshot
+            .stateful_sets
+            .values()
+            .filter(|set| set.meta.label(label::GROUP_INDEX) == group.label(label::GROUP_INDEX))
+            .filter_map(|set| set.meta.owner.as_ref())
+            .filter(|owner| owner.kind == "Pod");
+        usize::try_from(reported).is_ok_and(|reported| reported > leaders.len())
+            || owners.any(|owner| leaders.iter().all(|leader| leader.meta.uid != owner.uid))
     }
 
     /// Names of native PodGroups that are wanted although no pod may name them yet.
