@@ -44,7 +44,7 @@ pub enum Watched {
     /// Nodes, of which only metadata is read.
     Node,
     /// Terminating Namespaces. Readiness does not wait for this watch, so the manager still starts
-    /// under upstream's ClusterRole, which does not allow it.
+    /// if its ClusterRole does not allow it.
     Namespace,
 }
 
