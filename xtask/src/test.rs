@@ -24,7 +24,7 @@ const EXAMPLES: &str = "Examples:
 Missing tools are downloaded or built once (see `cargo xtask cluster --help`).";
 
 /// End-to-end tests mostly wait for the cluster, so more of them run than there are cores.
-const E2E_THREADS: &str = "8";
+const E2E_THREADS: &str = "6";
 /// The cluster that most tests of a checkout share.
 const CLUSTER: &str = "e2e";
 /// Modules of the shared-cluster tests that also run on older versions of Kubernetes.

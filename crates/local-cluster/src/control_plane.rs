@@ -342,8 +342,9 @@ pub(crate) fn environment(component: Component, layout: &Layout) -> Vec<(String,
     match component {
         // KWOK adds the stages of `~/.kwok/kwok.yaml` to the given ones.
         Component::Kwok => vec![("HOME".to_owned(), layout.folder.display().to_string())],
+        // Trades memory for CPU time, most of which the API server uses during tests.
+        Component::ApiServer => vec![("GOGC".to_owned(), "250".to_owned())],
         Component::Etcd
-        | Component::ApiServer
         | Component::ControllerManager
         | Component::Scheduler
         | Component::NodeLink
