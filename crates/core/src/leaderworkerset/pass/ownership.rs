@@ -25,7 +25,10 @@ impl Pass<'_> {
             .chain(claims::plan(snapshot))
             .chain(adoption::plan(snapshot))
             .collect();
-        if !steps.is_empty() {
+        // A StatefulSet that is created for an already deleted set would leave new claims behind.
+        let creates_claims = matches!(self.workload, Found::Nothing)
+            && !lws.spec.leader_worker_template.claim_templates().is_empty();
+        if creates_claims || !steps.is_empty() {
             self.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
         }
         for step in steps {
