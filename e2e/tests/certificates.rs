@@ -101,7 +101,7 @@ async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announ
                 .map(drop)
         };
         let first = stored(bench).await?;
-        assert_eq!(bundles(bench).await?, vec![first.authority.clone(); 4]);
+        assert_eq!(bundles(bench).await?, vec![first.authority.clone(); 5]);
         all_current("both serve").await?;
 
         for (what, data, authority_stays) in [
