@@ -71,6 +71,8 @@ enum Suite {
     OlderKubernetes,
     /// Admission of groups by a real Kueue.
     Kueue,
+    /// The alerts and the dashboard, evaluated by promtool.
+    Monitoring,
     /// All simulator seeds and mutants, and its comparison with a real control plane.
     Simulation,
     /// Every fuzz target for one minute. Needs a C++ compiler.
@@ -141,6 +143,10 @@ impl Suite {
             Self::Kueue => report.step("Kueue", |report| {
                 Tools::ensure_one(Tool::Kueue, Progress::stderr())?;
                 on_own_clusters(report, &["--ignored", "kueue::"])
+            }),
+            Self::Monitoring => report.step("monitoring", |report| {
+                Tools::ensure_one(Tool::Promtool, Progress::stderr())?;
+                report.tests(e2e(&["packaging"])?.args(["--ignored", "monitoring::"]))
             }),
             Self::Simulation => {
                 report.step("long simulation", |report| {

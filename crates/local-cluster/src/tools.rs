@@ -88,7 +88,6 @@ impl Tool {
     fn package(self, version: Kubernetes) -> Option<Package> {
         Package::pinned(match (self, version) {
             (Self::Helm, _) => "kubernetes-helm",
-            (Self::Promtool, _) => "prometheus",
             (Self::Etcd, PREBUILT) => "etcd",
             (Self::Kubectl, PREBUILT) => "kubernetes-client",
             (Self::ApiServer | Self::ControllerManager | Self::Scheduler, PREBUILT) => {
