@@ -371,6 +371,37 @@ mod tests {
         assert_eq!(target(&set, both(&set, "69150551")).0, "69150551");
     }
 
+    #[test]
+    fn only_a_change_of_the_effective_placement_starts_a_rollout() {
+        let with = |patch: &Value| {
+            let mut roles = json!(set().spec.roles);
+            json_patch::merge(&mut roles[0], patch);
+            ds("nginx-disagg", json!({"roles": roles}))
+        };
+        let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
+        let annotation = |topology: &str| json!({"metadata": {"annotations": {key: topology}}});
+        let field = |topology: &str| {
+            let policy = json!({"type": "ExclusiveTopology", "topology": topology});
+            json!({"spec": {"placementPolicy": policy}})
+        };
+        for (old, new, is_kept) in [
+            (annotation("rack"), field("rack"), true),
+            (annotation("rack"), field("zone"), false),
+            (annotation("rack"), annotation("zone"), false),
+            (annotation("rack"), json!({}), false),
+            (json!({}), annotation("rack"), false),
+            (field("rack"), annotation("rack"), false),
+        ] {
+            let children = ["prefill", "decode"].map(|role| {
+                let mut child = built_child(&with(&old), 0, "a", role);
+                mark(&mut child, "b");
+                child
+            });
+            let (revision, _) = target(&with(&new), children.to_vec());
+            assert_eq!(revision == "a", is_kept, "{old} to {new}");
+        }
+    }
+
     fn labelled_roles(set: &Ds) -> Value {
         let mut roles = json!(set.spec.roles);
         roles[0]["metadata"] = json!({"labels": {"queue": "q"}});

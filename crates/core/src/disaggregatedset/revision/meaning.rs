@@ -152,6 +152,9 @@ fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
             && !key.starts_with(OURS)
             && key != annotation::GROUP_RESTART_COUNTS
             && key != annotation::GROUP_RESTART_CHARGED_LEADERS
+            // Placement is compared in the spec, whether it comes from a field or an annotation.
+            && key != annotation::EXCLUSIVE_TOPOLOGY
+            && key != annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY
     };
     let same = |wanted: Vec<(&str, &str)>, found: &Pairs| {
         let found = found.iter().filter(is_users);
@@ -159,6 +162,8 @@ fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
     };
     same(labels(role), &child.lws.meta.labels)
         && same(annotations(role), &child.lws.meta.annotations)
+        // Going back to an annotation needs new children, because v1.0.0 would drop their field.
+        && has_metadata(role, child, true)
 }
 
 /// The child has all pairs of the role's metadata, apart from those of controllers.
