@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
@@ -15,7 +16,7 @@ use crate::build::group_size;
 use crate::build::leader_deployment::{LeaderDeployment, leader_deployment};
 use crate::build::leader_set::{LeaderSet, leader_set};
 use crate::build::worker_set::{GroupTemplate, worker_set};
-use crate::conditions::{STALLED, find_true};
+use crate::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use crate::identity::group_key;
 use crate::intent::{IfFailed, Intent, Kind, Step, Target, Why};
 use crate::model::{Lws, Meta, Pod, wire};
@@ -23,6 +24,10 @@ use crate::run::Outcome;
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
+
+/// How long server errors may last before they count as a rejection. Deployment tools give up on a
+/// stalled set, so a single error must not count.
+const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
 /// Parts of denials that say nothing about the template. The API server has no structured cause
 /// for them.
@@ -95,6 +100,21 @@ pub(crate) fn rejection(
         .is_some_and(Option::is_some);
     let message = recorded.or(outcome.rejected_dry_run.as_deref());
     message.filter(|_| !has_passed).map(str::to_owned)
+}
+
+/// Returns the error of a dry run that was neither accepted nor rejected.
+pub(crate) fn server_error<'a>(steps: &[Step], outcome: &'a Outcome) -> Option<&'a str> {
+    let (step, failure) = (steps.get(outcome.failed_at?)?, outcome.failure.as_ref()?);
+    (step.why == Why::TemplateChanged && outcome.rejected_dry_run.is_none())
+        .then_some(failure.message.as_str())
+}
+
+/// Returns whether the dry run of `revision` has been failing for too long to hold up scaling.
+pub(crate) fn is_overdue(conditions: &[Condition], revision: &str, now: Timestamp) -> bool {
+    find_true(conditions, REPLICA_FAILURE).is_some_and(|failure| {
+        failure.message.starts_with(&prefix(revision))
+            && now.duration_since(failure.last_transition_time.0) >= ERROR_TOLERANCE
+    })
 }
 
 /// Builds the workloads and pods of the first group of `lws`.

@@ -78,7 +78,8 @@ const POLICIES: [[&str; 2]; 4] = [
 ];
 
 fn with_claims([deleted, scaled]: [&str; 2], storage: &str) -> Value {
-    let spec = json!({"resources": {"requests": {"storage": storage}}});
+    let spec =
+        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": storage}}});
     json!({"leaderWorkerTemplate": {
         "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": spec}],
         "persistentVolumeClaimRetentionPolicy": {"whenDeleted": deleted, "whenScaled": scaled},

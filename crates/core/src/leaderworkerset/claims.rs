@@ -51,6 +51,11 @@ fn reconcile(snapshot: &Snapshot, claim: &VolumeClaim) -> Option<Step> {
     let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
     let should_mark = when_scaled && (is_marked || i64::from(group) < i64::from(replicas));
     let controller = meta.owner.as_ref().map(|owner| &owner.uid);
+    // An ownerless claim of a group that this set does not run may be retained from an earlier set.
+    let with_surge = replicas.max(leader_set.map_or(0, |set| set.replicas));
+    if controller.is_none() && !is_marked && i64::from(group) >= i64::from(with_surge) {
+        return None;
+    }
     if controller == when_deleted.then_some(&lws.meta.uid) && is_marked == should_mark {
         return None;
     }

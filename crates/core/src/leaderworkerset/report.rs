@@ -17,7 +17,7 @@ use crate::conditions::Cause;
 use crate::dry_run;
 use crate::intent::{Intent, Kind, Propagation, Step, Subresource, Target, Why};
 use crate::model::{Deployment, Revision, StatefulSet, wire};
-use crate::notice::Notice;
+use crate::notice::{Action, Notice};
 use crate::restart_counts::RestartCounts;
 use crate::run::Outcome;
 
@@ -52,14 +52,26 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
             answer.and_then(deployment),
         ),
     };
-    let rejection = dry_run::rejection(plan.rejection.as_deref(), &plan.plan.steps, outcome);
+    let error = dry_run::server_error(&plan.plan.steps, outcome);
+    let overdue = error
+        .filter(|_| dry_run::is_overdue(&snapshot.lws.status.conditions, &basis.revision_key, now));
+    let rejection = dry_run::rejection(
+        plan.rejection.as_deref().or(overdue),
+        &plan.plan.steps,
+        outcome,
+    );
     // Deployment tools read `Stalled` only for an observed generation.
     let is_observed = is_clean || rejection.is_some();
     state.is_update_done &= plan.rejection.is_none();
     if let Some(message) = rejection {
         state.stalled = Some(Cause::new(dry_run::TEMPLATE_REJECTED, message));
     }
-    let notices = plan.plan.notices.iter().chain(&outcome.notices);
+    let error = error
+        .map(|message| Notice::warning(&*snapshot.lws, "FailedUpdate", Action::Update, message));
+    let notices = error
+        .iter()
+        .chain(&plan.plan.notices)
+        .chain(&outcome.notices);
     health::diagnose(&mut state, snapshot, &basis.revision_key, notices);
     let mut decided = status::decide(&snapshot.lws, &state, is_observed, now);
     let conditions = &mut decided.status.conditions;

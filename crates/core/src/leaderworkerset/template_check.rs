@@ -3,24 +3,34 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::GroupIdentity;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::leaderworkerset::{GroupIdentity, RollingUpdateConfiguration};
 use lws_api::names::label;
+use serde::Deserialize;
 
 use super::claims::with_stored_templates;
 use super::observe::Snapshot;
 use super::pass::Pass;
 use super::plan::{Obstacle, SetPlan, plan_by_identity};
 use super::revision::{by_key, placement_of, restore};
-use super::workload::Workload;
+use super::workload::{Found, Workload};
 use crate::conditions::{STALLED, find_true};
 use crate::dry_run;
 use crate::intent::Why;
-use crate::model::Lws;
+use crate::model::{Deployment, Lws};
 
 impl Pass<'_> {
     /// Checks a changed template before anything is written for it.
     pub fn check_template(&mut self) {
-        if self.revision.template_changed && !dry_run::is_skipped(&self.lws.meta) {
+        // A new leader workload adopts the leaders of a deleted one and replaces those that differ.
+        let replaces_orphans = matches!(self.workload, Found::Nothing)
+            && self.snapshot.leaders.iter().any(|leader| {
+                !leader.meta.is_terminating()
+                    && leader.meta.label(label::REVISION) != self.revision.key
+            });
+        if (self.revision.template_changed || replaces_orphans)
+            && !dry_run::is_skipped(&self.lws.meta)
+        {
             self.plan.steps.extend(dry_run::steps(
                 &with_stored_templates(self.snapshot),
                 &self.revision.key,
@@ -91,6 +101,24 @@ fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
     )?;
     let mut spec = restore(lws, revision).ok()?;
     spec.placement_policy = placement_of(lws, revision, Some(workload.template_annotations));
+    // The limits in the spec are meant for the rejected template. They must not release more
+    // groups to the previous one, which may be a canary or broken.
+    let strategy = spec.rollout_strategy.get_or_insert_default();
+    let limits = strategy
+        .rolling_update_configuration
+        .get_or_insert_default();
+    match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => {
+            let set = snapshot.leader_set.as_deref()?;
+            let reached = if set.on_delete {
+                set.replicas
+            } else {
+                set.partition
+            };
+            limits.partition = Some(reached.max(lws.spec.partition()));
+        }
+        GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,
+    }
     Some(Snapshot {
         lws: Arc::new(Lws {
             spec,
@@ -98,4 +126,18 @@ fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
         }),
         ..snapshot.clone()
     })
+}
+
+/// Returns the limits that a Deployment was built from. Its `maxUnavailable` includes the groups
+/// added since the baseline, which must not be counted twice.
+fn stored_limits(deployment: &Deployment) -> Option<RollingUpdateConfiguration> {
+    let stored = deployment.strategy.get("rollingUpdate")?;
+    let mut limits = RollingUpdateConfiguration::deserialize(stored).ok()?;
+    if let Some(IntOrString::Int(unavailable)) = &mut limits.max_unavailable
+        && let Some(baseline) = Workload::from(deployment).baseline()
+    {
+        let added = deployment.replicas.saturating_sub_unsigned(baseline).max(0);
+        *unavailable = unavailable.saturating_sub(added).max(0);
+    }
+    Some(limits)
 }

@@ -25,6 +25,8 @@ pub struct Deployment {
     pub template_annotations: Pairs,
     /// The pod template, if these are the leaders of a set (ORD-33).
     pub leader_template: Option<Arc<Value>>,
+    /// `spec.strategy`.
+    pub strategy: Value,
     /// Status.
     pub status: DeploymentStatus,
 }
@@ -67,6 +69,7 @@ impl From<wire::Deployment> for Deployment {
             metadata_hash: hash,
             is_unclaimed,
             replicas: spec.replicas.unwrap_or(1),
+            strategy: spec.strategy.unwrap_or_default(),
             selector: match_labels(spec.selector),
             status: DeploymentStatus {
                 replicas: status.replicas.unwrap_or(0),

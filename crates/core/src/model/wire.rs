@@ -96,6 +96,7 @@ pub struct StatefulSetSpec {
 /// Of a Deployment's spec.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct DeploymentSpec {
+    pub(super) strategy: Option<Value>,
     pub(super) replicas: Option<i32>,
     pub(super) selector: Option<LabelSelector>,
     pub(super) template: Option<Template>,

@@ -185,6 +185,7 @@ fn check_child(
         .map(|_| &subject);
     lws::check_role(&subject, old, context, &mut of_child);
     findings.extend_below(&role.path(), of_child);
+    lws::warn_of_claim_deletion(&subject, &role.path(), findings);
 }
 
 /// V-11.

@@ -728,3 +728,20 @@ fn ds_v_objects_of_any_shape_are_judged() {
         let _ = validate(&object, Some(&json!({"spec": {"roles": 1}})), &native());
     }
 }
+
+#[test]
+fn warns_that_rollouts_delete_claims() {
+    for (field, value, warns) in [
+        ("whenDeleted", "Delete", true),
+        ("whenScaled", "Delete", true),
+        ("whenScaled", "Retain", false),
+    ] {
+        let object = spec(json!({"leaderWorkerTemplate": {
+            "volumeClaimTemplates": [{}],
+            "persistentVolumeClaimRetentionPolicy": {field: value},
+        }}));
+        let warnings = validate(&object, None, &native()).warnings().concat();
+        let path = "spec.roles[0].spec.leaderWorkerTemplate.persistentVolumeClaimRetentionPolicy";
+        assert_eq!(warnings.contains(&format!("{path}.{field}")), warns);
+    }
+}

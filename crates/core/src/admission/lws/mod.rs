@@ -23,6 +23,7 @@ use serde_json::Value;
 use super::Environment;
 use super::findings::Findings;
 use super::json::Json;
+pub(super) use claims::warn_of_claim_deletion;
 pub use defaults::default;
 pub use metadata::validate_metadata;
 pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
@@ -124,6 +125,7 @@ fn check_pods(subject: &Subject<'_>, findings: &mut Findings) {
     identity::check_termination(subject, findings);
     placement::check(subject, findings);
     templates::check(subject, findings);
+    claims::check_required(subject, findings);
 }
 
 /// What the rules about a role of a DisaggregatedSet need to know besides its spec.

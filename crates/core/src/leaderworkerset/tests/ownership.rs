@@ -133,7 +133,7 @@ fn resolves_only_orphans_that_are_ours() {
 }
 
 #[test]
-fn deletes_only_claims_that_this_set_scaled_down() {
+fn adopts_and_deletes_only_claims_that_this_set_used() {
     let marked = |claim, uid| {
         merged(
             claim,
@@ -143,8 +143,13 @@ fn deletes_only_claims_that_this_set_scaled_down() {
     let beyond = || labelled("data-demo-2-1", "2");
     for (claim, expected) in [
         (marked(beyond(), "demo-uid"), Some(Why::ClaimScaledDown)),
-        (marked(beyond(), "earlier-set"), Some(Why::ClaimDiffers)),
-        (beyond(), Some(Why::ClaimDiffers)),
+        (marked(beyond(), "earlier-set"), None),
+        (beyond(), None),
+        (labelled("data-demo-1-1", "1"), Some(Why::ClaimDiffers)),
+        (
+            owned_by(beyond(), json!([owner("StatefulSet", "demo-2", true)])),
+            Some(Why::ClaimDiffers),
+        ),
         (
             marked(labelled("data-demo-1-1", "1"), "demo-uid"),
             Some(Why::ClaimDiffers),

@@ -88,3 +88,46 @@ fn annotation_turns_the_dry_run_off() {
             .is_complete()
     );
 }
+
+#[test]
+fn rejected_spec_does_not_promote_a_canary() {
+    let set = |size: u32, partition: u32| {
+        demo_with(json!({"spec": {
+            "replicas": 4,
+            "leaderWorkerTemplate": {"size": size},
+            "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}},
+        }}))
+    };
+    let mut snapshot = running(set(3, 3), (4, 3), "OOON");
+    snapshot.lws = Arc::new(set(4, 0));
+    let first = denied(&snapshot, Class::Rejected, INVALID);
+    assert!(record(&mut snapshot, &first));
+    assert_eq!(pass(&snapshot).parameters(), (3, 4));
+}
+
+#[test]
+fn orphaned_leaders_get_no_stateful_set_with_a_rejected_template() {
+    let mut snapshot = edited();
+    snapshot.leader_set = None;
+    let first = denied(&snapshot, Class::Rejected, INVALID);
+    assert!(record(&mut snapshot, &first));
+    let second = denied(&snapshot, Class::Rejected, INVALID);
+    assert!(first.outcome.written.is_empty() && second.outcome.written.is_empty());
+}
+
+#[test]
+fn set_scales_while_the_dry_run_keeps_failing() {
+    let mut snapshot = edited();
+    let first = denied(&snapshot, Class::Unknown, "timeout");
+    assert!(!record(&mut snapshot, &first));
+    for condition in &mut Arc::make_mut(&mut snapshot.lws).status.conditions {
+        condition.last_transition_time.0 -= jiff::SignedDuration::from_secs(30);
+    }
+    let second = denied(&snapshot, Class::Unknown, "timeout");
+    assert!(record(&mut snapshot, &second));
+    let third = denied(&snapshot, Class::Unknown, "timeout");
+    assert_eq!(third.parameters(), (0, 3));
+    assert!(!third.outcome.written.is_empty());
+    let recovered = pass(&snapshot);
+    assert!(!record(&mut snapshot, &recovered));
+}

@@ -3,7 +3,10 @@ use serde_json::{Value, json};
 use super::{Environment, create, template, update, validate};
 
 fn with_claim(patch: Value) -> Value {
-    let mut claim = json!({"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1Gi"}}}});
+    let mut claim = json!({"metadata": {"name": "data"}, "spec": {
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}},
+    }});
     json_patch::merge(&mut claim, &patch);
     template(json!({"volumeClaimTemplates": [claim]}))
 }
@@ -62,4 +65,22 @@ fn warns_of_claim_fields_without_effect() {
             .len(),
         2
     );
+}
+
+#[test]
+fn denies_an_incomplete_claim_template_unless_it_is_stored() {
+    let stored = template(json!({"volumeClaimTemplates": [{"spec": {}}]}));
+    let required = [
+        "metadata.name",
+        "spec.accessModes",
+        "spec.resources.requests.storage",
+    ]
+    .map(|path| {
+        format!("spec.leaderWorkerTemplate.volumeClaimTemplates[0].{path}: Required value")
+    });
+    assert_eq!(create(&stored), required);
+    let mut scaled = stored.clone();
+    scaled["spec"]["replicas"] = json!(5);
+    assert_eq!(update(&stored, &scaled), [""; 0]);
+    assert_eq!(update(&stored, &with_storage("1Gi")), [""; 0]);
 }

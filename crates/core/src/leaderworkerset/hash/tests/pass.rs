@@ -380,3 +380,25 @@ fn scale_up_with_a_new_template_lets_added_groups_be_unavailable() {
         );
     }
 }
+
+#[test]
+fn rejected_spec_does_not_widen_the_budget() {
+    let mut snapshot = running(hash_set(json!({})), Vec::new());
+    snapshot.lws = Arc::new(hash_set(json!({"spec": {
+        "replicas": 3,
+        "leaderWorkerTemplate": {"size": 4},
+        "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": "100%"}},
+    }})));
+    let status = pass_with(&snapshot, refused("Pod")).status();
+    Arc::make_mut(&mut snapshot.lws).status.conditions =
+        serde_json::from_value(status["conditions"].clone()).unwrap();
+    for _ in 0..2 {
+        let written = pass(&snapshot).body("Deployment");
+        // One group of the previous budget, and the added one.
+        assert_eq!(
+            written["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"],
+            2
+        );
+        snapshot.deployment = Some(Arc::new(parsed_deployment(as_stored(written))));
+    }
+}
