@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use lws_e2e::{Bench, Kind, Manifest, Roles, Verb, on_own_cluster_in};
 use serde_json::json;
 
+use crate::stored_objects::set_field;
 use crate::takeover::{fixed, restore};
 
 /// What each release made, recorded by `record_what_this_release_makes`.
@@ -54,11 +55,29 @@ async fn record_what_this_release_makes() -> Result<()> {
     .await
 }
 
+async fn allow_termination_policies(bench: &Bench, values: &[&str]) -> Result<()> {
+    let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
+    for (crd, role) in [
+        ("crd/leaderworkersets.leaderworkerset.x-k8s.io", ""),
+        (
+            "crd/disaggregatedsets.disaggregatedset.x-k8s.io",
+            "/properties/roles/items/properties/spec",
+        ),
+    ] {
+        let path = format!("{spec}{role}/properties/podTerminationPolicy/enum");
+        set_field(bench, crd, &path, json!(values)).await?;
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn ops_upg_2_sets_of_earlier_releases_are_taken_over_without_a_restart() -> Result<()> {
     for (release, recorded) in RELEASES {
         on_own_cluster_in(NAMESPACE, "release", async |bench| {
+            // Release 0.1.0 stored a value that the current CRDs no longer accept.
+            allow_termination_policies(bench, &["Default", "Sequential", "Parallel"]).await?;
             restore(bench, recorded).await?;
+            allow_termination_policies(bench, &["Sequential", "Parallel"]).await?;
             let (before, mark) = (fixed(bench), bench.mark());
             assert_eq!(before.pods.len(), 4 * 3 + 8 + 3, "{release}");
             bench.plant().installation().add_webhooks()?;
@@ -66,6 +85,25 @@ async fn ops_upg_2_sets_of_earlier_releases_are_taken_over_without_a_restart() -
             until_all_are_available(bench).await?;
             bench.settled().await?;
             assert_eq!(fixed(bench), before, "{release}");
+            // Objects with the old value stay editable, and the webhook rewrites it.
+            let set = bench
+                .try_patch(Kind::Set, "plain", json!({"spec": {"replicas": 3}}))
+                .await?;
+            assert_eq!(set.text("/spec/podTerminationPolicy"), "Sequential");
+            let scale = r#"-p=[{"op": "add", "path": "/spec/roles/0/spec/replicas", "value": 5}]"#;
+            bench
+                .kubectl(&[
+                    "patch",
+                    "dset",
+                    ROLES,
+                    "--dry-run=server",
+                    "--type=json",
+                    scale,
+                ])
+                .await?;
+            bench
+                .kubectl(&["scale", "lws/plain", "--dry-run=server", "--replicas=3"])
+                .await?;
             let world = bench.world();
             let mut made: BTreeMap<Kind, usize> = BTreeMap::new();
             for change in &world.history()[mark..] {

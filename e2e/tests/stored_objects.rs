@@ -45,7 +45,7 @@ fn assert_kept(bench: &Bench, objects: &[Value], status: &str) {
     }
 }
 
-async fn set_field(bench: &Bench, object: &str, path: &str, value: Value) -> Result<()> {
+pub async fn set_field(bench: &Bench, object: &str, path: &str, value: Value) -> Result<()> {
     let patch = json!([{"op": "add", "path": path, "value": value}]).to_string();
     bench
         .kubectl(&["patch", object, "--type=json", "-p", &patch])

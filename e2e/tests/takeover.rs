@@ -105,7 +105,14 @@ async fn ops_14_upg_2_sets_of_upstream_are_taken_over_without_a_restart() -> Res
                 "FailedCreate",
                 "FailedUpdate",
             ] {
-                assert_eq!(world.events(reason), Vec::<&str>::new(), "{reason}");
+                let mut events = world.events(reason);
+                // The StatefulSet controller reports and retries a conflict when both of us update
+                // the owner of a claim.
+                events.retain(|note| {
+                    !(note.starts_with("Update Pod")
+                        && note.contains("the object has been modified"))
+                });
+                assert_eq!(events, Vec::<&str>::new(), "{reason}");
             }
         }
         works(bench).await?;
