@@ -194,7 +194,7 @@ async fn ops_15_a_missing_right_is_told_and_costs_nothing_else() -> Result<()> {
 async fn ops_15_what_waits_for_a_right_goes_on_once_it_is_there() -> Result<()> {
     on_own_cluster("late-rights", async |bench| {
         a_failed_group_is_made_anew(bench).await?;
-        who_may_not_watch_is_not_ready(bench).await
+        manager_is_unready_until_it_may_list(bench).await
     })
     .await
 }
@@ -220,8 +220,8 @@ async fn a_failed_group_is_made_anew(bench: &Bench) -> Result<()> {
     bench.until_available("demo").await
 }
 
-async fn who_may_not_watch_is_not_ready(bench: &Bench) -> Result<()> {
-    let lost = right("apps", "replicasets", "watch");
+async fn manager_is_unready_until_it_may_list(bench: &Bench) -> Result<()> {
+    let lost = right("apps", "replicasets", "list");
     let rules = take_away(bench, &lost).await?;
     bench.plant().terminate_manager()?;
     let manager = bench.plant().spawn_manager()?;
