@@ -143,10 +143,8 @@ impl World {
                 Request::Apply { target, body } | Request::Patch { target, body, .. } => {
                     self.merge(target, body)
                 }
-                Request::Read { .. }
-                | Request::DryRun { .. }
-                | Request::MergeStatus { .. }
-                | Request::Delete { .. } => {
+                Request::DryRun { body, .. } => Ok(Value::clone(body)),
+                Request::Read { .. } | Request::MergeStatus { .. } | Request::Delete { .. } => {
                     bail!("not expected of a set that has everything: {request:?}")
                 }
             };
