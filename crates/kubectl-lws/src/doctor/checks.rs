@@ -26,8 +26,6 @@ const WEBHOOKS: [(&str, &[&str]); 2] = [
 ];
 /// UPG-1.
 const OLDEST: u32 = 34;
-/// From this one on the gate `MaxUnavailableStatefulSet` is on by default.
-const MAX_UNAVAILABLE: u32 = 37;
 const NEWEST: u32 = 37;
 /// A certificate that ends sooner is told of.
 const SOON: SignedDuration = SignedDuration::from_hours(14 * 24);
@@ -189,12 +187,12 @@ fn version(facts: &Facts) -> Check {
         .nth(1)
         .and_then(|minor| minor.parse::<u32>().ok());
     match minor {
-        Some(minor) if minor < OLDEST => Check::new(area, Verdict::Broken, text)
-            .advise(format!("1.{OLDEST} is the oldest supported version; update the cluster")),
-        Some(minor) if minor < MAX_UNAVAILABLE => Check::new(area, Verdict::Doubtful, text)
-            .advise(format!("maxUnavailable above 1 needs the gate MaxUnavailableStatefulSet, which is off by default before 1.{MAX_UNAVAILABLE}")),
-        Some(minor) if minor > NEWEST => Check::new(area, Verdict::Doubtful, text)
-            .advise(format!("newer than 1.{NEWEST}, the newest version that is tested")),
+        Some(minor) if minor < OLDEST => Check::new(area, Verdict::Broken, text).advise(format!(
+            "1.{OLDEST} is the oldest supported version; update the cluster"
+        )),
+        Some(minor) if minor > NEWEST => Check::new(area, Verdict::Doubtful, text).advise(format!(
+            "newer than 1.{NEWEST}, the newest version that is tested"
+        )),
         Some(_) => Check::new(area, Verdict::Good, text),
         None => Check::new(area, Verdict::Unknown, text),
     }

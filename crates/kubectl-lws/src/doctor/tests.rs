@@ -105,7 +105,7 @@ fn kc_doctor_finds_nothing_wrong() {
 #[test]
 fn kc_doctor_finds_what_is_wrong() {
     type Spoil = fn(&mut Facts);
-    let rows: [(Spoil, &str, Verdict, &str); 21] = [
+    let rows: [(Spoil, &str, Verdict, &str); 19] = [
         (
             |f| f.leases = Ok(vec![held("lws-system"), held("other"), Lease::default()]),
             "installations",
@@ -117,18 +117,6 @@ fn kc_doctor_finds_what_is_wrong() {
             "Kubernetes version",
             Verdict::Broken,
             "v1.33.1",
-        ),
-        (
-            |f| f.version = Ok("v1.34.0".to_owned()),
-            "Kubernetes version",
-            Verdict::Doubtful,
-            "v1.34.0",
-        ),
-        (
-            |f| f.version = Ok("v1.36.0".to_owned()),
-            "Kubernetes version",
-            Verdict::Doubtful,
-            "v1.36.0",
         ),
         (
             |f| f.crds[1] = Ok(None),
@@ -302,4 +290,13 @@ fn kc_doctor_takes_a_denial_for_an_answer() {
     facts.pod_trial =
         Trial::Refused("admission webhook \"mpod.kb.io\" denied the request: x".to_owned());
     assert_eq!(worst(&facts), []);
+}
+
+#[test]
+fn older_supported_versions_need_no_feature_gate() {
+    for version in ["v1.34.0", "v1.36.0"] {
+        let mut facts = healthy();
+        facts.version = Ok(version.to_owned());
+        assert_eq!(worst(&facts), []);
+    }
 }
