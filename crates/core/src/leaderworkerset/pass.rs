@@ -190,7 +190,7 @@ impl<'a> Pass<'a> {
         Written { step, desired_hash }
     }
 
-    /// Two writes are made only if the set is still as it was read. Orphaned leaders would be collected with a set that ends, and whoever ended it that
+    /// Some writes are made only if the set is still as it was read. Orphaned leaders would be collected with a set that ends, and whoever ended it that
     /// way wants to keep them. An earlier template may be what somebody went back to; or this process has not seen the edit that another one passed on
     /// before it lost the lead.
     fn confirm(&mut self, workload: Workload<'_>) {
@@ -200,6 +200,10 @@ impl<'a> Pass<'a> {
             Why::LeaderSetOrphaned
         } else if returns {
             Why::TemplateReturned
+        } else if workload.is_unclaimed && self.snapshot.applied.is_none() {
+            // An apply that follows a claim has no version precondition, so a cache that is stale
+            // after a restart could revert the template.
+            Why::OwnerCheck
         } else {
             return;
         };

@@ -304,3 +304,17 @@ fn ord_131_a_deleted_leader_set_comes_back_with_its_revision() {
         key_of(&snapshot.lws).as_str()
     );
 }
+
+#[test]
+fn first_apply_to_an_unclaimed_workload_checks_that_the_set_is_current() {
+    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    snapshot.applied = None;
+    change_leader_set(&mut snapshot, |set| set.is_unclaimed = true);
+    assert_eq!(
+        pass(&snapshot).writes(),
+        [
+            "patch LeaderWorkerSet owner_check",
+            "claim+apply StatefulSet leader_set_differs"
+        ]
+    );
+}
