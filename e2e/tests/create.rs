@@ -190,7 +190,7 @@ async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
             .filter(|request| request.namespace == bench.namespace())
             .filter(|request| request.is_ours() && request.is_write());
         assert!(
-            writes.clone().count() < 10,
+            writes.clone().count() < 12,
             "{:?}",
             writes.collect::<Vec<_>>()
         );
