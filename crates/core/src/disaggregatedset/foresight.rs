@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use lws_api::leaderworkerset::LeaderWorkerSet;
+
 use super::children::{Child, Children};
 use super::executor::{self, Ready, Slice, rollout_of};
 use super::max_unavailable::MaxUnavailable;
@@ -14,7 +16,8 @@ use super::revision::Target;
 use super::scalers;
 use super::sub_roles::{Counts, RoutedGroup, Routing};
 use super::targets::{self, LeafKey, RoleTarget};
-use crate::model::Ds;
+use crate::build::child_set::{ChildSet, child_set};
+use crate::model::{Ds, Lws};
 
 /// Why nothing can be foretold.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -92,21 +95,44 @@ pub fn foresee(
 /// # Errors
 /// As those of [`foresee`].
 pub fn foresee_from_rest(old: &Ds, new: &Ds) -> Result<Vec<Fate>, Unclear> {
-    let revision = |set: &Ds| Target::of(set, &Children::default()).revision;
+    let current = Target::of(old, &Children::default()).revision;
+    let target = Target::of(new, &first_slice(old, &current)).revision;
     let before = resolved(old, |_| Some(1))?;
     let after = resolved(new, |leaf| seed_at_rest(&before, new, leaf))?;
     let slices = |set: &Ds| u32::try_from(set.spec.slices()).unwrap_or_default();
     let fates = (0..slices(old).max(slices(new))).map(|index| {
         let is_there = index < slices(old);
         let there = before.iter().filter(|_| is_there);
-        let children = there.map(|role| at_rest(&revision(old), role)).collect();
+        let children = there.map(|role| at_rest(&current, role)).collect();
         let slice = Slice {
             max_unavailable: MaxUnavailable::of(&before).into(),
-            ..slice(new, &revision(new), &after, children)
+            ..slice(new, &target, &after, children)
         };
         fate(index, slices(new), &slice)
     });
     Ok(fates.collect())
+}
+
+/// Builds the children of one slice. A spec with another hash can still match and keep them.
+fn first_slice(set: &Ds, revision: &str) -> Children {
+    let children = set.spec.roles.iter().filter_map(|role| {
+        let body = child_set(&ChildSet {
+            set,
+            role,
+            slice: 0,
+            revision,
+            content_hash: revision,
+            replicas: 1,
+            initial_replicas: 1,
+            budget: (0, 1),
+        });
+        let lws: LeaderWorkerSet = serde_json::from_value(body).ok()?;
+        Child::of(&Arc::new(Lws::from(lws)))
+    });
+    Children {
+        list: children.collect(),
+        without_slice: Vec::new(),
+    }
 }
 
 /// SCL-5, where `before` runs.
@@ -336,6 +362,19 @@ mod tests {
         assert_eq!(*from, [1, 2]);
         assert_eq!(rehearsal.scenes.last().unwrap().target, [1, 2]);
         assert_eq!(rehearsal.lowest, [0, 0]);
+    }
+
+    #[test]
+    fn moving_placement_to_the_field_changes_nothing() {
+        let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
+        let policy = json!({"type": "ExclusiveTopology", "topology": "rack"});
+        let mut old = nginx(json!({}), json!({}));
+        let mut new = old.clone();
+        old.spec.roles[0].metadata =
+            serde_json::from_value(json!({"annotations": {key: "rack"}})).unwrap();
+        new.spec.roles[0].spec.as_mut().unwrap().placement_policy =
+            serde_json::from_value(policy).unwrap();
+        assert_eq!(courses(&old, &new), [Course::Unchanged]);
     }
 
     #[test]
