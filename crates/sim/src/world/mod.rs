@@ -399,7 +399,8 @@ impl World {
         if is_quiet && self.is_faulty() {
             return Ok(true);
         }
-        if is_quiet {
+        // A backoff can outlast the quiet period. Skip to its end instead of using up the steps.
+        if is_quiet && !matches!(self.deeds.front(), Some(Deed::UntilAvailable)) {
             match self.deeds.front() {
                 None => return Ok(false),
                 Some(Deed::Settle) => {
