@@ -97,14 +97,14 @@ fn create(wanted: &WantedGroup<'_>) -> Step {
 
 /// What keeps a stored PodGroup from being used; else whether its count is another.
 pub(crate) fn judge(wanted: &WantedGroup<'_>, stored: &PodGroup) -> Result<bool, Fault> {
-    if !stored.meta.is_controlled_by(&wanted.lws.meta.uid) {
-        return Err(Fault::new(Reason::PodGroupCreateFailed, wanted.foreign()));
-    }
     if stored.meta.is_terminating() {
         return Err(Fault::new(
             Reason::CleanupBlocked,
             format!("{} is being deleted", wanted.told()),
         ));
+    }
+    if !stored.meta.is_controlled_by(&wanted.lws.meta.uid) {
+        return Err(Fault::new(Reason::PodGroupCreateFailed, wanted.foreign()));
     }
     let (workload, template) = &wanted.made_from;
     let is_from = stored
