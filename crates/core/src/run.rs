@@ -479,7 +479,16 @@ impl Run {
     fn start_claim(&mut self, step: &Step, object: Value, apply_follows: bool) {
         let meta = metadata(&object);
         let is_same = match &step.intent {
-            Intent::Apply { uid, .. } => meta.uid == *uid,
+            Intent::Apply {
+                uid,
+                resource_version,
+                ..
+            } => {
+                meta.uid == *uid
+                    && resource_version
+                        .as_ref()
+                        .is_none_or(|version| *version == meta.resource_version)
+            }
             Intent::Create { .. }
             | Intent::Patch { .. }
             | Intent::SetCondition { .. }
@@ -585,10 +594,11 @@ fn request(intent: &Intent) -> Request {
             uid,
             resource_version,
             body,
-            claim: _,
+            claim,
         } => Request::Apply {
             target: target.clone(),
-            body: with_identity(body, uid, resource_version.as_deref()),
+            // A claim has checked the version already, and changed it.
+            body: with_identity(body, uid, resource_version.as_deref().filter(|_| !*claim)),
         },
         Intent::Patch {
             target,

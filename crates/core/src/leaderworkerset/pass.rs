@@ -190,7 +190,7 @@ impl<'a> Pass<'a> {
         Written { step, desired_hash }
     }
 
-    /// Some writes are made only if the set is still as it was read. Orphaned leaders would be collected with a set that ends, and whoever ended it that
+    /// Two writes are made only if the set is still as it was read. Orphaned leaders would be collected with a set that ends, and whoever ended it that
     /// way wants to keep them. An earlier template may be what somebody went back to; or this process has not seen the edit that another one passed on
     /// before it lost the lead.
     fn confirm(&mut self, workload: Workload<'_>) {
@@ -200,10 +200,6 @@ impl<'a> Pass<'a> {
             Why::LeaderSetOrphaned
         } else if returns {
             Why::TemplateReturned
-        } else if workload.is_unclaimed && self.snapshot.applied.is_none() {
-            // An apply that follows a claim has no version precondition, so a cache that is stale
-            // after a restart could revert the template.
-            Why::OwnerCheck
         } else {
             return;
         };
@@ -235,9 +231,9 @@ impl<'a> Pass<'a> {
 
     fn apply(&mut self, workload: Workload<'_>, body: Value, told: Vec<Notice>) -> usize {
         // After a restart the cache may begin with a list that is older than what this set was given before (KRS-36): its partition would rise
-        // again. The claim of KRS-54 reads the object itself, and moves its version.
+        // again. An adoption is guarded by the version of the set instead.
         let claim = workload.is_unclaimed || workload.meta.owner.is_none();
-        let is_first = self.snapshot.applied.is_none() && !claim;
+        let is_first = self.snapshot.applied.is_none() && workload.meta.owner.is_some();
         let intent = Intent::Apply {
             target: self.target(self.kind),
             uid: workload.meta.uid.clone(),

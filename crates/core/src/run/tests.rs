@@ -305,3 +305,24 @@ fn krs_54_apply_after_a_crash_claims_first() {
     assert!(run.next_request().is_none());
     assert!(run.finish().is_complete());
 }
+
+#[test]
+fn apply_with_a_claim_stops_if_the_cached_version_is_stale() {
+    for (version, is_stale) in [("6", true), ("7", false)] {
+        let intent = Intent::Apply {
+            target: target("x"),
+            uid: "u".into(),
+            resource_version: Some(version.into()),
+            body: Arc::new(json!({"kind": "StatefulSet"})),
+            claim: true,
+        };
+        let mut run = Run::new(vec![Step::new(Why::LeaderSetDiffers, intent)]);
+        while let Some(request) = run.next_request() {
+            if let Request::Apply { body, .. } = request {
+                assert!(!is_stale && body["metadata"]["resourceVersion"].is_null());
+            }
+            run.answer(Ok(object("set")));
+        }
+        assert_eq!(run.finish().conflict, is_stale);
+    }
+}
