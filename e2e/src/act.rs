@@ -1,4 +1,4 @@
-//! What a test does to the cluster. Every write waits until the [`World`](crate::World) shows it.
+//! What a test does to the cluster. Every write waits until the [`NamespaceState`](crate::World) shows it.
 
 use anyhow::{Context, Result, bail};
 use kube::Error;
@@ -9,7 +9,7 @@ use kube::api::{
 use kube::core::{GroupVersionKind, Status};
 use serde_json::{Value, json};
 
-use crate::{Bench, Kind, Manifest, Object};
+use crate::{Kind, LwsBuilder, Object, TestContext};
 
 const FIELD_MANAGER: &str = "e2e";
 
@@ -24,13 +24,13 @@ pub struct Denial {
     pub message: String,
 }
 
-impl From<Manifest> for Value {
-    fn from(manifest: Manifest) -> Self {
+impl From<LwsBuilder> for Value {
+    fn from(manifest: LwsBuilder) -> Self {
         manifest.json()
     }
 }
 
-impl Bench {
+impl TestContext {
     /// The API of a watched kind in the namespace.
     pub fn api(&self, kind: Kind) -> Api<DynamicObject> {
         Api::namespaced_with(self.client(), self.namespace(), &kind.resource())
@@ -63,7 +63,7 @@ impl Bench {
     }
 
     /// Creates an object without storing it.
-    pub async fn try_create(&self, object: impl Into<Value>) -> Result<Object> {
+    pub async fn dry_run_create(&self, object: impl Into<Value>) -> Result<Object> {
         let dry_run = PostParams {
             dry_run: true,
             ..PostParams::default()
@@ -77,8 +77,8 @@ impl Bench {
     }
 
     /// Asserts that an object would be refused, without storing it.
-    pub async fn refused(&self, object: impl Into<Value>) -> Result<Denial> {
-        denial(self.try_create(object).await)
+    pub async fn expect_create_denied(&self, object: impl Into<Value>) -> Result<Denial> {
+        denial(self.dry_run_create(object).await)
     }
 
     /// Changes an object with a merge patch.
@@ -91,7 +91,7 @@ impl Bench {
     }
 
     /// Tries a merge patch without storing it.
-    pub async fn try_patch(&self, kind: Kind, name: &str, patch: Value) -> Result<Object> {
+    pub async fn dry_run_patch(&self, kind: Kind, name: &str, patch: Value) -> Result<Object> {
         let dry_run = PatchParams {
             dry_run: true,
             ..PatchParams::default()
@@ -104,8 +104,13 @@ impl Bench {
     }
 
     /// Asserts that a merge patch would be refused, without storing it.
-    pub async fn patch_refused(&self, kind: Kind, name: &str, patch: Value) -> Result<Denial> {
-        denial(self.try_patch(kind, name, patch).await)
+    pub async fn expect_patch_denied(
+        &self,
+        kind: Kind,
+        name: &str,
+        patch: Value,
+    ) -> Result<Denial> {
+        denial(self.dry_run_patch(kind, name, patch).await)
     }
 
     /// Changes the status of an object with a merge patch.
@@ -132,10 +137,10 @@ impl Bench {
     }
 
     /// Replaces the spec of a set.
-    pub async fn replace_spec(&self, manifest: Manifest) -> Result<Object> {
+    pub async fn replace_spec(&self, manifest: LwsBuilder) -> Result<Object> {
         let name = manifest.name().to_owned();
         let spec = manifest.json()["spec"].clone();
-        self.replace_spec_of(Kind::Set, &name, spec).await
+        self.replace_spec_of(Kind::Lws, &name, spec).await
     }
 
     /// Replaces the spec of an object.
@@ -156,7 +161,7 @@ impl Bench {
         let template = json!({"spec": {"containers": containers}});
         let group = json!({"workerTemplate": template});
         self.patch(
-            Kind::Set,
+            Kind::Lws,
             set,
             json!({"spec": {"leaderWorkerTemplate": group}}),
         )
@@ -166,14 +171,14 @@ impl Bench {
     /// Sets the number of groups through the scale subresource.
     pub async fn scale(&self, set: &str, replicas: i64) -> Result<()> {
         let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
-        self.api(Kind::Set)
+        self.api(Kind::Lws)
             .patch_scale(set, &PatchParams::default(), &patch)
             .await?;
         let what = format!("{set} is scaled to {replicas}");
-        self.until(&what, |world| {
-            world
-                .find(Kind::Set, set)
-                .is_some_and(|set| set.number("/spec/replicas") == replicas)
+        self.wait_for(&what, |state| {
+            state
+                .find(Kind::Lws, set)
+                .is_some_and(|set| set.int_at("/spec/replicas") == replicas)
         })
         .await
     }
@@ -201,7 +206,7 @@ impl Bench {
     }
 
     /// Deletes a pod at once, as `kubectl delete pod --force --grace-period=0` does.
-    pub async fn delete_now(&self, kind: Kind, name: &str) -> Result<()> {
+    pub async fn force_delete(&self, kind: Kind, name: &str) -> Result<()> {
         let parameters = DeleteParams {
             grace_period_seconds: Some(0),
             propagation_policy: Some(PropagationPolicy::Background),
@@ -211,10 +216,10 @@ impl Bench {
     }
 
     async fn delete_with(&self, kind: Kind, name: &str, how: DeleteParams) -> Result<()> {
-        let uid = self.world().get(kind, name).uid().to_owned();
+        let uid = self.state().get(kind, name).uid().to_owned();
         self.api(kind).delete(name, &how).await?;
-        self.until(&format!("deletion of {kind:?} {name} is seen"), |world| {
-            world
+        self.wait_for(&format!("deletion of {kind:?} {name} is seen"), |state| {
+            state
                 .find(kind, name)
                 .is_none_or(|object| object.uid() != uid || object.is_terminating())
         })
@@ -222,16 +227,16 @@ impl Bench {
     }
 
     /// Waits until the namespace holds nothing of a set.
-    pub async fn until_gone(&self, set: &str) -> Result<()> {
-        self.until(&format!("nothing is left of {set}"), |world| {
+    pub async fn wait_for_deletion(&self, set: &str) -> Result<()> {
+        self.wait_for(&format!("nothing is left of {set}"), |state| {
             let is_left = |kind| {
-                world.all(kind).any(|object| {
+                state.all(kind).any(|object| {
                     object.name() == set
                         || object.label("leaderworkerset.sigs.k8s.io/name") == Some(set)
                 })
             };
             ![
-                Kind::Set,
+                Kind::Lws,
                 Kind::StatefulSet,
                 Kind::Deployment,
                 Kind::Pod,
@@ -252,8 +257,8 @@ impl Bench {
             return Ok(object);
         };
         let what = format!("write of {kind:?} {} is seen", object.name());
-        self.until(&what, |world| {
-            world.history().iter().rev().any(|change| {
+        self.wait_for(&what, |state| {
+            state.history().iter().rev().any(|change| {
                 change.kind == kind
                     && change.object.uid() == object.uid()
                     && change.object.version() >= object.version()
@@ -289,7 +294,7 @@ fn denial(outcome: Result<Object>) -> Result<Denial> {
 
 impl Denial {
     /// Asserts that it names a field and says something.
-    pub fn names(&self, field: &str, text: &str) {
+    pub fn assert_mentions(&self, field: &str, text: &str) {
         assert!(matches!(self.code, 403 | 422), "{self:?}");
         assert!(
             self.message.contains(field),

@@ -45,7 +45,7 @@ impl Request {
     }
 
     /// Whether a manager of ours sent it.
-    pub fn is_ours(&self) -> bool {
+    pub fn is_from_manager(&self) -> bool {
         self.agent.starts_with("lws/")
     }
 
@@ -102,7 +102,7 @@ impl AuditLog {
         let text = self.text_since(position)?;
         let parsed = |line: &str| Some((line.contains(FORBIDDEN), Request::parse(line)?));
         let mut requests: Vec<_> = text.lines().filter_map(parsed).collect();
-        requests.retain(|(_, request)| request.is_ours());
+        requests.retain(|(_, request)| request.is_from_manager());
         let (forbidden, allowed): (Vec<_>, Vec<_>) = requests.into_iter().partition(|(is, _)| *is);
         let always = forbidden.into_iter().map(|(_, request)| request);
         let always = always.filter(|request| {
@@ -130,7 +130,7 @@ mod tests {
         let line = r#"{"userAgent":"lws/0.1.0","verb":"patch","objectRef":{"resource":"pods",
             "subresource":"status","namespace":"n","name":"p"},"responseStatus":{"code":200}}"#;
         let request = Request::parse(line).unwrap();
-        assert!(request.is_ours() && request.is_write());
+        assert!(request.is_from_manager() && request.is_write());
         assert_eq!(request.resource, "pods/status");
         assert_eq!((request.namespace.as_str(), request.code), ("n", 200));
     }

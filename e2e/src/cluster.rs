@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use lws_local_cluster::{
+use lws_testenv::{
     Certificates, Cluster, Component, Installation, InstallationOptions, Interrupt, Kubernetes,
     Manager, ManagerOptions, Options, Target, TemporaryCluster, name_in_checkout,
 };
@@ -22,10 +22,10 @@ const MANAGER: &str = "lws-manager";
 const PLUGIN: &str = "kubectl-lws";
 const START_LIMIT: Duration = Duration::from_secs(60);
 
-static PLANT: OnceLock<Result<Arc<Plant>, String>> = OnceLock::new();
+static PLANT: OnceLock<Result<Arc<TestEnv>, String>> = OnceLock::new();
 
 /// A cluster, what was installed into it, and a manager.
-pub struct Plant {
+pub struct TestEnv {
     cluster: Cluster,
     installation: Installation,
     binary: PathBuf,
@@ -33,16 +33,16 @@ pub struct Plant {
     _temporary: Option<TemporaryCluster>,
 }
 
-impl Plant {
+impl TestEnv {
     /// The shared one. All processes and threads of a test run get the same.
     pub(crate) fn shared() -> Result<Arc<Self>> {
-        let plant = PLANT.get_or_init(|| {
+        let env = PLANT.get_or_init(|| {
             Self::find_or_start()
                 .map(Arc::new)
                 .map_err(|error| format!("{error:#}"))
         });
-        match plant {
-            Ok(plant) => Ok(plant.clone()),
+        match env {
+            Ok(env) => Ok(env.clone()),
             Err(error) => bail!("the shared cluster cannot be used: {error}"),
         }
     }
@@ -53,15 +53,15 @@ impl Plant {
         let lock = File::create(cluster.folder().join("e2e.lock"))?;
         lock.lock()?;
         let installation = Installation::install(&cluster, &InstallationOptions::default())?;
-        let plant = Self {
+        let env = Self {
             cluster,
             installation,
             binary,
             manager: Mutex::new(None),
             _temporary: None,
         };
-        plant.use_or_start_manager()?;
-        Ok(plant)
+        env.use_or_start_manager()?;
+        Ok(env)
     }
 
     /// The manager outlives this process, and is replaced when its binary has changed.
@@ -92,7 +92,7 @@ impl Plant {
             certificates,
             ..InstallationOptions::default()
         };
-        let plant = Self {
+        let env = Self {
             cluster: Cluster::clone(&temporary),
             installation: Installation::install(&temporary, &installation)?,
             binary,
@@ -100,9 +100,9 @@ impl Plant {
             _temporary: Some(temporary),
         };
         if certificates == Certificates::Folder {
-            plant.start_manager()?;
+            env.start_manager()?;
         }
-        Ok(plant)
+        Ok(env)
     }
 
     /// Starts the manager and waits until it is ready.
@@ -226,7 +226,7 @@ pub(crate) fn kubernetes() -> Kubernetes {
 }
 
 /// What a StatefulSet shows of a `maxUnavailable` that was applied.
-pub fn shown_max_unavailable(applied: i64) -> Value {
+pub fn stored_max_unavailable(applied: i64) -> Value {
     if kubernetes().has_max_unavailable() {
         json!(applied)
     } else {
@@ -269,7 +269,7 @@ fn build_programs() -> Result<PathBuf> {
 }
 
 fn cargo_build() -> Result<PathBuf> {
-    let output = lws_local_cluster::build_programs()
+    let output = lws_testenv::build_programs()
         .arg("--quiet")
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))
         .output()

@@ -9,9 +9,9 @@ use kube::core::GroupVersionKind;
 use kube::runtime::wait::await_condition;
 use serde_json::{Value, json};
 
-use crate::{Bench, Kind};
+use crate::{Kind, TestContext};
 
-impl Bench {
+impl TestContext {
     /// Creates recorded objects, one a line and owners first, with status and managed fields. UIDs are replaced wherever
     /// they stand. No controller may be at work on them.
     pub async fn restore(&self, recorded: &str) -> Result<()> {
@@ -52,7 +52,7 @@ impl Bench {
         created.metadata.uid.context("an object without UID")
     }
 
-    /// All that a controller made in the namespace and what it made it for, as [`Bench::restore`] reads it.
+    /// All that a controller made in the namespace and what it made it for, as [`TestContext::restore`] reads it.
     pub async fn record(&self) -> Result<String> {
         let of_deployments = GroupVersionKind::gvk("apps", "v1", "ReplicaSet");
         let kinds = Kind::served().filter(|kind| *kind != Kind::Event);
@@ -79,7 +79,7 @@ impl Bench {
     }
 
     /// Waits until pods can be created in the namespace.
-    pub async fn until_pods_are_admitted(&self) -> Result<()> {
+    pub async fn wait_for_default_service_account(&self) -> Result<()> {
         let accounts: Api<ServiceAccount> = Api::namespaced(self.client(), self.namespace());
         let exists = |account: Option<&ServiceAccount>| account.is_some();
         await_condition(accounts, "default", exists).await?;

@@ -3,18 +3,18 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use lws_local_cluster::{Progress, Target, Tool, Tools};
+use lws_testenv::{Progress, Target, Tool, Tools};
 use serde_json::Value;
 
-use crate::{Bench, Kind, Object};
+use crate::{Kind, Object, TestContext};
 
 const CHECKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../config/argo-cd/health.yaml");
 
-impl Bench {
+impl TestContext {
     /// The health of an object: Healthy, Progressing or Degraded.
     pub async fn health(&self, kind: Kind, name: &str) -> Result<String> {
-        let object = self.world().get(kind, name).clone();
-        let target = self.plant().target().clone();
+        let object = self.state().get(kind, name).clone();
+        let target = self.env().target().clone();
         tokio::task::spawn_blocking(move || health(&target, kind, &object)).await?
     }
 }

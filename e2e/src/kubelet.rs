@@ -2,12 +2,12 @@
 
 use anyhow::{Context, Result, bail};
 use jiff::Timestamp;
-use lws_local_cluster::HOLD_DELETION;
+use lws_testenv::HOLD_DELETION;
 use serde_json::{Value, json};
 
-use crate::{Bench, Kind, Object};
+use crate::{Kind, Object, TestContext};
 
-impl Bench {
+impl TestContext {
     /// READY(pod), as soon as it is bound to a node.
     pub async fn make_ready(&self, name: &str) -> Result<()> {
         let pod = self.bound(name).await?;
@@ -31,8 +31,8 @@ impl Bench {
     /// READY(group).
     pub async fn make_group_ready(&self, set: &str, group: i64) -> Result<()> {
         let names: Vec<String> = {
-            let world = self.world();
-            let pods = world.group(set, group);
+            let state = self.state();
+            let pods = state.group(set, group);
             pods.iter().map(|pod| pod.name().to_owned()).collect()
         };
         for name in names {
@@ -72,8 +72,8 @@ impl Bench {
     }
 
     /// The containers of a pod that is kept while terminating have ended.
-    pub async fn end(&self, name: &str) -> Result<()> {
-        let pod = self.world().pod(name).clone();
+    pub async fn stop_containers(&self, name: &str) -> Result<()> {
+        let pod = self.state().pod(name).clone();
         let status = json!({"phase": "Failed", "conditions": conditions(&pod, "False")});
         self.report(&pod, status).await
     }
@@ -97,13 +97,13 @@ impl Bench {
     }
 
     async fn bound(&self, name: &str) -> Result<Object> {
-        self.until(&format!("pod {name} is bound to a node"), |world| {
-            world
-                .find(Kind::Pod, name)
-                .is_some_and(|pod| !pod.text("/spec/nodeName").is_empty() && !pod.is_terminating())
+        self.wait_for(&format!("pod {name} is bound to a node"), |state| {
+            state.find(Kind::Pod, name).is_some_and(|pod| {
+                !pod.str_at("/spec/nodeName").is_empty() && !pod.is_terminating()
+            })
         })
         .await?;
-        let pod = self.world().pod(name).clone();
+        let pod = self.state().pod(name).clone();
         Ok(pod)
     }
 

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use lws_local_cluster::{Interrupt, Manager, Progress, Target, Tool, Tools};
+use lws_testenv::{Interrupt, Manager, Progress, Target, Tool, Tools};
 use serde_json::{Deserializer, Value, json};
 
-use crate::{Bench, until};
+use crate::{TestContext, wait_for};
 
 /// It looks for its certificate ever more seldom.
 const START_LIMIT: Duration = Duration::from_secs(120);
@@ -32,39 +32,39 @@ pub const TOPOLOGY_QUEUE: &str = "topology-queue";
 
 /// A running Kueue with two queues in the namespace of a test.
 pub struct Kueue<'a> {
-    bench: &'a Bench,
+    ctx: &'a TestContext,
     _manager: Manager,
 }
 
 impl<'a> Kueue<'a> {
     /// Builds Kueue if it is missing, installs it, starts it, and makes the queues, [`QUEUE`] with so many CPUs.
-    pub async fn start(bench: &'a Bench, cpus: i64) -> Result<Self> {
+    pub async fn start(ctx: &'a TestContext, cpus: i64) -> Result<Self> {
         let binary = Tools::ensure_one(Tool::Kueue, Progress::Quiet)?;
-        let plant = bench.plant();
+        let env = ctx.env();
         let port = free_port()?;
-        apply(plant.target(), &documents(plant.target(), port)?)?;
-        let certificates = plant.target().folder().join("kueue");
-        let manager = plant.spawn_manager_with(|options| {
+        apply(env.target(), &documents(env.target(), port)?)?;
+        let certificates = env.target().folder().join("kueue");
+        let manager = env.spawn_manager_with(|options| {
             options.name = "kueue".to_owned();
             options.binary = binary;
             options.webhook_port = Some(port);
             options.config = configuration(&certificates);
             // Of two flags the last counts. Its rights are its own affair.
-            let kubeconfig = plant.target().kubeconfig().display();
+            let kubeconfig = env.target().kubeconfig().display();
             options.arguments = vec![format!("--kubeconfig={kubeconfig}")];
         })?;
-        until("Kueue has made its certificate", async || {
-            mount(plant.target(), &certificates)
+        wait_for("Kueue has made its certificate", async || {
+            mount(env.target(), &certificates)
         })
         .await?;
         manager.wait_until_ready(START_LIMIT, &Interrupt::default())?;
         let kueue = Self {
-            bench,
+            ctx,
             _manager: manager,
         };
         // Its webhooks may answer a little later than it says.
-        until("Kueue takes a queue", async || {
-            Ok(apply(plant.target(), &queues(bench.namespace(), cpus)).is_ok())
+        wait_for("Kueue takes a queue", async || {
+            Ok(apply(env.target(), &queues(ctx.namespace(), cpus)).is_ok())
         })
         .await?;
         Ok(kueue)
@@ -72,22 +72,22 @@ impl<'a> Kueue<'a> {
 
     /// Changes how many CPUs [`QUEUE`] has to give.
     pub fn set_quota(&self, cpus: i64) -> Result<()> {
-        apply(self.bench.plant().target(), &[cluster_queue("any", cpus)])
+        apply(self.ctx.env().target(), &[cluster_queue("any", cpus)])
     }
 
     /// Its Workloads of a set.
     pub async fn workloads(&self, set: &str) -> Result<Vec<Value>> {
         let arguments = ["get", "workloads.kueue.x-k8s.io", "-o", "json"];
-        let list: Value = serde_json::from_str(&self.bench.kubectl(&arguments).await?)?;
+        let list: Value = serde_json::from_str(&self.ctx.kubectl(&arguments).await?)?;
         let items = list["items"].as_array().context("a list without items")?;
         let is_of_set = |of: &&Value| of["metadata"]["ownerReferences"][0]["name"] == set;
         Ok(items.iter().filter(is_of_set).cloned().collect())
     }
 
     /// Waits until a set has so many Workloads, and so many of them are admitted.
-    pub async fn until_admitted(&self, set: &str, all: usize, admitted: usize) -> Result<()> {
+    pub async fn wait_for_admitted(&self, set: &str, all: usize, admitted: usize) -> Result<()> {
         let what = format!("{admitted} of {all} Workloads of {set} are admitted");
-        until(&what, async || {
+        wait_for(&what, async || {
             let workloads = self.workloads(set).await?;
             let count = workloads.iter().filter(|of| is_admitted(of)).count();
             Ok((workloads.len(), count) == (all, admitted))

@@ -1,13 +1,13 @@
 //! The base manifest of the cases, `L(name, replicas, size)`, and how a test varies it.
 
-use lws_local_cluster::MANUAL_STATUS;
+use lws_testenv::MANUAL_STATUS;
 use serde_json::{Value, json};
 
 /// A LeaderWorkerSet to be written.
 #[derive(Clone, Debug)]
-pub struct Manifest(Value);
+pub struct LwsBuilder(Value);
 
-impl Manifest {
+impl LwsBuilder {
     /// `L(name, replicas, size)`: one container `c` with `nginx:1.27`.
     pub fn new(name: &str, replicas: i64, size: i64) -> Self {
         Self(json!({
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn variations_are_merged() {
-        let manifest = Manifest::new("demo", 2, 3)
+        let manifest = LwsBuilder::new("demo", 2, 3)
             .manual()
             .image("nginx:1.28")
             .group(json!({"size": null}));

@@ -14,7 +14,7 @@ use crate::cluster::kubernetes;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// LeaderWorkerSet.
-    Set,
+    Lws,
     /// StatefulSet.
     StatefulSet,
     /// Deployment.
@@ -40,7 +40,7 @@ pub enum Kind {
 impl Kind {
     /// All of them.
     pub const ALL: [Self; 11] = [
-        Self::Set,
+        Self::Lws,
         Self::StatefulSet,
         Self::Deployment,
         Self::Pod,
@@ -63,7 +63,7 @@ impl Kind {
     /// Group, version, kind and plural.
     pub(crate) fn resource(self) -> ApiResource {
         let (group, version, kind, plural) = match self {
-            Self::Set => (
+            Self::Lws => (
                 "leaderworkerset.x-k8s.io",
                 "v1",
                 "LeaderWorkerSet",
@@ -120,17 +120,19 @@ impl Object {
 
     /// Its name.
     pub fn name(&self) -> &str {
-        self.text("/metadata/name")
+        self.str_at("/metadata/name")
     }
 
     /// Its UID.
     pub fn uid(&self) -> &str {
-        self.text("/metadata/uid")
+        self.str_at("/metadata/uid")
     }
 
     /// Its resource version as a number.
     pub(crate) fn version(&self) -> u64 {
-        self.text("/metadata/resourceVersion").parse().unwrap_or(0)
+        self.str_at("/metadata/resourceVersion")
+            .parse()
+            .unwrap_or(0)
     }
 
     /// What stands at a JSON pointer; null if nothing does.
@@ -139,12 +141,12 @@ impl Object {
     }
 
     /// The text at a JSON pointer; empty if there is none.
-    pub fn text(&self, pointer: &str) -> &str {
+    pub fn str_at(&self, pointer: &str) -> &str {
         self.at(pointer).as_str().unwrap_or_default()
     }
 
     /// The number at a JSON pointer; 0 if there is none, as the API leaves zeros out.
-    pub fn number(&self, pointer: &str) -> i64 {
+    pub fn int_at(&self, pointer: &str) -> i64 {
         self.at(pointer).as_i64().unwrap_or_default()
     }
 
@@ -227,7 +229,7 @@ impl Object {
     }
 
     /// The variables of a container of this pod as `NAME=value`, in order.
-    pub fn variables(&self, container: &str) -> Vec<String> {
+    pub fn env_vars(&self, container: &str) -> Vec<String> {
         let variables = self.container(container)["env"].as_array();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         variables

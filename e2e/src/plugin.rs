@@ -8,32 +8,32 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::Bench;
+use crate::TestContext;
 use crate::cluster::build_plugin;
 
 /// What the plugin said, and how it ended.
 #[derive(Clone, Debug)]
-pub struct Said {
+pub struct CommandOutput {
     /// It ended with 0.
-    pub is_good: bool,
+    pub success: bool,
     /// Its stdout.
-    pub text: String,
+    pub stdout: String,
     /// Its stderr.
-    pub error: String,
+    pub stderr: String,
 }
 
-impl Bench {
+impl TestContext {
     /// Runs the plugin.
-    pub async fn plugin(&self, arguments: &[&str]) -> Result<Said> {
+    pub async fn plugin(&self, arguments: &[&str]) -> Result<CommandOutput> {
         self.plugin_with(arguments, "").await
     }
 
     /// Runs the plugin with something on its stdin.
-    pub async fn plugin_with(&self, arguments: &[&str], input: &str) -> Result<Said> {
+    pub async fn plugin_with(&self, arguments: &[&str], input: &str) -> Result<CommandOutput> {
         let words: Vec<String> = ["-n", self.namespace(), "--kubeconfig"]
             .into_iter()
             .map(str::to_owned)
-            .chain([self.plant().target().kubeconfig().display().to_string()])
+            .chain([self.env().target().kubeconfig().display().to_string()])
             .chain(arguments.iter().map(|word| (*word).to_owned()))
             .collect();
         let input = input.to_owned();
@@ -41,9 +41,9 @@ impl Bench {
     }
 
     /// What kubectl offers for the last word after `kubectl lws`, when the plugin is installed as its page says.
-    pub async fn completed(&self, words: &[&str]) -> Result<String> {
+    pub async fn completions(&self, words: &[&str]) -> Result<String> {
         let folder = std::env::temp_dir().join(format!("{}-path", self.namespace()));
-        let target = self.plant().target();
+        let target = self.env().target();
         let mut kubectl = Command::new(target.kubectl_path());
         kubectl.args(["__complete", "lws", "-n", self.namespace()]);
         kubectl.args(words).env("PATH", &folder);
@@ -64,12 +64,12 @@ impl Bench {
     /// Runs the plugin with a manifest on its stdin, and reads the JSON that it prints.
     pub async fn plugin_json(&self, arguments: &[&str], manifest: &Value) -> Result<Value> {
         let said = self.plugin_with(arguments, &manifest.to_string()).await?;
-        ensure!(said.is_good, "{}{}", said.text, said.error);
-        Ok(serde_json::from_str(&said.text)?)
+        ensure!(said.success, "{}{}", said.stdout, said.stderr);
+        Ok(serde_json::from_str(&said.stdout)?)
     }
 }
 
-fn run(words: &[String], input: &str) -> Result<Said> {
+fn run(words: &[String], input: &str) -> Result<CommandOutput> {
     let mut child = Command::new(build_plugin()?)
         .args(words)
         .stdin(Stdio::piped())
@@ -82,9 +82,9 @@ fn run(words: &[String], input: &str) -> Result<Said> {
         let _ = stdin.write_all(input.as_bytes());
     }
     let output = child.wait_with_output()?;
-    Ok(Said {
-        is_good: output.status.success(),
-        text: String::from_utf8_lossy(&output.stdout).into_owned(),
-        error: String::from_utf8_lossy(&output.stderr).into_owned(),
+    Ok(CommandOutput {
+        success: output.status.success(),
+        stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+        stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
     })
 }

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use lws_api::names::{ds_label, label};
-use lws_local_cluster::MANUAL_STATUS;
+use lws_testenv::MANUAL_STATUS;
 use serde_json::{Value, json};
 
-use crate::world::{Verb, is_observed};
-use crate::{Bench, Kind, Object, World};
+use crate::state::{Verb, is_observed};
+use crate::{Kind, NamespaceState, Object, TestContext};
 
 /// A DisaggregatedSet to be written.
 #[derive(Clone, Debug)]
-pub struct Roles(Value);
+pub struct DsBuilder(Value);
 
-impl Roles {
+impl DsBuilder {
     /// `D(name, role=replicas, …)`: every role has size 1 and one container `c` with `nginx:1.27`.
     pub fn new(name: &str, roles: &[(&str, i64)]) -> Self {
         let roles: Vec<Value> = roles
@@ -101,8 +101,8 @@ impl Roles {
     }
 }
 
-impl From<Roles> for Value {
-    fn from(roles: Roles) -> Self {
+impl From<DsBuilder> for Value {
+    fn from(roles: DsBuilder) -> Self {
         roles.0
     }
 }
@@ -127,13 +127,13 @@ fn merge(into: &mut Value, patch: &Value) {
     }
 }
 
-impl World {
+impl NamespaceState {
     /// Child sets that the DisaggregatedSet controls, by name.
     pub fn children(&self, set: &str) -> Vec<&Object> {
         let Some(owner) = self.find(Kind::DisaggregatedSet, set) else {
             return Vec::new();
         };
-        self.all(Kind::Set)
+        self.all(Kind::Lws)
             .filter(|child| child.is_controlled_by(owner))
             .collect()
     }
@@ -152,7 +152,7 @@ impl World {
     }
 
     /// UIDs of all pods of a DisaggregatedSet, by name.
-    pub fn pods_of_roles(&self, set: &str) -> BTreeMap<String, String> {
+    pub fn ds_pod_uids(&self, set: &str) -> BTreeMap<String, String> {
         let pods = self
             .all(Kind::Pod)
             .filter(|pod| pod.label(ds_label::NAME) == Some(set));
@@ -191,7 +191,7 @@ impl World {
     }
 
     /// Whether all roles are as they are written now, and nothing of an old revision is left.
-    pub fn are_roles_available(&self, set: &str) -> bool {
+    pub fn is_ds_available(&self, set: &str) -> bool {
         let Some(object) = self.find(Kind::DisaggregatedSet, set) else {
             return false;
         };
@@ -206,7 +206,7 @@ impl World {
             pod.label(ds_label::NAME) == Some(set)
                 && pod
                     .label(label::NAME)
-                    .is_some_and(|child| !self.has(Kind::Set, child))
+                    .is_some_and(|child| !self.has(Kind::Lws, child))
         });
         is_observed(object) && object.is("Available") && revisions.len() <= 1 && !is_draining
     }
@@ -216,7 +216,7 @@ impl World {
 pub type RoleCounts = BTreeMap<String, (i64, i64)>;
 
 /// The rollout of a DisaggregatedSet of one slice, seen from outside.
-impl World {
+impl NamespaceState {
     /// Wanted groups at a mark and after every change of them since.
     pub fn role_counts(&self, set: &str, since: usize) -> Vec<RoleCounts> {
         let target = self.new_revision(set, since);
@@ -230,8 +230,8 @@ impl World {
                 continue;
             };
             match (change.kind, change.verb) {
-                (Kind::Set, Verb::Deleted) => wanted.remove(&key),
-                (Kind::Set, _) => wanted.insert(key, change.object.number("/spec/replicas")),
+                (Kind::Lws, Verb::Deleted) => wanted.remove(&key),
+                (Kind::Lws, _) => wanted.insert(key, change.object.int_at("/spec/replicas")),
                 _ => continue,
             };
             if index >= since {
@@ -250,13 +250,13 @@ impl World {
     fn new_revision(&self, set: &str, since: usize) -> Option<String> {
         let changes = self.history().iter().skip(since);
         let mut added =
-            changes.filter(|change| change.kind == Kind::Set && change.verb == Verb::Added);
+            changes.filter(|change| change.kind == Kind::Lws && change.verb == Verb::Added);
         added.find_map(|change| Some(revision_and_role(&change.object, set)?.0))
     }
 
     /// The fewest groups of one pod that served at any time since a mark, by role. A revision without a ready group of one of the
     /// roles does not serve.
-    pub fn fewest_serving(&self, set: &str, since: usize) -> BTreeMap<String, i64> {
+    pub fn min_serving(&self, set: &str, since: usize) -> BTreeMap<String, i64> {
         let mut ready: BTreeMap<(String, String), BTreeSet<&str>> = BTreeMap::new();
         let mut fewest = BTreeMap::new();
         for (index, change) in self.history().iter().enumerate() {
@@ -320,16 +320,16 @@ fn serving(ready: &BTreeMap<(String, String), BTreeSet<&str>>) -> BTreeMap<Strin
         .collect()
 }
 
-impl Bench {
+impl TestContext {
     /// Waits until all roles of a DisaggregatedSet are as they are written now.
-    pub async fn until_roles_available(&self, set: &str) -> Result<()> {
+    pub async fn wait_for_ds_available(&self, set: &str) -> Result<()> {
         let what = format!("all roles of {set} are available");
-        self.until(&what, |world| world.are_roles_available(set))
+        self.wait_for(&what, |state| state.is_ds_available(set))
             .await
     }
 
     /// Replaces the spec of a DisaggregatedSet.
-    pub async fn replace_roles(&self, roles: Roles) -> Result<Object> {
+    pub async fn replace_ds_spec(&self, roles: DsBuilder) -> Result<Object> {
         let name = roles.name().to_owned();
         let spec = Value::from(roles)["spec"].take();
         self.replace_spec_of(Kind::DisaggregatedSet, &name, spec)

@@ -6,13 +6,13 @@ use anyhow::{Result, bail};
 use lws_api::names::{annotation, label};
 use serde_json::Value;
 
-use crate::world::{Verb, World, group_index};
-use crate::{Bench, Kind, Manifest, Object};
+use crate::state::{NamespaceState, Verb, group_index};
+use crate::{Kind, LwsBuilder, Object, TestContext};
 
 /// More settled points than any rollout of a test has.
 const MAX_STEPS: usize = 40;
 
-impl World {
+impl NamespaceState {
     /// The rollout sequence of a set since a mark: (replicas, partition) of its leader StatefulSet, repeated pairs dropped, and
     /// without the pair that was there before.
     pub fn rollout(&self, set: &str, since: usize) -> Vec<(i64, i64)> {
@@ -32,10 +32,10 @@ impl World {
                 continue;
             }
             let pair = (
-                change.object.number("/spec/replicas"),
+                change.object.int_at("/spec/replicas"),
                 change
                     .object
-                    .number("/spec/updateStrategy/rollingUpdate/partition"),
+                    .int_at("/spec/updateStrategy/rollingUpdate/partition"),
             );
             if pairs.last().is_none_or(|(_, last)| *last != pair) {
                 pairs.push((index, pair));
@@ -60,7 +60,7 @@ impl World {
         steps
             .map(|(writes, (start, end))| GroupStep {
                 pairs: writes.iter().map(|(_, pair)| *pair).collect(),
-                fewest_ready: i64::try_from(self.fewest_ready_between(set, start, end))
+                min_ready: i64::try_from(self.min_ready_between(set, start, end))
                     .unwrap_or(i64::MAX),
                 ..GroupStep::between(&self.leaders_at(set, start), &self.leaders_at(set, end))
             })
@@ -86,11 +86,11 @@ impl World {
     }
 
     /// The fewest ready groups at any time since a mark.
-    pub fn fewest_ready_groups(&self, set: &str, since: usize) -> usize {
-        self.fewest_ready_between(set, since, self.history().len())
+    pub fn min_ready_groups(&self, set: &str, since: usize) -> usize {
+        self.min_ready_between(set, since, self.history().len())
     }
 
-    fn fewest_ready_between(&self, set: &str, start: usize, end: usize) -> usize {
+    fn min_ready_between(&self, set: &str, start: usize, end: usize) -> usize {
         let mut groups = Groups::default();
         let mut fewest = usize::MAX;
         for (index, change) in self.history().iter().take(end).enumerate() {
@@ -109,7 +109,7 @@ impl World {
     }
 
     /// Asserts that nothing of a rollout is left, and nothing of other sets is there.
-    pub fn assert_at_rest(&self, set: &str, replicas: i64) {
+    pub fn assert_converged(&self, set: &str, replicas: i64) {
         assert_eq!(self.groups(set), (0..replicas).collect());
         assert_eq!(self.revisions_of(set).len(), 1);
         let wanted = replicas.to_string();
@@ -139,7 +139,7 @@ pub struct GroupStep {
     /// Groups that are not there any more.
     pub removed: BTreeSet<i64>,
     /// The fewest ready groups at any time.
-    pub fewest_ready: i64,
+    pub min_ready: i64,
 }
 
 impl GroupStep {
@@ -178,13 +178,13 @@ impl GroupStep {
         self.removed.extend(removed);
         self.created.retain(|group| !next.removed.contains(group));
         self.created.extend(next.created);
-        self.fewest_ready = self.fewest_ready.min(next.fewest_ready);
+        self.min_ready = self.min_ready.min(next.min_ready);
         self
     }
 }
 
 /// How many pods a set consists of.
-fn pods(set: &Manifest) -> usize {
+fn pods(set: &LwsBuilder) -> usize {
     let spec = &set.json()["spec"];
     let number = |value: &Value| value.as_u64().and_then(|value| usize::try_from(value).ok());
     let replicas = number(&spec["replicas"]).unwrap_or_default();
@@ -231,28 +231,28 @@ fn is_ready_group(pods: &BTreeMap<&str, &Object>) -> bool {
     ready.count() == size
 }
 
-impl Bench {
+impl TestContext {
     /// Creates a set whose pods the test runs, and makes all of its groups ready.
-    pub async fn start_by_hand(&self, set: Manifest) -> Result<()> {
+    pub async fn create_and_make_ready(&self, set: LwsBuilder) -> Result<()> {
         let (name, pods) = (set.name().to_owned(), pods(&set));
         self.create(set.manual()).await?;
-        self.until("all pods exist", |world| {
-            world.pods_of(&name).count() == pods
+        self.wait_for("all pods exist", |state| {
+            state.pods_of(&name).count() == pods
         })
         .await?;
-        let groups = self.world().groups(&name);
+        let groups = self.state().groups(&name);
         for group in groups {
             self.make_group_ready(&name, group).await?;
         }
-        self.until_available(&name).await?;
-        self.settled().await
+        self.wait_for_available(&name).await?;
+        self.wait_for_steady_state().await
     }
 
     /// H order: after each settled point the highest group that is not ready is made ready, until all are.
-    pub async fn play(&self, set: &str) -> Result<()> {
+    pub async fn drive_rollout(&self, set: &str) -> Result<()> {
         for _ in 0..MAX_STEPS {
-            self.settled().await?;
-            let Some(group) = self.world().unready_groups(set).max() else {
+            self.wait_for_steady_state().await?;
+            let Some(group) = self.state().unready_groups(set).max() else {
                 return Ok(());
             };
             self.make_group_ready(set, group).await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use lws_local_cluster::Target;
+use lws_testenv::Target;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::tls::connect_to_anyone;

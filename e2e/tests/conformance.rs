@@ -9,7 +9,7 @@ use std::fmt::Write;
 
 use anyhow::{Result, bail};
 use futures::{StreamExt, stream};
-use lws_e2e::{Bench, on_shared_cluster};
+use lws_e2e::{TestContext, on_shared_cluster};
 use lws_sim::conformance::{Simulated, Trace, differences};
 
 use real::Real;
@@ -34,7 +34,7 @@ fn seeds() -> Vec<u64> {
 async fn simulated_and_real_cluster_do_the_same() -> Result<()> {
     let traces = stream::iter(seeds().into_iter().map(Trace::of));
     let outcomes =
-        traces.map(async |trace| on_shared_cluster(async |bench| run(&trace, bench).await).await);
+        traces.map(async |trace| on_shared_cluster(async |ctx| run(&trace, ctx).await).await);
     let outcomes: Vec<Result<()>> = outcomes.buffer_unordered(AT_A_TIME).collect().await;
     let number = outcomes.len();
     let failures: Vec<String> = outcomes
@@ -52,9 +52,9 @@ async fn simulated_and_real_cluster_do_the_same() -> Result<()> {
     Ok(())
 }
 
-async fn run(trace: &Trace, bench: &Bench) -> Result<()> {
-    let mut real = Real::new(bench);
-    let mut simulated = Simulated::new(trace.seed, bench.namespace(), trace.is_ours);
+async fn run(trace: &Trace, ctx: &TestContext) -> Result<()> {
+    let mut real = Real::new(ctx);
+    let mut simulated = Simulated::new(trace.seed, ctx.namespace(), trace.is_ours);
     for (number, operation) in trace.operations.iter().enumerate() {
         let expected = simulated.make(operation);
         let view = simulated.rest().map_err(anyhow::Error::msg)?;

@@ -1,23 +1,32 @@
-//! Tests that stop managers, change webhook configurations or count requests. Each has a cluster of its own.
+//! Tests that stop managers, change cluster-scoped objects or count requests. Each starts its own
+//! cluster.
 
-mod certificates;
-mod connection;
-mod crash;
-mod gang_off;
-mod idle;
-mod kueue;
-mod large;
-mod leader;
-mod manifests;
-mod metrics;
-mod namespace;
-mod real_node;
-mod releases;
-mod restart;
-mod rights;
-mod stored_objects;
-mod takeover;
-mod unlabelled;
-mod volcano;
-mod walk;
-mod without_webhooks;
+mod lws {
+    mod large_rollout;
+    mod namespace_deletion;
+    mod without_webhooks;
+}
+
+mod gang {
+    mod kueue;
+    mod unavailable;
+    mod volcano;
+}
+
+mod operations {
+    mod certificates;
+    mod connection;
+    mod getting_started;
+    mod install;
+    mod leader_election;
+    mod manager_crash;
+    mod manager_restart;
+    mod metrics;
+    mod rbac;
+    mod real_node;
+    mod steady_state;
+    mod stored_objects;
+    mod unrelated_objects;
+    mod upgrade;
+    mod upstream_takeover;
+}

@@ -1,35 +1,46 @@
-//! Tests that share one cluster and one manager. Each runs in a namespace of its own and leaves the rest alone.
+//! Tests that share one cluster and one manager. Each runs in its own namespace.
 
-mod admission;
-mod autoscaling;
-mod create;
-mod deletion;
-mod disaggregatedset;
-mod disaggregatedset_budgets;
-mod disaggregatedset_refusal;
-mod disaggregatedset_rollout;
-mod disaggregatedset_scaling;
-mod disaggregatedset_sub_roles;
-mod drain;
-mod drift;
-mod examples;
-mod fake_nodes;
-mod foreign;
-mod gang;
-mod hash;
-mod helm;
-mod identity;
-mod names;
-mod ownership;
-mod placement;
-mod plugin;
-mod preview;
-mod recreate;
-mod refusal;
-mod resize;
-mod revision;
-mod rollout;
-mod scale;
-mod schema;
-mod status;
-mod validate;
+mod lws {
+    mod admission;
+    pub mod autoscaling;
+    mod create;
+    mod deletion;
+    mod drain;
+    mod drift;
+    mod exclusive_placement;
+    mod foreign_objects;
+    mod hash_identity;
+    mod name_reuse;
+    mod ownership;
+    mod recreate;
+    mod rejected_writes;
+    mod resize;
+    mod revision;
+    mod rollout;
+    mod scale;
+    mod schema;
+    mod status;
+    mod subgroups_and_tpus;
+}
+
+mod ds {
+    mod external_scaling;
+    mod lifecycle;
+    mod rollout;
+    mod rollout_limits;
+    mod sub_roles;
+    mod validation;
+}
+
+mod gang {
+    mod native;
+}
+
+mod operations {
+    mod examples;
+    mod fake_nodes;
+    mod helm_wait;
+    mod plugin;
+    mod plugin_preview;
+    mod plugin_validate;
+}

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use lws_local_cluster::Progress;
+use lws_testenv::Progress;
 use serde_json::{Value, json};
 
 use self::audit::Tally;

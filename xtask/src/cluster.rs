@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use lws_local_cluster::{Cluster, Error, Health, Kubernetes, Options, Progress};
+use lws_testenv::{Cluster, Error, Health, Kubernetes, Options, Progress};
 
 use crate::{interrupt, repository};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use lws_local_cluster::{
+use lws_testenv::{
     Cluster, Installation, InstallationOptions, Interrupt, Manager, ManagerOptions, Options,
     Progress, Target, Tools,
 };
@@ -190,7 +190,7 @@ fn wait_until_ready(target: &Target, manager: &Manager, interrupt: &Interrupt) -
     Ok(())
 }
 
-fn is_ready(target: &Target) -> lws_local_cluster::Result<bool> {
+fn is_ready(target: &Target) -> lws_testenv::Result<bool> {
     let path = "jsonpath={.status.readyReplicas} {.status.replicas} {.spec.replicas}";
     let counts = target.kubectl(&["get", "lws", SET, "-o", path])?;
     let mut counts = counts.split_whitespace();

@@ -1,7 +1,7 @@
 //! Ctrl-C and SIGTERM as a flag that the waiting parts look at, so that everything started is also stopped.
 
 use anyhow::{Context, Result};
-use lws_local_cluster::Interrupt;
+use lws_testenv::Interrupt;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
-use lws_local_cluster::{Progress, Tool, Tools};
+use lws_testenv::{Progress, Tool, Tools};
 use serde_json::Value;
 
 use crate::repository;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use lws_local_cluster::ReleaseBuild;
+use lws_testenv::ReleaseBuild;
 
 use crate::manifests;
 use crate::repository;

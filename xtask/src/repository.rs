@@ -20,7 +20,7 @@ pub fn root() -> PathBuf {
 
 /// A cargo command at the top of the checkout.
 pub fn cargo<S: AsRef<OsStr>>(arguments: &[S]) -> Command {
-    let mut command = lws_local_cluster::cargo();
+    let mut command = lws_testenv::cargo();
     command.args(arguments).current_dir(root());
     command
 }
@@ -74,13 +74,13 @@ pub fn build_plugin() -> Result<PathBuf> {
 
 /// Builds both, and returns their folder.
 fn build_programs() -> Result<PathBuf> {
-    run(lws_local_cluster::build_programs().current_dir(root()))?;
+    run(lws_testenv::build_programs().current_dir(root()))?;
     Ok(target_folder()?.join("debug"))
 }
 
 /// Builds a binary of a package as it is released, and returns its path.
 pub fn build_release(package: &str, binary: &str) -> Result<PathBuf> {
-    let build = lws_local_cluster::ReleaseBuild::host()?;
+    let build = lws_testenv::ReleaseBuild::host()?;
     run(build.command().args(["--package", package]))?;
     Ok(build.directory.join(binary))
 }

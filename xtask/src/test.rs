@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
 use clap::{Args, ValueEnum};
-use lws_local_cluster::{
+use lws_testenv::{
     Cache, Cluster, Error, Kubernetes, Options, Progress, Tool, Tools, name_in_checkout,
     prepare_real_node,
 };
@@ -32,9 +32,9 @@ const SMOKE: [&str; 10] = [
     "admission::",
     "autoscaling::",
     "create::",
-    "deletion::",
-    "disaggregatedset::",
-    "hash::",
+    "lws::deletion::",
+    "ds::lifecycle::",
+    "hash_identity::",
     "recreate::",
     "rollout::",
     "scale::",
@@ -126,11 +126,11 @@ impl Suite {
                 on_own_clusters(report, &["--ignored", "real_node::"])
             }),
             Self::Failover => report.step("failover", |report| {
-                on_own_clusters(report, &["--ignored", "leader::"])
+                on_own_clusters(report, &["--ignored", "leader_election::"])
             }),
             Self::Scale => report.step("scale", |report| {
                 let mut tests = e2e(&["shared_cluster", "own_cluster"])?;
-                tests.args(["--ignored", "large::", "rollout::"]);
+                tests.args(["--ignored", "lws::large_rollout::", "ds::rollout::"]);
                 on_shared_cluster(report, newest, &mut tests)
             }),
             Self::OlderKubernetes => {

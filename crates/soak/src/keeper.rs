@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use lws_local_cluster::{Error, Installation, Interrupt, Manager, ManagerOptions};
+use lws_testenv::{Error, Installation, Interrupt, Manager, ManagerOptions};
 use serde_json::json;
 
 use crate::memory::Memory;

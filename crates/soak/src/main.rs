@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use clap::Parser;
-use lws_local_cluster::{Interrupt, Progress};
+use lws_testenv::{Interrupt, Progress};
 
 mod faults;
 mod keeper;

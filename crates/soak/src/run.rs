@@ -14,7 +14,7 @@ use kube::Client;
 use kube::api::{Api, DeleteParams, ListParams, PostParams, Preconditions};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_local_cluster::{
+use lws_testenv::{
     Cluster, Component, Installation, InstallationOptions, Interrupt, Options, Progress,
     TemporaryCluster,
 };

@@ -7,7 +7,7 @@ use kube::Error;
 use kube::api::{
     DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy,
 };
-use lws_e2e::{Bench, Kind};
+use lws_e2e::{Kind, TestContext};
 use lws_sim::conformance::{NO_VERSION, NOBODY, Named, Names, Operation, View};
 use lws_sim::store::{self, Cascade};
 use serde_json::Value;
@@ -20,7 +20,7 @@ const OURS: &str = "lws";
 
 /// A namespace of a real cluster that is given requests.
 pub struct Real<'a> {
-    bench: &'a Bench,
+    ctx: &'a TestContext,
     names: Names,
 }
 
@@ -28,7 +28,7 @@ pub struct Real<'a> {
 const KINDS: [(store::Kind, Kind, &str); 5] = [
     (
         store::Kind::LeaderWorkerSet,
-        Kind::Set,
+        Kind::Lws,
         "leaderworkerset.x-k8s.io/v1",
     ),
     (store::Kind::StatefulSet, Kind::StatefulSet, "apps/v1"),
@@ -46,9 +46,9 @@ fn kind(of: store::Kind) -> (Kind, &'static str) {
 }
 
 impl<'a> Real<'a> {
-    pub fn new(bench: &'a Bench) -> Self {
+    pub fn new(ctx: &'a TestContext) -> Self {
         let names = Names::default();
-        Self { bench, names }
+        Self { ctx, names }
     }
 
     /// Makes a request; the answer in the words of the simulated side.
@@ -56,8 +56,8 @@ impl<'a> Real<'a> {
         let target = operation.target();
         let live = self.get(target).await?;
         let owner = |named: &Named| {
-            let world = self.bench.world();
-            let owner = world.find(kind(named.kind).0, &named.name)?;
+            let state = self.ctx.state();
+            let owner = state.find(kind(named.kind).0, &named.name)?;
             Some(owner.uid().to_owned())
         };
         let body = operation.body(live.as_ref(), owner);
@@ -80,7 +80,7 @@ impl<'a> Real<'a> {
 
     async fn get(&self, named: &Named) -> Result<Option<Value>> {
         let object = self
-            .bench
+            .ctx
             .api(kind(named.kind).0)
             .get_opt(&named.name)
             .await?;
@@ -95,7 +95,7 @@ impl<'a> Real<'a> {
     ) -> Result<(), Error> {
         let target = operation.target();
         let name = target.name.as_str();
-        let api = self.bench.api(kind(target.kind).0);
+        let api = self.ctx.api(kind(target.kind).0);
         let (plain, ours) = (PatchParams::default(), PatchParams::apply(OURS).force());
         match operation {
             Operation::Create(..) | Operation::Generate(..) => {
@@ -156,15 +156,16 @@ impl<'a> Real<'a> {
         loop {
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
             let names = &self.names;
-            let is_equal = |world: &lws_e2e::World| look(world, &mut names.clone()) == *expected;
+            let is_equal =
+                |state: &lws_e2e::NamespaceState| look(state, &mut names.clone()) == *expected;
             let reached = self
-                .bench
-                .until_in(left, "objects are equal", is_equal)
+                .ctx
+                .wait_for_within(left, "objects are equal", is_equal)
                 .await;
             if reached.is_ok() {
-                self.bench.quiet_for(QUIET).await?;
+                self.ctx.wait_for_idle(QUIET).await?;
             }
-            let view = look(&self.bench.world(), &mut self.names);
+            let view = look(&self.ctx.state(), &mut self.names);
             if view == *expected || reached.is_err() {
                 return Ok(view);
             }
@@ -172,10 +173,10 @@ impl<'a> Real<'a> {
     }
 }
 
-fn look(world: &lws_e2e::World, names: &mut Names) -> View {
+fn look(state: &lws_e2e::NamespaceState, names: &mut Names) -> View {
     let mut objects = Vec::new();
     for (of, watched, _) in KINDS {
-        for object in world.all(watched) {
+        for object in state.all(watched) {
             let name = object.name().to_owned();
             objects.push((Named { kind: of, name }, object.at("").clone()));
         }

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use lws_local_cluster::{Cluster, Options};
+use lws_testenv::{Cluster, Options};
 use tempfile::TempDir;
 
 use crate::documents::{default, root, run};
 
 static XTASK: LazyLock<PathBuf> = LazyLock::new(|| {
-    run(lws_local_cluster::cargo()
+    run(lws_testenv::cargo()
         .args(["build", "--bin=xtask"])
         .current_dir(root()));
     std::env::current_exe().unwrap().with_file_name("../xtask")

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use lws_local_cluster::{Progress, Tool, Tools};
+use lws_testenv::{Progress, Tool, Tools};
 use serde_json::Value;
 
 /// Documents of one installation, without the CRDs: these are long, and compared byte for byte.

@@ -45,7 +45,7 @@ fn cargo_finds_the_binary_in_the_build_context() {
         symlink(root().join(name), context.path().join(name)).unwrap();
     }
     assert!(context.path().join("Cargo.lock").exists());
-    let metadata = run(lws_local_cluster::cargo()
+    let metadata = run(lws_testenv::cargo()
         .args(["metadata", "--no-deps", "--format-version=1"])
         .current_dir(context.path()));
     let metadata: Value = serde_json::from_str(&metadata).unwrap();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
-use lws_local_cluster::Tool;
+use lws_testenv::Tool;
 use serde_json::{Value, json};
 
 use crate::documents::{root, run, tool};

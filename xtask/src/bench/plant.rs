@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use jiff::Timestamp;
-use lws_local_cluster::{
+use lws_testenv::{
     Cluster, Component, Installation, InstallationOptions, Interrupt, Manager, ManagerOptions,
     Options, Progress, Target, TemporaryCluster,
 };

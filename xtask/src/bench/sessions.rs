@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use jiff::Timestamp;
-use lws_local_cluster::Component;
+use lws_testenv::Component;
 
 use super::audit::{ADMIN, CONTROLLER, Entry, KWOK, Tally};
 use super::figure::{self, Figure, Limit, Unit};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use jiff::Timestamp;
-use lws_local_cluster::{Interrupt, Target};
+use lws_testenv::{Interrupt, Target};
 
 use super::manifest::NAMESPACE;
 

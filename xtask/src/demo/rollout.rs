@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
-use lws_local_cluster::{Interrupt, Manager, Target};
+use lws_testenv::{Interrupt, Manager, Target};
 
 use super::{READY_LIMIT, show_status};
 use crate::repository;
@@ -45,7 +45,7 @@ pub fn show(
 }
 
 /// Returns the role, image, and ready and desired groups of every child LeaderWorkerSet.
-fn ready_groups(target: &Target) -> lws_local_cluster::Result<String> {
+fn ready_groups(target: &Target) -> lws_testenv::Result<String> {
     const TEMPLATE: &str = concat!(
         r#"go-template={{range .items}}{{index .metadata.labels "disaggregatedset.x-k8s.io/role"}} "#,
         "{{(index .spec.leaderWorkerTemplate.workerTemplate.spec.containers 0).image}} ",

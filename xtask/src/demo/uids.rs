@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use anyhow::{Result, ensure};
-use lws_local_cluster::Target;
+use lws_testenv::Target;
 use serde_json::Value;
 
 /// Label with the number of a pod's group.
@@ -17,7 +17,7 @@ pub struct Uids(BTreeMap<(String, String), String>);
 
 impl Uids {
     /// The pods of a set as they are now, without those that are being deleted.
-    pub fn read(target: &Target, set: &str) -> lws_local_cluster::Result<Self> {
+    pub fn read(target: &Target, set: &str) -> lws_testenv::Result<Self> {
         let selector = format!("{NAME_LABEL}={set}");
         Ok(Self::of(
             &target.kubectl_json(&["get", "pods", "-l", &selector])?,

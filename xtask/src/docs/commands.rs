@@ -1,5 +1,5 @@
 //! Commands in the pages: every shell block is a script that bash can read, and every `cargo xtask` line is one that exists. Those of `kubectl lws`
-//! are checked by the tests of the plugin, and some blocks are run by e2e/tests/walk.rs.
+//! are checked by the tests of the plugin, and some blocks are run by e2e/tests/operations/getting_started.rs.
 
 use std::fs;
 use std::path::Path;

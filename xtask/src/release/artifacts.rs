@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use lws_local_cluster::{Progress, ReleaseBuild, Tool, Tools};
+use lws_testenv::{Progress, ReleaseBuild, Tool, Tools};
 use sha2::{Digest, Sha256};
 
 use super::version::Version;

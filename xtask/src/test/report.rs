@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use lws_local_cluster::Interrupt;
+use lws_testenv::Interrupt;
 
 use crate::repository;
 

@@ -341,7 +341,7 @@ mod tests {
         rehearse(Budget::of(spec).unwrap(), Start::new_template(spec))
     }
 
-    /// The sequences that e2e/tests/rollout.rs sees on a control plane.
+    /// The sequences that e2e/tests/lws/rollout.rs sees on a control plane.
     #[test]
     fn ord_50_rehearsed_sequences_are_those_of_the_control_plane() {
         for (replicas, surge, unavailable, sequence, lowest) in [

@@ -1,0 +1,314 @@
+//! Rollouts of several roles in step (C32), and what starts none.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use lws_api::names::{ds_label, label};
+use lws_e2e::{DsBuilder, Kind, NamespaceState, TestContext, Verb, on_shared_cluster};
+use serde_json::json;
+
+const IMAGE: &str = "nginx:1.28";
+
+/// Wanted groups by revision and role after each change of a child.
+fn states(state: &NamespaceState, mark: usize) -> Vec<BTreeMap<(String, String), i64>> {
+    let mut replicas = BTreeMap::new();
+    let mut states = Vec::new();
+    for (index, change) in state.history().iter().enumerate() {
+        let object = &change.object;
+        let Some(revision) = object
+            .label(ds_label::REVISION)
+            .filter(|_| change.kind == Kind::Lws)
+        else {
+            continue;
+        };
+        let key = (
+            revision.to_owned(),
+            object.label(ds_label::ROLE).unwrap_or_default().to_owned(),
+        );
+        match change.verb {
+            Verb::Deleted => replicas.remove(&key),
+            Verb::Added | Verb::Modified => replicas.insert(key, object.int_at("/spec/replicas")),
+        };
+        if index >= mark && states.last() != Some(&replicas) {
+            states.push(replicas.clone());
+        }
+    }
+    states
+}
+
+/// Groups of a role that serve, after each change of a pod.
+fn ready_groups(state: &NamespaceState, mark: usize, role: &str) -> Vec<usize> {
+    let mut ready = BTreeSet::new();
+    let mut counts = Vec::new();
+    for (index, change) in state.history().iter().enumerate() {
+        let pod = &change.object;
+        if change.kind != Kind::Pod || pod.label(ds_label::ROLE) != Some(role) {
+            continue;
+        }
+        if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
+            ready.insert(pod.name().to_owned());
+        } else {
+            ready.remove(pod.name());
+        }
+        if index >= mark {
+            counts.push(ready.len());
+        }
+    }
+    counts
+}
+
+/// D-4 to D-6: what holds at every observed state of a rollout of two roles.
+fn check(state: &NamespaceState, mark: usize, roles: &[(&str, i64)], surge: i64, unavailable: i64) {
+    let states = states(state, mark);
+    for state in &states {
+        for (role, wanted) in roles {
+            let groups: i64 = state
+                .iter()
+                .filter(|((_, of), _)| of == role)
+                .map(|(_, groups)| groups)
+                .sum();
+            assert!(groups <= wanted + surge, "{role}: {state:?}");
+        }
+    }
+    let is_uneven = |state: &BTreeMap<(String, String), i64>| {
+        let revisions: BTreeSet<&String> = state.keys().map(|(revision, _)| revision).collect();
+        revisions.into_iter().any(|revision| {
+            let groups = state
+                .iter()
+                .filter(|((of, _), _)| of == revision)
+                .map(|(_, groups)| *groups > 0);
+            groups.collect::<BTreeSet<bool>>().len() > 1
+        })
+    };
+    for pair in states.windows(2) {
+        assert!(
+            !(is_uneven(&pair[0]) && is_uneven(&pair[1])),
+            "one role is left behind: {pair:?}"
+        );
+    }
+    for (role, wanted) in roles {
+        let least = ready_groups(state, mark, role)
+            .into_iter()
+            .min()
+            .unwrap_or_default();
+        let least = i64::try_from(least).expect("a number of groups");
+        assert!(
+            least >= wanted - unavailable,
+            "{role} had only {least} of {wanted} ready"
+        );
+    }
+}
+
+async fn roll(ctx: &TestContext, set: DsBuilder) -> Result<usize> {
+    let name = set.name().to_owned();
+    ctx.create(set.clone()).await?;
+    ctx.wait_for_ds_available(&name).await?;
+    ctx.wait_for_steady_state().await?;
+    let mark = ctx.mark();
+    ctx.replace_ds_spec(set.image(IMAGE)).await?;
+    Ok(mark)
+}
+
+async fn wait_for_rolled(ctx: &TestContext, set: &str, limit: u64) -> Result<()> {
+    let limit = std::time::Duration::from_secs(limit);
+    ctx.wait_for_within(limit, "the rollout is over", |state| {
+        let pods = state.all(Kind::Pod);
+        let is_new = pods
+            .filter(|pod| !pod.is_terminating())
+            .all(|pod| pod.container("c")["image"] == IMAGE);
+        is_new && state.is_ds_available(set)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_rollout_of_6_and_14_keeps_the_bounds_of_both_roles() -> Result<()> {
+    rollout_keeps_bounds([("prefill", 6), ("decode", 14)]).await
+}
+
+#[tokio::test]
+#[ignore = "suite scale: 100 groups"]
+async fn a_rollout_of_30_and_70_keeps_the_bounds_of_both_roles() -> Result<()> {
+    rollout_keeps_bounds([("prefill", 30), ("decode", 70)]).await
+}
+
+async fn rollout_keeps_bounds(sizes: [(&str, i64); 2]) -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let mark = roll(ctx, DsBuilder::new("pd", &sizes)).await?;
+        wait_for_rolled(ctx, "pd", 900).await?;
+        {
+            let state = ctx.state();
+            check(&state, mark, &sizes, 0, 1);
+            assert_eq!(state.children("pd").len(), 2, "old children are gone");
+        }
+        ctx.wait_for("the events are told", |state| {
+            // So many steps exceed what may be told of one object (KRS-65), but not the end.
+            [
+                "RollingUpdateStarted",
+                "ScalingUp",
+                "ScalingDown",
+                "RollingUpdateCompleted",
+            ]
+            .iter()
+            .all(|reason| state.has_event("Normal", reason, ""))
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c32_with_surge_no_ready_group_is_lost() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = DsBuilder::new("pd", &[("prefill", 4), ("decode", 2)])
+            .budget("prefill", json!(1), json!(0))
+            .budget("decode", json!(1), json!(0));
+        let mark = roll(ctx, set).await?;
+        wait_for_rolled(ctx, "pd", 180).await?;
+        check(&ctx.state(), mark, &[("prefill", 4), ("decode", 2)], 1, 0);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn hash_85_hash_87_roles_with_hash_identity_roll_and_scale_in_step() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let sizes = [("prefill", 3), ("decode", 2)];
+        let ordinal = DsBuilder::new("pd", &sizes)
+            .budget("prefill", json!(1), json!(0))
+            .budget("decode", json!(1), json!(0));
+        let hash = |set: DsBuilder| set.role("prefill", json!({"spec": {"groupIdentity": "Hash"}}));
+        ctx.create(ordinal.clone()).await?;
+        ctx.wait_for_ds_available("pd").await?;
+        ctx.wait_for_steady_state().await?;
+        let is_hash = |state: &NamespaceState| {
+            let children = state.children_of_role("pd", "prefill");
+            !children.is_empty()
+                && children
+                    .iter()
+                    .all(|child| state.has(Kind::Deployment, child.name()))
+        };
+        for set in [hash(ordinal.clone()), hash(ordinal).image(IMAGE)] {
+            let mark = ctx.mark();
+            let old: Vec<String> = ctx
+                .state()
+                .child_names("pd")
+                .into_iter()
+                .map(str::to_owned)
+                .collect();
+            ctx.replace_ds_spec(set).await?;
+            ctx.wait_for("both roles are new", |state| {
+                let names = state.child_names("pd");
+                let is_new = |name: &&str| !old.iter().any(|old| old == name);
+                names.iter().all(is_new) && is_hash(state) && state.is_ds_available("pd")
+            })
+            .await?;
+            check(&ctx.state(), mark, &sizes, 1, 0);
+        }
+        let fewer = json!({"spec": {"replicas": 1}});
+        let smaller = hash(DsBuilder::new("pd", &sizes))
+            .role("prefill", fewer)
+            .image(IMAGE);
+        ctx.replace_ds_spec(smaller).await?;
+        ctx.wait_for("one group is left", |state| {
+            state.is_ds_available("pd") && state.role_status("pd", "prefill") == [1; 4]
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c32_a_role_that_never_becomes_ready_stops_both() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = || DsBuilder::new("pd", &[("prefill", 4), ("decode", 2)]);
+        ctx.create(set()).await?;
+        ctx.wait_for_ds_available("pd").await?;
+        let old = ctx.state().children("pd")[0]
+            .label(ds_label::REVISION)
+            .map(str::to_owned);
+        let stuck = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {
+            "metadata": {"annotations": {lws_testenv::MANUAL_STATUS: "true"}},
+        }}}});
+        ctx.replace_ds_spec(set().image(IMAGE).role("decode", stuck))
+            .await?;
+        ctx.wait_for("the rollout waits", |state| {
+            state.has_event("Normal", "RevisionDrainBlocked", "decode")
+        })
+        .await?;
+        let serving = |role: &str| {
+            let state = ctx.state();
+            let child = state.children_of_role("pd", role);
+            let child = child
+                .iter()
+                .find(|child| child.label(ds_label::REVISION) == old.as_deref());
+            child.map_or(0, |child| child.int_at("/spec/replicas"))
+        };
+        assert!(
+            serving("prefill") > 0 && serving("decode") > 0,
+            "both old roles serve"
+        );
+        ctx.replace_ds_spec(set().image("nginx:1.29")).await?;
+        ctx.wait_for_ds_available("pd").await?;
+        let state = ctx.state();
+        assert!(
+            state
+                .all(Kind::Pod)
+                .all(|pod| pod.container("c")["image"] == "nginx:1.29")
+        );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn d_l1_back_to_the_earlier_template_uses_its_children() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = || DsBuilder::new("pd", &[("prefill", 3), ("decode", 3)]);
+        ctx.create(set()).await?;
+        ctx.wait_for_ds_available("pd").await?;
+        let first: Vec<String> = ctx
+            .state()
+            .children("pd")
+            .iter()
+            .map(|child| child.uid().to_owned())
+            .collect();
+        ctx.replace_ds_spec(set().image(IMAGE)).await?;
+        ctx.wait_for("new groups run", |state| {
+            let pods = state
+                .all(Kind::Pod)
+                .filter(|pod| pod.label(label::WORKER_INDEX) == Some("0"));
+            pods.filter(|pod| pod.container("c")["image"] == IMAGE)
+                .count()
+                > 0
+        })
+        .await?;
+        ctx.replace_ds_spec(set()).await?;
+        ctx.wait_for("only the first children are left", |state| {
+            let uids: Vec<String> = state
+                .children("pd")
+                .iter()
+                .map(|child| child.uid().to_owned())
+                .collect();
+            uids == first && state.is_ds_available("pd")
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn dsr_slc_4_slices_roll_at_the_same_time_and_by_themselves() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = DsBuilder::new("pd", &[("prefill", 2), ("decode", 2)]).spec(json!({"slices": 2}));
+        roll(ctx, set).await?;
+        wait_for_rolled(ctx, "pd", 180).await?;
+        assert_eq!(ctx.state().children("pd").len(), 4);
+        ctx.wait_for("the end is told", |state| {
+            state.has_event("Normal", "RollingUpdateCompleted", "")
+        })
+        .await
+    })
+    .await
+}

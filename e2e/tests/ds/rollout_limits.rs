@@ -1,0 +1,171 @@
+//! DisaggregatedSet rollouts stay within their budgets, with the real scheduler.
+
+use anyhow::Result;
+use lws_api::names::{ds_annotation, ds_label};
+use lws_e2e::{
+    DsBuilder, Kind, NamespaceState, RESERVED, RoleCounts, TestContext, on_shared_cluster,
+};
+use serde_json::{Value, json};
+
+const ROLES: [&str; 2] = ["prefill", "decode"];
+const IMAGE: &str = "nginx:1.28";
+
+/// Rolls out a new image with default budgets on a node that fits exactly the set's pods.
+async fn roll_on_full_node(ctx: &TestContext, sizes: [i64; 2], lowest: [i64; 2]) -> Result<()> {
+    let gpu = format!("e2e.lws/gpu-{}-{}", sizes[0], sizes[1]);
+    let capacity = json!({&gpu: (sizes[0] + sizes[1]).to_string()});
+    let node = format!("{}-node", ctx.namespace());
+    ctx.add_node_with(&node, json!({"type": "kwok"}), capacity)
+        .await?;
+    let set = |image: &str| {
+        DsBuilder::new("pd", &[(ROLES[0], sizes[0]), (ROLES[1], sizes[1])]).pods(json!({"spec": {
+            "containers": [{"name": "c", "image": image, "resources": {"limits": {&gpu: "1"}}}],
+            "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+        }}))
+    };
+    ctx.create(set("nginx:1.27")).await?;
+    ctx.wait_for_ds_available("pd").await?;
+
+    let arguments = ["preview", "-f", "-", "-o", "json"];
+    let report = ctx.plugin_json(&arguments, &set(IMAGE).into()).await?;
+    let warns = report[0]["warnings"].to_string().contains("gap in serving");
+
+    let mark = ctx.mark();
+    ctx.replace_ds_spec(set(IMAGE)).await?;
+    ctx.wait_for("the rollout finishes", |state| {
+        state.is_ds_available("pd")
+            && state
+                .all(Kind::Pod)
+                .all(|pod| pod.container("c")["image"] == IMAGE)
+    })
+    .await?;
+
+    let state = ctx.state();
+    let slice = &report[0]["slices"][0];
+    let serving = state.min_serving("pd", mark);
+    assert_eq!(ROLES.map(|role| serving[role]), lowest);
+    assert_eq!(slice["lowestServing"], json!(lowest));
+    assert_eq!(warns, lowest == [0, 0], "{report}");
+    // Children are patched one at a time, so compare the steps of each role separately.
+    let observed = state.role_counts("pd", mark);
+    for (index, role) in ROLES.into_iter().enumerate() {
+        let steps = slice["steps"].as_array().expect("steps").iter();
+        let steps = steps.map(|step| json!([step["old"][index], step["new"][index]]));
+        let mut predicted: Vec<Value> = [json!([sizes[index], 0])]
+            .into_iter()
+            .chain(steps)
+            .collect();
+        let mut actual: Vec<Value> = observed
+            .iter()
+            .map(|counts: &RoleCounts| json!(counts[role]))
+            .collect();
+        predicted.dedup();
+        actual.dedup();
+        assert_eq!(actual, predicted, "{role}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn one_and_two_roll_on_a_full_node_with_a_predicted_gap() -> Result<()> {
+    on_shared_cluster(async |ctx| roll_on_full_node(ctx, [1, 2], [0, 0]).await).await
+}
+
+#[tokio::test]
+async fn four_and_one_roll_on_a_full_node_with_a_predicted_gap() -> Result<()> {
+    on_shared_cluster(async |ctx| roll_on_full_node(ctx, [4, 1], [0, 0]).await).await
+}
+
+#[tokio::test]
+async fn two_and_four_roll_on_a_full_node_and_keep_serving() -> Result<()> {
+    on_shared_cluster(async |ctx| roll_on_full_node(ctx, [2, 4], [1, 3]).await).await
+}
+
+fn surging(roles: [(&str, i64); 2]) -> DsBuilder {
+    let with_budget = |set: DsBuilder, (role, _)| set.budget(role, json!(1), json!(0));
+    roles
+        .into_iter()
+        .fold(DsBuilder::new("pd", &roles), with_budget)
+}
+
+fn replicas(state: &NamespaceState, role: &str) -> i64 {
+    let children = state.children_of_role("pd", role).into_iter();
+    children.map(|child| child.int_at("/spec/replicas")).sum()
+}
+
+#[tokio::test]
+async fn renamed_role_keeps_its_groups_until_a_new_one_is_ready() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(surging([("prefill", 1), ("decode", 6)])).await?;
+        ctx.wait_for_ds_available("pd").await?;
+        ctx.replace_ds_spec(surging([("prefill", 1), ("generate", 6)]).manual())
+            .await?;
+        ctx.wait_for("the new role has a pod", |state| {
+            state
+                .all(Kind::Pod)
+                .any(|pod| pod.label(ds_label::ROLE) == Some("generate"))
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        assert_eq!(
+            ["decode", "generate"].map(|role| replicas(&state, role)),
+            [6, 1]
+        );
+        let annotations = state
+            .get(Kind::DisaggregatedSet, "pd")
+            .at("/metadata/annotations");
+        assert_eq!(
+            annotations[ds_annotation::MAX_UNAVAILABLE],
+            r#"{"decode":0,"generate":0,"prefill":0}"#
+        );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn third_image_replaces_starting_groups_within_max_surge() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = || surging(ROLES.map(|role| (role, 4)));
+        let pods = |state: &NamespaceState, image: &str| -> Vec<String> {
+            let pods = state
+                .all(Kind::Pod)
+                .filter(|pod| pod.container("c")["image"] == image && !pod.is_ready());
+            pods.map(|pod| pod.name().to_owned()).collect()
+        };
+        ctx.create(set()).await?;
+        ctx.wait_for_ds_available("pd").await?;
+        let mark = ctx.mark();
+        ctx.replace_ds_spec(set().image(IMAGE).manual()).await?;
+        for ordinal in ["-0", "-1", "-2"] {
+            let starting = pods(&ctx.state(), IMAGE);
+            for pod in starting.iter().filter(|name| !name.ends_with(ordinal)) {
+                ctx.make_ready(pod).await?;
+            }
+            ctx.wait_for("both roles start the next group", |state| {
+                pods(state, IMAGE)
+                    .iter()
+                    .filter(|name| name.ends_with(ordinal))
+                    .count()
+                    == 2
+            })
+            .await?;
+        }
+        ctx.replace_ds_spec(set().image("nginx:1.29").manual())
+            .await?;
+        ctx.wait_for("the third revision starts", |state| {
+            pods(state, "nginx:1.29").len() == 2
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        for counts in ctx.state().role_counts("pd", mark) {
+            assert!(
+                counts.values().all(|(old, new)| old + new <= 5),
+                "{counts:?}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,204 @@
+//! Roles whose groups are divided among sub-roles: every group carries one label, and sizes follow the sub-roles.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use lws_api::names::{ds_annotation, ds_label};
+use lws_e2e::{DsBuilder, Kind, NamespaceState, TestContext, on_shared_cluster};
+use serde_json::{Value, json};
+
+/// Role `decode` has groups of two pods.
+fn divided(sub_roles: Value) -> DsBuilder {
+    let patch = json!({"subRoles": sub_roles, "spec": {"replicas": null, "leaderWorkerTemplate": {"size": 2}}});
+    DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)])
+        .role("decode", patch)
+        .budget("decode", json!(1), json!(0))
+}
+
+fn shares(long: i64, short: i64) -> DsBuilder {
+    divided(json!([{"name": "long", "replicas": long}, {"name": "short", "replicas": short}]))
+}
+
+/// Pods of the role per sub-role; those without a label count for the empty one.
+fn labelled(state: &NamespaceState) -> BTreeMap<&str, usize> {
+    let mut counts = BTreeMap::new();
+    for pod in state.all(Kind::Pod) {
+        if pod.label(ds_label::ROLE) == Some("decode") && !pod.is_terminating() {
+            *counts
+                .entry(pod.label(ds_label::SUBROLE).unwrap_or_default())
+                .or_default() += 1;
+        }
+    }
+    counts
+}
+
+/// Whether the role is as it is written, with these pods per sub-role.
+fn is_settled(state: &NamespaceState, pods: &[(&str, usize)]) -> bool {
+    let set = state.get(Kind::DisaggregatedSet, "pd");
+    state.is_ds_available("pd")
+        && set.is("SubRolesAssigned")
+        && labelled(state) == pods.iter().copied().collect()
+}
+
+async fn wait_for_settled(ctx: &TestContext, what: &str, pods: &[(&str, usize)]) -> Result<()> {
+    ctx.wait_for(what, |state| is_settled(state, pods)).await
+}
+
+#[tokio::test]
+async fn srl_5_srl_15_sta_2_ds_sub_1_sub_4_every_group_belongs_to_one_sub_role() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(shares(1, 2)).await?;
+        wait_for_settled(ctx, "all groups are assigned", &[("long", 2), ("short", 4)]).await?;
+        let child = {
+            let state = ctx.state();
+            for (entry, groups) in [("decode", 3), ("decode/long", 1), ("decode/short", 2)] {
+                assert_eq!(state.role_status("pd", entry), [groups; 4], "{entry}");
+            }
+            let [child] = state.children_of_role("pd", "decode")[..] else {
+                panic!("one child")
+            };
+            let counts = Some(r#"{"long":1,"short":2}"#);
+            assert_eq!(child.annotation(ds_annotation::SUBROLE_REPLICAS), counts);
+            assert_eq!(
+                child.annotation(ds_annotation::INITIAL_SUBROLE_REPLICAS),
+                counts
+            );
+            assert_eq!(child.annotation(ds_annotation::INITIAL_REPLICAS), Some("3"));
+            child.name().to_owned()
+        };
+        let before = ctx.state().all_uids(&child);
+
+        ctx.replace_ds_spec(shares(2, 1)).await?;
+        wait_for_settled(
+            ctx,
+            "a group has changed sides",
+            &[("long", 4), ("short", 2)],
+        )
+        .await?;
+        assert_eq!(
+            ctx.state().all_uids(&child),
+            before,
+            "SRL-15: no pod restarts"
+        );
+
+        ctx.replace_ds_spec(shares(1, 1)).await?;
+        ctx.wait_for("one group is gone", |state| {
+            is_settled(state, &[("long", 2), ("short", 2)]) && state.all_uids(&child).len() == 4
+        })
+        .await?;
+        let after = ctx.state().all_uids(&child);
+        assert!(after.iter().all(|pod| before.get(pod.0) == Some(pod.1)));
+
+        ctx.delete(Kind::Pod, &format!("{child}-0")).await?;
+        ctx.wait_for("the group is back with its label", |state| {
+            let now = state.all_uids(&child);
+            let is_new = now.get(&format!("{child}-0-1")) != after.get(&format!("{child}-0-1"));
+            is_new && is_settled(state, &[("long", 2), ("short", 2)])
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn srl_17_a_rollout_exchanges_each_sub_role() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(shares(2, 2)).await?;
+        wait_for_settled(ctx, "all groups are assigned", &[("long", 4), ("short", 4)]).await?;
+        let old = ctx.state().ds_pod_uids("pd");
+        ctx.replace_ds_spec(shares(2, 2).image("nginx:1.28"))
+            .await?;
+        ctx.wait_for("the rollout is over", |state| {
+            let pods = state.ds_pod_uids("pd");
+            pods.keys().all(|pod| !old.contains_key(pod))
+                && is_settled(state, &[("long", 4), ("short", 4)])
+        })
+        .await?;
+        ctx.wait_for("its end is told", |state| {
+            state.has_event("Normal", "RollingUpdateCompleted", "slice 0")
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn srl_10_a_sub_role_is_scaled_from_outside_and_the_division_ends() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let external = json!([
+            {"name": "long", "scaling": {"mode": "External"}},
+            {"name": "short", "replicas": 1},
+        ]);
+        ctx.create(divided(external)).await?;
+        wait_for_settled(ctx, "all groups are assigned", &[("long", 2), ("short", 2)]).await?;
+        ctx.kubectl(&[
+            "scale",
+            "disaggregatedsetrolescaler",
+            "pd-decode-long",
+            "--replicas=2",
+        ])
+        .await?;
+        wait_for_settled(ctx, "the sub-role has grown", &[("long", 4), ("short", 2)]).await?;
+        ctx.wait_for("the scaler counts the groups of its sub-role", |state| {
+            state
+                .get(Kind::Scaler, "pd-decode-long")
+                .int_at("/status/replicas")
+                == 2
+        })
+        .await?;
+        let before = ctx.state().ds_pod_uids("pd");
+        let whole = divided(Value::Null).role("decode", json!({"spec": {"replicas": 3}}));
+        ctx.replace_ds_spec(whole).await?;
+        ctx.wait_for("no group has a label", |state| {
+            let set = state.get(Kind::DisaggregatedSet, "pd");
+            let children = state.children_of_role("pd", "decode");
+            state.is_ds_available("pd")
+                && labelled(state) == BTreeMap::from([("", 6)])
+                && set.condition("SubRolesAssigned").is_none()
+                && !state.has(Kind::Scaler, "pd-decode-long")
+                && children
+                    .iter()
+                    .all(|child| child.annotation(ds_annotation::SUBROLE_REPLICAS).is_none())
+        })
+        .await?;
+        assert_eq!(ctx.state().ds_pod_uids("pd"), before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn hash_replica_set_removes_a_group_of_the_sub_role_that_shrinks() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let hash = |long, short| {
+            shares(long, short).role("decode", json!({"spec": {"groupIdentity": "Hash"}}))
+        };
+        let labels = |state: &NamespaceState| -> BTreeMap<String, String> {
+            let pods = state.all(Kind::Pod).filter(|pod| !pod.is_terminating());
+            pods.filter_map(|pod| {
+                Some((
+                    pod.uid().to_owned(),
+                    pod.label(ds_label::SUBROLE)?.to_owned(),
+                ))
+            })
+            .collect()
+        };
+        // The groups of `long` are the oldest, so the ReplicaSet would keep them by default.
+        ctx.create(hash(2, 0)).await?;
+        wait_for_settled(ctx, "long runs", &[("long", 4)]).await?;
+        ctx.replace_ds_spec(hash(2, 2)).await?;
+        wait_for_settled(ctx, "short runs", &[("long", 4), ("short", 4)]).await?;
+        let before = labels(&ctx.state());
+        ctx.replace_ds_spec(hash(1, 2)).await?;
+        wait_for_settled(ctx, "long has shrunk", &[("long", 2), ("short", 4)]).await?;
+        let after = labels(&ctx.state());
+        assert!(
+            after
+                .iter()
+                .all(|(uid, label)| before.get(uid) == Some(label))
+        );
+        assert_eq!(ctx.state().role_status("pd", "decode/long"), [1; 4]);
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,393 @@
+//! Kueue beside us: its real manager admits groups by quota.
+//!
+//! Groups take 4 CPUs each: 2 for the leader and 1 for each of two workers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use lws_api::names::{annotation, label};
+use lws_e2e::{
+    Kind, Kueue, LwsBuilder, NamespaceState, Object, QUEUE, TOPOLOGY_QUEUE, TestContext,
+    is_admitted, on_own_cluster,
+};
+use serde_json::{Value, json};
+
+const IMAGE: &str = "nginx:1.27";
+const GATE: &str = "kueue.x-k8s.io/admission";
+const MANAGED: &str = "kueue.x-k8s.io/managed";
+const GROUP_NAME: &str = "kueue.x-k8s.io/pod-group-name";
+const GROUP_SIZE: &str = "kueue.x-k8s.io/pod-group-total-count";
+const ROLE: &str = "kueue.x-k8s.io/role-hash";
+/// What it writes into templates.
+const WRITTEN: [(&str, &str); 2] = [
+    (
+        "kueue.x-k8s.io/pod-suspending-parent",
+        "leaderworkerset.x-k8s.io/leaderworkerset",
+    ),
+    ("kueue.x-k8s.io/pod-group-serving", "true"),
+];
+
+fn template(cpus: i64, image: &str) -> Value {
+    json!({
+        "metadata": {"labels": {"example.com/role": "decode"}},
+        "spec": {"containers": [{
+            "name": "c", "image": image, "resources": {"requests": {"cpu": cpus}},
+        }]},
+    })
+}
+
+fn queued(name: &str, replicas: i64, size: i64) -> LwsBuilder {
+    LwsBuilder::new(name, replicas, size)
+        .metadata(json!({"labels": {"kueue.x-k8s.io/queue-name": QUEUE}}))
+        .pod(template(1, IMAGE))
+}
+
+fn with_leader(name: &str, replicas: i64) -> LwsBuilder {
+    queued(name, replicas, 3).group(json!({"leaderTemplate": template(2, IMAGE)}))
+}
+
+fn is_gated(pod: &Object) -> bool {
+    let gates = pod.at("/spec/schedulingGates").as_array();
+    gates.is_some_and(|gates| gates.iter().any(|gate| gate["name"] == GATE))
+}
+
+/// Groups of a set, each with the number of its pods, of those that are held, and of those that are ready.
+fn groups(state: &NamespaceState, set: &str) -> BTreeMap<String, (usize, usize, usize)> {
+    let mut groups: BTreeMap<_, (usize, usize, usize)> = BTreeMap::new();
+    for pod in state.pods_of(set) {
+        let index = pod.label(label::GROUP_INDEX).unwrap_or_default();
+        let (all, held, ready) = groups.entry(index.to_owned()).or_default();
+        *all += 1;
+        *held += usize::from(is_gated(pod));
+        *ready += usize::from(pod.is_ready());
+    }
+    groups
+}
+
+/// Waits until so many groups run and so many wait, each as a whole, and says which wait.
+async fn wait_for_split(
+    ctx: &TestContext,
+    set: &str,
+    run: usize,
+    wait: usize,
+) -> Result<Vec<String>> {
+    let what = format!("{run} groups of {set} run and {wait} wait");
+    ctx.wait_for(&what, |state| {
+        let count = |wanted| {
+            groups(state, set)
+                .values()
+                .filter(|of| **of == wanted)
+                .count()
+        };
+        (count((3, 0, 3)), count((3, 3, 0))) == (run, wait)
+            && groups(state, set).len() == run + wait
+    })
+    .await?;
+    let groups = groups(&ctx.state(), set).into_iter();
+    Ok(groups
+        .filter(|(_, (_, held, _))| *held > 0)
+        .map(|(index, _)| index)
+        .collect())
+}
+
+/// Whether any pod of a group was seen without the gate since a mark.
+fn was_let_in(state: &NamespaceState, set: &str, group: &str, since: usize) -> bool {
+    state.history()[since..].iter().any(|change| {
+        let pod = &change.object;
+        change.kind == Kind::Pod
+            && pod.label(label::NAME) == Some(set)
+            && pod.label(label::GROUP_INDEX) == Some(group)
+            && !is_gated(pod)
+    })
+}
+
+/// KQ-1: what it and the user write into templates reaches the templates of the sets, and the pods.
+fn check_templates(state: &NamespaceState, set: &str) {
+    let templates = state
+        .all(Kind::StatefulSet)
+        .filter(|of| of.label(label::NAME) == Some(set));
+    let templates = templates.map(|of| of.at("/spec/template/metadata").clone());
+    let pods = state.pods_of(set).map(|pod| pod["metadata"].clone());
+    let all: Vec<Value> = templates.chain(pods).collect();
+    assert_eq!(all.len(), 4 + 9);
+    for metadata in all {
+        for (key, value) in WRITTEN {
+            assert_eq!(metadata["annotations"][key], value, "{metadata}");
+        }
+        assert_eq!(
+            metadata["labels"]["example.com/role"], "decode",
+            "{metadata}"
+        );
+    }
+}
+
+/// KQ-2 to KQ-5: a Workload per group with a set of pods per template; the pods of the group name it.
+fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
+    let mut named = BTreeSet::new();
+    for pod in state.pods_of(set) {
+        let leads = pod.annotation(annotation::LEADER_NAME).is_none();
+        assert_eq!(leads, pod.is_leader(), "{pod:?}");
+        let role = if leads { "leader" } else { "worker" };
+        assert_eq!(pod.annotation(ROLE), Some(role), "{pod:?}");
+        assert_eq!(pod.annotation(GROUP_SIZE), Some("3"), "{pod:?}");
+        let workload = pod.label(GROUP_NAME).unwrap_or_default();
+        let index = pod.label(label::GROUP_INDEX).unwrap_or_default();
+        assert!(
+            workload.starts_with(&format!("leaderworkerset-{set}-{index}-")),
+            "{pod:?}"
+        );
+        named.insert(workload.to_owned());
+    }
+    let names = workloads.iter().map(|of| of["metadata"]["name"].clone());
+    assert_eq!(json!(named), Value::from_iter(names));
+    for workload in workloads {
+        assert_eq!(pod_sets(workload), json!([["leader", 1], ["worker", 2]]));
+    }
+}
+
+/// Names and counts.
+fn pod_sets(workload: &Value) -> Value {
+    let sets = workload["spec"]["podSets"].as_array().into_iter().flatten();
+    sets.map(|of| json!([of["name"], of["count"]])).collect()
+}
+
+/// KQ-7: what it put onto a pod stays, and what it took away does not come back.
+fn check_nothing_is_reverted(state: &NamespaceState) {
+    let mut pods: BTreeMap<&str, (bool, bool)> = BTreeMap::new();
+    for change in state
+        .history()
+        .iter()
+        .filter(|change| change.kind == Kind::Pod)
+    {
+        let pod = &change.object;
+        let (managed, gated) = (pod.label(MANAGED).is_some(), is_gated(pod));
+        let (was_managed, was_gated) = pods.entry(pod.uid()).or_insert((managed, gated));
+        assert!(managed || !*was_managed, "{pod:?} lost a label");
+        assert!(!gated || *was_gated, "{pod:?} got its gate back");
+        (*was_managed, *was_gated) = (managed, gated);
+    }
+}
+
+#[tokio::test]
+#[ignore = "suite kueue: Kueue takes minutes to build"]
+async fn kueue_admits_whole_groups() -> Result<()> {
+    on_own_cluster("kueue", async |ctx| {
+        let start = ctx.env().audit_log().position()?;
+        let kueue = Kueue::start(ctx, 8).await?;
+        quota_for_two_of_three_groups(ctx, &kueue).await?;
+        more_groups_than_quota(ctx, &kueue).await?;
+        a_rollout_without_surge_needs_no_quota(ctx, &kueue).await?;
+        a_surge_group_needs_quota(ctx, &kueue).await?;
+        a_recreated_group_keeps_its_quota(ctx).await?;
+        the_end_of_a_set_frees_its_quota(ctx, &kueue).await?;
+        groups_without_leader_template(ctx, &kueue).await?;
+        the_example_runs(ctx).await?;
+        workers_on_one_host(ctx).await?;
+        check_nothing_is_reverted(&ctx.state());
+        let requests = ctx.env().audit_log().since(start)?;
+        let changes = requests.iter().filter(|request| {
+            let is_change = matches!(request.verb.as_str(), "patch" | "update");
+            request.is_from_manager() && is_change && request.resource == "pods"
+        });
+        assert_eq!(changes.collect::<Vec<_>>(), Vec::<&lws_e2e::Request>::new());
+        Ok(())
+    })
+    .await
+}
+
+async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
+    ctx.create(with_leader("demo", 3)).await?;
+    kueue.wait_for_admitted("demo", 3, 2).await?;
+    let waiting = wait_for_split(ctx, "demo", 2, 1).await?;
+    ctx.wait_for_steady_state().await?;
+    let [waiting] = &waiting[..] else {
+        panic!("{waiting:?}");
+    };
+    let workloads = kueue.workloads("demo").await?;
+    check_templates(&ctx.state(), "demo");
+    check_workloads(&ctx.state(), "demo", &workloads);
+    assert!(!was_let_in(&ctx.state(), "demo", waiting, 0));
+    ctx.wait_for("the status tells of the groups that run", |state| {
+        state.lws("demo").int_at("/status/readyReplicas") == 2
+    })
+    .await?;
+    let said = ctx.plugin(&["status", "demo"]).await?;
+    let reasons = said.stdout.matches("it waits for Kueue to admit its group");
+    assert_eq!(reasons.count(), 3, "{}", said.stdout);
+
+    kueue.set_quota(12)?;
+    ctx.wait_for_available("demo").await?;
+    kueue.wait_for_admitted("demo", 3, 3).await
+}
+
+/// Scaling down gives quota back, and scaling up beyond it makes a whole group wait.
+async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
+    ctx.create(with_leader("other", 1)).await?;
+    kueue.wait_for_admitted("other", 1, 0).await?;
+    wait_for_split(ctx, "other", 0, 1).await?;
+    ctx.scale("demo", 2).await?;
+    kueue.wait_for_admitted("demo", 2, 2).await?;
+    ctx.wait_for_available("other").await?;
+    ctx.wait_for_available("demo").await?;
+
+    let mark = ctx.mark();
+    ctx.scale("demo", 3).await?;
+    kueue.wait_for_admitted("demo", 3, 2).await?;
+    assert_eq!(wait_for_split(ctx, "demo", 2, 1).await?, ["2"]);
+    ctx.wait_for_steady_state().await?;
+    assert!(!was_let_in(&ctx.state(), "demo", "2", mark));
+    ctx.delete(Kind::Lws, "other").await?;
+    ctx.wait_for_available("demo").await?;
+    ctx.scale("demo", 2).await?;
+    kueue.wait_for_admitted("demo", 2, 2).await?;
+    ctx.wait_for_available("demo").await?;
+    kueue.set_quota(8)
+}
+
+fn with_image(image: &str, max_surge: i64, max_unavailable: i64) -> LwsBuilder {
+    with_leader("demo", 2)
+        .pod(template(1, image))
+        .budget(max_surge.into(), max_unavailable.into())
+}
+
+/// UIDs of the Workloads of `demo`.
+async fn workload_uids(kueue: &Kueue<'_>) -> Result<BTreeSet<String>> {
+    let workloads = kueue.workloads("demo").await?;
+    let uids = workloads.iter().map(|of| of["metadata"]["uid"].to_string());
+    Ok(uids.collect())
+}
+
+/// What Kueue counts may not change; images may, group by group under the quota that each has.
+async fn a_rollout_without_surge_needs_no_quota(
+    ctx: &TestContext,
+    kueue: &Kueue<'_>,
+) -> Result<()> {
+    let change = json!({"leaderWorkerTemplate": {"workerTemplate": template(2, IMAGE)}});
+    let denial = ctx
+        .expect_patch_denied(Kind::Lws, "demo", json!({"spec": change}))
+        .await?;
+    denial.assert_mentions(
+        "workerTemplate.spec.containers[0].resources.requests",
+        "immutable",
+    );
+    let (before, mark) = (workload_uids(kueue).await?, ctx.mark());
+    ctx.replace_spec(with_image("nginx:1.28", 0, 1)).await?;
+    ctx.wait_for_available("demo").await?;
+    assert_eq!(workload_uids(kueue).await?, before);
+    let state = ctx.state();
+    assert!(state.min_ready_groups("demo", mark) >= 1);
+    assert!(runs(&state, "nginx:1.28"));
+    Ok(())
+}
+
+/// Whether all workers of `demo` have this image.
+fn runs(state: &NamespaceState, image: &str) -> bool {
+    let mut workers = state.pods_of("demo").filter(|pod| !pod.is_leader());
+    workers.all(|pod| pod.container("c")["image"] == image)
+}
+
+/// With all quota in use a rollout by surge waits, and takes nothing away meanwhile.
+async fn a_surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
+    let before = ctx.state().all_uids("demo");
+    let mark = ctx.mark();
+    ctx.replace_spec(with_image("nginx:1.29", 1, 0)).await?;
+    kueue.wait_for_admitted("demo", 3, 2).await?;
+    assert_eq!(wait_for_split(ctx, "demo", 2, 1).await?, ["2"]);
+    ctx.wait_for_steady_state().await?;
+    assert!(!was_let_in(&ctx.state(), "demo", "2", mark));
+    let mut now = ctx.state().all_uids("demo");
+    now.retain(|name, _| !name.starts_with("demo-2"));
+    assert_eq!(now, before);
+
+    kueue.set_quota(12)?;
+    ctx.wait_for("the surge group runs", |state| {
+        state.group("demo", 2).iter().any(|pod| pod.is_ready())
+    })
+    .await?;
+    // Kueue may end the surge group too early: once as many groups are updated as the set has, no matter which.
+    ctx.wait_for("as many groups are updated as there shall be", |state| {
+        state.lws("demo").int_at("/status/updatedReplicas") >= 2
+    })
+    .await?;
+    ctx.replace_spec(with_image("nginx:1.29", 0, 1)).await?;
+    ctx.wait_for_available("demo").await?;
+    kueue.wait_for_admitted("demo", 2, 2).await?;
+    assert!(runs(&ctx.state(), "nginx:1.29"));
+    Ok(())
+}
+
+async fn a_recreated_group_keeps_its_quota(ctx: &TestContext) -> Result<()> {
+    let before = ctx.state().uids("demo", 0);
+    ctx.restart("demo-0-1", "c").await?;
+    ctx.wait_for("the group is new", |state| {
+        state.is_replaced("demo", 0, &before)
+    })
+    .await?;
+    ctx.wait_for_available("demo").await
+}
+
+async fn the_end_of_a_set_frees_its_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
+    kueue.set_quota(8)?;
+    ctx.create(with_leader("next", 1)).await?;
+    kueue.wait_for_admitted("next", 1, 0).await?;
+    ctx.delete(Kind::Lws, "demo").await?;
+    ctx.wait_for_deletion("demo").await?;
+    kueue.wait_for_admitted("demo", 0, 0).await?;
+    ctx.wait_for_available("next").await?;
+    ctx.delete(Kind::Lws, "next").await?;
+    kueue.wait_for_admitted("next", 0, 0).await
+}
+
+/// KQ-10, KQ-12: no leader template is made up, and the Workload counts workers that do not exist yet.
+async fn groups_without_leader_template(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
+    let set = queued("plain", 1, 2).spec(json!({"startupPolicy": "LeaderReady"}));
+    ctx.create(set).await?;
+    ctx.wait_for_available("plain").await?;
+    let workloads = kueue.workloads("plain").await?;
+    assert!(workloads.iter().all(is_admitted), "{workloads:?}");
+    let sets: Vec<Value> = workloads.iter().map(pod_sets).collect();
+    assert_eq!(sets, [json!([["main", 2]])]);
+    let group = ctx
+        .state()
+        .lws("plain")
+        .at("/spec/leaderWorkerTemplate")
+        .clone();
+    assert_eq!(group.get("leaderTemplate"), None, "{group}");
+    Ok(())
+}
+
+async fn the_example_runs(ctx: &TestContext) -> Result<()> {
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/kueue/lws.yaml");
+    ctx.kubectl(&["apply", "--filename", example]).await?;
+    ctx.wait_for_available("queued").await
+}
+
+/// KQ-5: Kueue places pods by their worker index, each on the host that it chose.
+async fn workers_on_one_host(ctx: &TestContext) -> Result<()> {
+    let topology = json!({"kueue.x-k8s.io/podset-required-topology": "kubernetes.io/hostname"});
+    let set = with_leader("placed", 2)
+        .metadata(json!({"labels": {"kueue.x-k8s.io/queue-name": TOPOLOGY_QUEUE}}))
+        .pod(json!({"metadata": {"annotations": topology}}));
+    ctx.create(set).await?;
+    ctx.wait_for_available("placed").await?;
+    let state = ctx.state();
+    for group in 0..2 {
+        let workers = state
+            .group("placed", group)
+            .into_iter()
+            .filter(|pod| !pod.is_leader());
+        let hosts: BTreeSet<_> = workers
+            .map(|pod| {
+                (
+                    pod.str_at("/spec/nodeName"),
+                    pod.at("/spec/nodeSelector").to_string(),
+                )
+            })
+            .collect();
+        let [(node, selector)] = &Vec::from_iter(hosts)[..] else {
+            panic!("{}", state.describe());
+        };
+        assert!(selector.contains(node), "{selector}");
+    }
+    Ok(())
+}

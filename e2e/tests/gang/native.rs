@@ -1,0 +1,359 @@
+//! Native gang scheduling, with the scheduler of Kubernetes itself.
+//!
+//! A node of each test's own has a resource of that test's own, so that there is room for so many pods and no more.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use lws_api::names::{annotation, label};
+use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, RESERVED, TestContext, on_shared_cluster};
+use serde_json::{Value, json};
+
+/// A set of pods that need one place each on the node of the test.
+fn placed(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
+    let amounts = json!({resource: "1"});
+    let container = json!({
+        "name": "c", "image": "nginx:1.27", "resources": {"requests": amounts, "limits": amounts},
+    });
+    LwsBuilder::new("demo", replicas, size).pod(json!({"spec": {
+        "containers": [container],
+        "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+    }}))
+}
+
+fn gang(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
+    placed(resource, replicas, size).spec(json!({"scheduling": {}}))
+}
+
+/// A node with room for so many pods.
+async fn add_places(ctx: &TestContext, resource: &str, places: &str) -> Result<String> {
+    let node = format!("{}-node", ctx.namespace());
+    let more = json!({resource: places});
+    ctx.add_node_with(&node, json!({"type": "kwok"}), more)
+        .await?;
+    Ok(node)
+}
+
+/// Bound pods by group.
+fn bound(state: &NamespaceState) -> BTreeMap<String, usize> {
+    let mut bound = BTreeMap::new();
+    for pod in state.pods_of("demo") {
+        let group = pod.label(label::GROUP_INDEX).unwrap_or_default().to_owned();
+        *bound.entry(group).or_default() += usize::from(is_bound(pod));
+    }
+    bound
+}
+
+fn is_bound(pod: &Object) -> bool {
+    !pod.str_at("/spec/nodeName").is_empty()
+}
+
+/// Numbers of bound pods of the groups, the least first.
+fn sizes(state: &NamespaceState) -> Vec<usize> {
+    let mut sizes: Vec<_> = bound(state).into_values().collect();
+    sizes.sort_unstable();
+    sizes
+}
+
+fn is_refused(group: &Object) -> bool {
+    let conditions = group.at("/status/conditions").as_array();
+    conditions.is_some_and(|list| {
+        list.iter().any(|of| {
+            of["type"] == "PodGroupInitiallyScheduled"
+                && of["status"] == "False"
+                && of["reason"] == "Unschedulable"
+        })
+    })
+}
+
+fn pod_group(pod: &Object) -> &str {
+    pod.str_at("/spec/schedulingGroup/podGroupName")
+}
+
+#[tokio::test]
+async fn gang_nat_48_sch_3_sch_6_a_group_runs_whole_or_has_no_pod_bound() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        const PLACE: &str = "e2e.lws/gang";
+        let node = add_places(ctx, PLACE, "5").await?;
+        ctx.create(gang(PLACE, 2, 3)).await?;
+        ctx.wait_for("one group runs and the other is refused", |state| {
+            sizes(state) == [0, 3] && state.all(Kind::PodGroup).any(is_refused)
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        let waiting: BTreeSet<String> = {
+            let state = ctx.state();
+            assert_eq!(sizes(&state), [0, 3]);
+            let groups = bound(&state).into_iter();
+            groups.filter(|(_, n)| *n == 0).map(|(i, _)| i).collect()
+        };
+        let ever_bound = ctx.state().history().iter().any(|change| {
+            let group = change.object.label(label::GROUP_INDEX).unwrap_or_default();
+            change.kind == Kind::Pod && waiting.contains(group) && is_bound(&change.object)
+        });
+        assert!(!ever_bound, "no pod of the waiting group was ever bound");
+        ctx.resize_node(&node, PLACE, "6").await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(sizes(&ctx.state()), [3, 3]);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn gang_without_scheduling_the_same_set_leaves_half_a_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        const PLACE: &str = "e2e.lws/single";
+        add_places(ctx, PLACE, "5").await?;
+        ctx.create(placed(PLACE, 2, 3)).await?;
+        ctx.wait_for("five pods are bound", |state| sizes(state) == [2, 3])
+            .await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        assert_eq!(sizes(&state), [2, 3]);
+        assert_eq!(state.all(Kind::PodGroup).count(), 0);
+        assert!(state.pods_of("demo").all(|pod| pod_group(pod).is_empty()));
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn gang_nat_36_sch_12_a_whole_set_runs_or_has_no_pod_bound() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        const PLACE: &str = "e2e.lws/whole";
+        let node = add_places(ctx, PLACE, "5").await?;
+        let whole = json!({"scheduling": {"schedulingPolicy": {"gang": {}}}});
+        ctx.create(placed(PLACE, 2, 3).spec(whole)).await?;
+        ctx.wait_for("the set is refused", |state| {
+            state.pods_of("demo").count() == 6 && state.all(Kind::PodGroup).any(is_refused)
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(sizes(&ctx.state()), [0, 0]);
+        ctx.resize_node(&node, PLACE, "6").await?;
+        ctx.wait_for_available("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn whole_set_gang_reschedules_a_group_while_another_is_exhausted() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 2, 2)
+            .spec(json!({"scheduling": {"schedulingPolicy": {"gang": {}}}}))
+            .group(json!({"maxGroupRestarts": 0}));
+        ctx.create(set).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.force_delete(Kind::Pod, "demo-1-1").await?;
+        ctx.wait_for("group 1 is stopped", |state| {
+            state.pod("demo-1").is_terminating()
+        })
+        .await?;
+        ctx.stop_containers("demo-1").await?;
+        let before = ctx.state().uids("demo", 0);
+        ctx.delete(Kind::Pod, "demo-0").await?;
+        ctx.wait_for("group 0 runs again", |state| {
+            state.is_replaced("demo", 0, &before)
+                && state.group("demo", 0).iter().all(|pod| pod.is_ready())
+        })
+        .await?;
+        ctx.annotate(Kind::Pod, "demo-1", json!({annotation::RECOVER: "true"}))
+            .await?;
+        ctx.wait_for_available("demo").await
+    })
+    .await
+}
+
+/// What PodGroups the pods of a set name, each with its least number and the number of pods.
+fn named(state: &NamespaceState) -> BTreeMap<String, (i64, usize)> {
+    let mut named: BTreeMap<String, (i64, usize)> = BTreeMap::new();
+    for pod in state.pods_of("demo").filter(|pod| !pod.is_terminating()) {
+        let group = state.find(Kind::PodGroup, pod_group(pod));
+        let count = group.map_or(0, |group| {
+            group.int_at("/spec/schedulingPolicy/gang/minCount")
+        });
+        let entry = named.entry(pod_group(pod).to_owned()).or_insert((count, 0));
+        entry.1 += 1;
+    }
+    named
+}
+
+#[tokio::test]
+async fn gang_nat_35_nat_44_a_recreated_group_gets_a_pod_group_of_its_own() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
+        ctx.create(set).await?;
+        ctx.wait_for_available("demo").await?;
+        let before = named(&ctx.state());
+        let of_failed = pod_group(ctx.state().pod("demo-0")).to_owned();
+        assert!(before.values().all(|of| *of == (2, 2)), "{before:?}");
+        ctx.restart("demo-0-1", "c").await?;
+        ctx.wait_for("the group has another PodGroup", |state| {
+            state.has(Kind::Pod, "demo-0") && pod_group(state.pod("demo-0")) != of_failed
+        })
+        .await?;
+        ctx.wait_for(
+            "both groups are whole, and the old PodGroup is gone",
+            |state| {
+                let after = named(state);
+                after.values().eq([&(2, 2), &(2, 2)])
+                    && !after.contains_key(&of_failed)
+                    && !state.has(Kind::PodGroup, &of_failed)
+            },
+        )
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        assert!(ctx.state().lws("demo").is("WorkloadSchedulingCreated"));
+        ctx.delete(Kind::Lws, "demo").await?;
+        ctx.wait_for_deletion("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn gang_nat_47_hash_groups_are_gangs_too() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let both = json!({"groupIdentity": "Hash", "scheduling": {}});
+        let set = LwsBuilder::new("demo", 2, 3).spec(both);
+        ctx.create(set.budget(json!(1), json!(0))).await?;
+        ctx.wait_for_available("demo").await?;
+        let before = named(&ctx.state());
+        assert_eq!(before.values().collect::<Vec<_>>(), [&(3, 3), &(3, 3)]);
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for(
+            "two whole groups are left, with PodGroups of their own",
+            |state| {
+                let after = named(state);
+                after.values().eq([&(3, 3), &(3, 3)])
+                    && after.keys().all(|name| !before.contains_key(name))
+            },
+        )
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn gang_nat_57_nat_58_a_role_of_a_disaggregated_set_is_a_gang() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let role = |name: &str, scheduling: Value| {
+            let mut spec = LwsBuilder::new(name, 1, 2).json()["spec"].clone();
+            spec["scheduling"] = scheduling;
+            json!({"name": name, "spec": spec})
+        };
+        let set = |roles: Vec<Value>| {
+            json!({
+                "apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet",
+                "metadata": {"name": "pd"}, "spec": {"roles": roles},
+            })
+        };
+        let two = json!({"schedulingPolicy": {"gang": {}}, "replica": {}});
+        let denial = ctx
+            .expect_create_denied(set(vec![role("decode", json!({})), role("prefill", two)]))
+            .await?;
+        denial.assert_mentions("spec.roles[1].spec.scheduling", "");
+        ctx.create(set(vec![
+            role("decode", json!({})),
+            role("prefill", json!({})),
+        ]))
+        .await?;
+        ctx.wait_for(
+            "each role has a Workload, and its pods run as a gang",
+            |state| {
+                let pods = || state.all(Kind::Pod);
+                state.all(Kind::Workload).count() == 2
+                    && pods().count() == 4
+                    && pods().all(|pod| !pod_group(pod).is_empty() && pod.is_ready())
+            },
+        )
+        .await
+    })
+    .await
+}
+
+/// Reason of the condition that tells of the objects of gang scheduling.
+fn reason(state: &NamespaceState) -> Option<Value> {
+    let set = state.find(Kind::Lws, "demo")?;
+    let condition = set.condition_entry("WorkloadSchedulingCreated")?;
+    Some(condition["reason"].clone())
+}
+
+#[tokio::test]
+async fn gang_nat_53_api_12_a_deleted_pod_group_is_told_and_made_anew() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 1, 2).spec(json!({"scheduling": {}}));
+        ctx.create(set).await?;
+        ctx.wait_for_available("demo").await?;
+        let (name, workload) = {
+            let state = ctx.state();
+            let leader = state.pod("demo-0");
+            let workload = leader.annotation(annotation::WORKLOAD_NAME);
+            (
+                pod_group(leader).to_owned(),
+                workload.unwrap_or_default().to_owned(),
+            )
+        };
+        assert!(name.starts_with(&workload), "{name} {workload}");
+        ctx.delete(Kind::PodGroup, &name).await?;
+        ctx.wait_for("the end of the PodGroup is told", |state| {
+            reason(state) == Some(json!("PodGroupCleanupBlocked"))
+                && state.has_event("Warning", "PodGroupCleanupBlocked", &name)
+        })
+        .await?;
+        ctx.restart("demo-0-1", "c").await?;
+        ctx.wait_for("the next incarnation has one", |state| {
+            reason(state) == Some(json!("SchedulingPrerequisitesCreated"))
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for("the old one went with its pods", |state| {
+            !state.has(Kind::PodGroup, &name)
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn gang_nat_55_nat_56_a_set_is_scheduled_by_the_workload_of_its_owner() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "train"}});
+        let uid = ctx.create(owner).await?.uid().to_owned();
+        let owners = json!([{
+            "apiVersion": "v1", "kind": "ConfigMap", "name": "train", "uid": uid, "controller": true,
+        }]);
+        let uses = json!({
+            "ownerReferences": owners, "annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"},
+        });
+        let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
+        ctx.create(set.metadata(uses)).await?;
+        ctx
+            .wait_for("the missing Workload is told", |state| {
+                reason(state) == Some(json!("ParentWorkloadNotReady"))
+            })
+            .await?;
+        assert!(!ctx.state().has(Kind::StatefulSet, "demo"));
+        ctx
+            .create(json!({
+                "apiVersion": "scheduling.k8s.io/v1beta1", "kind": "Workload",
+                "metadata": {"name": "train", "ownerReferences": owners},
+                "spec": {
+                    "controllerRef": {"kind": "ConfigMap", "name": "train"},
+                    "podGroupTemplates": [{"name": "decode", "schedulingPolicy": {"gang": {"minCount": 2}}}],
+                },
+            }))
+            .await?;
+        ctx.wait_for_available("demo").await?;
+        let state = ctx.state();
+        assert_eq!(state.all(Kind::Workload).count(), 1);
+        assert_eq!(named(&state).into_values().collect::<Vec<_>>(), [(2, 2), (2, 2)]);
+        for group in state.all(Kind::PodGroup) {
+            let from = json!({"workloadName": "train", "templateName": "decode"});
+            assert_eq!(*group.at("/spec/workloadRef"), from);
+        }
+        Ok(())
+    })
+    .await
+}

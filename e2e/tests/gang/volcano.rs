@@ -1,0 +1,266 @@
+//! Gang scheduling by Volcano. Its PodGroup is a CRD of these tests, and pods are placed by the scheduler of Kubernetes: what is looked at is what
+//! Volcano would go by.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
+use kube::Api;
+use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, PostParams};
+use lws_api::names::{annotation, label};
+use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_own_cluster, wait_for};
+use serde_json::{Value, json};
+
+const CRD: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/testdata/volcano-podgroup.yaml"
+);
+const ROLE: &str = "lws-manager-role";
+
+fn api(ctx: &TestContext) -> Api<DynamicObject> {
+    let kind = GroupVersionKind::gvk("scheduling.volcano.sh", "v1beta1", "PodGroup");
+    let resource = ApiResource::from_gvk_with_plural(&kind, "podgroups");
+    Api::namespaced_with(ctx.client(), ctx.namespace(), &resource)
+}
+
+/// PodGroups of a set that are there to stay, by name.
+async fn groups(ctx: &TestContext, set: &str) -> Result<BTreeMap<String, Value>> {
+    let list = api(ctx).list(&Default::default()).await?;
+    let mut groups = BTreeMap::new();
+    for group in list {
+        let group = serde_json::to_value(group)?;
+        let metadata = &group["metadata"];
+        let is_of_set = metadata["labels"][label::NAME] == set;
+        if is_of_set && metadata.get("deletionTimestamp").is_none() {
+            let name = metadata["name"].as_str().context("a name")?.to_owned();
+            groups.insert(name, group);
+        }
+    }
+    Ok(groups)
+}
+
+/// The only PodGroup of a set.
+async fn group(ctx: &TestContext, set: &str) -> Result<Value> {
+    let groups = groups(ctx, set).await?;
+    assert_eq!(groups.len(), 1, "{groups:?}");
+    groups.into_values().next().context("a PodGroup")
+}
+
+fn named(pod: &Object) -> &str {
+    let name = pod.annotation(annotation::VOLCANO_GROUP_NAME);
+    name.unwrap_or_default()
+}
+
+fn version(object: &Value) -> u64 {
+    let version = object.pointer("/metadata/resourceVersion");
+    let version = version.and_then(Value::as_str).unwrap_or_default();
+    version.parse().unwrap_or_default()
+}
+
+/// Version with which a StatefulSet was created; a PodGroup keeps the one of its creation.
+fn created(ctx: &TestContext, stateful_set: &str) -> u64 {
+    let state = ctx.state();
+    let mut history = state.history().iter();
+    let first = history
+        .find(|change| change.kind == Kind::StatefulSet && change.object.name() == stateful_set);
+    first.map_or(0, |change| version(change.object.json()))
+}
+
+/// What config/components/volcano adds to the manager's role.
+async fn allow_pod_groups(ctx: &TestContext) -> Result<()> {
+    let roles: Api<ClusterRole> = Api::all(ctx.client());
+    let mut role = roles.get(ROLE).await?;
+    let texts = |list: &[&str]| {
+        list.iter()
+            .map(|text| (*text).to_owned())
+            .collect::<Vec<_>>()
+    };
+    role.rules.get_or_insert_default().push(PolicyRule {
+        api_groups: Some(texts(&["scheduling.volcano.sh"])),
+        resources: Some(texts(&["podgroups"])),
+        verbs: texts(&["create", "delete", "get", "list", "patch", "watch"]),
+        ..PolicyRule::default()
+    });
+    roles.replace(ROLE, &PostParams::default(), &role).await?;
+    Ok(())
+}
+
+fn configured() -> Value {
+    json!({
+        "featureGates": {"WorkloadAwareScheduling": true},
+        "gangSchedulingManagement": {"schedulerProvider": "volcano"},
+    })
+}
+
+/// A set with the annotations of Volcano, whose pods ask for `cpu`.
+fn demo() -> LwsBuilder {
+    let template = |cpu: &str| {
+        json!({"spec": {"containers": [
+            {"name": "c", "image": "nginx:1.27", "resources": {"requests": {"cpu": cpu}}},
+        ]}})
+    };
+    LwsBuilder::new("demo", 1, 3)
+        .metadata(json!({"annotations": {
+            annotation::VOLCANO_QUEUE_NAME: "q1", "volcano.sh/network-topology-mode": "hard", "team": "a",
+        }}))
+        .group(json!({"leaderTemplate": template("1"), "workerTemplate": template("2")}))
+}
+
+#[tokio::test]
+async fn gang_vol_3_vol_14_pod_groups_of_volcano() -> Result<()> {
+    on_own_cluster("volcano", async |ctx| {
+        ctx.env().terminate_manager()?;
+        allow_pod_groups(ctx).await?;
+        ctx.env().start_manager_configured(configured())?;
+        nothing_runs_without_the_crd(ctx).await?;
+        the_pod_group_says_what_volcano_needs(ctx).await?;
+        let old = a_set_with_scheduling_has_them_first(ctx).await?;
+        hash_groups_have_theirs_too(ctx).await?;
+        they_follow_revision_and_recreation(ctx).await?;
+        a_foreign_one_is_told_about(ctx).await?;
+        wait_for("PodGroups that nothing needs are gone", async || {
+            let now = groups(ctx, "typed").await?;
+            Ok(now.len() == 2 && old.keys().all(|name| !now.contains_key(name)))
+        })
+        .await?;
+        ctx.delete(Kind::Lws, "typed").await?;
+        wait_for("PodGroups go with their set", async || {
+            Ok(groups(ctx, "typed").await?.is_empty())
+        })
+        .await
+    })
+    .await
+}
+
+async fn nothing_runs_without_the_crd(ctx: &TestContext) -> Result<()> {
+    ctx.create(demo()).await?;
+    ctx.wait_for("the group is held up", |state| {
+        state.has_event("Warning", "APINotAvailable", "scheduling.volcano.sh")
+    })
+    .await?;
+    assert!(!ctx.state().has(Kind::StatefulSet, "demo-0"));
+    ctx.kubectl(&["apply", "-f", CRD]).await?;
+    ctx.wait_for_available("demo").await
+}
+
+async fn the_pod_group_says_what_volcano_needs(ctx: &TestContext) -> Result<()> {
+    let group = group(ctx, "demo").await?;
+    let state = ctx.state();
+    let leader = state.pod("demo-0");
+    let revision = leader.label(label::REVISION).unwrap_or_default();
+    assert_eq!(
+        group["metadata"]["name"],
+        json!(format!("demo-0-{revision}"))
+    );
+    assert_eq!(
+        group["metadata"]["annotations"],
+        json!({"volcano.sh/network-topology-mode": "hard"})
+    );
+    assert_eq!(
+        group["spec"],
+        json!({"minMember": 3, "minResources": {"cpu": "5"}, "queue": "q1"})
+    );
+    let owner = &group["metadata"]["ownerReferences"][0];
+    assert_eq!(
+        (&owner["kind"], &owner["uid"]),
+        (&json!("Pod"), &json!(leader.uid()))
+    );
+    assert!(
+        state
+            .pods_of("demo")
+            .all(|pod| group["metadata"]["name"] == named(pod))
+    );
+    drop(state);
+    assert!(version(&group) < created(ctx, "demo-0"));
+    Ok(())
+}
+
+/// Returns the PodGroups of a revision that is being replaced.
+async fn a_set_with_scheduling_has_them_first(
+    ctx: &TestContext,
+) -> Result<BTreeMap<String, Value>> {
+    let roles = json!({"scheduling": {"replica": {"leader": {}}}});
+    let denial = ctx.expect_create_denied(LwsBuilder::new("typed", 2, 2).spec(roles));
+    denial
+        .await?
+        .assert_mentions("spec.scheduling", "replica level");
+    let set = LwsBuilder::new("typed", 2, 2).spec(json!({"scheduling": {}}));
+    ctx.create(set).await?;
+    ctx.wait_for_available("typed").await?;
+    let old = groups(ctx, "typed").await?;
+    assert_eq!(old.len(), 2);
+    for group in old.values() {
+        let owner = &group["metadata"]["ownerReferences"][0];
+        assert_eq!(owner["kind"], "LeaderWorkerSet");
+        assert_eq!(group["spec"]["minMember"], 2);
+        assert!(version(group) < created(ctx, "typed"));
+    }
+    assert!(ctx.state().lws("typed").is("WorkloadSchedulingCreated"));
+    ctx.update_image("typed", "nginx:1.28").await?;
+    ctx.wait_for_available("typed").await?;
+    Ok(old)
+}
+
+async fn hash_groups_have_theirs_too(ctx: &TestContext) -> Result<()> {
+    let both = json!({"groupIdentity": "Hash", "scheduling": {}});
+    ctx.create(LwsBuilder::new("hash", 1, 2).spec(both)).await?;
+    ctx.wait_for_available("hash").await?;
+    let group = group(ctx, "hash").await?;
+    let state = ctx.state();
+    assert!(
+        state
+            .pods_of("hash")
+            .all(|pod| group["metadata"]["name"] == named(pod))
+    );
+    assert_eq!(group["metadata"]["ownerReferences"][0]["kind"], "Pod");
+    assert_eq!(group["spec"]["minMember"], 2);
+    Ok(())
+}
+
+async fn they_follow_revision_and_recreation(ctx: &TestContext) -> Result<()> {
+    let first = group(ctx, "demo").await?;
+    ctx.update_image("demo", "nginx:1.28").await?;
+    wait_for("the new revision has a PodGroup of its own", async || {
+        let groups = groups(ctx, "demo").await?;
+        let mut names = groups.keys();
+        Ok(groups.len() == 1 && names.all(|name| first["metadata"]["name"] != **name))
+    })
+    .await?;
+    ctx.wait_for_available("demo").await?;
+    let second = group(ctx, "demo").await?;
+    ctx.restart("demo-0-1", "c").await?;
+    wait_for("the same revision has a new PodGroup", async || {
+        let groups = groups(ctx, "demo").await?;
+        Ok(groups.values().any(|third| {
+            third["metadata"]["name"] == second["metadata"]["name"]
+                && third["metadata"]["uid"] != second["metadata"]["uid"]
+        }))
+    })
+    .await?;
+    ctx.wait_for_available("demo").await
+}
+
+async fn a_foreign_one_is_told_about(ctx: &TestContext) -> Result<()> {
+    let own = group(ctx, "demo").await?;
+    let own = own["metadata"]["name"].as_str().context("a name")?;
+    let name = own.replacen("demo-0-", "demo-1-", 1);
+    ctx.create(json!({
+        "apiVersion": "scheduling.volcano.sh/v1beta1", "kind": "PodGroup",
+        "metadata": {"name": name, "labels": {label::NAME: "demo", label::GROUP_INDEX: "1"}},
+        "spec": {"minMember": 1},
+    }))
+    .await?;
+    ctx.scale("demo", 2).await?;
+    ctx.wait_for("somebody else's PodGroup is told about", |state| {
+        state.has_event("Warning", "UnexpectedPodGroupOwner", &name)
+    })
+    .await?;
+    assert!(!ctx.state().has(Kind::StatefulSet, "demo-1"));
+    api(ctx).delete(&name, &DeleteParams::default()).await?;
+    ctx.wait_for_available("demo").await?;
+    ctx.scale("demo", 1).await?;
+    wait_for("it goes with its leader", async || {
+        Ok(groups(ctx, "demo").await?.len() == 1)
+    })
+    .await
+}

@@ -1,0 +1,195 @@
+//! Deleting sets and what belongs to them.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use lws_e2e::{Kind, LwsBuilder, TestContext, Verb, on_shared_cluster};
+
+async fn start(ctx: &TestContext, replicas: i64) -> Result<()> {
+    ctx.create(LwsBuilder::new("demo", replicas, 2)).await?;
+    ctx.wait_for_available("demo").await
+}
+
+#[tokio::test]
+async fn background_delete_leaves_nothing() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, 2).await?;
+        ctx.delete(Kind::Lws, "demo").await?;
+        ctx.wait_for_deletion("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn foreground_delete_leaves_nothing() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, 2).await?;
+        ctx.delete_foreground(Kind::Lws, "demo").await?;
+        ctx.wait_for_deletion("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c23_nothing_is_born_while_the_set_is_deleted() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 3, 2).manual()).await?;
+        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 6)
+            .await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.wait_for("group 2 is new", |state| {
+            let worker = state.find(Kind::Pod, "demo-2-1");
+            worker.is_some_and(|pod| pod.container("c")["image"] == "nginx:1.28")
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        let pods = [
+            "demo-0", "demo-0-1", "demo-1", "demo-1-1", "demo-2", "demo-2-1",
+        ];
+        ctx.hold(&pods).await?;
+        let mark = ctx.mark();
+        ctx.delete_foreground(Kind::Lws, "demo").await?;
+        ctx.sleep(Duration::from_secs(10)).await;
+        {
+            let state = ctx.state();
+            for change in &state.history()[mark..] {
+                let name = change.object.name();
+                // The StatefulSet controller keeps revisions of its own for sets that are being deleted.
+                let is_theirs = change.kind == Kind::Revision
+                    && change
+                        .object
+                        .controller()
+                        .is_some_and(|owner| owner["kind"] == "StatefulSet");
+                let is_new = change.verb == Verb::Added && change.kind != Kind::Event && !is_theirs;
+                assert!(!is_new, "{:?} {name} is born", change.kind);
+                let earlier = state.history()[..mark]
+                    .iter()
+                    .rev()
+                    .find(|earlier| earlier.object.uid() == change.object.uid());
+                if let Some(earlier) = earlier {
+                    let (then, now) = (&earlier.object["spec"], &change.object["spec"]);
+                    assert_eq!(then, now, "{:?} {name} is changed", change.kind);
+                }
+            }
+            assert_eq!(state.names(Kind::Pod), pods);
+        }
+        ctx.release(&pods).await?;
+        ctx.wait_for_deletion("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c23_deleted_leader_statefulset_comes_back_with_its_revision() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, 2).await?;
+        ctx.wait_for_steady_state().await?;
+        let (uid, revision) = {
+            let state = ctx.state();
+            let revisions = state.revisions_of("demo");
+            (
+                state.stateful_set("demo").uid().to_owned(),
+                revisions[0].name().to_owned(),
+            )
+        };
+        ctx.delete_foreground(Kind::StatefulSet, "demo").await?;
+        ctx.wait_for("the leader set is new", |state| {
+            state
+                .find(Kind::StatefulSet, "demo")
+                .is_some_and(|set| set.uid() != uid)
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        assert_eq!(state.observed_uids(Kind::StatefulSet, "demo").len(), 2);
+        let revisions = state.revisions_of("demo");
+        assert_eq!(revisions.len(), 1);
+        assert_eq!(revisions[0].name(), revision);
+        assert_eq!(state.pods_of("demo").count(), 4);
+        let warnings: Vec<_> = state
+            .all(Kind::Event)
+            .filter(|event| {
+                event["type"] == "Warning" && event["regarding"]["kind"] == "LeaderWorkerSet"
+            })
+            .collect();
+        assert!(warnings.is_empty(), "{warnings:?}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c23_scaled_down_group_is_gone() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, 2).await?;
+        let before = ctx.state().uids("demo", 0);
+        ctx.scale("demo", 1).await?;
+        ctx.wait_for("group 1 is gone", |state| {
+            ["demo-1", "demo-1-1"]
+                .iter()
+                .all(|pod| !state.has(Kind::Pod, pod))
+                && !state.has(Kind::StatefulSet, "demo-1")
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(ctx.state().uids("demo", 0), before);
+        assert!(ctx.state().has(Kind::Service, "demo"));
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c23_set_of_the_same_name_takes_nothing_over() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, 2).await?;
+        let old: Vec<String> = {
+            let state = ctx.state();
+            let kinds = [Kind::StatefulSet, Kind::Pod, Kind::Service, Kind::Revision];
+            let objects = kinds.into_iter().flat_map(|kind| state.all(kind));
+            objects.map(|object| object.uid().to_owned()).collect()
+        };
+        let pods = ["demo-0", "demo-0-1", "demo-1", "demo-1-1"];
+        ctx.hold(&pods).await?;
+        ctx.delete(Kind::Lws, "demo").await?;
+        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
+        ctx.sleep(Duration::from_secs(3)).await;
+        for pod in pods {
+            if ctx
+                .state()
+                .find(Kind::Pod, pod)
+                .is_some_and(|pod| old.contains(&pod.uid().to_owned()))
+            {
+                ctx.release(&[pod]).await?;
+            }
+        }
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for("nothing old is left", |state| {
+            [Kind::StatefulSet, Kind::Pod, Kind::Service, Kind::Revision]
+                .into_iter()
+                .flat_map(|kind| state.all(kind))
+                .all(|object| !old.contains(&object.uid().to_owned()))
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        let set = state.lws("demo");
+        assert!(state.stateful_set("demo").is_controlled_by(set));
+        assert!(state.get(Kind::Service, "demo").is_controlled_by(set));
+        assert_eq!(state.revisions_of("demo").len(), 1);
+        assert_eq!(
+            state
+                .all(Kind::Revision)
+                .filter(|revision| revision.is_controlled_by(set))
+                .count(),
+            1
+        );
+        assert_eq!(state.pods_of("demo").count(), 4);
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,54 @@
+//! `kubectl drain` with the PodDisruptionBudget that the documentation recommends.
+
+use anyhow::{Context, Result};
+use lws_e2e::{LwsBuilder, RESERVED, on_shared_cluster};
+use serde_json::{Value, json};
+
+const RECIPES: &str = include_str!("../../../docs/recipes.md");
+const GROUPS: i64 = 4;
+
+fn documented_budget() -> Result<Value> {
+    let mut blocks = RECIPES
+        .split("```")
+        .filter_map(|block| block.strip_prefix("yaml"));
+    let budget = blocks.find(|block| block.contains("kind: PodDisruptionBudget"));
+    Ok(serde_saphyr::from_str(
+        budget.context("no PodDisruptionBudget in the recipes")?,
+    )?)
+}
+
+#[tokio::test]
+async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let [drained, spare] =
+            ["drained", "spare"].map(|name| format!("{name}-{}", ctx.namespace()));
+        let pool = json!({"type": "kwok", "pool": ctx.namespace()});
+        let tolerations = json!([{"key": RESERVED, "operator": "Exists"}]);
+        let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+        let set = LwsBuilder::new("llm", GROUPS, 2)
+            .group(json!({"leaderTemplate": leader}))
+            .pod(json!({"spec": {"nodeSelector": pool, "tolerations": tolerations}}));
+        ctx.add_node(&drained, pool.clone()).await?;
+        ctx.create(set).await?;
+        ctx.create(documented_budget()?).await?;
+        ctx.wait_for_available("llm").await?;
+        ctx.add_node(&spare, pool).await?;
+        ctx.wait_for_steady_state().await?;
+
+        let mark = ctx.mark();
+        // Pods of other tests may tolerate this node.
+        let ours = "--pod-selector=leaderworkerset.sigs.k8s.io/name=llm";
+        ctx.kubectl(&["drain", &drained, ours, "--timeout=90s"])
+            .await?;
+        ctx.wait_for("all workers run on the spare node", |state| {
+            let moved = state
+                .pods_of("llm")
+                .filter(|pod| pod.str_at("/spec/nodeName") == spare);
+            moved.filter(|pod| pod.is_ready()).count() == 4
+        })
+        .await?;
+        assert_eq!(ctx.state().min_ready_groups("llm", mark), 3);
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,138 @@
+//! Children that were deleted or changed by others.
+
+use anyhow::Result;
+use lws_api::names::label;
+use lws_e2e::{Kind, LwsBuilder, TestContext, on_shared_cluster};
+use serde_json::json;
+
+async fn start(ctx: &TestContext) -> Result<()> {
+    let set = LwsBuilder::new("demo", 1, 2);
+    ctx.create(set.group(json!({"restartPolicy": "None"})))
+        .await?;
+    ctx.wait_for_available("demo").await?;
+    ctx.wait_for_steady_state().await
+}
+
+#[tokio::test]
+async fn c26_deleted_service_comes_back() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx).await?;
+        let uid = ctx.state().get(Kind::Service, "demo").uid().to_owned();
+        ctx.delete(Kind::Service, "demo").await?;
+        ctx.wait_for("the Service is new", |state| {
+            state
+                .find(Kind::Service, "demo")
+                .is_some_and(|service| service.uid() != uid)
+        })
+        .await?;
+        let state = ctx.state();
+        let service = state.get(Kind::Service, "demo");
+        assert_eq!(service.at("/spec/clusterIP"), "None");
+        assert_eq!(service.at("/spec/publishNotReadyAddresses"), true);
+        assert_eq!(service.at("/spec/selector"), &json!({label::NAME: "demo"}));
+        assert_eq!(service.label(label::NAME), Some("demo"));
+        assert!(service.is_controlled_by(state.lws("demo")));
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c26_deleted_worker_set_comes_back_alone() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx).await?;
+        let before = ctx.state().uids("demo", 0);
+        let uid = ctx.state().stateful_set("demo-0").uid().to_owned();
+        ctx.delete(Kind::StatefulSet, "demo-0").await?;
+        ctx.wait_for("set and worker are new", |state| {
+            let set = state.find(Kind::StatefulSet, "demo-0");
+            let worker = state.find(Kind::Pod, "demo-0-1");
+            set.is_some_and(|set| set.uid() != uid)
+                && worker.is_some_and(|worker| worker.uid() != before["demo-0-1"])
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(ctx.state().pod("demo-0").uid(), before["demo-0"]);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c26_replicas_set_by_hand_are_set_back() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx).await?;
+        let before = ctx.state().uids("demo", 0);
+        ctx.patch(Kind::StatefulSet, "demo", json!({"spec": {"replicas": 5}}))
+            .await?;
+        ctx.wait_for("one group is left", |state| {
+            state.stateful_set("demo").at("/spec/replicas") == 1
+                && state.pods_of("demo").count() == 2
+                && state.names(Kind::StatefulSet) == ["demo", "demo-0"]
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(ctx.state().uids("demo", 0), before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c26_orphaned_leader_set_is_adopted() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx).await?;
+        let before = ctx.state().uids("demo", 0);
+        let uid = ctx.state().stateful_set("demo").uid().to_owned();
+        ctx.patch(
+            Kind::StatefulSet,
+            "demo",
+            json!({"metadata": {"ownerReferences": null}}),
+        )
+        .await?;
+        ctx.wait_for("the leader set has its owner again", |state| {
+            let owner = state.lws("demo");
+            state.stateful_set("demo").is_controlled_by(owner)
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        let leaders = state.stateful_set("demo");
+        assert_eq!(leaders.uid(), uid);
+        let owner = leaders
+            .controller()
+            .map(|owner| &owner["blockOwnerDeletion"]);
+        assert_eq!(owner, Some(&json!(true)));
+        assert_eq!(state.uids("demo", 0), before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c26_service_is_repaired_and_keeps_other_edits() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx).await?;
+        let edit = json!({
+            "metadata": {"labels": {"mine": "x"}},
+            "spec": {
+                "publishNotReadyAddresses": false,
+                "selector": {"other": "y"},
+                "sessionAffinity": "ClientIP",
+            },
+        });
+        ctx.patch(Kind::Service, "demo", edit).await?;
+        ctx.wait_for("the Service is repaired", |state| {
+            let service = state.get(Kind::Service, "demo");
+            service.at("/spec/publishNotReadyAddresses") == true
+                && service.at("/spec/selector") == &json!({label::NAME: "demo"})
+        })
+        .await?;
+        let state = ctx.state();
+        let service = state.get(Kind::Service, "demo");
+        assert_eq!(service.label("mine"), Some("x"));
+        assert_eq!(service.at("/spec/sessionAffinity"), "ClientIP");
+        Ok(())
+    })
+    .await
+}

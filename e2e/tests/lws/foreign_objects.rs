@@ -1,0 +1,320 @@
+//! Objects that are not ours under names that we need, and objects that do not concern us.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use lws_api::names::{annotation, label};
+use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
+use serde_json::{Value, json};
+
+/// A StatefulSet with nothing of ours.
+fn stateful_set(name: &str) -> Value {
+    json!({
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "metadata": {"name": name},
+        "spec": {
+            "replicas": 0,
+            "serviceName": "other",
+            "updateStrategy": {"type": "OnDelete"},
+            "selector": {"matchLabels": {"app": name}},
+            "template": {
+                "metadata": {"labels": {"app": name}},
+                "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
+            },
+        },
+    })
+}
+
+/// All that must stay of a foreign object.
+fn essence(object: &Object) -> Value {
+    json!([
+        object.uid(),
+        object["spec"],
+        object.at("/metadata/labels"),
+        object.at("/metadata/ownerReferences"),
+        object.at("/metadata/annotations"),
+    ])
+}
+
+/// A foreign object that must survive everything.
+async fn foreign(ctx: &TestContext, kind: Kind, object: Value) -> Result<(String, Value)> {
+    let created = ctx.create(object).await?;
+    let name = created.name().to_owned();
+    ctx.wait_for_steady_state().await?;
+    let essence = essence(ctx.state().get(kind, &name));
+    Ok((name, essence))
+}
+
+#[tokio::test]
+async fn c06_foreign_service_stays_and_pods_run() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let service = json!({
+            "apiVersion": "v1",
+            "kind": "Service",
+            "metadata": {"name": "demo"},
+            "spec": {"selector": {"app": "x"}, "ports": [{"port": 80}]},
+        });
+        let (name, before) = foreign(ctx, Kind::Service, service).await?;
+        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for(
+            "the pods run and the Service is complained about",
+            |state| {
+                state.pods_of("demo").filter(|pod| pod.is_ready()).count() == 2
+                    && state.has_event("Warning", "FailedCreate", "service")
+            },
+        )
+        .await?;
+        ctx.delete(Kind::Lws, "demo").await?;
+        ctx.wait_for("the rest is gone", |state| {
+            state.names(Kind::Pod).is_empty() && state.names(Kind::StatefulSet).is_empty()
+        })
+        .await?;
+        assert_eq!(essence(ctx.state().get(Kind::Service, &name)), before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c06_foreign_leader_set_is_waited_for() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let (name, before) = foreign(ctx, Kind::StatefulSet, stateful_set("demo")).await?;
+        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for("it is complained about", |state| {
+            ["FailedCreate", "FailedUpdate"].iter().any(|reason| {
+                state.has_event(
+                    "Warning",
+                    reason,
+                    "is not controlled by LeaderWorkerSet demo",
+                )
+            })
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        {
+            let state = ctx.state();
+            assert_eq!(essence(state.stateful_set(&name)), before);
+            assert_eq!(state.names(Kind::Pod), Vec::<&str>::new());
+            assert!(!state.lws("demo").is("Available"));
+        }
+        ctx.delete(Kind::StatefulSet, "demo").await?;
+        ctx.wait_for_available("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c06_foreign_worker_set_is_waited_for() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let (name, before) = foreign(ctx, Kind::StatefulSet, stateful_set("demo-0")).await?;
+        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for("it is complained about", |state| {
+            state.has_event("Warning", "FailedCreate", "is not controlled by Pod demo-0")
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        {
+            let state = ctx.state();
+            assert_eq!(essence(state.stateful_set(&name)), before);
+            assert_eq!(state.names(Kind::Pod), ["demo-0"]);
+            let set = state.lws("demo");
+            assert!(!set.is("Available"));
+            assert_eq!(set.int_at("/status/readyReplicas"), 0);
+        }
+        ctx.delete(Kind::StatefulSet, "demo-0").await?;
+        ctx.wait_for_available("demo").await
+    })
+    .await
+}
+
+/// ORD-133: group 0 of `a` and the set `a-0` need the same names.
+#[tokio::test]
+async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("a", 1, 2)).await?;
+        ctx.wait_for_available("a").await?;
+        ctx.wait_for_steady_state().await?;
+        let objects = |ctx: &TestContext| -> Vec<Value> {
+            let state = ctx.state();
+            let names = [
+                (Kind::StatefulSet, "a"),
+                (Kind::StatefulSet, "a-0"),
+                (Kind::Pod, "a-0"),
+                (Kind::Pod, "a-0-1"),
+                (Kind::Service, "a"),
+            ];
+            names
+                .iter()
+                .map(|(kind, name)| essence(state.get(*kind, name)))
+                .collect()
+        };
+        let before = objects(ctx);
+        ctx.create(LwsBuilder::new("a-0", 2, 2)).await?;
+        ctx.wait_for("the second set complains", |state| {
+            state.has_event(
+                "Warning",
+                "FailedCreate",
+                "is not controlled by LeaderWorkerSet a-0",
+            )
+        })
+        .await?;
+        ctx.sleep(Duration::from_secs(5)).await;
+        assert_eq!(objects(ctx), before);
+        assert!(ctx.state().is_available("a"));
+        assert!(!ctx.state().lws("a-0").is("Available"));
+
+        // The first set's failures stay its own: its group is recreated and keeps its names.
+        let group = ctx.state().uids("a", 0);
+        ctx.restart("a-0-1", "c").await?;
+        ctx.wait_for("the group is made anew", |state| {
+            state.is_replaced("a", 0, &group)
+        })
+        .await?;
+        ctx.wait_for_available("a").await?;
+
+        ctx.delete(Kind::Lws, "a").await?;
+        ctx.wait_for_available("a-0").await?;
+        let state = ctx.state();
+        let pods = ["a-0-0", "a-0-0-1", "a-0-1", "a-0-1-1"];
+        assert_eq!(state.names(Kind::Pod), pods);
+        assert!(state.stateful_set("a-0").is_controlled_by(state.lws("a-0")));
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn colliding_sets_born_together_converge_to_one_owner_each() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("a-0", 1, 2)).await?;
+        ctx.create(LwsBuilder::new("a", 1, 2)).await?;
+        ctx.wait_for_available("a-0").await?;
+        ctx.wait_for("the other one waits for the name", |state| {
+            state.has_event("Warning", "FailedCreate", "statefulset")
+        })
+        .await?;
+        let uid = ctx.state().stateful_set("a-0").uid().to_owned();
+        ctx.sleep(Duration::from_secs(5)).await;
+        {
+            let state = ctx.state();
+            assert_eq!(state.stateful_set("a-0").uid(), uid);
+            assert!(state.stateful_set("a-0").is_controlled_by(state.lws("a-0")));
+            assert_eq!(
+                state.observed_uids(Kind::StatefulSet, "a-0").len(),
+                1,
+                "nobody fights"
+            );
+        }
+        ctx.delete(Kind::Lws, "a-0").await?;
+        ctx.wait_for_available("a").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn leader_template_with_a_leader_name_is_denied() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let template = json!({
+            "metadata": {"annotations": {annotation::LEADER_NAME: "demo-0"}},
+            "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
+        });
+        let set = LwsBuilder::new("demo", 1, 2).group(json!({"leaderTemplate": template}));
+        ctx.expect_create_denied(set)
+            .await?
+            .assert_mentions(annotation::LEADER_NAME, "Forbidden");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c35_pods_that_only_look_like_leaders_get_no_chain() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        let mut impostor = stateful_set("other");
+        impostor["spec"]["replicas"] = 1.into();
+        let template = &mut impostor["spec"]["template"]["metadata"];
+        template["labels"][label::NAME] = "demo".into();
+        template["labels"][label::WORKER_INDEX] = "0".into();
+        template["annotations"] = json!({annotation::SIZE: "2"});
+        ctx.create(impostor).await?;
+        ctx.wait_for("the impostor runs", |state| state.has(Kind::Pod, "other-0"))
+            .await?;
+        ctx.sleep(Duration::from_secs(10)).await;
+        let state = ctx.state();
+        let names = state.names(Kind::StatefulSet);
+        assert!(
+            names.iter().all(|name| !name.ends_with("-0-0")),
+            "{names:?}"
+        );
+        assert_eq!(
+            state
+                .uids("demo", 0)
+                .keys()
+                .filter(|pod| pod.starts_with("demo"))
+                .count(),
+            2
+        );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c36_objects_of_others_are_no_concern() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let log = ctx.env().audit_log();
+        let position = log.position()?;
+        for index in 0..20 {
+            ctx.create(stateful_set(&format!("set-{index}"))).await?;
+            let mut deployment = stateful_set(&format!("deployment-{index}"));
+            deployment["kind"] = "Deployment".into();
+            deployment["spec"] = json!({
+                "replicas": 0,
+                "selector": deployment["spec"]["selector"],
+                "template": deployment["spec"]["template"],
+            });
+            ctx.create(deployment).await?;
+        }
+        let ghost = json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": "ghost-0",
+                "labels": {label::NAME: "ghost", label::WORKER_INDEX: "0"},
+                "annotations": {annotation::SIZE: "1"},
+            },
+            "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
+        });
+        ctx.create(ghost).await?;
+        for round in 0..10 {
+            for index in 0..20 {
+                let note = json!({"round": round.to_string()});
+                ctx.annotate(Kind::StatefulSet, &format!("set-{index}"), note)
+                    .await?;
+            }
+        }
+        ctx.wait_for_steady_state().await?;
+        let requests = log.since(position)?;
+        let ours: Vec<_> = requests
+            .iter()
+            .filter(|request| request.is_from_manager() && request.namespace == ctx.namespace())
+            .collect();
+        assert!(ours.is_empty(), "{ours:?}");
+        let log = ctx.manager_log();
+        let loud: Vec<_> = log
+            .iter()
+            .filter(|line| line.contains("WARN") || line.contains("ERROR"))
+            .collect();
+        assert!(loud.is_empty(), "{loud:?}");
+        let state = ctx.state();
+        let events = state
+            .all(Kind::Event)
+            .filter(|event| event["reportingController"] == "leaderworkerset");
+        assert_eq!(events.count(), 0);
+        Ok(())
+    })
+    .await
+}

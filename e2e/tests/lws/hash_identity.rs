@@ -1,0 +1,263 @@
+//! Groups with Hash identity: leaders made by a Deployment, told apart by keys.
+//!
+//! The nodes do not set readiness gates: a leader is Ready only if the manager says that its group is.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context, Result};
+use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
+use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, TestContext, Verb, on_shared_cluster};
+use serde_json::json;
+
+fn hash(replicas: i64, size: i64) -> LwsBuilder {
+    LwsBuilder::new("demo", replicas, size).spec(json!({"groupIdentity": "Hash"}))
+}
+
+/// Leaders that are not on their way out, by name, with their UIDs.
+fn leaders(state: &NamespaceState) -> BTreeMap<String, String> {
+    state
+        .pods_of("demo")
+        .filter(|pod| pod.is_leader() && !pod.is_terminating())
+        .map(|pod| (pod.name().to_owned(), pod.uid().to_owned()))
+        .collect()
+}
+
+fn workers_of<'a>(
+    state: &'a NamespaceState,
+    leader: &'a Object,
+) -> impl Iterator<Item = &'a Object> {
+    state.pods_of("demo").filter(|pod| {
+        !pod.is_leader() && pod.label(label::GROUP_KEY) == leader.label(label::GROUP_KEY)
+    })
+}
+
+fn is_gated(pod: &Object) -> bool {
+    let gates = pod.at("/spec/schedulingGates").as_array();
+    gates.is_some_and(|gates| gates.iter().any(|gate| gate["name"] == REPLACEMENT_GATE))
+}
+
+/// A worker of the first group, and its leader.
+fn a_worker(ctx: &TestContext) -> Result<(String, String)> {
+    let state = ctx.state();
+    let worker = state
+        .pods_of("demo")
+        .find(|pod| !pod.is_leader())
+        .context("a worker")?;
+    let leader = worker
+        .annotation(annotation::LEADER_NAME)
+        .context("its leader")?;
+    Ok((worker.name().to_owned(), leader.to_owned()))
+}
+
+#[tokio::test]
+async fn lws_api_15_lws_api_30_hash_12_hash_27_a_set_gets_a_deployment_and_worker_sets_named_after_keys()
+-> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(hash(2, 3)).await?;
+        ctx.wait_for_available("demo").await?;
+        let state = ctx.state();
+        let deployment = state.get(Kind::Deployment, "demo");
+        assert!(deployment.is_controlled_by(state.lws("demo")));
+        assert_eq!(
+            deployment.at("/spec/selector/matchLabels"),
+            &json!({label::NAME: "demo", label::WORKER_INDEX: "0"})
+        );
+        assert!(
+            !state.has(Kind::StatefulSet, "demo"),
+            "no leader StatefulSet"
+        );
+        let names = leaders(&state);
+        assert_eq!(names.len(), 2);
+        for name in names.keys() {
+            let leader = state.pod(name);
+            let key = leader.label(label::GROUP_KEY).expect("a key");
+            assert_eq!(leader.label(label::GROUP_INDEX), Some(key));
+            let host = format!("demo-{}", &key[..8]);
+            assert_eq!(leader.str_at("/spec/hostname"), host);
+            assert!(!is_gated(leader));
+            assert_eq!(leader.annotation(annotation::POD_DELETION_COST), None);
+            assert_eq!(leader.condition(GROUP_READY), Some("True"));
+            assert!(state.stateful_set(&host).is_controlled_by(leader));
+            let workers: Vec<_> = workers_of(&state, leader).map(Object::name).collect();
+            assert_eq!(workers, [format!("{host}-1"), format!("{host}-2")]);
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c34_scale_down_removes_the_broken_group_and_keeps_the_healthy_ones() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(hash(3, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        let (worker, broken) = a_worker(ctx)?;
+        let mut kept = leaders(&ctx.state());
+        kept.remove(&broken);
+        ctx.make_unready(&worker).await?;
+        ctx.wait_for("the leader of the broken group is not ready", |state| {
+            !state.pod(&broken).is_ready()
+        })
+        .await?;
+        ctx.scale("demo", 2).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for("the broken group is gone", |state| {
+            state.pods_of("demo").count() == 4 && state.all(Kind::StatefulSet).count() == 2
+        })
+        .await?;
+        assert_eq!(leaders(&ctx.state()), kept);
+        Ok(())
+    })
+    .await
+}
+
+/// The fewest leaders that were Ready at any time since a mark.
+fn fewest_ready_leaders(state: &NamespaceState, since: usize) -> usize {
+    let mut ready: BTreeSet<&str> = BTreeSet::new();
+    let mut fewest = usize::MAX;
+    for (index, change) in state.history().iter().enumerate() {
+        let pod = &change.object;
+        if change.kind == Kind::Pod && pod.is_leader() {
+            if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
+                ready.insert(pod.name());
+            } else {
+                ready.remove(pod.name());
+            }
+        }
+        if index >= since {
+            fewest = fewest.min(ready.len());
+        }
+    }
+    fewest
+}
+
+#[tokio::test]
+async fn hash_52_hash_57_a_rollout_without_unavailable_groups_never_drops_below_20() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(hash(20, 2).budget(json!(1), json!(0))).await?;
+        ctx.wait_for_available("demo").await?;
+        let before = leaders(&ctx.state());
+        let mark = ctx.mark();
+        ctx.update_image("demo", "nginx:1.28").await?;
+        // Twenty groups, one after the other.
+        let limit = std::time::Duration::from_secs(600);
+        let is_over = |state: &NamespaceState| state.is_available("demo");
+        ctx.wait_for_within(limit, "the rollout is over", is_over)
+            .await?;
+        let state = ctx.state();
+        assert_eq!(fewest_ready_leaders(&state, mark), 20);
+        let after = leaders(&state);
+        assert!(
+            after.keys().all(|name| !before.contains_key(name)),
+            "all are new"
+        );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn changed_placement_rolls_by_surge() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // One group, so that the old and the new one find racks of their own on three nodes.
+        ctx.create(hash(1, 2).budget(json!(1), json!(0))).await?;
+        ctx.wait_for_available("demo").await?;
+        for topology in [json!("rack"), json!(null)] {
+            let before = leaders(&ctx.state());
+            let annotations = json!({annotation::EXCLUSIVE_TOPOLOGY: topology});
+            ctx.annotate(Kind::Lws, "demo", annotations).await?;
+            ctx.wait_for("all leaders are new", |state| {
+                let now = leaders(state);
+                now.len() == 1 && now.keys().all(|name| !before.contains_key(name))
+            })
+            .await?;
+            ctx.wait_for_available("demo").await?;
+        }
+        ctx.wait_for("old revisions are deleted", |state| {
+            state.revisions_of("demo").len() == 1
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn hash_59_a_failed_worker_replaces_its_group_and_no_other() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(hash(2, 3)).await?;
+        ctx.wait_for_available("demo").await?;
+        let (worker, failed) = a_worker(ctx)?;
+        let mut others = leaders(&ctx.state());
+        others.remove(&failed);
+        ctx.restart(&worker, "c").await?;
+        ctx.wait_for("the group is replaced", |state| {
+            !state.has(Kind::Pod, &failed) && state.pods_of("demo").count() == 6
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        let now = leaders(&ctx.state());
+        assert!(others.iter().all(|(name, uid)| now.get(name) == Some(uid)));
+        ctx.wait_for("the cause is told", |state| {
+            state.has_event("Normal", "RecreateGroup", &worker)
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn lws_api_16_hash_42_a_replacement_waits_for_the_last_pod_of_the_old_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(hash(2, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        let (worker, failed) = a_worker(ctx)?;
+        ctx.hold(&[&worker]).await?;
+        ctx.delete(Kind::Pod, &failed).await?;
+        ctx.wait_for("the replacement is told to wait", |state| {
+            // The event can arrive before the status shows the lost group.
+            !state.is_available("demo")
+                && state.has_event("Normal", "GroupReplacementDeferred", "waits for 1")
+        })
+        .await?;
+        let gated = |state: &NamespaceState| {
+            state
+                .pods_of("demo")
+                .filter(|pod| pod.is_leader() && is_gated(pod))
+                .count()
+        };
+        assert_eq!(gated(&ctx.state()), 1);
+        ctx.release(&[&worker]).await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(gated(&ctx.state()), 0);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn hash_63_an_exhausted_group_is_retained_and_recovered() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(hash(2, 2).group(json!({"maxGroupRestarts": 0})))
+            .await?;
+        ctx.wait_for_available("demo").await?;
+        let (worker, failed) = a_worker(ctx)?;
+        ctx.restart(&worker, "c").await?;
+        ctx.wait_for("the set is degraded and the replacement held", |state| {
+            state.lws("demo").is("Degraded")
+                && state.has(Kind::Pod, &failed)
+                && state
+                    .pods_of("demo")
+                    .any(|pod| pod.is_leader() && is_gated(pod))
+        })
+        .await?;
+        ctx.annotate(Kind::Pod, &failed, json!({annotation::RECOVER: "true"}))
+            .await?;
+        // The set may say Available all along: its other group is enough of a budget of one.
+        ctx.wait_for("the failed leader is gone and the set is whole", |state| {
+            !state.has(Kind::Pod, &failed) && !state.lws("demo").is("Degraded")
+        })
+        .await?;
+        ctx.wait_for_available("demo").await
+    })
+    .await
+}

@@ -1,0 +1,66 @@
+//! Rollouts of many groups.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use lws_api::names::annotation;
+use lws_e2e::{Kind, LwsBuilder, TestContext, Verb, on_own_cluster};
+
+/// Hundreds of pods take a while on a small machine.
+const LIMIT: Duration = Duration::from_secs(300);
+
+async fn wait_for_available(ctx: &TestContext) -> Result<()> {
+    ctx.wait_for_within(LIMIT, "demo is available", |state| {
+        state.is_available("demo")
+    })
+    .await
+}
+
+/// Whether this is the name of a leader of `demo`.
+fn is_leader(pod: &str) -> bool {
+    pod.strip_prefix("demo-")
+        .is_some_and(|index| index.chars().all(|letter| letter.is_ascii_digit()))
+}
+
+/// Every leader is deleted once, and never more groups are down than the budget allows.
+#[tokio::test]
+#[ignore = "suite scale: 200 groups"]
+async fn rollout_of_200_groups_keeps_its_budget() -> Result<()> {
+    on_own_cluster("large", async |ctx| {
+        let set = LwsBuilder::new("demo", 200, 4).budget(0.into(), "10%".into());
+        ctx.create(set).await?;
+        wait_for_available(ctx).await?;
+        let (log, mark) = (ctx.env().audit_log(), ctx.mark());
+        let position = log.position()?;
+        ctx.update_image("demo", "nginx:1.28").await?;
+        wait_for_available(ctx).await?;
+
+        let requests = log.since(position)?;
+        let deletions = requests.iter().filter(|request| {
+            request.verb == "delete"
+                && request.resource == "pods"
+                && is_leader(&request.name)
+                && request.code < 300
+                // The fake kubelet ends what others deleted.
+                && !request.agent.starts_with("kwok")
+        });
+        assert_eq!(deletions.count(), 200);
+        let state = ctx.state();
+        let fewest = state.min_ready_groups("demo", mark);
+        assert!(
+            fewest >= 180,
+            "only {fewest} groups were ready at some time"
+        );
+        assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
+        let born = state.history()[mark..].iter().filter(|change| {
+            change.kind == Kind::Pod && change.verb == Verb::Added && change.object.is_leader()
+        });
+        assert_eq!(born.count(), 200);
+        for pod in state.pods_of("demo") {
+            assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
+            assert_eq!(pod.annotation(annotation::SIZE), Some("4"));
+        }
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,23 @@
+//! Namespace deletion. On the shared cluster it would queue behind the cleanup of other tests.
+
+use anyhow::Result;
+use lws_e2e::{Kind, LwsBuilder, on_own_cluster};
+
+#[tokio::test]
+async fn exhausted_group_does_not_block_namespace_deletion() -> Result<()> {
+    on_own_cluster("namespace", async |ctx| {
+        let budget = serde_json::json!({"maxGroupRestarts": 0});
+        ctx.create(LwsBuilder::new("demo", 2, 2).group(budget))
+            .await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.delete(Kind::Pod, "demo-0-1").await?;
+        ctx.wait_for("the group is retained", |state| {
+            state.lws("demo").is("Degraded")
+        })
+        .await?;
+        ctx.kubectl(&["delete", "namespace", ctx.namespace(), "--timeout=60s"])
+            .await?;
+        Ok(())
+    })
+    .await
+}

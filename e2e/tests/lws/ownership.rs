@@ -1,0 +1,259 @@
+//! Claim retention, pruning by kubectl, restores from a backup, and orphaning deletions.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, ensure};
+use kube::error::Error;
+use lws_e2e::{
+    DsBuilder, Kind, LwsBuilder, NamespaceState, TestContext, on_shared_cluster, wait_for,
+};
+use serde_json::{Value, json};
+
+async fn list(ctx: &TestContext, kinds: &str) -> Result<Vec<Value>> {
+    let mut list: Value = serde_json::from_str(&ctx.kubectl(&["get", kinds, "-o", "json"]).await?)?;
+    Ok(serde_json::from_value(list["items"].take())?)
+}
+
+/// Waits until there are `count` claims, all owned by the set, and returns their UIDs by name.
+async fn owned_claims(ctx: &TestContext, count: usize) -> Result<BTreeMap<String, Value>> {
+    let mut claims = Vec::new();
+    wait_for(&format!("the set owns {count} claims"), async || {
+        claims = list(ctx, "pvc").await?;
+        let is_owned =
+            |claim: &Value| claim["metadata"]["ownerReferences"][0]["kind"] == "LeaderWorkerSet";
+        Ok(claims.len() == count && claims.iter().all(is_owned))
+    })
+    .await?;
+    let metadata = claims.iter().map(|claim| &claim["metadata"]);
+    Ok(metadata
+        .map(|meta| (meta["name"].to_string(), meta["uid"].clone()))
+        .collect())
+}
+
+#[tokio::test]
+async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // Pods that name their node run without bound volumes.
+        let node = format!("{}-node", ctx.namespace());
+        ctx.add_node(&node, json!({"type": "kwok"})).await?;
+        let manifest = |storage: &str, when_scaled: &str| {
+            let claim = json!({"metadata": {"name": "data"}, "spec": {
+                "accessModes": ["ReadWriteOnce"],
+                "resources": {"requests": {"storage": storage}},
+                "dataSource": {"kind": "PersistentVolumeClaim", "name": "model"},
+            }});
+            let pod = json!({"spec": {"nodeName": node, "tolerations": [{"operator": "Exists"}]}});
+            LwsBuilder::new("demo", 2, 2).pod(pod).group(json!({
+                "volumeClaimTemplates": [claim],
+                "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete", "whenScaled": when_scaled},
+            }))
+        };
+        ctx.create(manifest("1Gi", "Retain")).await?;
+        ctx.wait_for_available("demo").await?;
+        for claim in list(ctx, "pvc").await? {
+            assert_eq!(claim["spec"]["dataSource"]["name"], "model");
+        }
+        let claims = owned_claims(ctx, 4).await?;
+        let resized = manifest("2Gi", "Retain").json();
+        ctx.expect_patch_denied(Kind::Lws, "demo", resized).await?
+            .assert_mentions("spec.leaderWorkerTemplate.volumeClaimTemplates", "edit the existing");
+
+        // Put group 0 into the state that upstream leaves behind.
+        let pods = ctx.state().uids("demo", 0);
+        let policy = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}});
+        let workers = ctx.patch(Kind::StatefulSet, "demo-0", policy).await?;
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "demo-0", "uid": workers.uid(), "controller": true});
+        let patch = json!({"metadata": {"ownerReferences": [owner]}}).to_string();
+        ctx.kubectl(&["patch", "pvc", "data-demo-0-1", "--type=merge", "-p", &patch]).await?;
+        assert_eq!(owned_claims(ctx, 4).await?, claims);
+        assert_eq!(ctx.state().uids("demo", 0), pods);
+
+        ctx.delete(Kind::Pod, "demo-0-1").await?;
+        ctx.wait_for("group 0 is recreated", |state| state.is_replaced("demo", 0, &pods)).await?;
+        ctx.scale("demo", 1).await?;
+        ctx.wait_for("group 1 is gone", |state| state.group("demo", 1).is_empty()).await?;
+        ctx.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28")).await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(owned_claims(ctx, 4).await?, claims);
+        assert_eq!(ctx.state().events("ClaimTemplatesOutdated"), [""; 0]);
+
+        // The new policy applies although the rest of the template is rejected.
+        let container = json!({"name": "c", "image": "x", "volumeMounts": [{"name": "none", "mountPath": "/x"}]});
+        ctx.replace_spec(manifest("1Gi", "Retain").pod(json!({"spec": {"containers": [container]}}))).await?;
+        ctx.wait_for("the set is stalled", |state| state.lws("demo").is("Stalled")).await?;
+        ctx.scale("demo", 1).await?;
+        ctx.wait_for("group 1 is gone", |state| state.group("demo", 1).is_empty()).await?;
+        ctx.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28")).await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(owned_claims(ctx, 4).await?, claims);
+
+        ctx.scale("demo", 1).await?;
+        assert_eq!(owned_claims(ctx, 2).await?, claims.into_iter().take(2).collect());
+        ctx.delete(Kind::Lws, "demo").await?;
+        owned_claims(ctx, 0).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn apply_set_does_not_prune_children() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // kubectl prunes only the kinds that occur in the ApplySet.
+        let workload = |kind| {
+            let pod = json!({"metadata": {"labels": {"app": "db"}}, "spec": {"containers": [{"name": "c", "image": "db"}]}});
+            json!({
+                "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "db"},
+                "spec": {"replicas": 0, "selector": {"matchLabels": {"app": "db"}}, "template": pod},
+            })
+        };
+        let items = [
+            LwsBuilder::new("ordinal", 1, 2).json(),
+            LwsBuilder::new("hash", 1, 2).spec(json!({"groupIdentity": "Hash"})).json(),
+            workload("StatefulSet"),
+            workload("Deployment"),
+        ];
+        let target = ctx.env().target();
+        let file = target.folder().join(format!("{}.json", ctx.namespace()));
+        std::fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string())?;
+        for _ in 0..2 {
+            let mut kubectl = target.command(&["apply", "-n", ctx.namespace(), "--prune", "--validate=false", "--applyset=release", "-f"]);
+            kubectl.arg(&file).env("KUBECTL_APPLYSET", "true");
+            let output = tokio::task::spawn_blocking(move || kubectl.output()).await??;
+            ensure!(output.status.success(), "{output:?}");
+            ensure!(!String::from_utf8_lossy(&output.stdout).contains("pruned"), "{output:?}");
+            ctx.wait_for_available("ordinal").await?;
+            ctx.wait_for_available("hash").await?;
+        }
+        assert!(ctx.state().lws("hash").label("applyset.kubernetes.io/part-of").is_some());
+        Ok(())
+    })
+    .await
+}
+
+const SETS: [&str; 2] = ["ordinal", "hash"];
+
+/// Creates sets with all kinds of children, and ten pods in total.
+async fn create_sets(ctx: &TestContext) -> Result<()> {
+    let unique = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
+    ctx.create(LwsBuilder::new("ordinal", 2, 2).spec(unique))
+        .await?;
+    ctx.create(LwsBuilder::new("hash", 2, 2).spec(json!({"groupIdentity": "Hash"})))
+        .await?;
+    ctx.create(
+        DsBuilder::new("roles", &[("a", 1), ("b", 1)])
+            .role("a", json!({"scaling": {"mode": "External"}})),
+    )
+    .await?;
+    ctx.wait_for("the sets are available", has_converged).await
+}
+
+fn has_converged(state: &NamespaceState) -> bool {
+    let kinds = [
+        Kind::StatefulSet,
+        Kind::Deployment,
+        Kind::Pod,
+        Kind::Service,
+        Kind::Scaler,
+    ];
+    SETS.iter()
+        .all(|set| state.is_available(set) && !state.revisions_of(set).is_empty())
+        && state.is_ds_available("roles")
+        && state.names(Kind::Pod).len() == 10
+        && kinds
+            .iter()
+            .flat_map(|kind| state.all(*kind))
+            .all(|child| child.controller().is_some())
+}
+
+async fn delete_sets(ctx: &TestContext, cascade: &str) -> Result<()> {
+    ctx.kubectl(&[
+        "delete",
+        "lws/ordinal",
+        "lws/hash",
+        "disaggregatedset/roles",
+        cascade,
+    ])
+    .await
+    .map(drop)
+}
+
+#[tokio::test]
+async fn reapplied_sets_adopt_their_orphans() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // The garbage collector cannot orphan reliably until it has discovered the CRDs.
+        ctx.create(DsBuilder::new("probe", &[("a", 0)])).await?;
+        ctx.kubectl(&["delete", "disaggregatedset/probe", "--cascade=foreground"])
+            .await?;
+
+        create_sets(ctx).await?;
+        delete_sets(ctx, "--cascade=orphan").await?;
+        create_sets(ctx).await?;
+        let state = ctx.state();
+        assert!(
+            state
+                .history()
+                .iter()
+                .all(|change| change.kind != Kind::Pod || !change.object.is_terminating())
+        );
+        Ok(())
+    })
+    .await
+}
+
+async fn restore_in_order(kinds: &str, keeps_nodes: bool) -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        create_sets(ctx).await?;
+        let backup = list(ctx, kinds).await?;
+        delete_sets(ctx, "--cascade=background").await?;
+        wait_for("the namespace is empty", async || {
+            Ok(list(ctx, kinds).await?.is_empty())
+        })
+        .await?;
+        for mut object in backup {
+            object["status"].take();
+            for field in ["uid", "resourceVersion", "ownerReferences"] {
+                object["metadata"][field].take();
+            }
+            if object["kind"] == "Pod" && !keeps_nodes {
+                object["spec"]["nodeName"].take();
+            }
+            // Like a backup tool, skip what a controller has created in the meantime.
+            if let Err(error) = ctx.create(object).await {
+                ensure!(
+                    matches!(error.downcast_ref(), Some(Error::Api(status)) if status.code == 409),
+                    error
+                );
+            }
+        }
+        ctx.wait_for("the sets are restored", has_converged).await?;
+
+        // Renaming the container has to remove a field that the restore has set.
+        let pod = json!({"spec": {"containers": [{"name": "new", "image": "nginx:1.28"}]}});
+        for set in SETS {
+            ctx.patch(
+                Kind::Lws,
+                set,
+                json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}}),
+            )
+            .await?;
+        }
+        ctx.wait_for("all pods are updated", |state| {
+            let mut pods = SETS.iter().flat_map(|set| state.pods_of(set));
+            has_converged(state) && pods.all(|pod| pod.container("c").is_null())
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn restore_with_children_first_converges() -> Result<()> {
+    let kinds = "pods,rs,controllerrevisions,svc,sts,deploy,disaggregatedsetrolescalers,lws,disaggregatedsets";
+    restore_in_order(kinds, true).await
+}
+
+#[tokio::test]
+async fn restore_with_owners_first_converges() -> Result<()> {
+    let kinds = "disaggregatedsets,lws,disaggregatedsetrolescalers,deploy,sts,svc,controllerrevisions,rs,pods";
+    restore_in_order(kinds, false).await
+}

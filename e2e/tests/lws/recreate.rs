@@ -1,0 +1,417 @@
+//! Groups that are made anew because one of their pods failed.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use lws_api::names::{BUDGET_FINALIZER, annotation};
+use lws_e2e::{Kind, LwsBuilder, NamespaceState, TestContext, on_shared_cluster};
+use serde_json::{Value, json};
+
+/// UIDs by pod name.
+type Uids = BTreeMap<String, String>;
+
+/// Creates a set whose pods run by themselves and waits for it.
+async fn start(ctx: &TestContext, set: LwsBuilder) -> Result<()> {
+    let name = set.name().to_owned();
+    ctx.create(set).await?;
+    ctx.wait_for_available(&name).await
+}
+
+fn uids(ctx: &TestContext) -> [Uids; 2] {
+    let state = ctx.state();
+    [state.uids("demo", 0), state.uids("demo", 1)]
+}
+
+/// Waits until group 0 is made anew once and judges what happened.
+async fn recreated_once(ctx: &TestContext, before: &[Uids; 2]) -> Result<()> {
+    ctx.wait_for("group 0 is made anew", |state| {
+        state.is_replaced("demo", 0, &before[0])
+    })
+    .await?;
+    ctx.wait_for_available("demo").await?;
+    ctx.wait_for("the recreation is told", |state| {
+        !state.events("RecreateGroup").is_empty()
+    })
+    .await?;
+    ctx.wait_for_steady_state().await?;
+    let state = ctx.state();
+    for (pod, uid) in &before[0] {
+        let seen = state.observed_uids(Kind::Pod, pod);
+        let now = state.pod(pod).uid();
+        assert!(now != uid && seen.contains(now), "{pod}");
+    }
+    assert_eq!(state.uids("demo", 1), before[1], "group 1 is left alone");
+    Ok(())
+}
+
+/// How often each pod of group 0 existed.
+fn incarnations(state: &NamespaceState) -> Vec<usize> {
+    let pods = state.group("demo", 0);
+    pods.iter()
+        .map(|pod| state.observed_uids(Kind::Pod, pod.name()).len())
+        .collect()
+}
+
+#[tokio::test]
+async fn deleted_worker_recreates_the_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, LwsBuilder::new("demo", 2, 3)).await?;
+        let before = uids(ctx);
+        ctx.kubectl(&["delete", "pod", "demo-0-1"]).await?;
+        recreated_once(ctx, &before).await?;
+        assert_eq!(ctx.state().events("RecreateGroup").len(), 1);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn worker_deleted_by_force_recreates_the_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, LwsBuilder::new("demo", 2, 3)).await?;
+        let before = uids(ctx);
+        ctx.kubectl(&["delete", "pod", "demo-0-1", "--force", "--grace-period=0"])
+            .await?;
+        recreated_once(ctx, &before).await?;
+        assert_eq!(ctx.state().events("RecreateGroup").len(), 1);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c18_restarted_container_of_a_worker_recreates_the_group() -> Result<()> {
+    restart_recreates("demo-0-2").await
+}
+
+#[tokio::test]
+async fn c18_restarted_container_of_the_leader_recreates_the_group() -> Result<()> {
+    restart_recreates("demo-0").await
+}
+
+async fn restart_recreates(pod: &str) -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, LwsBuilder::new("demo", 2, 3).init_container()).await?;
+        let before = uids(ctx);
+        ctx.restart(pod, "c").await?;
+        recreated_once(ctx, &before).await?;
+        let state = ctx.state();
+        assert_eq!(incarnations(&state), [2, 2, 2]);
+        let events = state.events("RecreateGroup");
+        assert_eq!(events.len(), 1, "{events:?}");
+        for part in [
+            &format!("pod {pod} failed"),
+            "leader pod demo-0",
+            "group 0",
+            "container c exited with code 137 (OOMKilled), restart count 1",
+        ] {
+            assert!(events[0].contains(part), "{events:?} lacks {part}");
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c18_restarted_init_container_recreates_the_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 2, 3).init_container().manual())
+            .await?;
+        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 6)
+            .await?;
+        for pod in ["demo-0", "demo-0-2", "demo-1", "demo-1-1", "demo-1-2"] {
+            ctx.make_ready(pod).await?;
+        }
+        ctx.wait_for_steady_state().await?;
+        let before = uids(ctx);
+        ctx.restart("demo-0-1", "i").await?;
+        ctx.wait_for("group 0 is made anew", |state| {
+            state.is_replaced("demo", 0, &before[0])
+        })
+        .await?;
+        ctx.drive_rollout("demo").await?;
+        recreated_once(ctx, &before).await?;
+        let state = ctx.state();
+        assert_eq!(incarnations(&state), [2, 2, 2]);
+        let events = state.events("RecreateGroup");
+        assert_eq!(events.len(), 1, "{events:?}");
+        assert!(
+            events[0].contains("init container i exited with code 137"),
+            "{events:?}"
+        );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c18_restart_policy_none_leaves_the_group_alone() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 2, 3).init_container();
+        start(ctx, set.group(json!({"restartPolicy": "None"}))).await?;
+        let before = uids(ctx);
+        ctx.restart("demo-0-2", "c").await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(uids(ctx), before);
+        assert_eq!(ctx.state().events("RecreateGroup"), Vec::<&str>::new());
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c19_old_workers_do_not_recreate_the_new_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, LwsBuilder::new("demo", 1, 2)).await?;
+        let before = ctx.state().uids("demo", 0);
+        ctx.hold(&["demo-0", "demo-0-1"]).await?;
+        ctx.delete(Kind::Pod, "demo-0").await?;
+        ctx.wait_for_steady_state().await?;
+        ctx.release(&["demo-0"]).await?;
+        ctx.wait_for("the new leader is there and the old worker ends", |state| {
+            let is_new = |pod: &str| {
+                state
+                    .find(Kind::Pod, pod)
+                    .is_some_and(|now| before[pod] != now.uid())
+            };
+            is_new("demo-0") && state.pod("demo-0-1").is_terminating()
+        })
+        .await?;
+        ctx.wait_for("the new leader waits", |state| {
+            !state.events("GroupReplacementDeferred").is_empty()
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().pod("demo-0").str_at("/spec/nodeName"), "");
+        ctx.release(&["demo-0-1"]).await?;
+        ctx.wait_for("the group is new", |state| {
+            state.is_replaced("demo", 0, &before)
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        assert_eq!(incarnations(&state), [2, 2]);
+        assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c19_update_replaces_each_pod_once() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        assert_eq!(incarnations(&state), [2, 2]);
+        assert_eq!(state.pod("demo-0-1").container("c")["image"], "nginx:1.28");
+        assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c20_evicted_worker_recreates_the_group_once() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, LwsBuilder::new("demo", 2, 3)).await?;
+        let before = uids(ctx);
+        ctx.fail("demo-0-1").await?;
+        recreated_once(ctx, &before).await?;
+        let state = ctx.state();
+        let events = state.events("RecreateGroup");
+        assert_eq!(events.len(), 1, "{events:?}");
+        assert!(events[0].contains("Evicted"), "{events:?}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c20_evicted_worker_is_replaced_alone_with_policy_none() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 2, 3).group(json!({"restartPolicy": "None"}));
+        start(ctx, set).await?;
+        let before = uids(ctx);
+        ctx.fail("demo-0-1").await?;
+        ctx.wait_for("the worker is replaced", |state| {
+            let worker = state.find(Kind::Pod, "demo-0-1");
+            worker.is_some_and(|worker| worker.uid() != before[0]["demo-0-1"])
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let after = uids(ctx);
+        for pod in ["demo-0", "demo-0-2"] {
+            assert_eq!(after[0][pod], before[0][pod], "{pod}");
+        }
+        assert_eq!(after[1], before[1]);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c21_recreation_waits_until_the_group_has_started() -> Result<()> {
+    starting_group_is_left_alone(
+        LwsBuilder::new("demo", 1, 3).group(json!({"restartPolicy": "RecreateGroupAfterStart"})),
+    )
+    .await
+}
+
+#[tokio::test]
+async fn c21_annotation_waits_as_the_policy_does() -> Result<()> {
+    starting_group_is_left_alone(
+        LwsBuilder::new("demo", 1, 3)
+            .metadata(json!({"annotations": {annotation::RECREATE_AFTER_START: "true"}})),
+    )
+    .await
+}
+
+async fn starting_group_is_left_alone(set: LwsBuilder) -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(set.manual()).await?;
+        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 3)
+            .await?;
+        for pod in ["demo-0", "demo-0-1"] {
+            ctx.make_ready(pod).await?;
+        }
+        let before = ctx.state().uids("demo", 0);
+        ctx.restart("demo-0-1", "c").await?;
+        ctx.wait_for_idle(std::time::Duration::from_secs(12))
+            .await?;
+        assert_eq!(
+            ctx.state().uids("demo", 0),
+            before,
+            "one pod is still Pending"
+        );
+
+        ctx.make_ready("demo-0-2").await?;
+        ctx.restart("demo-0", "c").await?;
+        ctx.wait_for("the group is new", |state| {
+            state.is_replaced("demo", 0, &before)
+        })
+        .await?;
+        ctx.drive_rollout("demo").await?;
+        let other = ctx.state().uids("demo", 1);
+        recreated_once(ctx, &[before, other]).await?;
+        let state = ctx.state();
+        assert_eq!(incarnations(&state), [2, 2, 2]);
+        assert_eq!(state.events("RecreateGroup").len(), 1);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c22_group_stays_down_when_its_restart_budget_is_used_up() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 2, 2);
+        start(ctx, set.group(json!({"maxGroupRestarts": 1}))).await?;
+        let before = uids(ctx);
+        ctx.restart("demo-0-1", "c").await?;
+        recreated_once(ctx, &before).await?;
+        let second = uids(ctx);
+        recover(ctx).await?;
+        ctx.restart("demo-0-1", "c").await?;
+        ctx.wait_for("the group is given up", |state| {
+            let pods = state.group("demo", 0);
+            state.lws("demo").is("Degraded") && pods.iter().all(|pod| pod.is_terminating())
+        })
+        .await?;
+        for pod in ["demo-0", "demo-0-1"] {
+            ctx.stop_containers(pod).await?;
+        }
+        ctx.wait_for("the group no longer counts as ready", |state| {
+            state.lws("demo").int_at("/status/readyReplicas") == 1
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_retained(ctx, &second);
+
+        ctx.patch(Kind::Lws, "demo", limit(5)).await?;
+        ctx.wait_for_steady_state().await?;
+        assert_retained(ctx, &second);
+
+        recover(ctx).await?;
+        recreated_once(ctx, &second).await?;
+        let state = ctx.state();
+        let set = state.lws("demo");
+        assert_eq!(set.condition("Degraded"), Some("False"));
+        assert_eq!(set.annotation(annotation::GROUP_RESTART_COUNTS), None);
+        assert_eq!(state.uids("demo", 1), before[1]);
+        assert_eq!(state.revisions_of("demo").len(), 1);
+        assert_eq!(state.events("RecreateGroup").len(), 1);
+        Ok(())
+    })
+    .await
+}
+
+/// Asks for the recovery of group 0. Asked for before the group is given up, it has no effect.
+async fn recover(ctx: &TestContext) -> Result<()> {
+    ctx.annotate(Kind::Pod, "demo-0", json!({annotation::RECOVER: "true"}))
+        .await?;
+    Ok(())
+}
+
+fn limit(restarts: i64) -> Value {
+    json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": restarts}}})
+}
+
+/// Both pods of group 0 are kept while terminating; the set says so; group 1 runs.
+fn assert_retained(ctx: &TestContext, before: &[Uids; 2]) {
+    assert_eq!(&uids(ctx), before);
+    let state = ctx.state();
+    for pod in state.group("demo", 0) {
+        assert!(pod.is_terminating(), "{}", pod.name());
+        let finalizers = pod.at("/metadata/finalizers").to_string();
+        assert!(finalizers.contains(BUDGET_FINALIZER), "{finalizers}");
+    }
+    assert!(state.has_event("Warning", "ReplicaRestartBudgetExceeded", "group 0"));
+    let set = state.lws("demo");
+    assert_eq!(set.true_conditions(), ["Degraded", "Stalled"]);
+    for condition in ["Available", "Progressing", "UpdateInProgress", "Degraded"] {
+        let reason = set.condition_entry(condition).map(|entry| &entry["reason"]);
+        let expected = json!("ReplicaRestartBudgetExceeded");
+        assert_eq!(reason, Some(&expected), "{condition}");
+    }
+}
+
+#[tokio::test]
+async fn c22_without_a_limit_a_group_is_recreated_again_and_again() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        start(ctx, LwsBuilder::new("demo", 2, 2)).await?;
+        for _ in 0..3 {
+            let before = uids(ctx);
+            ctx.restart("demo-0-1", "c").await?;
+            recreated_once(ctx, &before).await?;
+        }
+        assert!(!ctx.state().lws("demo").is("Degraded"));
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn restart_backoff_delays_the_recreation() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let backoff = json!({"restartBackoff": {"baseSeconds": 12, "capSeconds": 12}});
+        start(ctx, LwsBuilder::new("demo", 2, 2).group(backoff)).await?;
+        let before = uids(ctx);
+        ctx.restart("demo-0-1", "c").await?;
+        ctx.wait_for("the wait is announced", |state| {
+            !state.events("GroupRestartBackoff").is_empty()
+        })
+        .await?;
+        assert_eq!(uids(ctx), before, "nothing is deleted while it waits");
+        recreated_once(ctx, &before).await?;
+        let state = ctx.state();
+        assert_eq!(state.events("GroupRestartBackoff").len(), 1);
+        assert_eq!(state.events("RecreateGroup").len(), 1);
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,670 @@
+//! Rolling updates. H order makes their sequences repeatable.
+
+use anyhow::Result;
+use lws_api::names::{annotation, label};
+use lws_e2e::{
+    DsBuilder, Kind, LwsBuilder, NamespaceState, RESERVED, TestContext, on_shared_cluster,
+    stored_max_unavailable,
+};
+use serde_json::{Value, json};
+
+/// A row of a rollout table.
+struct Row {
+    replicas: i64,
+    max_surge: i64,
+    max_unavailable: i64,
+    sequence: &'static [(i64, i64)],
+    min_ready: usize,
+}
+
+async fn check(row: Row) -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", row.replicas, 2);
+        ctx.create_and_make_ready(set.budget(row.max_surge.into(), row.max_unavailable.into()))
+            .await?;
+        let mark = ctx.mark();
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        {
+            let state = ctx.state();
+            assert_eq!(state.rollout("demo", mark), row.sequence);
+            let fewest = state.min_ready_groups("demo", mark);
+            // Without the feature Kubernetes ends one leader at a time, and more groups may be ready.
+            let is_careful = stored_max_unavailable(1).is_null() && fewest > row.min_ready;
+            assert!(fewest == row.min_ready || is_careful, "{fewest}");
+            for pod in state.pods_of("demo") {
+                assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
+            }
+            let budget = (row.max_surge + row.max_unavailable).max(1);
+            let leaders = state.stateful_set("demo");
+            assert_eq!(
+                leaders.at("/spec/updateStrategy/rollingUpdate/maxUnavailable"),
+                &stored_max_unavailable(budget)
+            );
+            let surge = format!("demo-{}", row.replicas);
+            let has_surged = !state.observed_uids(Kind::Pod, &surge).is_empty();
+            assert_eq!(has_surged, row.max_surge > 0);
+        }
+        ctx.state().assert_converged("demo", row.replicas);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c10_surge_and_unavailable_two_of_four() -> Result<()> {
+    check(Row {
+        replicas: 4,
+        max_surge: 2,
+        max_unavailable: 2,
+        sequence: &[(6, 4), (6, 2), (6, 1), (6, 0), (4, 0)],
+        min_ready: 2,
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c10_single_group_surges_first() -> Result<()> {
+    check(Row {
+        replicas: 1,
+        max_surge: 1,
+        max_unavailable: 0,
+        sequence: &[(2, 1), (2, 0), (1, 0)],
+        min_ready: 1,
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c10_one_unavailable_of_four() -> Result<()> {
+    check(Row {
+        replicas: 4,
+        max_surge: 0,
+        max_unavailable: 1,
+        sequence: &[(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)],
+        min_ready: 3,
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c10_two_unavailable_of_four() -> Result<()> {
+    check(Row {
+        replicas: 4,
+        max_surge: 0,
+        max_unavailable: 2,
+        sequence: &[(4, 4), (4, 2), (4, 1), (4, 0)],
+        min_ready: 2,
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c10_surge_and_unavailable_one_of_four() -> Result<()> {
+    check(Row {
+        replicas: 4,
+        max_surge: 1,
+        max_unavailable: 1,
+        sequence: &[(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)],
+        min_ready: 3,
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c10_one_unavailable_of_two() -> Result<()> {
+    check(Row {
+        replicas: 2,
+        max_surge: 0,
+        max_unavailable: 1,
+        sequence: &[(2, 2), (2, 1), (2, 0)],
+        min_ready: 1,
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c10_progress_is_announced() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 1))
+            .await?;
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for("both steps are announced", |state| {
+            ["Updating replica 1", "Updating replica 0"]
+                .iter()
+                .all(|note| state.has_event("Normal", "GroupsUpdating", note))
+        })
+        .await
+    })
+    .await
+}
+
+/// C11: the old groups never were ready.
+async fn check_broken(surge: i64, unavailable: i64, sequence: &[(i64, i64)]) -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 4, 2).manual();
+        ctx.create(set.budget(surge.into(), unavailable.into()))
+            .await?;
+        ctx.wait_for("all pods exist", |state| state.pods_of("demo").count() == 8)
+            .await?;
+        ctx.wait_for_steady_state().await?;
+        let mark = ctx.mark();
+        ctx.update_image("demo", "nginx:1.28").await?;
+        play_new_groups(ctx).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().rollout("demo", mark), sequence);
+        ctx.state().assert_converged("demo", 4);
+        Ok(())
+    })
+    .await
+}
+
+/// H order, but old groups stay as they are.
+async fn play_new_groups(ctx: &TestContext) -> Result<()> {
+    for _ in 0..20 {
+        ctx.wait_for_steady_state().await?;
+        let highest = {
+            let state = ctx.state();
+            let groups = state.groups("demo");
+            let mut groups = groups.into_iter().rev();
+            groups.find(|group| {
+                let pods = state.group("demo", *group);
+                pods.iter().any(|pod| !pod.is_ready())
+                    && pods
+                        .iter()
+                        .all(|pod| pod.container("c")["image"] == "nginx:1.28")
+            })
+        };
+        let Some(group) = highest else {
+            return Ok(());
+        };
+        ctx.make_group_ready("demo", group).await?;
+    }
+    anyhow::bail!("the rollout does not end")
+}
+
+#[tokio::test]
+async fn c11_broken_groups_do_not_block_a_surge() -> Result<()> {
+    check_broken(1, 0, &[(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]).await
+}
+
+#[tokio::test]
+async fn c11_broken_groups_do_not_block_the_budget() -> Result<()> {
+    check_broken(0, 1, &[(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]).await
+}
+
+fn partition(value: i64) -> Value {
+    json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": value}}}})
+}
+
+#[tokio::test]
+async fn c12_partition_keeps_the_lower_groups_old() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let strategy = json!({
+            "type": "RollingUpdate",
+            "rollingUpdateConfiguration": {"maxUnavailable": 1, "partition": 2},
+        });
+        let set = LwsBuilder::new("demo", 4, 2).spec(json!({"rolloutStrategy": strategy}));
+        ctx.create(set.manual()).await?;
+        ctx.wait_for("all pods exist", |state| state.pods_of("demo").count() == 8)
+            .await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        let before = ctx.state().all_uids("demo");
+        let mark = ctx.mark();
+
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.drive_rollout("demo").await?;
+        {
+            let state = ctx.state();
+            assert_eq!(state.rollout("demo", mark), [(4, 4), (4, 3), (4, 2)]);
+            for (group, image) in [
+                (0, "nginx:1.27"),
+                (1, "nginx:1.27"),
+                (2, "nginx:1.28"),
+                (3, "nginx:1.28"),
+            ] {
+                for pod in state.group("demo", group) {
+                    assert_eq!(pod.container("c")["image"], image, "{}", pod.name());
+                    let same = before[pod.name()] == pod.uid();
+                    assert_eq!(same, group < 2, "{}", pod.name());
+                }
+            }
+            let set = state.lws("demo");
+            assert_eq!(set.true_conditions(), ["Available"]);
+            assert_eq!(set.int_at("/status/updatedReplicas"), 2);
+            assert_eq!(state.revisions_of("demo").len(), 2);
+        }
+
+        ctx.restart("demo-0-1", "c").await?;
+        let group = ctx.state().uids("demo", 0);
+        ctx.wait_for("group 0 is made anew", |state| {
+            state.is_replaced("demo", 0, &group)
+        })
+        .await?;
+        ctx.drive_rollout("demo").await?;
+        for pod in ctx.state().group("demo", 0) {
+            assert_eq!(pod.container("c")["image"], "nginx:1.27", "{}", pod.name());
+        }
+
+        let mark = ctx.mark();
+        ctx.patch(Kind::Lws, "demo", partition(0)).await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().rollout("demo", mark), [(4, 1), (4, 0)]);
+        for pod in ctx.state().pods_of("demo") {
+            assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
+        }
+        ctx.state().assert_converged("demo", 4);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c13_scaling_does_not_surge() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 2, 2).budget(1.into(), 0.into());
+        ctx.create_and_make_ready(set).await?;
+        let before = ctx.state().all_uids("demo");
+        let mark = ctx.mark();
+        ctx.scale("demo", 3).await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        {
+            let state = ctx.state();
+            assert_eq!(state.rollout("demo", mark), [(3, 0)]);
+            for (pod, uid) in &before {
+                assert_eq!(state.pod(pod).uid(), uid);
+            }
+            assert_eq!(state.revisions_of("demo").len(), 1);
+        }
+
+        let mark = ctx.mark();
+        ctx.scale("demo", 1).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for("two groups are gone", |state| {
+            state.pods_of("demo").count() == 2
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().rollout("demo", mark), [(1, 0)]);
+        let now = ctx.state().all_uids("demo");
+        assert!(
+            now.iter().all(|(pod, uid)| before.get(pod) == Some(uid)),
+            "group 0 stays"
+        );
+        ctx.state().assert_converged("demo", 1);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c13_scaling_up_with_an_update_brings_new_groups_first() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2).budget(1.into(), 0.into()))
+            .await?;
+        let mark = ctx.mark();
+        let manifest = LwsBuilder::new("demo", 3, 2).budget(1.into(), 0.into());
+        ctx.replace_spec(manifest.manual().image("nginx:1.28"))
+            .await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        {
+            let state = ctx.state();
+            assert_eq!(
+                state.rollout("demo", mark),
+                [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]
+            );
+            assert_eq!(state.min_ready_groups("demo", mark), 2);
+            assert_eq!(
+                state.observed_uids(Kind::Pod, "demo-2").len(),
+                1,
+                "born new"
+            );
+        }
+        ctx.state().assert_converged("demo", 3);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c14_good_image_after_a_bad_one_needs_no_help() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2))
+            .await?;
+        let group = ctx.state().uids("demo", 0);
+        let mark = ctx.mark();
+        ctx.update_image("demo", "nginx:broken").await?;
+        ctx.wait_for("group 1 is new", |state| {
+            let leader = state.find(Kind::Pod, "demo-1");
+            leader.is_some_and(|pod| pod.container("c")["image"] == "nginx:broken")
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().rollout("demo", mark), [(2, 2), (2, 1)]);
+        assert_eq!(ctx.state().uids("demo", 0), group);
+
+        let mark = ctx.mark();
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        {
+            let state = ctx.state();
+            assert_eq!(state.rollout("demo", mark), [(2, 2), (2, 1), (2, 0)]);
+            assert_eq!(state.min_ready_groups("demo", mark), 1);
+        }
+        ctx.state().assert_converged("demo", 2);
+        Ok(())
+    })
+    .await
+}
+
+/// One group of the bad revision serves, the next one never does: without help Kubernetes would wait for it for ever.
+#[tokio::test]
+async fn c14_rollback_of_a_half_done_rollout_needs_no_help() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_make_ready(LwsBuilder::new("demo", 4, 2))
+            .await?;
+        let stayed = ctx.state().uids("demo", 0);
+        ctx.update_image("demo", "nginx:bad").await?;
+        let is_bad = |state: &NamespaceState, leader: &str| {
+            let leader = state.find(Kind::Pod, leader);
+            leader.is_some_and(|pod| pod.container("c")["image"] == "nginx:bad")
+        };
+        ctx.wait_for("group 3 is new", |state| is_bad(state, "demo-3"))
+            .await?;
+        ctx.wait_for_steady_state().await?;
+        ctx.make_group_ready("demo", 3).await?;
+        ctx.wait_for("group 2 is new", |state| is_bad(state, "demo-2"))
+            .await?;
+        ctx.wait_for_steady_state().await?;
+
+        let mark = ctx.mark();
+        ctx.update_image("demo", "nginx:1.27").await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        assert_eq!(state.uids("demo", 0), stayed);
+        assert_eq!(state.min_ready_groups("demo", mark), 3);
+        state.assert_converged("demo", 4);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c02_budget_of_nothing_still_rolls() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 20, 1).budget(0.into(), "10%".into());
+        ctx.create(set).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.scale("demo", 5).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        let leaders = state.stateful_set("demo");
+        assert_eq!(
+            leaders.at("/spec/updateStrategy/rollingUpdate/maxUnavailable"),
+            &stored_max_unavailable(1)
+        );
+        for pod in state.pods_of("demo") {
+            assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c28_removed_members_are_gone_after_the_rollout() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let full = LwsBuilder::new("demo", 1, 2)
+            .metadata(json!({"labels": {"team": "x"}}))
+            .pod(json!({
+                "metadata": {"annotations": {"note": "a"}},
+                "spec": {
+                    "nodeSelector": {"rack": "rack-1"},
+                    "tolerations": [{"key": "k", "operator": "Exists"}],
+                    "containers": [
+                        {"name": "c", "image": "nginx:1.27", "env": [{"name": "A", "value": "1"}]},
+                        {"name": "d", "image": "nginx:1.27"},
+                    ],
+                },
+            }));
+        ctx.apply(full).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.apply(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let mark = ctx.mark();
+        let state = ctx.state();
+        let leaders = state.stateful_set("demo");
+        assert_eq!(leaders.label("team"), None);
+        assert!(leaders.annotation(annotation::REPLICAS).is_some());
+        let templates = ["demo", "demo-0"].map(|set| {
+            let template = state.stateful_set(set).at("/spec/template");
+            (&template["metadata"], &template["spec"])
+        });
+        let pods = ["demo-0", "demo-0-1"].map(|pod| {
+            let pod = state.pod(pod).json();
+            (&pod["metadata"], &pod["spec"])
+        });
+        for (metadata, spec) in templates.into_iter().chain(pods) {
+            assert!(metadata["annotations"]["note"].is_null(), "{metadata}");
+            assert!(
+                metadata["annotations"][annotation::SIZE].is_string(),
+                "{metadata}"
+            );
+            assert!(metadata["labels"][label::NAME].is_string(), "{metadata}");
+            assert!(spec["nodeSelector"].is_null(), "{spec}");
+            let containers = spec["containers"].to_string();
+            assert!(
+                !containers.contains("\"d\"") && !containers.contains("\"A\""),
+                "{spec}"
+            );
+            assert!(!spec["tolerations"].to_string().contains("\"k\""), "{spec}");
+        }
+        assert_eq!(
+            state.observed_uids(Kind::Pod, "demo-0").len(),
+            2,
+            "one rollout"
+        );
+        assert_eq!(state.rollout("demo", mark), []);
+        Ok(())
+    })
+    .await
+}
+
+const GPU: &str = "nvidia.com/gpu";
+
+#[tokio::test]
+async fn one_group_of_eight_gpus_becomes_two_of_four_on_a_full_node() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
+            let node = format!("{name}-{}", ctx.namespace());
+            let labels = json!({"type": "kwok", "pool": node});
+            ctx.add_node_with(&node, labels, json!({GPU: "8"})).await?;
+            let set = |replicas, gpus_per_pod: &str| {
+                let resources = json!({"limits": {GPU: gpus_per_pod}});
+                LwsBuilder::new(name, replicas, 2).spec(json!({"groupIdentity": identity})).pod(json!({"spec": {
+                        "nodeSelector": {"pool": node},
+                        "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+                        "containers": [{"name": "c", "image": "nginx:1.27", "resources": resources}],
+                    }}))
+            };
+            ctx.apply(set(1, "4")).await?;
+            ctx.wait_for_available(name).await?;
+
+            let arguments = ["preview", "-f", "-", "-o", "json"];
+            let preview = ctx.plugin_json(&arguments, &set(2, "2").json()).await?;
+            assert!(preview[0]["warnings"].to_string().contains("gap in serving"), "{preview}");
+
+            ctx.apply(set(2, "2")).await?;
+            ctx.wait_for("two small groups serve", |state| {
+                let small = state.pods_of(name).filter(|pod| {
+                    pod.is_ready() && pod.container("c")["resources"]["limits"][GPU] == "2"
+                });
+                small.count() == 4 && state.is_available(name)
+            }).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn unready_old_group_does_not_block_the_rollout() -> Result<()> {
+    for (surge, unavailable) in [(0, 1), (1, 0)] {
+        on_shared_cluster(async |ctx| {
+            let set = LwsBuilder::new("demo", 3, 2).budget(surge.into(), unavailable.into());
+            ctx.create_and_make_ready(set).await?;
+            ctx.make_unready("demo-0-1").await?;
+            ctx.wait_for("group 0 is unready", |state| {
+                state.lws("demo").int_at("/status/readyReplicas") == 2
+            })
+            .await?;
+            let mark = ctx.mark();
+            ctx.update_image("demo", "nginx:1.28").await?;
+            play_new_groups(ctx).await?;
+            ctx.wait_for_available("demo").await?;
+            let state = ctx.state();
+            assert_eq!(state.min_ready_groups("demo", mark), 2);
+            assert_eq!(state.observed_uids(Kind::Pod, "demo-0").len(), 2);
+            let leaders = state.stateful_set("demo");
+            assert_eq!(leaders.at("/spec/updateStrategy/type"), "RollingUpdate");
+            assert_eq!(leaders.annotation(annotation::ROLLOUT_BASELINE), None);
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn restart_of_the_leader_stateful_set_is_paced_by_whole_groups() -> Result<()> {
+    for (surge, unavailable, floor) in [(0, 1, 2), (1, 0, 3)] {
+        on_shared_cluster(async |ctx| {
+            // Leaders become ready by themselves, workers only when the test says so.
+            let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+            let set = LwsBuilder::new("demo", 3, 2).group(json!({"leaderTemplate": leader}));
+            ctx.create_and_make_ready(set.budget(surge.into(), unavailable.into()))
+                .await?;
+            let (mark, before) = (ctx.mark(), ctx.state().all_uids("demo"));
+            ctx.kubectl(&["rollout", "restart", "statefulset/demo"])
+                .await?;
+            ctx.drive_rollout("demo").await?;
+            ctx.wait_for_available("demo").await?;
+            let state = ctx.state();
+            assert_eq!(state.min_ready_groups("demo", mark), floor);
+            for (pod, uid) in &before {
+                assert_ne!(state.pod(pod).uid(), uid, "{pod}");
+            }
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+fn mounting(volume: &str) -> Value {
+    let mounts = json!([{"name": volume, "mountPath": "/data"}]);
+    json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.28", "volumeMounts": mounts}]}})
+}
+
+async fn wait_for_rejected(ctx: &TestContext, kind: Kind, name: &str, part: &str) -> Result<()> {
+    ctx.wait_for(&format!("{name} is stalled by {part}"), |state| {
+        let set = state.get(kind, name);
+        set.at("/status/observedGeneration") == set.at("/metadata/generation")
+            && set.condition_entry("Stalled").is_some_and(|stalled| {
+                stalled["reason"] == "TemplateRejected"
+                    && stalled["message"].to_string().contains(part)
+            })
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rejected_template_deletes_no_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
+            let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+            let set = LwsBuilder::new(name, 1, 2)
+                .spec(json!({"groupIdentity": identity}))
+                .group(json!({"leaderTemplate": leader}));
+            ctx.apply(set.clone()).await?;
+            ctx.wait_for_available(name).await?;
+            let before = ctx.state().all_uids(name);
+            for (worker, part) in [
+                (mounting("missing"), "volumeMounts"),
+                (json!({"spec": {"restartPolicy": "Never"}}), "restartPolicy"),
+                (
+                    json!({"spec": {"priorityClassName": "no"}}),
+                    "PriorityClass",
+                ),
+            ] {
+                ctx.apply(set.clone().pod(worker)).await?;
+                wait_for_rejected(ctx, Kind::Lws, name, part).await?;
+            }
+            ctx.wait_for_steady_state().await?;
+            assert_eq!(ctx.state().all_uids(name), before);
+            assert_eq!(ctx.state().lws(name).int_at("/status/updatedReplicas"), 0);
+
+            ctx.apply(set.image("nginx:1.28")).await?;
+            ctx.wait_for_available(name).await?;
+            assert!(!ctx.state().lws(name).is("Stalled"));
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rejected_template_drains_no_role() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = DsBuilder::new("demo", &[("prefill", 1), ("decode", 2)]);
+        ctx.create(set.clone()).await?;
+        ctx.wait_for_ds_available("demo").await?;
+        let before = ctx.state().ds_pod_uids("demo");
+        let group = json!({"leaderWorkerTemplate": {"workerTemplate": mounting("missing")}});
+        ctx.replace_ds_spec(set.clone().role("decode", json!({"spec": group})))
+            .await?;
+        wait_for_rejected(ctx, Kind::DisaggregatedSet, "demo", "volumeMounts").await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().ds_pod_uids("demo"), before);
+        assert_eq!(ctx.state().children("demo").len(), 2);
+
+        ctx.replace_ds_spec(set.image("nginx:1.28")).await?;
+        ctx.wait_for_ds_available("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rollout_with_a_scale_up_finishes_within_a_full_quota() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.kubectl(&["create", "quota", "pods", "--hard=pods=2"])
+            .await?;
+        ctx.kubectl(&["wait", "quota/pods", "--for=jsonpath={.status.used}"])
+            .await?;
+        ctx.apply(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.apply(LwsBuilder::new("demo", 2, 1)).await?;
+        ctx.wait_for_available("demo").await
+    })
+    .await
+}

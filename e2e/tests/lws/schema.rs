@@ -1,0 +1,190 @@
+//! The CRDs on a real API server.
+
+use anyhow::Result;
+use kube::api::{Patch, PatchParams};
+use lws_e2e::{Kind, LwsBuilder, on_shared_cluster};
+use serde_json::{Value, json};
+
+const CONTAINER: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0";
+
+fn container(members: Value) -> LwsBuilder {
+    let mut container = json!({"name": "c", "image": "nginx:1.27"});
+    if let (Some(container), Some(members)) = (container.as_object_mut(), members.as_object()) {
+        container.extend(members.clone());
+    }
+    LwsBuilder::new("demo", 0, 1).pod(json!({"spec": {"containers": [container]}}))
+}
+
+#[tokio::test]
+async fn nulls_read_as_absent() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let mut manifest = LwsBuilder::new("demo", 0, 1).json();
+        manifest["spec"]["startupPolicy"] = Value::Null;
+        manifest["spec"]["networkConfig"] = json!({"subdomainPolicy": null});
+        manifest["spec"]["leaderWorkerTemplate"]["restartPolicy"] = Value::Null;
+        manifest["spec"]["leaderWorkerTemplate"]["subGroupPolicy"] = Value::Null;
+        let template = &mut manifest["spec"]["leaderWorkerTemplate"]["workerTemplate"];
+        template["metadata"] = json!({"creationTimestamp": null});
+        let stored = ctx.dry_run_create(manifest).await?;
+        let spec = &stored["spec"];
+        assert_eq!(spec["startupPolicy"], "LeaderCreated");
+        assert_eq!(spec["networkConfig"]["subdomainPolicy"], "Shared");
+        assert_eq!(spec["leaderWorkerTemplate"].get("subGroupPolicy"), None);
+        let template = &spec["leaderWorkerTemplate"]["workerTemplate"];
+        assert_eq!(template["metadata"].get("creationTimestamp"), None);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn unknown_members_are_pruned() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let manifest = container(json!({"imagePullPolcy": "Never", "args": ["x"]}));
+        let stored = ctx
+            .dry_run_create(manifest.spec(json!({"replcas": 3})))
+            .await?;
+        assert_eq!(stored["spec"].get("replcas"), None);
+        let container = stored.at(CONTAINER);
+        assert_eq!(container.get("imagePullPolcy"), None);
+        assert_eq!(container["args"], json!(["x"]));
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn wrong_types_are_refused() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let wrong = [
+            (json!({"args": "x"}), "containers[0].args"),
+            (json!({"ports": [{"containerPort": "80"}]}), "containerPort"),
+            (json!({"env": [{"name": "A", "value": 1}]}), "env[0].value"),
+        ];
+        for (members, field) in wrong {
+            let denial = ctx.expect_create_denied(container(members)).await?;
+            assert_eq!(denial.code, 422, "{denial:?}");
+            denial.assert_mentions(field, "");
+        }
+        let denial = ctx
+            .expect_create_denied(LwsBuilder::new("demo", 0, 1).spec(json!({"replicas": "2"})))
+            .await?;
+        denial.assert_mentions("spec.replicas", "");
+        let denial = ctx
+            .expect_create_denied(
+                LwsBuilder::new("demo", 0, 1).spec(json!({"startupPolicy": "Soon"})),
+            )
+            .await?;
+        denial.assert_mentions("spec.startupPolicy", "LeaderReady");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn templates_need_containers_with_names() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let mut manifest = LwsBuilder::new("demo", 0, 1).json();
+        manifest["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"] = json!({});
+        ctx.expect_create_denied(manifest)
+            .await?
+            .assert_mentions("spec.containers", "");
+        let mut manifest = LwsBuilder::new("demo", 0, 1).json();
+        manifest["spec"]["leaderWorkerTemplate"] = json!({"size": 1});
+        ctx.expect_create_denied(manifest)
+            .await?
+            .assert_mentions("workerTemplate", "");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn absent_protocol_is_tcp() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let stored = ctx
+            .dry_run_create(container(json!({"ports": [{"containerPort": 80}]})))
+            .await?;
+        assert_eq!(stored.at(CONTAINER)["ports"][0]["protocol"], "TCP");
+        Ok(())
+    })
+    .await
+}
+
+/// Ports are a map by port and protocol, containers one by name: two appliers own their own entries.
+#[tokio::test]
+async fn lists_merge_by_their_keys() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.apply(container(json!({"ports": [{"containerPort": 80}]})))
+            .await?;
+        let mut other = LwsBuilder::new("demo", 0, 1).json();
+        other["spec"] = json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [
+            {"name": "c", "ports": [{"containerPort": 81}]},
+            {"name": "d", "image": "nginx:1.27"},
+        ]}}}});
+        let parameters = PatchParams::apply("other");
+        ctx.api(Kind::Lws)
+            .patch("demo", &parameters, &Patch::Apply(&other))
+            .await?;
+        let stored = ctx.api(Kind::Lws).get("demo").await?;
+        let containers =
+            &stored.data["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]["containers"];
+        let names = |list: &Value, member: &str| -> Vec<String> {
+            let entries = list.as_array().into_iter().flatten();
+            entries.map(|entry| entry[member].to_string()).collect()
+        };
+        assert_eq!(names(containers, "name"), ["\"c\"", "\"d\""]);
+        assert_eq!(
+            names(&containers[0]["ports"], "containerPort"),
+            ["80", "81"]
+        );
+        assert_eq!(containers[0]["image"], "nginx:1.27");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn client_side_and_server_side_apply_mix() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let folder = std::env::temp_dir();
+        let file = folder.join(format!("{}-schema.json", ctx.namespace()));
+        let text = file.display().to_string();
+        std::fs::write(&file, LwsBuilder::new("client", 0, 1).json().to_string())?;
+        ctx.kubectl(&["apply", "-f", &text]).await?;
+        let again = ctx.kubectl(&["apply", "-f", &text]).await?;
+        assert!(again.contains("unchanged"), "{again}");
+        ctx.kubectl(&["apply", "--server-side", "--force-conflicts", "-f", &text])
+            .await?;
+        std::fs::write(&file, LwsBuilder::new("server", 0, 1).json().to_string())?;
+        ctx.kubectl(&["apply", "--server-side", "-f", &text])
+            .await?;
+        ctx.kubectl(&["apply", "-f", &text]).await?;
+        let changed = LwsBuilder::new("server", 0, 1).image("nginx:1.28").json();
+        std::fs::write(&file, changed.to_string())?;
+        ctx.kubectl(&["apply", "-f", &text]).await?;
+        std::fs::remove_file(&file)?;
+        ctx.wait_for("the change is stored", |state| {
+            state
+                .find(Kind::Lws, "server")
+                .is_some_and(|set| set.at(CONTAINER)["image"] == "nginx:1.28")
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn fields_are_explained() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let text = ctx
+            .kubectl(&["explain", "lws.spec.leaderWorkerTemplate.size"])
+            .await?;
+        assert!(
+            text.contains("FIELD: size <integer>") && text.contains("group"),
+            "{text}"
+        );
+        Ok(())
+    })
+    .await
+}

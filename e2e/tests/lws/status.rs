@@ -1,0 +1,261 @@
+//! Conditions and numbers over the life of a set.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use futures::future::try_join_all;
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
+use serde_json::json;
+
+const WATCHED: [&str; 3] = ["Available", "Progressing", "UpdateInProgress"];
+
+/// The True conditions over time, repeated ones dropped.
+fn sequence(ctx: &TestContext, since: usize) -> Vec<Vec<String>> {
+    let state = ctx.state();
+    let mut states: Vec<Vec<String>> = Vec::new();
+    for change in &state.history()[since..] {
+        if change.kind != Kind::Lws {
+            continue;
+        }
+        let mut names: Vec<String> = change
+            .object
+            .true_conditions()
+            .into_iter()
+            .map(str::to_owned)
+            .collect();
+        names.retain(|name| WATCHED.contains(&name.as_str()));
+        if !names.is_empty() && states.last() != Some(&names) {
+            states.push(names);
+        }
+    }
+    states
+}
+
+/// The set and all of its conditions are about its newest generation.
+fn assert_observed(ctx: &TestContext) {
+    let state = ctx.state();
+    let set = state.lws("demo");
+    let generation = set.at("/metadata/generation");
+    assert_eq!(set.at("/status/observedGeneration"), generation);
+    for condition in conditions(set) {
+        assert_eq!(&condition["observedGeneration"], generation, "{condition}");
+    }
+}
+
+fn conditions(set: &Object) -> &[serde_json::Value] {
+    set.at("/status/conditions")
+        .as_array()
+        .map_or(&[], Vec::as_slice)
+}
+
+#[tokio::test]
+async fn c24_conditions_follow_what_happens() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 2, 2).manual()).await?;
+        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 4)
+            .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_observed(ctx);
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.scale("demo", 4).await?;
+        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 8)
+            .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_observed(ctx);
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(
+            sequence(ctx, 0),
+            [
+                ["Progressing"],
+                ["Available"],
+                ["Progressing"],
+                ["Available"]
+            ]
+        );
+
+        let mark = ctx.mark();
+        ctx.update_image("demo", "nginx:1.28").await?;
+        loop {
+            ctx.wait_for_steady_state().await?;
+            assert_observed(ctx);
+            let group = ctx.state().unready_groups("demo").max();
+            let Some(group) = group else {
+                break;
+            };
+            let settled = ctx.state().lws("demo").clone();
+            assert!(
+                settled.is("UpdateInProgress") == (group > 0) && settled.is("Progressing"),
+                "{settled:?}"
+            );
+            ctx.make_group_ready("demo", group).await?;
+        }
+        ctx.wait_for_available("demo").await?;
+        let states = sequence(ctx, mark);
+        let last = states.iter().skip_while(|state| *state == &["Available"]);
+        assert_eq!(
+            last.collect::<Vec<_>>(),
+            [
+                &vec!["Progressing".to_owned(), "UpdateInProgress".to_owned()],
+                &vec!["Progressing".to_owned()],
+                &vec!["Available".to_owned()]
+            ]
+        );
+        let state = ctx.state();
+        let reasons = [
+            ("Available", "AllGroupsReady"),
+            ("Progressing", "GroupsProgressing"),
+            ("UpdateInProgress", "GroupsUpdating"),
+        ];
+        for (name, reason) in reasons {
+            let entry = state.lws("demo").condition_entry(name);
+            assert_eq!(
+                entry.map(|entry| &entry["reason"]),
+                Some(&reason.into()),
+                "{name}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn c24_time_of_a_condition_moves_only_with_its_status() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 1, 1)).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let time = |ctx: &TestContext| {
+            let state = ctx.state();
+            let entry = state.lws("demo").condition_entry("Available");
+            entry.map(|entry| entry["lastTransitionTime"].clone())
+        };
+        let before = time(ctx);
+        ctx.patch(
+            Kind::Lws,
+            "demo",
+            json!({"spec": {"startupPolicy": "LeaderReady"}}),
+        )
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        assert_observed(ctx);
+        assert_eq!(time(ctx), before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn argo_cd_shows_the_health_of_sets() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 1, 2).group(json!({"maxGroupRestarts": 0}));
+        ctx.create(set.manual()).await?;
+        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 2)
+            .await?;
+        assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Progressing");
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Healthy");
+        ctx.restart("demo-0-1", "c").await?;
+        ctx.wait_for("the group is given up", |state| {
+            state.lws("demo").is("Degraded")
+        })
+        .await?;
+        assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Degraded");
+
+        let roles = DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)]);
+        ctx.create(roles).await?;
+        let kind = Kind::DisaggregatedSet;
+        ctx.wait_for("the set is seen", |state| state.find(kind, "pd").is_some())
+            .await?;
+        assert_eq!(ctx.health(kind, "pd").await?, "Progressing");
+        ctx.wait_for_ds_available("pd").await?;
+        assert_eq!(ctx.health(kind, "pd").await?, "Healthy");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn new_objects_have_an_unobserved_generation() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let roles = DsBuilder::new("pd", &[("prefill", 0), ("decode", 0)]);
+        for object in [LwsBuilder::new("demo", 0, 1).json(), roles.into()] {
+            let created = ctx.create(object).await?;
+            assert_eq!(created.at("/status/observedGeneration"), &json!(0));
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn counts_follow_each_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 3, 1).manual()).await?;
+        ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 3)
+            .await?;
+        for group in 0..3 {
+            ctx.make_group_ready("demo", group).await?;
+            // The margin is for busy machines. The benchmark measures the lag.
+            ctx.wait_for_within(Duration::from_secs(8), "the group is counted", |state| {
+                state.lws("demo").int_at("/status/readyReplicas") == group + 1
+            })
+            .await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn ten_failed_groups_have_ten_events() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 10, 1)).await?;
+        ctx.wait_for_available("demo").await?;
+        let pods: Vec<_> = (0..10).map(|group| format!("demo-{group}")).collect();
+        try_join_all(pods.iter().map(|pod| ctx.restart(pod, "c"))).await?;
+        ctx.wait_for("each group has its event", |state| {
+            let events = state.events("RecreateGroup");
+            let is_named = |pod: &String| events.iter().any(|event| event.contains(pod));
+            events.len() == 10 && pods.iter().all(is_named)
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn exceeded_quota_is_a_replica_failure() -> Result<()> {
+    let cases = [
+        ("Ordinal", "Shared", "--hard=pods=3"),
+        ("Hash", "Shared", "--hard=pods=1"),
+        ("Ordinal", "UniquePerReplica", "--hard=services=1"),
+        ("Ordinal", "Shared", "--hard=count/statefulsets.apps=2"),
+    ];
+    let runs = cases.map(|(identity, subdomain, limit)| {
+        on_shared_cluster(async move |ctx| {
+            ctx.kubectl(&["create", "quota", "small", limit]).await?;
+            ctx.kubectl(&["wait", "quota/small", "--for=jsonpath={.status.used}"])
+                .await?;
+            let network = json!({"subdomainPolicy": subdomain});
+            let spec = json!({"groupIdentity": identity, "networkConfig": network});
+            ctx.create(LwsBuilder::new("demo", 2, 2).spec(spec)).await?;
+            ctx.wait_for("the quota is reported", |state| {
+                let failure = state.lws("demo").condition_entry("ReplicaFailure");
+                failure.is_some_and(|failure| failure.to_string().contains("exceeded quota"))
+                    && state.lws("demo").is("Reconciling")
+            })
+            .await?;
+            ctx.scale("demo", 0).await?;
+            ctx.wait_for("the condition is removed", |state| {
+                state.lws("demo").true_conditions() == ["Available"]
+            })
+            .await
+        })
+    });
+    try_join_all(runs).await.map(drop)
+}

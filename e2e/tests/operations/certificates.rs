@@ -1,0 +1,315 @@
+//! Certificates that the managers make, serve and announce by themselves.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::admissionregistration::v1::{
+    MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
+};
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{Api, Patch, PatchParams};
+use lws::certificates::{Lifetimes, Material, Settings, carries};
+use lws::metrics::Metrics;
+use lws::probes::Health;
+use lws::webhooks::{Source, Webhooks};
+use lws_core::admission::Environment;
+use lws_e2e::{LwsBuilder, TestContext, on_new_installation, served_certificate, wait_for};
+use lws_webhook::Tls;
+use serde_json::{Value, json};
+
+const NAMESPACE: &str = "lws-system";
+const SECRET: &str = "lws-webhook-server-cert";
+const SERVER: &str = "lws-webhook-service.lws-system.svc";
+const STANDBY: &str = "standby";
+const MUTATING: &str = "lws-mutating-webhook-configuration";
+
+async fn stored(ctx: &TestContext) -> Result<Material> {
+    let secrets: Api<Secret> = Api::namespaced(ctx.client(), NAMESPACE);
+    Ok(Material::of(&secrets.get(SECRET).await?))
+}
+
+async fn store(ctx: &TestContext, data: Value) -> Result<()> {
+    let secrets: Api<Secret> = Api::namespaced(ctx.client(), NAMESPACE);
+    let patch = Patch::Merge(json!({"data": data}));
+    secrets
+        .patch(SECRET, &PatchParams::default(), &patch)
+        .await?;
+    Ok(())
+}
+
+/// What the entries of both configurations announce.
+async fn bundles(ctx: &TestContext) -> Result<Vec<Vec<u8>>> {
+    let mutating: Api<MutatingWebhookConfiguration> = Api::all(ctx.client());
+    let validating: Api<ValidatingWebhookConfiguration> = Api::all(ctx.client());
+    let mutating = mutating.get(MUTATING).await?;
+    let validating = validating
+        .get("lws-validating-webhook-configuration")
+        .await?;
+    let mutating = mutating.webhooks.into_iter().flatten();
+    let validating = validating.webhooks.into_iter().flatten();
+    let clients = mutating
+        .map(|hook| hook.client_config)
+        .chain(validating.map(|hook| hook.client_config));
+    Ok(clients
+        .map(|client| client.ca_bundle.unwrap_or_default().0)
+        .collect())
+}
+
+/// Whether a server shows the certificate of the Secret, and all configurations announce its authority.
+async fn is_current(ctx: &TestContext, port: u16) -> Result<bool> {
+    let material = stored(ctx).await?;
+    let Ok(shown) = served_certificate(port, SERVER, &material.authority).await else {
+        return Ok(false);
+    };
+    let announced = bundles(ctx).await?;
+    Ok(carries(&material.server, &pem_of(&shown)?)
+        && announced
+            .iter()
+            .all(|bundle| carries(bundle, &material.authority)))
+}
+
+fn pem_of(der: &[u8]) -> Result<Vec<u8>> {
+    let encoded = serde_json::to_value(ByteString(der.to_vec()))?;
+    let encoded = encoded.as_str().context("a text")?;
+    Ok(format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n").into_bytes())
+}
+
+#[tokio::test]
+async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announced() -> Result<()>
+{
+    on_new_installation("certificates", async |ctx| {
+        let env = ctx.env();
+        assert_eq!(stored(ctx).await?, Material::default());
+        let other_port = free_port()?;
+        env.start_manager()?;
+        ctx.dry_run_create(LwsBuilder::new("first", 1, 2)).await?;
+        let standby = env.start_manager_with(|options| {
+            options.name = STANDBY.to_owned();
+            options.webhook_port = Some(other_port);
+        })?;
+        let ports = [env.installation().webhook_port(), other_port];
+        let all_current = async |what: &str| {
+            for port in ports {
+                wait_for(what, async || is_current(ctx, port).await).await?;
+            }
+            ctx.dry_run_create(LwsBuilder::new("next", 1, 2))
+                .await
+                .map(drop)
+        };
+        let first = stored(ctx).await?;
+        assert_eq!(bundles(ctx).await?, vec![first.authority.clone(); 5]);
+        all_current("both serve").await?;
+
+        for (what, data, authority_stays) in [
+            ("tls.key damaged", json!({"tls.key": "eA=="}), true),
+            ("server certificate gone", json!({"tls.crt": null}), true),
+            ("authority damaged", json!({"ca.crt": "eA=="}), false),
+            (
+                "key of the authority damaged",
+                json!({"ca.key": "eA=="}),
+                false,
+            ),
+        ] {
+            let before = stored(ctx).await?;
+            store(ctx, data).await?;
+            wait_for(what, async || {
+                let after = stored(ctx).await?;
+                let is_new = after.server != before.server && !after.server.is_empty();
+                Ok(is_new && (after.authority == before.authority) == authority_stays)
+            })
+            .await?;
+            all_current(what).await?;
+        }
+        assert!(standby.is_running() && standby.is_ready());
+
+        let before = stored(ctx).await?;
+        reset_bundles(ctx).await?;
+        wait_for("drift is repaired", async || {
+            let announced = bundles(ctx).await?;
+            Ok(announced
+                .iter()
+                .all(|bundle| carries(bundle, &before.authority)))
+        })
+        .await?;
+        all_current("drift is repaired").await?;
+        assert_eq!(stored(ctx).await?, before);
+
+        let service = json!({"name": "lws-webhook-service", "namespace": "elsewhere"});
+        let ours = redirect(ctx, json!({"service": service})).await?;
+        wait_for("another installation is told of", async || {
+            let log = env.manager_log();
+            Ok(log.contains("send to another installation") && !standby.is_ready())
+        })
+        .await?;
+        redirect(ctx, ours).await?;
+        wait_for("the only one again", async || Ok(standby.is_ready())).await?;
+        env.terminate_manager()
+    })
+    .await
+}
+
+fn free_port() -> Result<u16> {
+    Ok(std::net::TcpListener::bind("127.0.0.1:0")?
+        .local_addr()?
+        .port())
+}
+
+async fn reset_bundles(ctx: &TestContext) -> Result<()> {
+    replace(ctx, "/webhooks/0/clientConfig/caBundle", json!("")).await
+}
+
+/// Lets the first mutating webhook send to somewhere else, and returns where it sent to.
+async fn redirect(ctx: &TestContext, to: Value) -> Result<Value> {
+    let mutating: Api<MutatingWebhookConfiguration> = Api::all(ctx.client());
+    let before = mutating.get(MUTATING).await?.webhooks.unwrap_or_default();
+    let before = before.first().context("a webhook")?;
+    replace(ctx, "/webhooks/0/clientConfig", to).await?;
+    Ok(serde_json::to_value(&before.client_config)?)
+}
+
+/// Replaces a member of the configuration of mutating webhooks.
+async fn replace(ctx: &TestContext, path: &str, value: Value) -> Result<()> {
+    let patch = json!([{"op": "replace", "path": path, "value": value}]);
+    let patch = Patch::Json::<()>(serde_json::from_value(patch)?);
+    let mutating: Api<MutatingWebhookConfiguration> = Api::all(ctx.client());
+    mutating
+        .patch(MUTATING, &PatchParams::default(), &patch)
+        .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn ops_13_certificates_of_upstream_are_kept_and_missing_secret_ends_the_start() -> Result<()>
+{
+    on_new_installation("adoption", async |ctx| {
+        let env = ctx.env();
+        let folder = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../src/certificates/tests/upstream"
+        );
+        let read = |name: &str| std::fs::read(format!("{folder}/{name}"));
+        let upstream = Material {
+            authority: read("ca.crt")?,
+            authority_key: read("ca.key")?,
+            server: read("tls.crt")?,
+            server_key: read("tls.key")?,
+        };
+        let data = upstream.put_into(Secret::default()).data;
+        store(ctx, serde_json::to_value(data)?).await?;
+        env.start_manager()?;
+        assert!(is_current(ctx, env.installation().webhook_port()).await?);
+        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        assert_eq!(stored(ctx).await?, upstream);
+        env.terminate_manager()?;
+
+        let secrets: Api<Secret> = Api::namespaced(ctx.client(), NAMESPACE);
+        secrets.delete(SECRET, &Default::default()).await?;
+        let manager = env.spawn_manager()?;
+        wait_for("the manager ends", async || Ok(!manager.is_running())).await?;
+        let log = env.manager_log();
+        ensure!(
+            log.contains("acquiring secret to update certificates"),
+            "{log}"
+        );
+        Ok(())
+    })
+    .await
+}
+
+fn metrics() -> Result<Arc<Metrics>> {
+    Ok(Arc::new(Metrics::new()?))
+}
+
+/// A server in this process, which renews everything every few seconds.
+fn fast(port: u16) -> Webhooks {
+    let seconds = Duration::from_secs;
+    let lifetimes = Lifetimes {
+        authority: seconds(55),
+        server: seconds(45),
+        backdated: seconds(5),
+        renew_before: seconds(35),
+        check_every: seconds(1),
+        overlap: seconds(15),
+        settle: seconds(2),
+    };
+    Webhooks {
+        listen: ("127.0.0.1".to_owned(), port),
+        tls: Tls::default(),
+        source: Source::Secret(Settings {
+            namespace: NAMESPACE.to_owned(),
+            secret: SECRET.to_owned(),
+            server: SERVER.to_owned(),
+            lifetimes,
+        }),
+        environment: tokio::sync::watch::channel(Environment::default()).1,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ops_crt_5_crt_6_whk_5_rotation_under_load_fails_no_admission() -> Result<()> {
+    on_new_installation("rotation", async |ctx| {
+        let (health, other) = (Health::default(), Health::default());
+        let client = ctx.client();
+        let other_port = free_port()?;
+        let serving = fast(ctx.env().installation().webhook_port());
+        // A second replica, which no request reaches, takes part in renewing.
+        let serve = async {
+            tokio::try_join!(
+                serving.serve(&client, &health, metrics()?, std::future::pending()),
+                fast(other_port).serve(&client, &other, metrics()?, std::future::pending()),
+            )?;
+            anyhow::Ok(())
+        };
+        tokio::select! {
+            served = serve => served,
+            rotated = under_load(ctx) => rotated,
+        }
+    })
+    .await
+}
+
+async fn under_load(ctx: &TestContext) -> Result<()> {
+    wait_for("admission works", async || {
+        Ok(ctx
+            .dry_run_create(LwsBuilder::new("load", 1, 2))
+            .await
+            .is_ok())
+    })
+    .await?;
+    let (done, admitted) = (Arc::new(AtomicBool::new(false)), AtomicU64::new(0));
+    let load = async {
+        while !done.load(Ordering::Relaxed) {
+            ctx.dry_run_create(LwsBuilder::new("load", 1, 2)).await?;
+            admitted.fetch_add(1, Ordering::Relaxed);
+        }
+        anyhow::Ok(())
+    };
+    let rotations = async {
+        let (mut authorities, mut servers) = (Vec::new(), Vec::new());
+        while authorities.len() < 3 || servers.len() < 4 {
+            let Material {
+                authority, server, ..
+            } = stored(ctx).await?;
+            if authorities.last() != Some(&authority) {
+                authorities.push(authority);
+            }
+            if servers.last() != Some(&server) {
+                servers.push(server);
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+        wait_for("the last one is served", async || {
+            is_current(ctx, ctx.env().installation().webhook_port()).await
+        })
+        .await?;
+        done.store(true, Ordering::Relaxed);
+        anyhow::Ok(())
+    };
+    tokio::try_join!(load, rotations)?;
+    assert!(admitted.load(Ordering::Relaxed) > 100);
+    Ok(())
+}

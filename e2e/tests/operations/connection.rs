@@ -1,0 +1,141 @@
+//! The plugin and the manager behind an HTTP proxy, and the plugin without a manager.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::{Context, Result};
+use lws_e2e::{DsBuilder, LwsBuilder, TestContext, build_plugin, on_own_cluster};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::Command;
+
+/// Starts a proxy that tunnels to loopback. Returns its URL and its number of connections.
+async fn start_proxy() -> Result<(String, Arc<AtomicUsize>)> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("http://{}", listener.local_addr()?);
+    let connections = Arc::new(AtomicUsize::new(0));
+    let counter = connections.clone();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            counter.fetch_add(1, Ordering::SeqCst);
+            tokio::spawn(tunnel(BufReader::new(client)));
+        }
+    });
+    Ok((url, connections))
+}
+
+async fn tunnel(mut client: BufReader<TcpStream>) -> Result<()> {
+    let mut head = String::new();
+    while client.read_line(&mut head).await? > "\r\n".len() {}
+    let port = head
+        .split([' ', ':'])
+        .nth(2)
+        .context("not a CONNECT request")?;
+    let mut server = TcpStream::connect(format!("127.0.0.1:{port}")).await?;
+    client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+    copy_bidirectional(&mut client, &mut server).await?;
+    Ok(())
+}
+
+/// Writes a kubeconfig that reaches the API server under another host name.
+fn kubeconfig(ctx: &TestContext, host: &str, proxy_url: &str) -> Result<PathBuf> {
+    let target = ctx.env().target();
+    let mut config = target.kubectl_json(&["config", "view", "--flatten", "--minify"])?;
+    let cluster = &mut config["clusters"][0]["cluster"];
+    let server = cluster["server"].as_str().context("no server")?;
+    cluster["server"] = server.replace("127.0.0.1", host).into();
+    cluster["tls-server-name"] = "localhost".into();
+    cluster["proxy-url"] = proxy_url.into();
+    let path = target.folder().join("proxy.kubeconfig");
+    fs::write(&path, config.to_string())?;
+    Ok(path)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn plugin_and_manager_use_a_proxy_when_kubectl_does() -> Result<()> {
+    on_own_cluster("proxy", async |ctx| {
+        let (proxy, connections) = start_proxy().await?;
+        let env = ctx.env();
+        env.terminate_manager()?;
+        // 0.0.0.0 reaches this machine, but is not exempt from proxies as loopback addresses are.
+        for (host, proxy_url, no_proxy, is_proxied) in [
+            ("api.test", "", "127.0.0.1,", true),
+            ("api.test", proxy.as_str(), "*", true),
+            ("0.0.0.0", "", "0.0.0.0/8", false),
+            ("127.0.0.1", "", "other.test", false),
+        ] {
+            let path = kubeconfig(ctx, host, proxy_url)?;
+            let vars = [("HTTPS_PROXY", proxy.as_str()), ("NO_PROXY", no_proxy)];
+            let was_proxied = || connections.swap(0, Ordering::SeqCst) > 0;
+            let kubectl = env.target().kubectl_path().to_owned();
+            for (program, arguments) in [
+                (kubectl, ["get", "--raw=/version"]),
+                (build_plugin()?, ["status", "-A"]),
+            ] {
+                let mut command = Command::new(&program);
+                command.args(arguments).envs(vars).env("KUBECONFIG", &path);
+                let output = command.output().await?;
+                assert!(output.status.success(), "{command:?}: {output:?}");
+                assert_eq!(was_proxied(), is_proxied, "{command:?}");
+            }
+            let manager = env.start_manager_with(|options| {
+                options.kubeconfig = Some(path);
+                options
+                    .environment
+                    .extend(vars.map(|(name, value)| (name.into(), value.into())));
+            })?;
+            manager.terminate()?;
+            assert_eq!(was_proxied(), is_proxied, "manager: {host} {no_proxy}");
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rollout_status_fails_on_a_stale_status() -> Result<()> {
+    on_own_cluster("stale", async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 3, 2)).await?;
+        ctx.create(DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)]))
+            .await?;
+        let status = async |name| {
+            ctx.plugin(&["rollout", "status", name, "--timeout=90s"])
+                .await
+        };
+        for name in ["demo", "ds/pd"] {
+            let output = status(name).await?;
+            assert!(output.success, "{output:?}");
+        }
+        ctx.env().kill_manager()?;
+        let role_pod = ctx
+            .state()
+            .ds_pod_uids("pd")
+            .into_keys()
+            .next()
+            .context("no pods")?;
+        ctx.kubectl(&[
+            "delete",
+            "pod",
+            "--wait=false",
+            "demo-0-1",
+            "demo-1-1",
+            &role_pod,
+        ])
+        .await?;
+        let (set, roles) = tokio::try_join!(status("demo"), status("ds/pd"))?;
+        for (output, count) in [(set, "only 1 of 3"), (roles, "only 0 of 1")] {
+            assert!(
+                !output.success && !output.stdout.contains("rolled out"),
+                "{output:?}"
+            );
+            assert!(
+                output.stderr.contains(count) && output.stderr.contains("manager"),
+                "{output:?}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,351 @@
+//! Every manifest below examples/, applied as it is: the groups come up, and the launch commands get what they need.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+use lws_api::names::{ds_label, label};
+use lws_e2e::{Kind, NamespaceState, Object, TestContext, on_shared_cluster};
+
+/// Sets of inference servers and their like, by file.
+const SERVERS: [(&str, &str); 5] = [
+    ("rendezvous/lws.yaml", "rendezvous"),
+    ("vllm/gpu.yaml", "vllm"),
+    ("vllm/ray.yaml", "vllm-ray"),
+    ("sglang/lws.yaml", "sglang"),
+    ("tensorrt-llm/lws.yaml", "tensorrt"),
+];
+/// An inference server whose groups let no other group near them.
+const ALONE: (&str, &str) = ("vllm/tpu.yaml", "vllm-tpu");
+/// Other sets whose names and needs are their own.
+const SETS: [(&str, &str); 7] = [
+    ("hpa/lws.yaml", "scaled"),
+    ("kueue/lws.yaml", "queued"),
+    ("nginx/lws.yaml", "leaderworkerset-sample"),
+    ("restart-budget/lws.yaml", "careful"),
+    ("rollout-strategies/canary.yaml", "canary"),
+    ("rollout-strategies/fast.yaml", "fast"),
+    ("rollout-strategies/surge.yaml", "no-gap"),
+];
+/// Sets that need what others have: they run one after the other.
+const IN_TURN: [(&str, &str); 5] = [
+    ("exclusive-placement/groups.yaml", "rack-each"),
+    ("exclusive-placement/subgroups.yaml", "rack-halves"),
+    ("gang/groups.yaml", "llm"),
+    ("gang/whole-set.yaml", "llm"),
+    ("hash/autoscaled.yaml", "llm"),
+];
+/// A set that the cluster is not prepared for, as its first line says.
+const ONE_RACK: &str = "gang/one-rack.yaml";
+/// Sets whose pods wait for disks that no fake node has.
+const WITH_DISKS: [(&str, &str, usize); 2] = [
+    ("llamacpp/lws.yaml", "llamacpp-llama3-8b", 5),
+    ("volume-claims/lws.yaml", "with-disks", 4),
+];
+/// DisaggregatedSets with their roles.
+const ROLES: [(&str, &str, &[&str]); 5] = [
+    (
+        "disaggregated/external-scaling.yaml",
+        "autoscaled",
+        &["decode", "prefill"],
+    ),
+    (
+        "disaggregated/slices.yaml",
+        "sliced",
+        &["decode", "prefill"],
+    ),
+    (
+        "disaggregated/sub-roles.yaml",
+        "divided",
+        &["decode", "prefill"],
+    ),
+    (
+        "disaggregated/three-roles.yaml",
+        "epd",
+        &["decode", "encode", "prefill"],
+    ),
+    (
+        "disaggregated/two-roles.yaml",
+        "nginx-disagg",
+        &["decode", "prefill"],
+    ),
+];
+
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples")
+}
+
+fn path(file: &str) -> String {
+    folder().join(file).display().to_string()
+}
+
+async fn apply(ctx: &TestContext, file: &str) -> Result<()> {
+    ctx.kubectl(&["apply", "-f", &path(file)]).await?;
+    Ok(())
+}
+
+async fn delete(ctx: &TestContext, file: &str, set: &str) -> Result<()> {
+    ctx.kubectl(&["delete", "-f", &path(file)]).await?;
+    ctx.wait_for_deletion(set).await
+}
+
+#[test]
+fn kc_every_example_is_applied() {
+    let listed: BTreeSet<String> = SERVERS
+        .iter()
+        .chain([&ALONE])
+        .chain(&SETS)
+        .chain(&IN_TURN)
+        .map(|(file, _)| *file)
+        .chain([ONE_RACK])
+        .chain(WITH_DISKS.map(|(file, ..)| file))
+        .chain(ROLES.map(|(file, ..)| file))
+        .map(str::to_owned)
+        .collect();
+    let mut there = BTreeSet::new();
+    for entry in fs::read_dir(folder()).unwrap() {
+        let entry = entry.unwrap().path();
+        let files = fs::read_dir(&entry).into_iter().flatten();
+        let files = files.map(|file| file.unwrap().path());
+        there.extend(
+            files
+                .filter(|file| {
+                    file.extension()
+                        .is_some_and(|extension| extension == "yaml")
+                })
+                .map(|file| file.strip_prefix(folder()).unwrap().display().to_string()),
+        );
+    }
+    assert_eq!(listed, there);
+}
+
+/// What a launch command is told, as it should be.
+struct Truth {
+    size: String,
+    rank: String,
+    leader: String,
+}
+
+impl Truth {
+    /// Taken from the pods and the Service, not from variables.
+    fn of(state: &NamespaceState, pod: &Object) -> Result<Self> {
+        let group = |pod: &Object| pod.label(label::GROUP_KEY).map(str::to_owned);
+        let set = pod.label(label::NAME).context("a set")?;
+        let pods = state
+            .pods_of(set)
+            .filter(|other| group(other) == group(pod));
+        let pods: Vec<&Object> = pods.collect();
+        let leader = pods.iter().find(|pod| pod.is_leader());
+        let leader = leader.context("a group without leader")?;
+        let service = state.get(Kind::Service, leader.str_at("/spec/subdomain"));
+        assert_eq!(service.at("/spec/clusterIP"), "None");
+        assert_eq!(service.at("/spec/publishNotReadyAddresses"), true);
+        Ok(Self {
+            size: pods.len().to_string(),
+            rank: pod
+                .label(label::WORKER_INDEX)
+                .unwrap_or_default()
+                .to_owned(),
+            leader: format!(
+                "{}.{}.{}",
+                leader.str_at("/spec/hostname"),
+                service.name(),
+                service.str_at("/metadata/namespace")
+            ),
+        })
+    }
+
+    /// Parts that the command line of a pod must have.
+    fn wanted(&self, file: &str, is_leader: bool) -> Vec<String> {
+        let Self { size, rank, leader } = self;
+        match (file, is_leader) {
+            ("vllm/gpu.yaml" | "rendezvous/lws.yaml", _) => vec![
+                format!("--nnodes={size} "),
+                format!("--node-rank={rank} "),
+                format!("--master-addr={leader} "),
+            ],
+            ("sglang/lws.yaml", _) => vec![
+                format!("--nnodes={size} "),
+                format!("--node-rank={rank} "),
+                format!("--dist-init-addr={leader}:20000 "),
+            ],
+            ("vllm/ray.yaml" | "vllm/tpu.yaml", true) => {
+                vec![format!(" leader --ray_cluster_size={size};")]
+            }
+            ("vllm/ray.yaml" | "vllm/tpu.yaml", false) => {
+                vec![format!(" worker --ray_address={leader} ")]
+            }
+            ("tensorrt-llm/lws.yaml", true) => vec![format!(" leader --group-size={size} ")],
+            ("tensorrt-llm/lws.yaml", false) => vec![" worker ".to_owned()],
+            ("llamacpp/lws.yaml", true) => vec![format!("address='{leader}'; size='{size}'")],
+            ("llamacpp/lws.yaml", false) => vec!["/app/ggml-rpc-server ".to_owned()],
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// The command line of the first container as the kubelet would start it: a variable knows those before it.
+fn command(pod: &Object) -> String {
+    let container = pod.at("/spec/containers/0");
+    let variables = container["env"].as_array().into_iter().flatten();
+    let mut known = BTreeMap::new();
+    for variable in variables {
+        let value = variable["value"].as_str().unwrap_or_default();
+        let value = expanded(value, &known);
+        known.insert(
+            variable["name"].as_str().unwrap_or_default().to_owned(),
+            value,
+        );
+    }
+    let words = ["command", "args"].map(|list| container[list].as_array().cloned());
+    let words = words.into_iter().flatten().flatten();
+    let line = words.fold(String::new(), |line, word| {
+        line + word.as_str().unwrap_or_default() + " "
+    });
+    expanded(&line, &known)
+}
+
+fn expanded(text: &str, known: &BTreeMap<String, String>) -> String {
+    let replace = |text: String, (name, value): (&String, &String)| {
+        text.replace(&format!("$({name})"), value)
+    };
+    known.iter().fold(text.to_owned(), replace)
+}
+
+fn check_commands(state: &NamespaceState, file: &str, set: &str) -> Result<()> {
+    for pod in state.pods_of(set) {
+        let line = command(pod);
+        for part in Truth::of(state, pod)?.wanted(file, pod.is_leader()) {
+            assert!(
+                line.contains(&part),
+                "{} lacks {part:?}: {line}",
+                pod.name()
+            );
+        }
+        assert!(!line.contains("$(LWS_"), "{}: {line}", pod.name());
+    }
+    Ok(())
+}
+
+/// IM-1 … IM-6.
+#[tokio::test]
+async fn kue_usr_2_inference_servers_are_told_size_rank_and_leader() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let (file, set) = ALONE;
+        apply(ctx, file).await?;
+        ctx.wait_for_available(set).await?;
+        check_commands(&ctx.state(), file, set)?;
+        delete(ctx, file, set).await?;
+        for (file, _) in SERVERS {
+            apply(ctx, file).await?;
+        }
+        for (file, set, pods) in WITH_DISKS {
+            apply(ctx, file).await?;
+            ctx.wait_for(&format!("the pods of {set} exist"), |state| {
+                state.pods_of(set).count() == pods
+            })
+            .await?;
+            check_commands(&ctx.state(), file, set)?;
+        }
+        for (file, set) in SERVERS {
+            ctx.wait_for_available(set).await?;
+            check_commands(&ctx.state(), file, set)?;
+        }
+        let claims = ctx.kubectl(&["get", "pvc", "-o", "name"]).await?;
+        for pod in ["0", "0-1", "1", "1-1"] {
+            let claim = format!("/persistent-storage-with-disks-{pod}\n");
+            assert!(claims.contains(&claim), "{claims}");
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn kc_examples_of_sets_come_up() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for (file, _) in SETS {
+            apply(ctx, file).await?;
+        }
+        for (_, set) in SETS {
+            ctx.wait_for_available(set).await?;
+        }
+        for (file, set) in SETS {
+            delete(ctx, file, set).await?;
+        }
+        for (file, set) in IN_TURN {
+            apply(ctx, file).await?;
+            ctx.wait_for_available(set).await?;
+            delete(ctx, file, set).await?;
+        }
+        apply(ctx, ONE_RACK).await?;
+        let gate = "the Kubernetes feature gate TopologyAwareWorkloadScheduling is off";
+        ctx.wait_for("llm tells of the gate", |state| {
+            state.has_event("Warning", "InvalidSchedulingConfiguration", gate)
+        })
+        .await
+    })
+    .await
+}
+
+/// Every container of every pod knows where it belongs.
+fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> {
+    let pods = state.all(Kind::Pod);
+    let pods = pods.filter(|pod| pod.label(ds_label::NAME) == Some(set));
+    let mut seen = BTreeSet::new();
+    for pod in pods {
+        let known = |name: &str| -> Option<String> {
+            let variables = pod.at("/spec/containers/0/env").as_array()?;
+            let variable = variables.iter().find(|variable| variable["name"] == name)?;
+            variable["value"].as_str().map(str::to_owned)
+        };
+        for (variable, label) in [
+            ("DISAGGREGATEDSET_NAME", ds_label::NAME),
+            ("DISAGGREGATEDSET_ROLE", ds_label::ROLE),
+            ("DISAGGREGATEDSET_SLICE", ds_label::SLICE),
+            ("DISAGGREGATEDSET_REVISION", ds_label::REVISION),
+        ] {
+            let wanted = pod.label(label).map(str::to_owned);
+            assert_eq!(known(variable), wanted, "{} {variable}", pod.name());
+        }
+        let Truth { size, rank, leader } = Truth::of(state, pod)?;
+        for (variable, wanted) in [
+            ("LWS_GROUP_SIZE", size),
+            ("LWS_WORKER_INDEX", rank),
+            ("LWS_LEADER_ADDRESS", leader),
+        ] {
+            assert_eq!(known(variable), Some(wanted), "{} {variable}", pod.name());
+        }
+        seen.extend(pod.label(ds_label::ROLE));
+    }
+    let wanted: BTreeSet<&str> = roles.iter().copied().collect();
+    if seen != wanted {
+        bail!("{set} has pods of {seen:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn kc_examples_of_disaggregated_sets_come_up() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for (file, ..) in ROLES {
+            apply(ctx, file).await?;
+        }
+        for (_, set, roles) in ROLES {
+            ctx.wait_for_ds_available(set).await?;
+            check_roles(&ctx.state(), set, roles)?;
+        }
+        let scaler = [
+            "scale",
+            "disaggregatedsetrolescaler/autoscaled-decode",
+            "--replicas=3",
+        ];
+        ctx.kubectl(&scaler).await?;
+        ctx.wait_for("decode is scaled from outside", |state| {
+            state.role_status("autoscaled", "decode") == [3, 3, 3, 3]
+        })
+        .await
+    })
+    .await
+}

@@ -1,0 +1,285 @@
+//! Two managers: who leads, and what happens when the one that does is gone.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::api::events::v1::Event;
+use kube::api::{Api, ListParams};
+use lws_e2e::{Kind, LwsBuilder, NamespaceState, Request, TestContext, on_own_cluster, wait_for};
+use lws_testenv::{Component, Manager, ManagerOptions};
+use serde_json::{Value, json};
+
+const LEASE: &str = "b8b2488c.x-k8s.io";
+const NAMESPACE: &str = "lws-system";
+const GROUPS: i64 = 50;
+const SIZE: i64 = 2;
+const MAX_UNAVAILABLE: i64 = 10;
+const NEW: &str = "nginx:1.28";
+const LOST: &str = "leader election lost";
+
+/// What the Lease says; nothing while there is none.
+async fn record(ctx: &TestContext) -> Result<LeaseSpec> {
+    let leases: Api<Lease> = Api::namespaced(ctx.client(), NAMESPACE);
+    let lease = leases.get_opt(LEASE).await?;
+    Ok(lease.and_then(|lease| lease.spec).unwrap_or_default())
+}
+
+/// Who holds the Lease; empty when nobody does.
+async fn holder(ctx: &TestContext) -> Result<String> {
+    Ok(record(ctx).await?.holder_identity.unwrap_or_default())
+}
+
+fn free_port() -> Result<u16> {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+    Ok(listener.local_addr()?.port())
+}
+
+/// A manager that leads, and another one that serves the admission of the cluster, so that it goes on when the leader is gone.
+async fn leader_and_standby(ctx: &TestContext, election: Value) -> Result<(Manager, Manager)> {
+    let env = ctx.env();
+    env.terminate_manager()?;
+    let port = free_port()?;
+    let before = holder(ctx).await?;
+    let with = |name: &'static str| {
+        let election = election.clone();
+        move |options: &mut ManagerOptions| {
+            options.name = name.to_owned();
+            options.config = json!({"leaderElection": election});
+        }
+    };
+    let leader = env.start_manager_with(|options| {
+        with("leader")(options);
+        options.webhook_port = Some(port);
+    })?;
+    wait_for("the first manager leads", async || {
+        let holder = holder(ctx).await?;
+        Ok(!holder.is_empty() && holder != before)
+    })
+    .await?;
+    let standby = env.start_manager_with(with("standby"))?;
+    env.installation().check_webhooks()?;
+    Ok((leader, standby))
+}
+
+fn log(manager: &Manager) -> Result<String> {
+    Ok(fs::read_to_string(manager.log())?)
+}
+
+async fn wait_for_exit(manager: &Manager) -> Result<()> {
+    wait_for("the manager ends", async || Ok(!manager.is_running())).await
+}
+
+async fn wait_for_taken_over(ctx: &TestContext, from: &str) -> Result<()> {
+    wait_for("the standby leads", async || {
+        let holder = holder(ctx).await?;
+        Ok(!holder.is_empty() && holder != from)
+    })
+    .await
+}
+
+/// LE-6: the standby of a leader that just fell silent waits until the Lease has expired, and not much longer.
+async fn wait_for_expired_and_taken_over(ctx: &TestContext, from: &str) -> Result<()> {
+    let renewed = record(ctx).await?.renew_time.context("a renewal")?;
+    wait_for_taken_over(ctx, from).await?;
+    let taken = record(ctx).await?.acquire_time.context("a claim")?;
+    let silence = taken.0.duration_since(renewed.0).as_secs_f64();
+    assert!((15.0..20.0).contains(&silence), "{silence} s");
+    Ok(())
+}
+
+/// Pods of the new template.
+fn updated(state: &NamespaceState) -> usize {
+    let pods = state.pods_of("demo");
+    pods.filter(|pod| pod.container("c")["image"] == NEW)
+        .count()
+}
+
+/// Starts a rollout of many groups and waits until it is under way.
+async fn start_rollout(ctx: &TestContext) -> Result<()> {
+    let set = LwsBuilder::new("demo", GROUPS, SIZE);
+    ctx.create(set.budget(json!(0), json!(MAX_UNAVAILABLE)))
+        .await?;
+    ctx.wait_for_available("demo").await?;
+    ctx.update_image("demo", NEW).await?;
+    goes_on(ctx, 0).await
+}
+
+/// Waits until more pods than `before` are new.
+async fn goes_on(ctx: &TestContext, before: usize) -> Result<()> {
+    let what = format!("the rollout goes on after {before} pods");
+    ctx.wait_for(&what, |state| updated(state) > before + 5)
+        .await
+}
+
+/// The rollout ends well: every pod was replaced once, and no more groups than allowed were missing at a time.
+async fn rollout_ends(ctx: &TestContext) -> Result<()> {
+    ctx.wait_for_within(Duration::from_secs(300), "the rollout is over", |state| {
+        state.is_available("demo") && i64::try_from(updated(state)) == Ok(GROUPS * SIZE)
+    })
+    .await?;
+    ctx.wait_for_steady_state().await?;
+    let state = ctx.state();
+    state.assert_converged("demo", GROUPS);
+    let began = state.history().iter().position(|change| {
+        change.kind == Kind::Lws && change.object.int_at("/metadata/generation") == 2
+    });
+    let fewest = state.min_ready_groups("demo", began.context("an update")?);
+    assert!(
+        i64::try_from(fewest)? >= GROUPS - MAX_UNAVAILABLE,
+        "{fewest}"
+    );
+    for pod in state.pods_of("demo") {
+        let seen = state.observed_uids(Kind::Pod, pod.name());
+        assert_eq!(seen.len(), 2, "{}", pod.name());
+    }
+    Ok(())
+}
+
+/// What the first holder of the Lease changed in the namespace after another one had claimed it. A request that was under way as its process was
+/// stopped arrives late, too, and is refused, as the other has done the same by then; only an event has nothing that it could be refused for.
+fn late_writes<'a>(requests: &'a [Request], namespace: &str) -> Result<Vec<&'a Request>> {
+    let is_done = |request: &&Request| request.is_write() && request.code < 400;
+    let mut claims = requests
+        .iter()
+        .filter(|request| request.resource == "leases" && request.namespace == NAMESPACE)
+        .filter(is_done);
+    let first = claims.next().context("a renewal")?;
+    let next = claims.find(|claim| claim.token != first.token);
+    let next = next.context("a takeover")?;
+    let late = requests
+        .iter()
+        .filter(|request| request.token == first.token && request.received > next.received);
+    let late = late.filter(|request| request.namespace == namespace);
+    Ok(late.filter(is_done).collect())
+}
+
+#[tokio::test]
+#[ignore = "suite failover: waits for the Lease to expire"]
+async fn ops_5_leader_killed_during_a_rollout() -> Result<()> {
+    on_own_cluster("killed", async |ctx| {
+        let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
+        start_rollout(ctx).await?;
+        let killed = holder(ctx).await?;
+        leader.kill()?;
+        wait_for_expired_and_taken_over(ctx, &killed).await?;
+        rollout_ends(ctx).await?;
+        assert!(record(ctx).await?.lease_transitions >= Some(1));
+        Ok(standby.terminate()?)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite failover: waits for the Lease to expire"]
+async fn ops_le_7_leader_paused_during_a_rollout_decides_nothing_afterwards() -> Result<()> {
+    on_own_cluster("paused", async |ctx| {
+        let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
+        let start = ctx.env().audit_log().position()?;
+        start_rollout(ctx).await?;
+        let paused = holder(ctx).await?;
+        leader.pause()?;
+        wait_for_expired_and_taken_over(ctx, &paused).await?;
+        let before = updated(&ctx.state());
+        goes_on(ctx, before).await?;
+        leader.resume()?;
+        wait_for_exit(&leader).await?;
+        assert!(log(&leader)?.contains(LOST));
+        rollout_ends(ctx).await?;
+        let requests = ctx.env().audit_log().since(start)?;
+        let late = late_writes(&requests, ctx.namespace())?;
+        let (events, others): (Vec<_>, Vec<_>) = late
+            .into_iter()
+            .partition(|request| request.resource == "events");
+        assert!(others.is_empty(), "{others:#?}");
+        // Events are posted one at a time, so one at most was under way.
+        assert!(events.len() <= 1, "{events:#?}");
+        Ok(standby.terminate()?)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn ops_6_le_3_le_8_leader_asked_to_stop_hands_over() -> Result<()> {
+    on_own_cluster("stopped", async |ctx| {
+        let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
+        let stopped = holder(ctx).await?;
+        leader.terminate()?;
+        // Without a hand-over this would take the lease's 15 s; the release is in the log of who gave it back.
+        wait_for_taken_over(ctx, &stopped).await?;
+        let events: Api<Event> = Api::namespaced(ctx.client(), NAMESPACE);
+        let next = holder(ctx).await?;
+        for note in [
+            format!("{stopped} became leader"),
+            format!("{stopped} stopped leading"),
+            format!("{next} became leader"),
+        ] {
+            wait_for(&note, async || {
+                let events = events.list(&ListParams::default()).await?;
+                Ok(events.iter().any(|event| {
+                    event.note.as_deref() == Some(&note)
+                        && event.reason.as_deref() == Some("LeaderElection")
+                        && event.type_.as_deref() == Some("Normal")
+                        && event.regarding.as_ref().and_then(|of| of.kind.as_deref())
+                            == Some("Lease")
+                }))
+            })
+            .await?;
+        }
+        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        Ok(standby.terminate()?)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite failover: waits for the Lease to expire"]
+async fn ops_7_le_7_leader_without_api_server_ends() -> Result<()> {
+    on_own_cluster("unreachable", async |ctx| {
+        let election = json!({"leaseDuration": "9s", "renewDeadline": "6s", "retryPeriod": "1s"});
+        let (leader, standby) = leader_and_standby(ctx, election).await?;
+        let before = holder(ctx).await?;
+        ctx.env().stop(Component::ApiServer)?;
+        wait_for_exit(&leader).await?;
+        assert!(log(&leader)?.contains(LOST));
+        assert!(standby.is_running());
+        ctx.env().start(Component::ApiServer)?;
+        wait_for_taken_over(ctx, &before).await?;
+        Ok(standby.terminate()?)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn ops_17_18_flg_4_what_is_switched_off_does_not_listen() -> Result<()> {
+    on_own_cluster("silent", async |ctx| {
+        let env = ctx.env();
+        env.terminate_manager()?;
+        env.installation().remove_webhooks()?;
+        let before = holder(ctx).await?;
+        let manager = env.spawn_manager_with(|options| {
+            options.name = "silent".to_owned();
+            options.config =
+                json!({"metrics": {"bindAddress": "0"}, "health": {"healthProbeBindAddress": "0"}});
+            options.environment = vec![("ENABLE_WEBHOOKS".to_owned(), "false".to_owned())];
+        })?;
+        wait_for_taken_over(ctx, &before).await?;
+        ctx.create(LwsBuilder::new("demo", 1, 1)).await?;
+        ctx.wait_for("reconcilers run", |state| {
+            state.has(Kind::StatefulSet, "demo")
+        })
+        .await?;
+        for port in [
+            env.installation().webhook_port(),
+            manager.health_port(),
+            manager.metrics_port(),
+        ] {
+            let connected = std::net::TcpStream::connect(("127.0.0.1", port));
+            assert!(connected.is_err(), "{port}");
+        }
+        Ok(manager.terminate()?)
+    })
+    .await
+}

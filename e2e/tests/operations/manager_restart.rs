@@ -1,0 +1,120 @@
+//! What a new manager makes of what it finds.
+
+use anyhow::{Context, Result};
+use kube::api::{DynamicObject, PostParams};
+use lws_e2e::{Kind, LwsBuilder, on_own_cluster};
+use serde_json::{Value, json};
+
+#[tokio::test]
+async fn c16_restart_and_reencoded_revision_roll_nothing() -> Result<()> {
+    on_own_cluster("restart", async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let before = ctx.state().all_uids("demo");
+        let template = ctx
+            .state()
+            .stateful_set("demo")
+            .at("/spec/template")
+            .clone();
+
+        ctx.env().terminate_manager()?;
+        ctx.env().start_manager()?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(
+            ctx.state().all_uids("demo"),
+            before,
+            "a restart changes nothing"
+        );
+
+        ctx.env().terminate_manager()?;
+        let revision = ctx.state().revisions_of("demo")[0].clone();
+        let reencoded = reencoded(revision.json())?;
+        ctx.delete(Kind::Revision, revision.name()).await?;
+        ctx.wait_for("the revision is gone", |state| {
+            !state.has(Kind::Revision, revision.name())
+        })
+        .await?;
+        ctx.api(Kind::Revision)
+            .create(&PostParams::default(), &reencoded)
+            .await?;
+        ctx.env().start_manager()?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        assert_eq!(
+            state.all_uids("demo"),
+            before,
+            "another encoding changes nothing"
+        );
+        assert_eq!(state.stateful_set("demo").at("/spec/template"), &template);
+        assert_eq!(state.revisions_of("demo").len(), 1);
+        assert_eq!(state.events("CreatingRevision").len(), 1);
+        assert!(state.is_available("demo"));
+        Ok(())
+    })
+    .await
+}
+
+/// The same revision as another serializer would have written it.
+fn reencoded(revision: &Value) -> Result<DynamicObject> {
+    let mut data = revision["data"].clone();
+    let template = data
+        .pointer_mut("/spec/leaderWorkerTemplate/workerTemplate")
+        .context("a revision holds a template")?;
+    template["metadata"]["creationTimestamp"] = Value::Null;
+    template["spec"]["containers"][0]["resources"] = json!({});
+    Ok(serde_json::from_value(json!({
+        "apiVersion": "apps/v1",
+        "kind": "ControllerRevision",
+        "metadata": {
+            "name": revision["metadata"]["name"],
+            "labels": revision["metadata"]["labels"],
+            "ownerReferences": revision["metadata"]["ownerReferences"],
+        },
+        "revision": revision["revision"],
+        "data": data,
+    }))?)
+}
+
+#[tokio::test]
+async fn worker_deleted_while_no_manager_runs_recreates_only_its_group_once() -> Result<()> {
+    on_own_cluster("lost-worker", async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let before = [0, 1].map(|group| ctx.state().uids("demo", group));
+        ctx.env().terminate_manager()?;
+        ctx.force_delete(Kind::Pod, "demo-0-1").await?;
+        ctx.env().start_manager()?;
+        ctx.wait_for("group 0 is recreated", |state| {
+            state.is_replaced("demo", 0, &before[0]) && !state.events("RecreateGroup").is_empty()
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        assert_eq!(state.observed_uids(Kind::Pod, "demo-0").len(), 2);
+        assert_eq!(state.events("RecreateGroup").len(), 1);
+        assert_eq!(state.uids("demo", 1), before[1]);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn failure_after_a_restart_recreates_the_group() -> Result<()> {
+    on_own_cluster("takeover", async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.env().kill_manager()?;
+        ctx.restart("demo-0-1", "c").await?;
+        let before = ctx.state().uids("demo", 0);
+        ctx.env().start_manager()?;
+        ctx.wait_for("the restart is found", |state| {
+            state.is_replaced("demo", 0, &before)
+        })
+        .await?;
+        ctx.wait_for_available("demo").await
+    })
+    .await
+}

@@ -1,0 +1,202 @@
+//! `kubectl lws`: what it says is so, and what it is asked to do is done.
+
+use anyhow::{Context, Result};
+use lws_e2e::{Kind, LwsBuilder, on_shared_cluster};
+use serde_json::{Value, json};
+
+#[tokio::test]
+async fn kc_status_of_a_broken_set_says_why() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let nowhere = LwsBuilder::new("nowhere", 1, 2).pod(json!({"spec": {"nodeSelector": {"no": "such-node"}}}));
+        ctx.create(nowhere).await?;
+        let blocked = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "blocked"}, "spec": {"ports": [{"port": 80}]}});
+        ctx.create(blocked).await?;
+        ctx.create(LwsBuilder::new("blocked", 1, 1)).await?;
+        ctx
+            .wait_for("the scheduler has spoken", |state| {
+                state.pods_of("nowhere").count() == 2
+                    && state.pods_of("nowhere").all(|pod| pod.json()["status"]["conditions"].to_string().contains("didn't match"))
+            })
+            .await?;
+        let said = ctx.plugin(&["status", "nowhere"]).await?;
+        assert!(said.stdout.contains("! not scheduled: 0/"), "{}{}", said.stdout, said.stderr);
+        assert!(said.stdout.contains("0 of 1 groups ready"), "{}", said.stdout);
+        let said = ctx.plugin(&["status", "blocked"]).await?;
+        assert!(said.stdout.contains("! Service blocked is in the way: nobody controls it"), "{}{}", said.stdout, said.stderr);
+        let said = ctx.plugin(&["status", "nothing"]).await?;
+        assert!(!said.success && said.stderr.ends_with("\"nothing\" not found\n"), "{}", said.stderr);
+        let said = ctx.plugin(&["status"]).await?;
+        assert!(said.stdout.starts_with("NAME ") && said.stdout.contains("\nnowhere "), "{}", said.stdout);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn kc_rollout_pause_and_resume() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_make_ready(LwsBuilder::new("demo", 3, 1))
+            .await?;
+        let mark = ctx.mark();
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.wait_for("group 2 is new", |state| {
+            state.rollout("demo", mark).contains(&(3, 2))
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        let said = ctx.plugin(&["rollout", "pause", "demo"]).await?;
+        assert_eq!(
+            said.stdout, "leaderworkerset/demo paused: partition 0 -> 2\n",
+            "{}",
+            said.stderr
+        );
+        ctx.drive_rollout("demo").await?;
+        assert_eq!(ctx.state().rollout("demo", mark), [(3, 3), (3, 2)]);
+        let said = ctx.plugin(&["rollout", "resume", "demo"]).await?;
+        assert_eq!(
+            said.stdout, "leaderworkerset/demo resumed: partition 2 -> 0\n",
+            "{}",
+            said.stderr
+        );
+        ctx.wait_for("group 1 is new", |state| {
+            state.rollout("demo", mark).contains(&(3, 1))
+        })
+        .await?;
+        ctx.drive_rollout("demo").await?;
+        ctx.wait_for_available("demo").await?;
+        let said = ctx
+            .plugin(&["rollout", "status", "demo", "--timeout", "60s"])
+            .await?;
+        assert!(
+            said.success
+                && said
+                    .stdout
+                    .ends_with("demo is rolled out: 3 groups are ready\n"),
+            "{}{}",
+            said.stdout,
+            said.stderr
+        );
+        assert_eq!(
+            ctx.state().rollout("demo", mark),
+            [(3, 3), (3, 2), (3, 1), (3, 0)]
+        );
+        let said = ctx.plugin(&["rollout", "resume", "demo"]).await?;
+        assert!(
+            !said.success && said.stderr.contains("demo is not paused"),
+            "{}",
+            said.stderr
+        );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn fail_74_recover_brings_a_group_back() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = LwsBuilder::new("demo", 2, 1).group(json!({"maxGroupRestarts": 0}));
+        ctx.create_and_make_ready(set).await?;
+        let before = ctx.state().uids("demo", 1);
+        ctx.restart("demo-1", "c").await?;
+        ctx.wait_for("group 1 is stopped", |state| {
+            state
+                .find(Kind::Pod, "demo-1")
+                .is_some_and(|pod| pod.is_terminating())
+        })
+        .await?;
+        let said = ctx.plugin(&["status", "demo"]).await?;
+        assert!(
+            said.stdout.contains("kubectl lws recover demo 1"),
+            "{}{}",
+            said.stdout,
+            said.stderr
+        );
+        let said = ctx.plugin(&["recover", "demo", "0"]).await?;
+        assert!(
+            !said.success && said.stderr.contains("is not used up"),
+            "{}",
+            said.stderr
+        );
+        ctx.stop_containers("demo-1").await?;
+        let said = ctx.plugin(&["recover", "demo"]).await?;
+        assert_eq!(
+            said.stdout, "group 1 of demo is recovered\n",
+            "{}",
+            said.stderr
+        );
+        ctx.wait_for("group 1 is made anew", |state| {
+            state.is_replaced("demo", 1, &before)
+        })
+        .await
+    })
+    .await
+}
+
+/// What `validate` says of a manifest without a cluster is part of what a cluster says.
+#[tokio::test]
+async fn adm_adm_4_validate_speaks_as_the_cluster_does() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let group = |members: Value| json!({"leaderWorkerTemplate": members});
+        let container =
+            |members: Value| group(json!({"workerTemplate": {"spec": {"containers": [members]}}}));
+        for spec in [
+            json!({"replcas": 3}),
+            json!({"replicas": "2"}),
+            json!({"replicas": -1}),
+            json!({"startupPolicy": "Soon"}),
+            json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": true}}}),
+            container(json!({"name": "c", "imagePullPolcy": "Never"})),
+            container(json!({"image": "i"})),
+            container(json!({"name": "c", "args": "x"})),
+            group(json!({"size": 0})),
+        ] {
+            let manifest = LwsBuilder::new("demo", 1, 1).spec(spec).json().to_string();
+            let alone = ["validate", "-f", "-", "-o", "json"];
+            let alone = ctx.plugin_with(&alone, &manifest).await?;
+            let alone: Value = serde_json::from_str(&alone.stdout).context(alone.stderr)?;
+            let denial = alone[0]["denial"].as_str().context(manifest.clone())?;
+            let asked = ctx.plugin_with(&["preview", "-f", "-"], &manifest).await?;
+            assert!(
+                !asked.success && asked.stdout.contains(denial),
+                "{denial}\n{}{}",
+                asked.stdout,
+                asked.stderr
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn kc_kubectl_completes_names_of_sets() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 0, 1)).await?;
+        let offered = ctx.completions(&["rollout", "status", "de"]).await?;
+        assert!(offered.starts_with("demo\n"), "{offered}");
+        let offered = ctx.completions(&["rollout", "re"]).await?;
+        assert!(offered.contains("restart\t"), "{offered}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn kc_doctor_tries_the_webhooks() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let said = ctx.plugin(&["doctor", "-o", "json"]).await?;
+        let checks: Value = serde_json::from_str(&said.stdout).context(said.stderr)?;
+        for area in ["Kubernetes version", "webhook for sets", "webhook for pods"] {
+            let check = checks
+                .as_array()
+                .and_then(|checks| checks.iter().find(|check| check["area"] == area));
+            assert_eq!(
+                check.map(|check| &check["verdict"]),
+                Some(&json!("good")),
+                "{area}: {checks}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}

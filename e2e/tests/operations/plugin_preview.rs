@@ -1,0 +1,349 @@
+//! `kubectl lws preview`: what it foretells is what then happens, for LeaderWorkerSets step by step. Rollouts of roles end as foretold and sink no lower;
+//! where a write meets a conflict, steps differ.
+//!
+//! The sets are drawn from a fixed number, so that every run has the same ones. All of them roll at once, in H order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context, Result, bail};
+use lws_e2e::{DsBuilder, GroupStep, Kind, LwsBuilder, RoleCounts, TestContext, on_shared_cluster};
+use serde_json::{Value, json};
+
+const ARGUMENTS: [&str; 5] = ["preview", "-f", "-", "-o", "json"];
+const IMAGE: &str = "nginx:1.28";
+/// More settled points than any of the rollouts has.
+const MAX_ROUNDS: usize = 40;
+
+/// A small generator of numbers.
+struct Draw(u64);
+
+impl Draw {
+    /// A number from 0 to `below` − 1.
+    fn number(&mut self, below: u64) -> i64 {
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
+        i64::try_from((self.0 >> 33) % below).unwrap_or_default()
+    }
+
+    /// True once in `times`.
+    fn once_in(&mut self, times: u64) -> bool {
+        self.number(times) == 0
+    }
+
+    /// maxSurge and maxUnavailable that may stand together.
+    fn budget(&mut self, replicas: i64) -> (i64, i64) {
+        let surge = self.number(3).min(replicas);
+        let unavailable = self.number(3).min(replicas);
+        (surge, unavailable.max(i64::from(surge == 0)))
+    }
+
+    /// About as many as before.
+    fn resized(&mut self, replicas: i64) -> i64 {
+        match self.number(6) {
+            0 => replicas + 1,
+            1 => (replicas - 1).max(1),
+            _ => replicas,
+        }
+    }
+}
+
+/// A set before and after a change.
+struct Change {
+    name: String,
+    before: LwsBuilder,
+    after: LwsBuilder,
+    /// A group that is not ready when the change comes.
+    broken: Option<i64>,
+}
+
+impl Change {
+    fn draw(numbers: &mut Draw, at: u64) -> Self {
+        let name = format!("s{at}");
+        let (replicas, size) = (1 + numbers.number(4), 1 + numbers.number(2));
+        let budget = numbers.budget(replicas);
+        let partition = if numbers.once_in(4) {
+            numbers.number(3)
+        } else {
+            0
+        };
+        let set = |replicas: i64, size: i64| {
+            let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
+            let set = LwsBuilder::new(&name, replicas, size).manual();
+            set.budget(budget.0.into(), budget.1.into())
+                .spec(json!({"rolloutStrategy": strategy}))
+        };
+        let before = set(replicas, size);
+        let resized = numbers.resized(replicas);
+        let after = match numbers.number(5) {
+            0 => set(resized, size),
+            1 => set(resized, 3 - size),
+            _ => set(resized, size).image(IMAGE),
+        };
+        let broken =
+            (partition == 0 && numbers.once_in(4)).then(|| numbers.number(2).min(replicas - 1));
+        Self {
+            before,
+            after,
+            broken,
+            name,
+        }
+    }
+}
+
+/// Starts all sets with every group ready but the broken ones.
+async fn start_all(ctx: &TestContext, sets: &[Change]) -> Result<()> {
+    for set in sets {
+        ctx.create(set.before.clone()).await?;
+    }
+    for set in sets {
+        ctx.wait_for(&format!("{} has pods", set.name), |state| {
+            state.pods_of(&set.name).next().is_some()
+        })
+        .await?;
+    }
+    play_all(ctx, sets, |set| set.broken).await?;
+    Ok(())
+}
+
+/// H order in all sets at once, starting with what is not ready when nothing changes any more. Returns the settled points.
+async fn play_all(
+    ctx: &TestContext,
+    sets: &[Change],
+    broken: impl Fn(&Change) -> Option<i64>,
+) -> Result<Vec<usize>> {
+    let mut points = Vec::new();
+    while points.len() < MAX_ROUNDS {
+        ctx.wait_for_steady_state().await?;
+        points.push(ctx.mark());
+        let unready: Vec<(&str, i64)> = {
+            let state = ctx.state();
+            let highest = |set: &'_ Change| {
+                let unready = state.unready_groups(&set.name);
+                unready.filter(|group| Some(*group) != broken(set)).max()
+            };
+            sets.iter()
+                .filter_map(|set| Some((set.name.as_str(), highest(set)?)))
+                .collect()
+        };
+        if unready.is_empty() {
+            return Ok(points);
+        }
+        for (set, group) in unready {
+            ctx.make_group_ready(set, group).await?;
+        }
+    }
+    bail!("the rollouts do not end")
+}
+
+/// What goes up whenever somebody changes a spec.
+fn generations(ctx: &TestContext) -> Vec<i64> {
+    let state = ctx.state();
+    let kinds = [Kind::Lws, Kind::DisaggregatedSet, Kind::StatefulSet];
+    let objects = kinds.into_iter().flat_map(|kind| state.all(kind));
+    objects
+        .map(|object| object.int_at("/metadata/generation"))
+        .collect()
+}
+
+/// The steps that a preview lists.
+fn foretold(report: &Value) -> Result<Vec<GroupStep>> {
+    let steps = report[0]["groups"]["steps"].as_array();
+    let steps = steps.with_context(|| format!("no steps: {report}"))?;
+    let number = |step: &Value, name: &str| step[name].as_i64().unwrap_or(-1);
+    let groups = |step: &Value, name: &str| -> BTreeSet<i64> {
+        let groups = step[name].as_array().into_iter().flatten();
+        groups.filter_map(Value::as_i64).collect()
+    };
+    let step = |step: &Value| GroupStep {
+        pairs: vec![(number(step, "replicas"), number(step, "partition"))],
+        replaced: groups(step, "replaced"),
+        created: groups(step, "created"),
+        removed: groups(step, "removed"),
+        min_ready: number(step, "lowestReady"),
+    };
+    Ok(steps.iter().map(step).collect())
+}
+
+/// Puts those steps together that were taken without waiting for a group in between.
+fn joined(steps: Vec<GroupStep>, like: &[GroupStep]) -> Vec<GroupStep> {
+    let mut steps = steps.into_iter();
+    let mut all: Vec<GroupStep> = like
+        .iter()
+        .filter_map(|other| {
+            steps
+                .by_ref()
+                .take(other.pairs.len())
+                .reduce(GroupStep::and)
+        })
+        .collect();
+    all.extend(steps);
+    all
+}
+
+#[tokio::test]
+async fn ord_50_preview_of_twenty_sets_equals_what_then_happens() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let mut numbers = Draw(9);
+        let sets: Vec<Change> = (0..20).map(|at| Change::draw(&mut numbers, at)).collect();
+        start_all(ctx, &sets).await?;
+        let (mark, before) = (ctx.mark(), generations(ctx));
+        let mut previews = Vec::new();
+        for set in &sets {
+            let report = ctx.plugin_json(&ARGUMENTS, &set.after.json()).await?;
+            previews.push(foretold(&report)?);
+        }
+        assert_eq!(generations(ctx), before, "a preview changes nothing");
+        for set in &sets {
+            ctx.replace_spec(set.after.clone()).await?;
+        }
+        let points = play_all(ctx, &sets, |_| None).await?;
+        let state = ctx.state();
+        let mut steps = 0;
+        for (set, preview) in sets.iter().zip(previews) {
+            let seen = state.group_steps(&set.name, mark, &points);
+            let manifest = set.after.json();
+            steps += preview.len();
+            assert_eq!(joined(preview, &seen), seen, "{} {manifest}", set.name);
+        }
+        assert!(steps > 50, "only {steps} steps were compared");
+        Ok(())
+    })
+    .await
+}
+
+/// A DisaggregatedSet before and after a change.
+fn draw_roles(numbers: &mut Draw, at: u64) -> (DsBuilder, DsBuilder) {
+    let names = ["prefill", "decode", "encode"];
+    let count = 2 + usize::try_from(numbers.number(2)).unwrap_or_default();
+    let roles: Vec<(&str, i64)> = names
+        .into_iter()
+        .take(count)
+        .map(|name| (name, 1 + numbers.number(4)))
+        .collect();
+    let mut before = DsBuilder::new(&format!("d{at}"), &roles);
+    let mut after = before.clone();
+    for (role, replicas) in roles {
+        let (surge, unavailable) = numbers.budget(replicas);
+        before = before.budget(role, surge.into(), unavailable.into());
+        let replicas = json!({"spec": {"replicas": numbers.resized(replicas)}});
+        after = after
+            .budget(role, surge.into(), unavailable.into())
+            .role(role, replicas);
+    }
+    (before.manual(), after.manual().image(IMAGE))
+}
+
+/// Makes all pods ready whenever nothing changes any more, until all are.
+async fn run_all(ctx: &TestContext) -> Result<()> {
+    for _ in 0..MAX_ROUNDS {
+        ctx.wait_for_steady_state().await?;
+        let unready: Vec<String> = {
+            let state = ctx.state();
+            let pods = state.all(Kind::Pod);
+            pods.filter(|pod| !pod.is_ready() && !pod.is_terminating())
+                .map(|pod| pod.name().to_owned())
+                .collect()
+        };
+        if unready.is_empty() {
+            return Ok(());
+        }
+        for pod in unready {
+            ctx.make_ready(&pod).await?;
+        }
+    }
+    bail!("the rollouts do not end")
+}
+
+/// The start and the steps that a preview lists, and the fewest serving groups.
+fn foretold_roles(report: &Value) -> Result<(Vec<RoleCounts>, BTreeMap<String, i64>)> {
+    let slice = &report[0]["slices"][0];
+    assert_eq!(slice["course"], "rolled", "{report}");
+    let list = |list: &Value| -> Vec<i64> {
+        let list = list.as_array().into_iter().flatten();
+        list.filter_map(Value::as_i64).collect()
+    };
+    let names = slice["roles"].as_array().context("roles")?;
+    let names = || names.iter().filter_map(Value::as_str).map(str::to_owned);
+    let counts = |old: &Value, new: &Value| -> RoleCounts {
+        let pairs = list(old).into_iter().zip(list(new));
+        names().zip(pairs).collect()
+    };
+    let none = json!(vec![0; names().count()]);
+    let steps = slice["steps"].as_array().context("steps")?;
+    let steps = steps.iter().map(|step| counts(&step["old"], &step["new"]));
+    let start = std::iter::once(counts(&slice["from"], &none));
+    let fewest = names().zip(list(&slice["lowestServing"])).collect();
+    Ok((start.chain(steps).collect(), fewest))
+}
+
+/// Asserts that the rollout goes one way and ends as foretold, and returns how many steps were seen as foretold. The others are those of which a
+/// write met a conflict: the rest is planned anew from what is there then (ROL-12).
+fn follow(name: &str, seen: &[RoleCounts], steps: &[RoleCounts]) -> usize {
+    assert_eq!(seen.last(), steps.last(), "{name}");
+    for (before, after) in seen.iter().zip(&seen[1..]) {
+        let goes_on = after.iter().all(|(role, (old, new))| {
+            let (old_before, new_before) = before[role];
+            *old <= old_before && *new >= new_before
+        });
+        assert!(goes_on, "{name}: {before:?} to {after:?}");
+    }
+    steps
+        .iter()
+        .skip(1)
+        .filter(|step| seen.contains(step))
+        .count()
+}
+
+#[tokio::test]
+async fn dsr_preview_of_six_sets_tells_where_they_lead_and_how_low() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let mut numbers = Draw(4);
+        let sets: Vec<(DsBuilder, DsBuilder)> =
+            (0..6).map(|at| draw_roles(&mut numbers, at)).collect();
+        for (before, _) in &sets {
+            ctx.create(before.clone()).await?;
+        }
+        run_all(ctx).await?;
+        for (before, _) in &sets {
+            ctx.wait_for_ds_available(before.name()).await?;
+        }
+        ctx.wait_for_steady_state().await?;
+        let (mark, generations_before) = (ctx.mark(), generations(ctx));
+        let mut previews = Vec::new();
+        for (_, after) in &sets {
+            let report = ctx.plugin_json(&ARGUMENTS, &after.clone().into()).await?;
+            previews.push(foretold_roles(&report)?);
+        }
+        assert_eq!(
+            generations(ctx),
+            generations_before,
+            "a preview changes nothing"
+        );
+        for (_, after) in &sets {
+            ctx.replace_ds_spec(after.clone()).await?;
+        }
+        run_all(ctx).await?;
+        for (_, after) in &sets {
+            ctx.wait_for_ds_available(after.name()).await?;
+        }
+        let state = ctx.state();
+        let (mut foretold, mut as_foretold) = (0, 0);
+        for ((before, _), (steps, fewest)) in sets.iter().zip(&previews) {
+            let name = before.name();
+            foretold += steps.len() - 1;
+            as_foretold += follow(name, &state.role_counts(name, mark), steps);
+            for (role, serving) in state.min_serving(name, mark) {
+                let foretold = fewest[&role];
+                assert!(serving >= foretold, "{name}: {serving} of {role}");
+            }
+        }
+        assert!(
+            foretold > 20 && 2 * as_foretold > foretold,
+            "{as_foretold} of {foretold} steps came as foretold"
+        );
+        Ok(())
+    })
+    .await
+}

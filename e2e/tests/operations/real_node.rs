@@ -1,0 +1,279 @@
+//! Real containers on a real node: the manager installed as operators install it, and groups whose members talk to each other.
+
+mod host;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use lws_e2e::run_exclusively;
+use lws_testenv::{
+    Cache, Cluster, Image, Interrupt, Options, Packages, Progress, ReleaseBuild, Wheels,
+    can_run_containers,
+};
+use serde_json::{Value, json};
+
+/// A container starts within seconds; the machine may be busy.
+const LIMIT: Duration = Duration::from_secs(300);
+const WAIT: &str = "--timeout=300s";
+const PYTHON: &str = "python:3.13-alpine";
+const RAY: &str = "lws.example/ray:local";
+/// Where Debian's Python looks for packages.
+const PYTHON_PACKAGES: &str = "/usr/lib/python3/dist-packages";
+/// Stands in for nginx: answers each request with the name of the pod.
+const WEB_SERVER: &str =
+    "trap exit TERM; mkdir /www; hostname >/www/index.html; httpd -f -p 80 -h /www & wait $!";
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Applies a file or folder of the project as people do.
+fn apply(cluster: &Cluster, path: &str) -> Result<()> {
+    let path = root().join(path).display().to_string();
+    cluster.kubectl(&["apply", "--server-side", "--filename", &path])?;
+    Ok(())
+}
+
+fn packages(packages: Packages) -> Result<PathBuf> {
+    Ok(packages.ensure(&Cache::from_env()?, Progress::Quiet)?)
+}
+
+/// Builds the manager as a release does, unless `LWS_RELEASE_MANAGER` names a released binary.
+fn release_manager() -> Result<PathBuf> {
+    if let Some(path) = std::env::var_os("LWS_RELEASE_MANAGER") {
+        return Ok(root().join(path));
+    }
+    let build = ReleaseBuild::host()?;
+    ensure!(
+        build.command().status()?.success(),
+        "the release build failed"
+    );
+    Ok(build.directory.join("lws-manager"))
+}
+
+/// Follows the Dockerfile's last stage on an empty base, where only a static binary can run.
+fn manager_image() -> Result<Image> {
+    let manifests = std::fs::read_to_string(root().join("manifests.yaml"))?;
+    let mut images = manifests
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("image: "));
+    let name = images.next().context("manifests.yaml names no image")?;
+    ensure!(images.next().is_none(), "manifests.yaml names more images");
+    let dockerfile = std::fs::read_to_string(root().join("Dockerfile"))?;
+    let last_argument = |instruction: &str| {
+        let line = dockerfile
+            .lines()
+            .rfind(|line| line.starts_with(instruction));
+        line.and_then(|line| line.rsplit(' ').next())
+            .with_context(|| format!("the Dockerfile has no {instruction}"))
+    };
+    let entrypoint: Vec<&str> = serde_json::from_str(last_argument("ENTRYPOINT")?)?;
+    Ok(Image::new(name)
+        .with(&release_manager()?, last_argument("COPY")?)
+        .user(last_argument("USER")?)
+        .entrypoint(&entrypoint))
+}
+
+fn web_server_image() -> Result<Image> {
+    Ok(Image::new("nginx:1.27")
+        .with(&packages(Packages::BUSYBOX)?, "/")
+        .with_shell()
+        .entrypoint(&["/bin/sh", "-c", WEB_SERVER]))
+}
+
+fn python_image(name: &str) -> Result<Image> {
+    Ok(Image::new(name)
+        .with(&packages(Packages::PYTHON)?, "/")
+        .with_shell())
+}
+
+/// `wheels` is the folder of Ray and all that it depends on.
+fn ray_image(wheels: &Path) -> Result<Image> {
+    Ok(python_image(RAY)?
+        .with(wheels, PYTHON_PACKAGES)
+        .with(&root().join("e2e/jobs"), "/jobs")
+        .with(&root().join("e2e/jobs/ray"), "/usr/bin/ray"))
+}
+
+fn wait_for(what: &str, condition: impl FnMut() -> lws_testenv::Result<bool>) -> Result<()> {
+    Ok(Interrupt::default().wait_until(what, LIMIT, condition)?)
+}
+
+fn selector(set: &str, index: usize) -> String {
+    format!(
+        "leaderworkerset.sigs.k8s.io/name={set},leaderworkerset.sigs.k8s.io/group-index={index}"
+    )
+}
+
+/// Names and UIDs of the pods of a group.
+fn group(
+    cluster: &Cluster,
+    set: &str,
+    index: usize,
+) -> lws_testenv::Result<BTreeMap<String, String>> {
+    let list = cluster.kubectl_json(&["get", "pods", "--selector", &selector(set, index)])?;
+    let pods = list["items"].as_array().into_iter().flatten();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let metadata = pods.map(|pod| &pod["metadata"]);
+    Ok(metadata
+        .map(|metadata| (text(&metadata["name"]), text(&metadata["uid"])))
+        .collect())
+}
+
+/// Waits until each pod of a group is another one than before, and ready.
+fn wait_for_new_group(
+    cluster: &Cluster,
+    set: &str,
+    index: usize,
+    before: &BTreeMap<String, String>,
+) -> Result<()> {
+    wait_for(&format!("group {index} of {set} is made anew"), || {
+        let now = group(cluster, set, index)?;
+        let same_names = now.keys().eq(before.keys());
+        Ok(same_names && now.iter().all(|(name, uid)| before.get(name) != Some(uid)))
+    })?;
+    let pods = selector(set, index);
+    let ready = "--for=condition=Ready";
+    cluster.kubectl(&["wait", "pods", "--selector", &pods, ready, WAIT])?;
+    Ok(())
+}
+
+fn wait_until_available(cluster: &Cluster, set: &str) -> Result<()> {
+    let set = format!("leaderworkerset/{set}");
+    cluster.kubectl(&["wait", &set, "--for=condition=Available", WAIT])?;
+    Ok(())
+}
+
+fn in_shell(cluster: &Cluster, pod: &str, script: &str) -> Result<String> {
+    Ok(cluster.kubectl(&["exec", pod, "--", "/bin/sh", "-c", script])?)
+}
+
+/// `kubectl apply` and `kubectl wait`, as the installation guide says; the webhooks answer through their Service.
+fn install(cluster: &Cluster, manager: &Image) -> Result<()> {
+    cluster.import_image(manager)?;
+    apply(cluster, "manifests.yaml")?;
+    cluster.kubectl(&[
+        "wait",
+        "deploy/lws-controller-manager",
+        "--namespace=lws-system",
+        "--for=condition=available",
+        WAIT,
+    ])?;
+    Ok(())
+}
+
+/// The first sample: members reach their leader by its address, and a group whose worker ends is made anew as a whole.
+fn first_sample(cluster: &Cluster) -> Result<()> {
+    let set = "leaderworkerset-sample";
+    cluster.import_image(&web_server_image()?)?;
+    apply(cluster, "examples/nginx")?;
+    wait_until_available(cluster, set)?;
+    let page = in_shell(
+        cluster,
+        &format!("{set}-1-2"),
+        "wget -q -O - http://$LWS_LEADER_ADDRESS",
+    )?;
+    ensure!(
+        page.trim() == format!("{set}-1"),
+        "the leader answers {page:?}"
+    );
+
+    let (before, other) = (group(cluster, set, 0)?, group(cluster, set, 1)?);
+    in_shell(cluster, &format!("{set}-0-2"), "killall httpd")?;
+    wait_for_new_group(cluster, set, 0, &before)?;
+    ensure!(group(cluster, set, 1)? == other, "group 1 was touched");
+    cluster.kubectl(&["delete", "leaderworkerset", set])?;
+    Ok(())
+}
+
+/// Asks the leader to count on all nodes of its Ray cluster.
+fn primes(cluster: &Cluster) -> Result<Value> {
+    let path = "/api/v1/namespaces/default/pods/primes-0:8080/proxy/primes/10000";
+    Ok(serde_json::from_str(
+        &cluster.kubectl(&["get", "--raw", path])?,
+    )?)
+}
+
+fn check_primes(cluster: &Cluster) -> Result<()> {
+    let answer = primes(cluster)?;
+    ensure!(answer["primes"] == 1229, "{answer}");
+    let members = answer["members"].as_array().into_iter().flatten();
+    let mut nodes: Vec<Value> = members
+        .map(|one| json!([one["index"], one["host"]]))
+        .collect();
+    nodes.sort_by_key(Value::to_string);
+    let wanted = [(0, "primes-0"), (1, "primes-0-1"), (2, "primes-0-2")];
+    ensure!(nodes == wanted.map(|node| json!(node)), "{answer}");
+    Ok(())
+}
+
+/// A Ray cluster of three that meets by the environment of its pods, and that one lost process brings down and back as a
+/// whole.
+fn job_that_meets_by_environment(cluster: &Cluster) -> Result<()> {
+    let wheels = Wheels::RAY.ensure(&Cache::from_env()?, Progress::Quiet)?;
+    cluster.import_image(&ray_image(&wheels)?)?;
+    apply(cluster, "e2e/jobs/primes.yaml")?;
+    wait_until_available(cluster, "primes")?;
+    check_primes(cluster)?;
+    let before = group(cluster, "primes", 0)?;
+    ensure!(before.len() == 3, "{before:?}");
+    in_shell(cluster, "primes-0-1", "killall -9 raylet")?;
+    wait_for_new_group(cluster, "primes", 0, &before)?;
+    check_primes(cluster)
+}
+
+/// The example whose members are given master address, number of nodes and node rank. They notice when one is lost.
+fn job_that_meets_at_a_master(cluster: &Cluster) -> Result<()> {
+    let set = "rendezvous";
+    apply(cluster, "examples/rendezvous")?;
+    wait_until_available(cluster, set)?;
+    let (before, other) = (group(cluster, set, 0)?, group(cluster, set, 1)?);
+    wait_for_sums(cluster, &before)?;
+    in_shell(cluster, "rendezvous-0-1", "kill 1")?;
+    wait_for_new_group(cluster, set, 0, &before)?;
+    wait_for_sums(cluster, &before)?;
+    ensure!(group(cluster, set, 1)? == other, "group 1 was touched");
+    Ok(())
+}
+
+/// Waits until every member of a group knows what all of them brought. Names in order are ranks in order.
+fn wait_for_sums(cluster: &Cluster, group: &BTreeMap<String, String>) -> Result<()> {
+    for (rank, pod) in group.keys().enumerate() {
+        let wanted = format!("rank {rank} of 3: sum 111");
+        wait_for(&format!("{pod} says {wanted:?}"), || {
+            let said = cluster.kubectl(&["logs", pod]);
+            Ok(said.is_ok_and(|said| said.trim() == wanted))
+        })?;
+    }
+    Ok(())
+}
+
+fn run_workloads(manager: &Image) -> Result<()> {
+    let mut options = Options::new(&format!("e2e-real-{}", std::process::id()));
+    options.nodes = 0;
+    options.real_node = true;
+    let cluster = Cluster::temporary(&options)?;
+    install(&cluster, manager)?;
+    first_sample(&cluster)?;
+    job_that_meets_by_environment(&cluster)?;
+    cluster.import_image(&python_image(PYTHON)?)?;
+    job_that_meets_at_a_master(&cluster)
+}
+
+#[tokio::test]
+#[ignore = "suite real-node: needs root on Linux"]
+async fn release_image_runs_groups_and_leaves_the_host_unchanged() -> Result<()> {
+    run_exclusively(|| {
+        can_run_containers()?;
+        let manager = manager_image()?;
+        let before = host::snapshot()?;
+        run_workloads(&manager)?;
+        let after = host::snapshot()?;
+        let changes: Vec<_> = before.symmetric_difference(&after).collect();
+        ensure!(changes.is_empty(), "the host changed: {changes:#?}");
+        Ok(())
+    })
+    .await
+}

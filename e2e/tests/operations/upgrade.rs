@@ -1,0 +1,126 @@
+//! Sets of earlier releases of ours, taken over as they run (UPG-2).
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use anyhow::{Context, Result};
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_own_cluster_in};
+use serde_json::json;
+
+use super::stored_objects::set_field;
+use super::upstream_takeover::{fixed, restore};
+
+/// What each release made, recorded by `record_what_this_release_makes`.
+const RELEASES: [(&str, &str); 1] = [("0.1.0", include_str!("../../golden/lws-0.1.0.jsonl"))];
+/// The namespace stands in addresses of the recorded pods.
+const NAMESPACE: &str = "golden";
+const SETS: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
+const ROLES: &str = "pd";
+
+fn manifests() -> [LwsBuilder; 4] {
+    let [plain, unique, subgroups, hash] = SETS.map(|name| LwsBuilder::new(name, 2, 2));
+    [
+        plain.metadata(json!({"labels": {"team": "a"}})),
+        unique
+            .spec(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}))
+            .budget(json!(1), json!(0)),
+        subgroups.group(json!({"size": 4, "subGroupPolicy": {"subGroupSize": 2}})),
+        hash.spec(json!({"groupIdentity": "Hash"})),
+    ]
+}
+
+async fn wait_for_all_available(ctx: &TestContext) -> Result<()> {
+    for set in SETS {
+        ctx.wait_for_available(set).await?;
+    }
+    ctx.wait_for_ds_available(ROLES).await
+}
+
+/// Writes into the file that `LWS_RECORD` names, once for each release.
+#[tokio::test]
+#[ignore = "records golden objects; run by hand with LWS_RECORD=FILE"]
+async fn record_what_this_release_makes() -> Result<()> {
+    let path = std::env::var_os("LWS_RECORD").context("LWS_RECORD must name the output file")?;
+    on_own_cluster_in(NAMESPACE, "record", async |ctx| {
+        for manifest in manifests() {
+            ctx.create(manifest).await?;
+        }
+        ctx.create(DsBuilder::new(ROLES, &[("prefill", 1), ("decode", 2)]))
+            .await?;
+        wait_for_all_available(ctx).await?;
+        ctx.wait_for_steady_state().await?;
+        Ok(fs::write(path, ctx.record().await?)?)
+    })
+    .await
+}
+
+async fn allow_termination_policies(ctx: &TestContext, values: &[&str]) -> Result<()> {
+    let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
+    for (crd, role) in [
+        ("crd/leaderworkersets.leaderworkerset.x-k8s.io", ""),
+        (
+            "crd/disaggregatedsets.disaggregatedset.x-k8s.io",
+            "/properties/roles/items/properties/spec",
+        ),
+    ] {
+        let path = format!("{spec}{role}/properties/podTerminationPolicy/enum");
+        set_field(ctx, crd, &path, json!(values)).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn ops_upg_2_sets_of_earlier_releases_are_taken_over_without_a_restart() -> Result<()> {
+    for (release, recorded) in RELEASES {
+        on_own_cluster_in(NAMESPACE, "release", async |ctx| {
+            // Release 0.1.0 stored a value that the current CRDs no longer accept.
+            allow_termination_policies(ctx, &["Default", "Sequential", "Parallel"]).await?;
+            restore(ctx, recorded).await?;
+            allow_termination_policies(ctx, &["Sequential", "Parallel"]).await?;
+            let (before, mark) = (fixed(ctx), ctx.mark());
+            assert_eq!(before.pods.len(), 4 * 3 + 8 + 3, "{release}");
+            ctx.env().installation().add_webhooks()?;
+            ctx.env().start_manager()?;
+            wait_for_all_available(ctx).await?;
+            ctx.wait_for_steady_state().await?;
+            assert_eq!(fixed(ctx), before, "{release}");
+            // Objects with the old value stay editable, and the webhook rewrites it.
+            let set = ctx
+                .dry_run_patch(Kind::Lws, "plain", json!({"spec": {"replicas": 3}}))
+                .await?;
+            assert_eq!(set.str_at("/spec/podTerminationPolicy"), "Sequential");
+            let scale = r#"-p=[{"op": "add", "path": "/spec/roles/0/spec/replicas", "value": 5}]"#;
+            ctx.kubectl(&[
+                "patch",
+                "dset",
+                ROLES,
+                "--dry-run=server",
+                "--type=json",
+                scale,
+            ])
+            .await?;
+            ctx.kubectl(&["scale", "lws/plain", "--dry-run=server", "--replicas=3"])
+                .await?;
+            let state = ctx.state();
+            let mut made: BTreeMap<Kind, usize> = BTreeMap::new();
+            for change in &state.history()[mark..] {
+                let name = change.object.name();
+                let is_pod = change.kind == Kind::Pod;
+                assert!(
+                    !(is_pod && change.object.is_terminating()),
+                    "{release}: {name}"
+                );
+                if change.verb == Verb::Added && change.kind != Kind::Event {
+                    *made.entry(change.kind).or_default() += 1;
+                }
+            }
+            assert_eq!(made, BTreeMap::new(), "{release}: nothing is made anew");
+            for set in SETS {
+                assert!(!state.lws(set).is("UpdateInProgress"), "{release}: {set}");
+            }
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,220 @@
+//! Sets of another controller, taken over as they run.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::Result;
+use lws_api::names::{annotation, ds_annotation, label, role};
+use lws_e2e::{Kind, TestContext, Verb, on_own_cluster_in};
+use lws_testenv::Component;
+use serde_json::{Value, json};
+
+const RECORDED: &str = include_str!("../../golden/upstream-2026-08.jsonl");
+const ROLES: &str = include_str!("../../golden/upstream-2026-08-roles.jsonl");
+/// The namespace stands in addresses and keys of the recorded pods.
+const NAMESPACE: &str = "golden";
+/// All but `volumes`, whose pods wait for volumes.
+const RUNNING: [&str; 5] = ["perreplica", "plain", "single", "subgroups", "tpu"];
+const NODES: usize = 5;
+/// How long nothing may change after a take-over.
+const UNCHANGED: Duration = Duration::from_secs(30);
+
+/// What must stay: pods by UID, templates and revisions of the StatefulSets, revisions of the sets.
+#[derive(Debug, PartialEq)]
+pub struct Fixed {
+    pub pods: BTreeMap<String, String>,
+    templates: BTreeMap<String, [Value; 4]>,
+    revisions: BTreeMap<String, String>,
+}
+
+pub fn fixed(ctx: &TestContext) -> Fixed {
+    let state = ctx.state();
+    let uids = |kind| {
+        let objects = state.all(kind);
+        objects
+            .map(|object| (object.name().to_owned(), object.uid().to_owned()))
+            .collect()
+    };
+    let sets = state.all(Kind::StatefulSet);
+    let templates = sets.map(|set| {
+        let parts = [
+            "/metadata/uid",
+            "/spec/template",
+            "/status/currentRevision",
+            "/status/updateRevision",
+        ];
+        let parts = parts.map(|part| set.at(part).clone());
+        (set.name().to_owned(), parts)
+    });
+    Fixed {
+        pods: uids(Kind::Pod),
+        templates: templates.collect(),
+        revisions: uids(Kind::Revision),
+    }
+}
+
+/// Puts the recorded objects into the cluster while nobody acts on them.
+pub async fn restore(ctx: &TestContext, recorded: &str) -> Result<()> {
+    let env = ctx.env();
+    ctx.wait_for_default_service_account().await?;
+    env.terminate_manager()?;
+    env.installation().remove_webhooks()?;
+    env.stop(Component::ControllerManager)?;
+    ctx.restore(recorded).await?;
+    for index in 0..NODES {
+        let labels = json!({"type": "kwok", "rack": format!("rack-{index}")});
+        ctx.add_node(&format!("node-{index}"), labels).await?;
+    }
+    env.start(Component::ControllerManager)?;
+    ctx.wait_for_steady_state().await
+}
+
+#[tokio::test]
+async fn ops_14_upg_2_sets_of_upstream_are_taken_over_without_a_restart() -> Result<()> {
+    on_own_cluster_in(NAMESPACE, "upgrade", async |ctx| {
+        restore(ctx, RECORDED).await?;
+        let (before, mark) = (fixed(ctx), ctx.mark());
+        assert_eq!((before.pods.len(), before.templates.len()), (22, 13));
+
+        ctx.env().installation().add_webhooks()?;
+        ctx.env().start_manager()?;
+        ctx.wait_for("all leader sets are ours", |state| {
+            let sets = state.all(Kind::Lws).map(|set| set.name());
+            sets.filter_map(|set| state.find(Kind::StatefulSet, set))
+                .all(|leaders| leaders.label(label::ROLE) == Some(role::LEADER))
+        })
+        .await?;
+        ctx.wait_for_idle(UNCHANGED).await?;
+        assert_eq!(fixed(ctx), before);
+        {
+            let state = ctx.state();
+            for change in state.history()[mark..]
+                .iter()
+                .filter(|change| change.kind == Kind::Pod)
+            {
+                assert!(!change.object.is_terminating(), "{}", change.object.name());
+            }
+            for set in RUNNING {
+                assert!(state.is_available(set), "{set}");
+                assert!(!state.lws(set).is("UpdateInProgress"), "{set}");
+            }
+            for reason in [
+                "CreatingRevision",
+                "RecreateGroup",
+                "FailedCreate",
+                "FailedUpdate",
+            ] {
+                let mut events = state.events(reason);
+                // The StatefulSet controller reports and retries a conflict when both of us update
+                // the owner of a claim.
+                events.retain(|note| {
+                    !(note.starts_with("Update Pod")
+                        && note.contains("the object has been modified"))
+                });
+                assert_eq!(events, Vec::<&str>::new(), "{reason}");
+            }
+        }
+        works(ctx).await?;
+        change_placement(ctx).await
+    })
+    .await
+}
+
+/// Moves the topology key of an adopted set to the field, which restarts nothing, then removes it.
+async fn change_placement(ctx: &TestContext) -> Result<()> {
+    let key = annotation::EXCLUSIVE_TOPOLOGY;
+    let before = ctx.state().all_uids("subgroups");
+    let moved = json!({
+        "metadata": {"annotations": {key: null}},
+        "spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": "rack"}},
+    });
+    ctx.patch(Kind::Lws, "subgroups", moved).await?;
+    ctx.wait_for_available("subgroups").await?;
+    ctx.wait_for_steady_state().await?;
+    assert_eq!(ctx.state().all_uids("subgroups"), before);
+
+    let removed = json!({"spec": {"placementPolicy": null}});
+    ctx.patch(Kind::Lws, "subgroups", removed).await?;
+    ctx.wait_for("no pod is placed exclusively", |state| {
+        let free = state
+            .pods_of("subgroups")
+            .filter(|pod| pod.annotation(key).is_none());
+        free.count() == before.len() && state.is_available("subgroups")
+    })
+    .await
+}
+
+/// What was taken over is managed: a label goes, a group fails, a set grows, a template changes.
+async fn works(ctx: &TestContext) -> Result<()> {
+    let before = ctx.state().uids("plain", 1);
+    let unlabelled = json!({"metadata": {"labels": {"team": null}}});
+    ctx.patch(Kind::Lws, "plain", unlabelled).await?;
+    ctx.wait_for("the label is gone from the leader set too", |state| {
+        state.stateful_set("plain").label("team").is_none()
+    })
+    .await?;
+    let failing = ctx.state().uids("plain", 0);
+    ctx.restart("plain-0-1", "worker").await?;
+    ctx.wait_for("the group is made anew", |state| {
+        state.is_replaced("plain", 0, &failing)
+    })
+    .await?;
+    ctx.wait_for_available("plain").await?;
+    ctx.scale("plain", 3).await?;
+    ctx.wait_for_available("plain").await?;
+    assert_eq!(ctx.state().uids("plain", 1), before);
+
+    ctx.update_image("perreplica", "nginx:1.28").await?;
+    ctx.wait_for_available("perreplica").await?;
+    for pod in ctx.state().pods_of("perreplica") {
+        assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
+    }
+    Ok(())
+}
+
+/// REV-7: children keep their names, and only our annotations are added to them.
+#[tokio::test]
+async fn ops_14_upg_2_roles_of_upstream_are_taken_over_without_a_restart() -> Result<()> {
+    on_own_cluster_in(NAMESPACE, "upgrade-roles", async |ctx| {
+        restore(ctx, ROLES).await?;
+        let (before, mark) = (fixed(ctx), ctx.mark());
+        assert_eq!(before.pods.len(), 5);
+        let children = [
+            "nginx-disagg-0-59e828fe-decode",
+            "nginx-disagg-0-59e828fe-prefill",
+        ];
+        ctx.env().installation().add_webhooks()?;
+        ctx.env().start_manager()?;
+        ctx
+            .wait_for("the children are marked", |state| {
+                state.child_names("nginx-disagg") == children
+                    && state.children("nginx-disagg").iter().all(|child| {
+                        child.annotation(ds_annotation::CONTENT_HASH).is_some()
+                            && child.annotation(ds_annotation::INITIAL_REPLICAS).is_some()
+                    })
+                    && state.is_ds_available("nginx-disagg")
+            })
+            .await?;
+        ctx.wait_for_idle(UNCHANGED).await?;
+        assert_eq!(fixed(ctx), before);
+        {
+            let state = ctx.state();
+            let set = state.get(Kind::DisaggregatedSet, "nginx-disagg");
+            assert_eq!(set.annotation(ds_annotation::REVISION_HASH_VERSION), None, "not yet a set of ours");
+            for change in state.history()[mark..].iter() {
+                let is_child = change.kind == Kind::Lws;
+                assert!(!(is_child && change.verb == Verb::Added), "{}", change.object.name());
+                assert!(!is_child || change.object.int_at("/metadata/generation") == 1, "no spec was written");
+            }
+        }
+        let image = json!([{"op": "replace", "path": "/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image", "value": "nginx:1.28"}]);
+        ctx.kubectl(&["patch", "disaggregatedset", "nginx-disagg", "--type=json", "-p", &image.to_string()]).await?;
+        ctx
+            .wait_for("the next change rolls", |state| {
+                let is_new = |name: &&str| !children.contains(name);
+                state.child_names("nginx-disagg").iter().all(is_new) && state.is_ds_available("nginx-disagg")
+            })
+            .await
+    })
+    .await
+}
