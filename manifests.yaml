@@ -18028,10 +18028,15 @@ rules:
   - leases
   verbs:
   - create
-  - delete
+- apiGroups:
+  - coordination.k8s.io
+  resourceNames:
+  - b8b2488c.x-k8s.io
+  resources:
+  - leases
+  verbs:
   - get
   - list
-  - patch
   - update
   - watch
 - apiGroups:
@@ -18325,8 +18330,20 @@ rules:
   - watch
 - apiGroups:
   - admissionregistration.k8s.io
+  resourceNames:
+  - lws-mutating-webhook-configuration
   resources:
   - mutatingwebhookconfigurations
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - admissionregistration.k8s.io
+  resourceNames:
+  - lws-validating-webhook-configuration
+  resources:
   - validatingwebhookconfigurations
   verbs:
   - get
@@ -18366,15 +18383,6 @@ rules:
   - get
   - list
   - watch
-- apiGroups:
-  - apps
-  resources:
-  - statefulsets/status
-  - controllerrevisions/status
-  verbs:
-  - get
-  - patch
-  - update
 - apiGroups:
   - apps
   resources:
@@ -18703,6 +18711,8 @@ spec:
           initialDelaySeconds: 5
           periodSeconds: 10
         resources:
+          limits:
+            memory: 1Gi
           requests:
             cpu: 100m
             memory: 256Mi

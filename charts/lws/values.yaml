@@ -15,7 +15,7 @@ enableCertManager: false
 enableDisaggregatedSet: true
 
 # With more than one, one leads and the others stand by; all of them serve webhooks.
-replicaCount: 1
+replicaCount: 2
 podDisruptionBudget:
   # Only with more than one replica.
   enabled: true
@@ -51,10 +51,25 @@ service:
 webhook:
   timeoutSeconds: 10
 
+# Restricts ingress to the manager. Both lists contain NetworkPolicy peers.
+networkPolicy:
+  enabled: false
+  # Where the API server connects from, such as [{ipBlock: {cidr: 10.0.0.0/28}}]. Required.
+  webhookFrom: []
+  # Clients that scrape metrics. An empty list blocks the port.
+  metricsFrom:
+  - namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: monitoring
+
+# See "Production settings" in docs/install.md for sizing.
 resources:
+  limits:
+    memory: 1Gi
   requests:
     cpu: 100m
     memory: 256Mi
+# Set a class above those of your workloads, such as system-cluster-critical.
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []

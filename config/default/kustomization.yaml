@@ -23,9 +23,11 @@ resources:
 # ServiceMonitor, alerts and dashboard; needs the Prometheus operator.
 # - ../prometheus
 
-# Gang scheduling by Volcano.
+# Optional: gang scheduling with Volcano, a priority class, and a NetworkPolicy.
 # components:
 # - ../components/volcano
+# - ../components/priority-class
+# - ../components/network-policy
 
 # [CERTMANAGER]
 # patches:

@@ -54,7 +54,10 @@ spec:
             port: 8081
           initialDelaySeconds: 5
           periodSeconds: 10
+        # See "Production settings" in docs/install.md for sizing.
         resources:
+          limits:
+            memory: 1Gi
           requests:
             cpu: 100m
             memory: 256Mi

@@ -1,13 +1,18 @@
-# RBAC-4
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: leader-election-role
   namespace: system
 rules:
+# RBAC cannot restrict create by name.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  verbs: [create, delete, get, list, patch, update, watch]
+  verbs: [create]
+# The name must match leaderElection.resourceName in the configuration.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [b8b2488c.x-k8s.io]
+  verbs: [get, list, update, watch]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, patch]

@@ -52,3 +52,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
   name: {{ include "lws.fullname" . }}-controller-manager
   namespace: {{ .Release.Namespace }}
 {{- end }}
+
+{{- /* Name of the leader election Lease. The flag overrides the configuration file. */}}
+{{- define "lws.leaseName" -}}
+{{- $flag := regexFindAll "-leader-elect-resource-name[= ][^ ]+" (join " " .Values.extraArgs) -1 | last | default "" }}
+{{- regexFind "[^= ]+$" $flag | default (dig "leaderElection" "resourceName" "" .Values.config) | default "b8b2488c.x-k8s.io" }}
+{{- end }}

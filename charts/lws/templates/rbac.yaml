@@ -52,9 +52,14 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, get, list, patch, update, watch]
-# The CA of the webhooks is written here.
+# Injects the CA into caBundle. List and watch requests select the object by name.
 - apiGroups: [admissionregistration.k8s.io]
-  resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+  resources: [mutatingwebhookconfigurations]
+  resourceNames: [lws-mutating-webhook-configuration]
+  verbs: [get, list, update, watch]
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  resourceNames: [lws-validating-webhook-configuration]
   verbs: [get, list, update, watch]
 - apiGroups: [apps]
   resources: [statefulsets, controllerrevisions]
@@ -66,9 +71,6 @@ rules:
 - apiGroups: [apps]
   resources: [replicasets]
   verbs: [get, list, watch]
-- apiGroups: [apps]
-  resources: [statefulsets/status, controllerrevisions/status]
-  verbs: [get, patch, update]
 - apiGroups: [apps]
   resources: [statefulsets/finalizers, controllerrevisions/finalizers]
   verbs: [update]
@@ -177,9 +179,15 @@ metadata:
   labels:
     {{- include "lws.labels" . | nindent 4 }}
 rules:
+# RBAC cannot restrict create by name.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  verbs: [create, delete, get, list, patch, update, watch]
+  verbs: [create]
+# The name must match leaderElection.resourceName in the configuration.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [{{ include "lws.leaseName" . | quote }}]
+  verbs: [get, list, update, watch]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, patch]

@@ -1,0 +1,33 @@
+{{- /* The value is absent after `helm upgrade --reuse-values` from an older chart. */}}
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if $policy.enabled }}
+{{- if not $policy.webhookFrom }}
+{{- fail "networkPolicy.webhookFrom must list the peers from which the API server connects" }}
+{{- end }}
+# Probes need no rule, because a pod always accepts connections from its own node.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "lws.fullname" . }}-controller-manager
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "lws.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "lws.selectorLabels" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+  - ports:
+    - port: {{ dig "webhook" "port" 9443 .Values.config }}
+      protocol: TCP
+    from:
+      {{- toYaml $policy.webhookFrom | nindent 6 }}
+  {{- with $policy.metricsFrom }}
+  - ports:
+    - port: 8443
+      protocol: TCP
+    from:
+      {{- toYaml . | nindent 6 }}
+  {{- end }}
+{{- end }}
