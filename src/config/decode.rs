@@ -1,10 +1,8 @@
-//! Strict reading of the file (CFG-3): every field must be known, of the right type, and given once.
-//!
-//! The text is read into a plain value first and held against the shape of a full configuration, so that errors can name the dotted path.
+//! Decodes the configuration file. Unknown, duplicate and mistyped fields are errors.
 
 use serde_json::Value;
 
-use super::{Configuration, GROUP, GangSchedulingManagement, KIND};
+use super::{Configuration, GROUP, KIND};
 
 /// Why a text is no configuration.
 #[derive(Debug, thiserror::Error)]
@@ -23,9 +21,12 @@ pub enum DecodeError {
         /// Its apiVersion.
         version: String,
     },
-    /// Fields that do not exist or have another type.
-    #[error("strict decoding error: {}", .0.join(", "))]
-    Fields(Vec<String>),
+    /// A section that is a list.
+    #[error("strict decoding error: {0}: expected object, got list")]
+    List(String),
+    /// The first field that is unknown or has an invalid value, with its path.
+    #[error("strict decoding error: {0}")]
+    Field(serde_path_to_error::Error<serde_json::Error>),
 }
 
 /// CFG-1: versions of the format.
@@ -41,14 +42,13 @@ pub(super) fn decode(text: &str) -> Result<(Configuration, Version), DecodeError
     let mut given: Value =
         serde_saphyr::from_str_with_options(text, options).map_err(yaml_error)?;
     let version = version(&given)?;
-    let mut wrong = Vec::new();
-    compare(&given, &shape(), "", &mut wrong);
-    if !wrong.is_empty() {
-        return Err(DecodeError::Fields(wrong));
-    }
     drop_nulls(&mut given);
-    let configuration = serde_json::from_value(given)
-        .map_err(|error| DecodeError::Fields(vec![error.to_string()]))?;
+    // serde accepts a list for a struct, and would read `webhook: [1]` as port 1.
+    let mut sections = given.as_object().into_iter().flatten();
+    if let Some((name, _)) = sections.find(|(_, section)| section.is_array()) {
+        return Err(DecodeError::List(name.clone()));
+    }
+    let configuration = serde_path_to_error::deserialize(given).map_err(DecodeError::Field)?;
     Ok((configuration, version))
 }
 
@@ -82,71 +82,6 @@ fn version(given: &Value) -> Result<Version, DecodeError> {
             kind: kind.to_owned(),
             version: version.to_owned(),
         })
-}
-
-/// A configuration in which every field stands; `*` is any key.
-fn shape() -> Value {
-    let full = Configuration {
-        gang_scheduling_management: Some(GangSchedulingManagement {
-            scheduler_provider: Some(String::new()),
-        }),
-        feature_gates: [("*".to_owned(), true)].into(),
-        tls: super::Tls {
-            min_version: String::new(),
-            cipher_suites: vec![String::new()],
-        },
-        ..Configuration::default()
-    };
-    serde_json::to_value(full).unwrap_or_default()
-}
-
-fn compare(given: &Value, known: &Value, path: &str, wrong: &mut Vec<String>) {
-    match (given, known) {
-        (Value::Object(given), Value::Object(known)) => {
-            for (name, value) in given {
-                let path = if path.is_empty() {
-                    name.clone()
-                } else {
-                    format!("{path}.{name}")
-                };
-                match known.get(name).or_else(|| known.get("*")) {
-                    Some(known) => compare(value, known, &path, wrong),
-                    None => wrong.push(format!("unknown field \"{path}\"")),
-                }
-            }
-        }
-        (Value::Array(given), Value::Array(known)) => {
-            for (at, value) in given.iter().enumerate() {
-                compare(
-                    value,
-                    known.first().unwrap_or(&Value::Null),
-                    &format!("{path}[{at}]"),
-                    wrong,
-                );
-            }
-        }
-        (Value::Null, _)
-        | (Value::Bool(_), Value::Bool(_))
-        | (Value::String(_), Value::String(_)) => {}
-        (Value::Number(given), Value::Number(known)) if given.is_i64() || known.is_f64() => {}
-        (_, _) => wrong.push(format!(
-            "{path}: expected {}, got {}",
-            type_name(known),
-            type_name(given)
-        )),
-    }
-}
-
-fn type_name(value: &Value) -> &'static str {
-    match value {
-        Value::Null => "null",
-        Value::Bool(_) => "bool",
-        Value::Number(number) if number.is_i64() => "integer",
-        Value::Number(_) => "number",
-        Value::String(_) => "string",
-        Value::Array(_) => "list",
-        Value::Object(_) => "object",
-    }
 }
 
 /// An explicit null is as good as an absent field.

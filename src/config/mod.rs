@@ -24,7 +24,7 @@ pub const KIND: &str = "Configuration";
 
 /// CFG-2: the file, version `v1`; `v1alpha1` has the same fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Configuration {
     /// Version of the file format.
     pub api_version: String,
@@ -53,7 +53,7 @@ pub struct Configuration {
 
 /// Admission server.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Validate)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Webhook {
     /// Listen port.
     #[validate(range(min = 1, max = 65535))]
@@ -66,7 +66,7 @@ pub struct Webhook {
 
 /// Leader election (LE).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct LeaderElection {
     /// Off: the controllers start at once.
     pub leader_elect: bool,
@@ -86,7 +86,7 @@ pub struct LeaderElection {
 
 /// Metrics server.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Metrics {
     /// Listen address; `"0"`: none.
     pub bind_address: String,
@@ -94,7 +94,7 @@ pub struct Metrics {
 
 /// Probe server.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Health {
     /// Listen address; `"0"`: none.
     pub health_probe_bind_address: String,
@@ -106,7 +106,7 @@ pub struct Health {
 
 /// TLS options.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Tls {
     /// Lowest version.
     pub min_version: String,
@@ -116,7 +116,7 @@ pub struct Tls {
 
 /// Certificates that are made and rotated here.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Validate)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct InternalCertManagement {
     /// Off: certificates come from elsewhere.
     pub enable: bool,
@@ -132,7 +132,7 @@ pub struct InternalCertManagement {
 
 /// Gang scheduling.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct GangSchedulingManagement {
     /// `volcano` or `kubernetes`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -141,7 +141,7 @@ pub struct GangSchedulingManagement {
 
 /// Requests to the API server (CLI-1).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct ClientConnection {
     /// Requests per second.
     pub qps: f32,
