@@ -1,7 +1,9 @@
 //! How reports are printed: tables, colours, JSON and YAML.
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 
+use anstream::{AutoStream, ColorChoice};
+use anstyle::AnsiColor;
 use anyhow::Result;
 use clap::ValueEnum;
 use serde::Serialize;
@@ -43,24 +45,23 @@ pub enum Tone {
 }
 
 impl Paint {
-    /// On a terminal, unless `NO_COLOR` says otherwise.
+    /// Detects color support from the terminal, `TERM`, `NO_COLOR` and `CLICOLOR_FORCE`.
     pub fn of_stdout() -> Self {
-        let forbidden = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         Self {
-            is_on: !forbidden && std::io::stdout().is_terminal(),
+            is_on: AutoStream::choice(&std::io::stdout()) != ColorChoice::Never,
         }
     }
 
-    /// The text in the colour.
+    /// Wraps `text` in the escape codes of a color, if colors are enabled.
     pub fn paint(self, tone: Tone, text: &str) -> String {
-        let code = match tone {
-            Tone::Good => "32",
-            Tone::Busy => "33",
-            Tone::Bad => "31",
+        let style = match tone {
+            Tone::Good => AnsiColor::Green.on_default(),
+            Tone::Busy => AnsiColor::Yellow.on_default(),
+            Tone::Bad => AnsiColor::Red.on_default(),
             Tone::Plain => return text.to_owned(),
         };
         if self.is_on && !text.is_empty() {
-            format!("\u{1b}[{code}m{text}\u{1b}[0m")
+            format!("{style}{text}{style:#}")
         } else {
             text.to_owned()
         }
@@ -172,7 +173,8 @@ pub fn structured<T: Serialize>(report: &T, format: Format) -> Result<Option<Str
 
 /// Writes to stdout.
 pub fn print(text: &str) -> Result<()> {
-    let mut out = std::io::stdout().lock();
+    // The colors are already chosen. This only enables them on a Windows console.
+    let mut out = AutoStream::always(std::io::stdout().lock());
     out.write_all(text.as_bytes())?;
     out.flush()?;
     Ok(())
