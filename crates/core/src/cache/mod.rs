@@ -11,6 +11,7 @@ mod lost;
 mod ownership;
 mod pods;
 mod progress;
+mod ready_workers;
 mod wakes;
 
 #[cfg(test)]
@@ -72,6 +73,8 @@ pub struct Cache {
     nodes: Objects<Node>,
     claims: Objects<VolumeClaim>,
     claims_of: Index<ObjectKey>,
+    disaggregated_claims: Index<ObjectKey>,
+    ready_workers: ready_workers::ReadyWorkers,
     /// Controller UID → claims.
     claims_by: Index<Uid>,
     /// Set and kind → objects that have the set's name label and no controller.
@@ -429,6 +432,7 @@ impl Cache {
             }
             wakes.by_disaggregated_set(&step);
         }
+        self.trigger_claim_owners(&mut wakes);
         wakes
     }
 
@@ -484,6 +488,7 @@ impl Cache {
                 self.lost.forget(&old.meta.uid);
             }
             self.index_orphan(Kind::Pod, &step, &mut wakes);
+            self.index_ready_worker(&step, &mut wakes);
             self.wake_by_pod(&step, &mut wakes);
         }
         wakes

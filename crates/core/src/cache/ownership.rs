@@ -19,6 +19,26 @@ impl Cache {
             .filter_map(|key| self.claims.get(key))
     }
 
+    /// Returns the claims that have the name label of the DisaggregatedSet `ds`.
+    pub fn disaggregated_claims<'a>(
+        &'a self,
+        ds: &ObjectKey,
+    ) -> impl Iterator<Item = &'a Arc<VolumeClaim>> + use<'a> {
+        self.disaggregated_claims
+            .at(ds)
+            .filter_map(|key| self.claims.get(key))
+    }
+
+    /// Triggers the children that have claims, because they follow the policy of their role.
+    pub(super) fn trigger_claim_owners(&self, triggers: &mut Wakes) {
+        let changed = triggers.renewed_disaggregated_sets.iter();
+        let children = changed.flat_map(|ds| self.children_of(ds));
+        let with_claims = children.filter(|lws| self.claims_of(lws.key()).next().is_some());
+        triggers
+            .sets
+            .extend(with_claims.map(|lws| lws.key().clone()));
+    }
+
     /// Returns whether deleting the StatefulSet could delete a claim.
     pub fn endangers_claims(&self, set: &StatefulSet) -> bool {
         let mut owned = self
@@ -47,11 +67,21 @@ impl Cache {
         for step in moves(&self.claims, change) {
             replace(&mut self.claims, &step);
             file(&mut self.claims_of, &step, Meta::set_key);
+            file(
+                &mut self.disaggregated_claims,
+                &step,
+                Meta::disaggregated_set_key,
+            );
             for (meta, edit) in edits(&step) {
                 if let Some(owner) = &meta.owner {
                     self.claims_by.edit(edit, &owner.uid, &meta.key);
                 }
                 wakes.sets.extend(meta.set_key());
+                let lws = meta.set_key().and_then(|key| self.set(&key));
+                let labeled = lws.map_or(meta, |lws| &lws.meta);
+                wakes
+                    .disaggregated_sets
+                    .extend(labeled.disaggregated_set_key());
             }
         }
         wakes

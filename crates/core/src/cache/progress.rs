@@ -80,6 +80,7 @@ pub(super) fn is_mere_count(step: &Move<StatefulSet>) -> bool {
             meta.generation,
             is_ending,
             set.is_ready(),
+            set.has_one_revision(),
         )
     };
     let is_of_group = new.meta.owner.as_ref().is_some_and(|of| of.kind == "Pod");

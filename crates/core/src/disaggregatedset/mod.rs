@@ -3,6 +3,7 @@
 //! [`observe`] takes a set from the cache, [`plan`] says what to write, [`report`] what follows from how that went.
 
 pub mod children;
+mod claims;
 mod events;
 pub mod executor;
 pub mod foresight;

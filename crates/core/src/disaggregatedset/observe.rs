@@ -6,6 +6,7 @@ use std::sync::Arc;
 use lws_api::names::ds_label;
 
 use super::children::{Child, Children};
+use super::claims::Claims;
 use super::readiness::{self, Observation};
 use super::revision::Target;
 use crate::build::{child_set, role_scaler};
@@ -19,6 +20,8 @@ pub struct Snapshot {
     pub set: Arc<Ds>,
     /// Its children.
     pub children: Children,
+    /// Its PersistentVolumeClaims.
+    pub claims: Claims,
     /// The revision that they shall have.
     pub target: Target,
     /// LeaderWorkerSets of others under names that children of the target would have.
@@ -67,6 +70,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         .map(|child| (child.name().clone(), readiness::observe(&child.lws, cache)))
         .collect();
     Some(Snapshot {
+        claims: Claims::observe(&set, &children, cache),
         occupied: occupied(&set, &target, cache),
         orphans: cache
             .children_of(key)

@@ -86,6 +86,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         return pass.without_status();
     }
     pass.remove_slices();
+    pass.plan.steps.extend(snapshot.claims.plan(&snapshot.set));
     let scalers = Scalers::of(&snapshot.set, &snapshot.scalers);
     let awaits_scalers = !pass.reconcile_scalers(&scalers);
     let wanted = targets::wanted(&snapshot.set.spec, |leaf| scalers.replicas(leaf));
@@ -210,6 +211,7 @@ impl<'a> Pass<'a> {
             .list
             .iter()
             .filter(is_removed)
+            .filter(|child| !self.snapshot.claims.block_deletion(child))
             .map(|child| {
                 delete(
                     child,

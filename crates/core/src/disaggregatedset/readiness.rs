@@ -214,7 +214,7 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
     let is_whole = 1 + count(workers.iter()) == size;
     let all = |holds: &dyn Fn(&Pod) -> bool| holds(leader) && workers.iter().all(|pod| holds(pod));
     let is_ready = is_whole
-        && set_holds(&|set| u32::try_from(set.replicas) == Ok(size - 1) && set.is_ready())
+        && set_holds(&|set| u32::try_from(set.replicas) == Ok(size - 1) && set.has_one_revision())
         && all(&Pod::is_running_and_ready);
     let is_staying = all(&|pod| !pod.meta.is_terminating())
         && set_holds(&|set| !set.meta.is_terminating() && has_observed(set))

@@ -97,7 +97,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
             .cloned(),
         leaders: leader.map_or_else(Vec::new, |leader| leaders(leader, cache)),
         peers: leader.map_or_else(Vec::new, |leader| peers(leader, cache)),
-        worker_set: worker_set.cloned(),
+        worker_set: worker_set.map(|sts| cache.with_ready_workers(sts)),
         endangers_claims: worker_set.is_some_and(|set| cache.endangers_claims(set)),
         lost: leader
             .and_then(|leader| cache.lost_worker_sets(&leader.meta.uid))

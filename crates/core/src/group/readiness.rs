@@ -37,7 +37,7 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
         (Some(stored), _) if stored == is_ready => return,
         // No workers yet.
         (None, None) if !is_created => return,
-        (Some(true), Some(set)) => plan.steps.push(confirm(set)),
+        (Some(true), Some(set)) => plan.steps.push(confirm(group, set)),
         _ => {}
     }
     plan.steps.push(write(group, is_ready, now));
@@ -49,10 +49,16 @@ fn are_workers_ready(group: &Group<'_>) -> bool {
     usize::try_from(group.size()).is_ok_and(|size| ready.count() + 1 >= size)
 }
 
-/// A group stops serving only if its workers are as they were read: a process that has just begun may see them as they were before they got
-/// ready.
-fn confirm(workers: &StatefulSet) -> Step {
-    let intent = Intent::confirm(Kind::StatefulSet, &workers.meta, Subresource::None);
+/// Builds the step that ends the reconcile if the evidence of unreadiness is stale. A manager that
+/// has just started may see a worker as it was before it became ready.
+fn confirm(group: &Group<'_>, sts: &StatefulSet) -> Step {
+    let mut workers = group.snapshot.workers.iter();
+    let unready =
+        workers.find(|pod| pod.meta.is_controlled_by(&sts.meta.uid) && !pod.is_running_and_ready());
+    let intent = match unready {
+        Some(pod) => Intent::confirm(Kind::Pod, &pod.meta, Subresource::None),
+        None => Intent::confirm(Kind::StatefulSet, &sts.meta, Subresource::None),
+    };
     Step::new(Why::WorkersUnready, intent)
 }
 

@@ -4,36 +4,109 @@
 //! With `whenScaled: Delete` the claims of desired groups are annotated with the set's UID, and
 //! only annotated claims are deleted once their group is gone. Being beyond `replicas` is not
 //! enough: a claim may have been retained by an earlier policy or set, or belong to a surge group.
+//!
+//! A DisaggregatedSet scales down and deletes its children in every rollout. For a child, the
+//! policy therefore refers to the DisaggregatedSet, which takes the set's place as the owner.
 
-use lws_api::names::annotation;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::{annotation, ds_annotation, ds_label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
 use super::meaning::meaning;
 use super::observe::Snapshot;
 use crate::build::claims::claim_template;
+use crate::cache::Cache;
 use crate::intent::{IfFailed, Intent, Kind, Step, Why};
-use crate::model::{Lws, StatefulSet, VolumeClaim};
+use crate::model::{Ds, Lws, StatefulSet, Uid, VolumeClaim};
 use crate::notice::{Action, Notice};
-use crate::ownership::{controller_reference, group_name};
+use crate::ownership::{check_owner, controller_reference, group_name};
 
-/// Returns the writes that make the claims of a set match its retention policy.
-pub(super) fn plan(snapshot: &Snapshot) -> impl Iterator<Item = Step> {
-    snapshot
-        .claims
-        .iter()
-        .filter_map(|claim| reconcile(snapshot, claim))
+/// The settings of a retention policy that are `Delete`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Policy {
+    pub when_deleted: bool,
+    pub when_scaled: bool,
 }
 
-fn reconcile(snapshot: &Snapshot, claim: &VolumeClaim) -> Option<Step> {
-    let (lws, meta) = (&*snapshot.lws, &claim.meta);
-    let group = group_of(lws, claim)?;
-    let policy = snapshot.retention.as_ref();
-    let when_deleted =
-        policy.is_some_and(|policy| policy.when_deleted.as_deref() == Some("Delete"));
-    let when_scaled = policy.is_some_and(|policy| policy.when_scaled.as_deref() == Some("Delete"));
+impl Policy {
+    fn new(spec: &LeaderWorkerSetSpec) -> Self {
+        let policy = &spec
+            .leader_worker_template
+            .persistent_volume_claim_retention_policy;
+        policy.as_ref().map_or_else(Self::default, |policy| Self {
+            when_deleted: policy.when_deleted.as_deref() == Some("Delete"),
+            when_scaled: policy.when_scaled.as_deref() == Some("Delete"),
+        })
+    }
 
-    let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == lws.meta.uid.as_str();
+    /// Returns the current policy of a role, or `None` if the role was removed.
+    pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
+        let role = ds.spec.roles.iter().find(|role| role.name == name)?;
+        role.spec.as_ref().map(Self::new)
+    }
+}
+
+/// The retention policy in effect for a LeaderWorkerSet.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Retention {
+    policy: Policy,
+    /// The DisaggregatedSet that the policy refers to, if the set is a child.
+    parent: Option<Arc<Ds>>,
+}
+
+impl Retention {
+    /// Returns `None` for a child whose DisaggregatedSet is terminating or not cached.
+    pub(super) fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
+        let policy = Policy::new(&lws.spec);
+        let owner = lws.meta.owner.as_ref();
+        let Some(owner) = owner.filter(|owner| owner.kind == Kind::DisaggregatedSet.name()) else {
+            return Some(Self {
+                policy,
+                parent: None,
+            });
+        };
+        let ds = cache.disaggregated_set(&lws.key().sibling(&owner.name))?;
+        (ds.meta.uid == owner.uid && !ds.meta.is_terminating()).then(|| Self {
+            policy: Policy::for_role(ds, lws.meta.label(ds_label::ROLE)).unwrap_or(policy),
+            parent: Some(ds.clone()),
+        })
+    }
+}
+
+/// Returns the writes that make the claims of a set match its retention policy.
+pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
+    let Some(retention) = &snapshot.retention else {
+        return Vec::new();
+    };
+    let claims = snapshot.claims.iter();
+    let mut steps: Vec<Step> = claims
+        .filter_map(|claim| reconcile(snapshot, retention, claim))
+        .collect();
+    if let Some(ds) = &retention.parent
+        && !steps.is_empty()
+    {
+        steps.insert(0, check_owner(Kind::DisaggregatedSet, &ds.meta));
+    }
+    steps
+}
+
+fn reconcile(snapshot: &Snapshot, retention: &Retention, claim: &VolumeClaim) -> Option<Step> {
+    let (lws, meta) = (&*snapshot.lws, &claim.meta);
+    let (root_kind, root) = match &retention.parent {
+        Some(ds) => (Kind::DisaggregatedSet, &ds.meta),
+        None => (Kind::LeaderWorkerSet, &lws.meta),
+    };
+    let group = group_of(lws, &root.uid, claim)?;
+    let Policy {
+        when_deleted,
+        when_scaled,
+    } = retention.policy;
+
+    let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == root.uid.as_str();
     if when_scaled && is_marked && is_scaled_down(snapshot, group) {
         let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
         return Some(Step::new(Why::ClaimScaledDown, intent).if_failed(IfFailed::Continue));
@@ -56,18 +129,23 @@ fn reconcile(snapshot: &Snapshot, claim: &VolumeClaim) -> Option<Step> {
     if controller.is_none() && !is_marked && i64::from(group) >= i64::from(with_surge) {
         return None;
     }
-    if controller == when_deleted.then_some(&lws.meta.uid) && is_marked == should_mark {
+    if controller == when_deleted.then_some(&root.uid) && is_marked == should_mark {
         return None;
     }
 
     let mut owners = claim.other_owners.clone();
-    owners.extend(when_deleted.then(|| controller_reference(Kind::LeaderWorkerSet, &lws.meta)));
+    owners.extend(when_deleted.then(|| controller_reference(root_kind, root)));
+    let labels: BTreeMap<&str, &str> = ds_label::INJECTED
+        .into_iter()
+        .filter_map(|key| Some((key, lws.meta.labels.get(key)?)))
+        .collect();
     let body = json!({"metadata": {
         "ownerReferences": owners,
-        "annotations": {annotation::DELETE_WHEN_SCALED: should_mark.then_some(lws.meta.uid.as_str())},
+        "labels": labels,
+        "annotations": {annotation::DELETE_WHEN_SCALED: should_mark.then_some(root.uid.as_str())},
     }});
     // No group may be replaced while its StatefulSet still owns a claim.
-    let if_failed = if controller.is_some_and(|uid| *uid != lws.meta.uid) {
+    let if_failed = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != root.uid) {
         IfFailed::Report
     } else {
         IfFailed::Continue
@@ -76,14 +154,20 @@ fn reconcile(snapshot: &Snapshot, claim: &VolumeClaim) -> Option<Step> {
     Some(Step::new(Why::ClaimDiffers, intent).if_failed(if_failed))
 }
 
-/// Returns the group index of a claim that the set manages.
-fn group_of(lws: &Lws, claim: &VolumeClaim) -> Option<u32> {
+/// Returns whether the set or one of its StatefulSets controls the claim.
+pub(crate) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
+    claim.meta.owner.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
+}
+
+/// Returns the group index of a claim that the set manages. `root` is the UID of the object that
+/// the policy refers to.
+fn group_of(lws: &Lws, root: &Uid, claim: &VolumeClaim) -> Option<u32> {
     let (template, group) = claim.origin()?;
     let is_ours = match &claim.meta.owner {
         Some(owner) if owner.kind == Kind::StatefulSet.name() => {
             owner.name == lws.key().name || *owner.name == group_name(lws.key(), &group.to_string())
         }
-        Some(owner) => owner.uid == lws.meta.uid,
+        Some(owner) => owner.uid == lws.meta.uid || owner.uid == *root,
         None => {
             let templates = lws.spec.leader_worker_template.claim_templates();
             templates.iter().any(|known| known.name() == template)
@@ -96,7 +180,15 @@ fn group_of(lws: &Lws, claim: &VolumeClaim) -> Option<u32> {
 /// the last terminating worker has stopped using it.
 fn is_scaled_down(snapshot: &Snapshot, group: u32) -> bool {
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
-    excludes(snapshot.lws.spec.replicas())
+    // A rollout lowers the `replicas` of a child. Only scaling its role lowers the annotation.
+    let meta = &snapshot.lws.meta;
+    let role_excludes = meta.disaggregated_set_key().is_none()
+        || meta
+            .annotation(ds_annotation::INITIAL_REPLICAS)
+            .parse()
+            .is_ok_and(excludes);
+    role_excludes
+        && excludes(snapshot.lws.spec.replicas())
         && snapshot
             .leader_set
             .as_ref()

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use lws_api::leaderworkerset::ClaimRetentionPolicy;
-
 use super::CreateFailure;
 use super::adoption::Orphans;
+use super::claims::Retention;
 use super::scheduling::Gangs;
 use crate::cache::{Applied, Cache};
 use crate::model::{
@@ -33,8 +32,8 @@ pub struct Snapshot {
     /// PersistentVolumeClaims that have the name label of the set.
     pub claims: Vec<Arc<VolumeClaim>>,
     /// The retention policy of the live spec. It also applies while `lws` holds the previous
-    /// revision because the new template is rejected.
-    pub retention: Option<ClaimRetentionPolicy>,
+    /// revision because the new template is rejected. With `None`, no claim is changed.
+    pub retention: Option<Retention>,
     /// Candidates for adoption.
     pub orphans: Orphans,
     /// Leader pods, by name.
@@ -56,7 +55,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
     let lws = cache.set(key)?.clone();
     let stateful_sets = cache
         .stateful_sets_of(key)
-        .map(|set| (set.key().name.clone(), set.clone()))
+        .map(|set| (set.key().name.clone(), cache.with_ready_workers(set)))
         .collect();
     let leaders: Vec<_> = cache.leaders_of(key).cloned().collect();
     let gated: Vec<_> = leaders
@@ -80,11 +79,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         leader_set: cache.stateful_set(key).cloned(),
         service: cache.service(key).cloned(),
         claims: cache.claims_of(key).cloned().collect(),
-        retention: lws
-            .spec
-            .leader_worker_template
-            .persistent_volume_claim_retention_policy
-            .clone(),
+        retention: Retention::observe(&lws, cache),
         orphans: Orphans::observe(key, cache),
         leaders,
         stateful_sets,
@@ -120,7 +115,7 @@ mod tests {
 
     #[test]
     fn ord_14_a_snapshot_holds_what_carries_the_name_of_the_set() {
-        let wanted = running(demo_with(json!({})), (2, 0), "NN");
+        let mut wanted = running(demo_with(json!({})), (2, 0), "NN");
         let mut cache = Cache::default();
         let key = wanted.lws.key();
         assert_eq!(observe(key, &cache), None);
@@ -148,6 +143,11 @@ mod tests {
         );
         // The leaders of the fixture have no owner.
         assert_ne!(std::mem::take(&mut observed.orphans), Orphans::default());
+        assert!(observed.retention.take().is_some());
+        // No worker pod is cached, whatever the status of the StatefulSets says.
+        for sts in wanted.stateful_sets.values_mut() {
+            Arc::make_mut(sts).status.available = 0;
+        }
         assert_eq!(observed, wanted);
     }
 }

@@ -65,8 +65,12 @@ impl StatefulSet {
 
     /// ORD-46: all pods are there, available and of one revision.
     pub fn is_ready(&self) -> bool {
-        self.replicas == self.status.available
-            && self.status.current_revision == self.status.update_revision
+        self.replicas == self.status.available && self.has_one_revision()
+    }
+
+    /// Returns whether the status reports no rolling update.
+    pub fn has_one_revision(&self) -> bool {
+        self.status.current_revision == self.status.update_revision
     }
 
     /// Returns whether the status describes the current spec.
@@ -83,7 +87,7 @@ impl StatefulSet {
 
     /// Kubernetes has seen the template as it is, and makes pods of no other.
     pub fn has_rolled(&self) -> bool {
-        self.is_observed() && self.status.current_revision == self.status.update_revision
+        self.is_observed() && self.has_one_revision()
     }
 }
 

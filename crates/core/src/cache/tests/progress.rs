@@ -140,3 +140,33 @@ fn last_worker_triggers_its_group_when_created_and_when_started() {
     assert!(!wakes_group(&mut cache, &[size(), version("2"), on("n")]));
     assert!(wakes_group(&mut cache, &[size(), version("3"), running()]));
 }
+
+#[test]
+fn worker_readiness_is_counted_from_pods_without_a_stateful_set_status() {
+    let mut cache = group();
+    // Returns whether the LeaderWorkerSet is triggered, and whether the workers are ready.
+    let mut apply = |name, owner, edits: &[Edit<'_>]| {
+        let mut pod = worker("0", name, owner, edits);
+        pod.meta.key = key(name);
+        let triggers = cache.apply_pods(Change::Applied(pod));
+        let sts = cache.with_ready_workers(cache.stateful_set(&key("x-0")).unwrap());
+        (triggers.sets.contains(&key("x")), sts.is_ready())
+    };
+    for (name, owner) in [
+        ("x-0-9", "s0"),
+        ("x-0-0", "s0"),
+        ("x-0-01", "s0"),
+        ("x-0-1", "other"),
+    ] {
+        assert!(!apply(name, owner, &[running()]).1, "{name} of {owner}");
+    }
+    assert_eq!(
+        apply("x-0-1", "s0", &[version("2"), running()]),
+        (true, true)
+    );
+    assert_eq!(
+        apply("x-0-1", "s0", &[version("3"), running()]),
+        (false, true)
+    );
+    assert_eq!(apply("x-0-1", "s0", &[version("4")]), (true, false));
+}

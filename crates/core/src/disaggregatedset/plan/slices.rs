@@ -168,6 +168,7 @@ impl<'a> Pass<'a> {
                     .by_name
                     .get(&child)
                     .filter(|child| !child.is_terminating())
+                    .filter(|child| !self.snapshot.claims.block_deletion(child))
                 {
                     let notice = events::deleted_drained(self.set(), child);
                     slice

@@ -274,7 +274,8 @@ fn dsr_rdy_3_a_group_is_ready_with_all_of_its_workers() {
     assert_eq!(group_of_three(json!({}), false).counts(), (0, 0));
     for (patch, counts) in [
         (json!({"spec": {"replicas": 1}}), (0, 0)),
-        (json!({"status": {"availableReplicas": 1}}), (0, 0)),
+        // The status of the StatefulSet trails its pods.
+        (json!({"status": {"availableReplicas": 1}}), (1, 1)),
         (
             json!({"status": {"currentRevision": "a", "updateRevision": "b"}}),
             (0, 0),

@@ -214,6 +214,7 @@ pub(crate) fn snapshot(set: Ds, children: Vec<Child>) -> Snapshot {
         set: Arc::new(set),
         children,
         target,
+        claims: Default::default(),
         occupied: Default::default(),
         orphans: Vec::new(),
         scalers: Vec::new(),

@@ -72,29 +72,37 @@ pub(super) fn leader(world: &mut World, name: &str, group: &str, size: u32) {
 /// A group of three whose workers exist; as many of them are available.
 fn group(world: &mut World, name: &str, group: &str, available: u32) {
     leader(world, name, group, 3);
-    worker_set(world, name, &format!("x-{group}"), available);
+    let sts = format!("x-{group}");
+    worker_set(world, name, &sts);
+    workers(world, name, &sts, group, available);
+}
+
+/// Creates the two workers of the leader `name`, of which the first `ready` are ready.
+fn workers(world: &mut World, name: &str, sts: &str, group: &str, ready: u32) {
     for ordinal in 1..3 {
-        let pod = format!("x-{group}-{ordinal}");
+        let pod = format!("{sts}-{ordinal}");
+        let status = if ordinal <= ready { "True" } else { "False" };
         world.put(
             Kind::Pod,
             json!({
                 "metadata": {"name": pod, "uid": pod, "labels": labels(group, &ordinal.to_string()),
                     "annotations": {annotation::SIZE: "3", annotation::GROUP_IDENTITY: "Hash", annotation::LEADER_NAME: name},
-                    "ownerReferences": owner("StatefulSet", &format!("x-{group}"), &format!("workers of {name}"))},
-                "spec": {"containers": []}, "status": {"phase": "Running"},
+                    "ownerReferences": owner("StatefulSet", sts, &format!("workers of {name}"))},
+                "spec": {"containers": []},
+                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": status}]},
             }),
         );
     }
 }
 
-fn worker_set(world: &mut World, leader: &str, name: &str, available: u32) {
+fn worker_set(world: &mut World, leader: &str, name: &str) {
     world.put(
         Kind::StatefulSet,
         json!({
             "metadata": {"name": name, "uid": format!("workers of {leader}"), "labels": {label::NAME: "x"},
                 "ownerReferences": owner("Pod", leader, leader)},
             "spec": {"replicas": 2, "selector": {"matchLabels": {}}, "template": {}},
-            "status": {"replicas": 2, "availableReplicas": available},
+            "status": {"replicas": 2},
         }),
     );
 }
@@ -170,12 +178,12 @@ fn hash_32_hash_38_a_worker_that_turns_unready_turns_its_leader_unready() {
     let mut world = hash(json!({}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
-    worker_set(&mut world, LEADER, HOST, 1);
+    world.edit_pod(&format!("{HOST}-2"), json!({"status": {"conditions": []}}));
     let done = world.run(LEADER);
     assert_eq!(
         done.writes(),
         [
-            format!("patch StatefulSet {HOST}"),
+            format!("patch Pod {HOST}-2"),
             format!("condition Pod {LEADER}")
         ],
         "the first has no content, and fails if this is an old view"
@@ -189,10 +197,6 @@ fn hash_35_a_group_serves_on_while_only_its_worker_set_is_not_seen() {
     let mut world = hash(json!({}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
-    let ready_pod = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
-    for ordinal in 1..3 {
-        world.edit_pod(&format!("{HOST}-{ordinal}"), ready_pod.clone());
-    }
     world.gone(Kind::StatefulSet, HOST);
     assert_nothing(&world.run(LEADER));
     assert_eq!(group_ready(&world), ready());
@@ -259,7 +263,8 @@ fn hash_25_leader_ready_waits_for_the_containers() {
 fn hash_31_a_worker_set_named_after_the_pod_is_used_on() {
     let mut world = hash(json!({}));
     leader(&mut world, LEADER, KEY, 3);
-    worker_set(&mut world, LEADER, LEADER, 2);
+    worker_set(&mut world, LEADER, LEADER);
+    workers(&mut world, LEADER, LEADER, KEY, 2);
     let done = world.run(LEADER);
     assert_eq!(done.writes(), [format!("condition Pod {LEADER}")]);
     assert_eq!(group_ready(&world), ready());
@@ -269,7 +274,7 @@ fn hash_31_a_worker_set_named_after_the_pod_is_used_on() {
 fn hash_29_hash_33_a_worker_set_of_another_leader_is_never_adopted() {
     let mut world = hash(json!({}));
     leader(&mut world, LEADER, KEY, 3);
-    worker_set(&mut world, "x-rs-bbbbb", HOST, 2);
+    worker_set(&mut world, "x-rs-bbbbb", HOST);
     let done = world.run(LEADER);
     assert_eq!(done.writes(), [""; 0]);
     assert_eq!(
@@ -461,7 +466,7 @@ fn hash_38_hash_67_a_group_that_waits_to_be_recreated_does_not_count_as_ready() 
     world.restart("x-c6da7bcc-1");
     world.run(LEADER);
     assert_eq!(group_ready(&world), ready());
-    worker_set(&mut world, LEADER, HOST, 1);
+    world.edit_pod(&format!("{HOST}-2"), json!({"status": {"conditions": []}}));
     let done = world.run(LEADER);
     assert_eq!(group_ready(&world), not_ready());
     assert!(done.wake_seconds().is_some(), "it still waits");

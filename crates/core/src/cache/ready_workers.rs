@@ -1,0 +1,97 @@
+//! Counts the ready pods of worker StatefulSets.
+//!
+//! The StatefulSet controller has few workers and writes a status only after it has created the
+//! pods of earlier queue items. While many groups start, that status trails the pods by many
+//! seconds, so group readiness is derived from the pods.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::change::Move;
+use super::{Cache, Wakes};
+use crate::identity::parse_ordinal;
+use crate::intent::Kind;
+use crate::model::{ObjectKey, Pod, StatefulSet, Uid};
+
+/// The UID and key of a StatefulSet. A UID alone could be copied into another namespace.
+type StatefulSetId = (Uid, ObjectKey);
+
+/// The ordinals of the ready worker pods, by their controller.
+pub(super) type ReadyWorkers = BTreeMap<StatefulSetId, BTreeSet<u32>>;
+
+impl Cache {
+    /// Returns a worker StatefulSet with `status.available` counted from the cached pods. Any other
+    /// StatefulSet is returned unchanged.
+    pub fn with_ready_workers(&self, sts: &Arc<StatefulSet>) -> Arc<StatefulSet> {
+        let mut sts = sts.clone();
+        if leader_key(&sts).is_some() {
+            let ready = self.count_ready_workers(&sts);
+            if ready != sts.status.available {
+                let status = &mut Arc::make_mut(&mut sts).status;
+                status.available = ready;
+                status.replicas = status.replicas.max(ready);
+            }
+        }
+        sts
+    }
+
+    /// Updates the index. Triggers the group and its LeaderWorkerSet when the last worker becomes
+    /// ready or the first one becomes unready.
+    pub(super) fn index_ready_worker(&mut self, delta: &Move<Pod>, triggers: &mut Wakes) {
+        let old = delta.old.as_deref().and_then(index_entry);
+        let new = delta.new.as_deref().and_then(index_entry);
+        if old == new {
+            return;
+        }
+        if let Some((id, ordinal)) = old {
+            self.trigger_if_all_ready(&id, triggers);
+            if let Some(ordinals) = self.ready_workers.get_mut(&id) {
+                ordinals.remove(&ordinal);
+                if ordinals.is_empty() {
+                    self.ready_workers.remove(&id);
+                }
+            }
+        }
+        if let Some((id, ordinal)) = new {
+            self.ready_workers
+                .entry(id.clone())
+                .or_default()
+                .insert(ordinal);
+            self.trigger_if_all_ready(&id, triggers);
+        }
+    }
+
+    fn trigger_if_all_ready(&self, (_, key): &StatefulSetId, triggers: &mut Wakes) {
+        if let Some(sts) = self.stateful_set(key)
+            && self.count_ready_workers(sts) == sts.replicas
+        {
+            triggers.sets.extend(sts.meta.set_key());
+            triggers.groups.extend(leader_key(sts));
+        }
+    }
+
+    fn count_ready_workers(&self, sts: &StatefulSet) -> i32 {
+        let id = (sts.meta.uid.clone(), sts.key().clone());
+        let first_surplus = u32::try_from(sts.replicas).unwrap_or(0) + 1;
+        let count = self.ready_workers.get(&id).map_or(0, |ordinals| {
+            ordinals.len() - ordinals.range(first_surplus..).count()
+        });
+        i32::try_from(count).unwrap_or(i32::MAX)
+    }
+}
+
+fn leader_key(sts: &StatefulSet) -> Option<ObjectKey> {
+    let owner = sts.meta.owner.as_ref()?;
+    (owner.kind == Kind::Pod.name()).then(|| sts.key().sibling(&owner.name))
+}
+
+/// Returns the controller and ordinal of a ready worker that is named after that controller.
+fn index_entry(pod: &Pod) -> Option<(StatefulSetId, u32)> {
+    if pod.is_leader() || !pod.is_running_and_ready() {
+        return None;
+    }
+    let owner = pod.meta.owner.as_ref()?;
+    let (_, ordinal) = parse_ordinal(&pod.key().name)?;
+    let is_member = ordinal > 0 && *pod.key().name == format!("{}-{ordinal}", owner.name);
+    is_member.then(|| ((owner.uid.clone(), pod.key().sibling(&owner.name)), ordinal))
+}
