@@ -39,4 +39,4 @@ pub use roles::{DsBuilder, RoleCounts};
 pub use rollout::GroupStep;
 pub use scrape::{Scraper, scrape};
 pub use state::{Change, NamespaceState, Verb};
-pub use tls::served_certificate;
+pub use tls::{connect_to_anyone, served_certificate};

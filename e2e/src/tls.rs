@@ -29,7 +29,7 @@ pub async fn served_certificate(port: u16, name: &str, authority: &[u8]) -> Resu
 }
 
 /// A connection to whoever listens on a port of loopback, as a scraper with `insecureSkipVerify` makes it.
-pub(crate) async fn connect_to_anyone(port: u16) -> Result<TlsStream<TcpStream>> {
+pub async fn connect_to_anyone(port: u16) -> Result<TlsStream<TcpStream>> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()?

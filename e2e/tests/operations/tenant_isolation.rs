@@ -1,0 +1,459 @@
+//! A hostile tenant with the `edit` role cannot stop the manager or affect another namespace.
+//!
+//! The namespace of the test context belongs to a bystander. Quotas and an address-space limit
+//! protect the test machine if the manager regresses.
+
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
+use kube::api::{Patch, PostParams};
+use kube::config::Kubeconfig;
+use kube::core::Request;
+use kube::{Client, Config};
+use lws_api::names::{TPU_RESOURCE, annotation, env, label};
+use lws_e2e::{
+    DsBuilder, Kind, LwsBuilder, TestContext, build_plugin, connect_to_anyone, on_own_cluster,
+    wait_for,
+};
+use lws_testenv::{MANAGER_USER, Manager};
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt;
+
+const MAX_RSS_MIB: u64 = 256;
+/// Far above the memory in use, because the allocator and thread stacks reserve address space.
+const MAX_ADDRESS_SPACE: u64 = 4 << 30;
+const MILLION: i64 = 1_000_000;
+
+const PODS: &str = "/api/v1/namespaces/tenant/pods";
+const SERVICES: &str = "/api/v1/namespaces/tenant/services";
+const QUOTAS: &str = "/api/v1/namespaces/tenant/resourcequotas";
+const STATEFUL_SETS: &str = "/apis/apps/v1/namespaces/tenant/statefulsets";
+const LWS: &str = "/apis/leaderworkerset.x-k8s.io/v1/namespaces/tenant/leaderworkersets";
+const DS: &str = "/apis/disaggregatedset.x-k8s.io/v1/namespaces/tenant/disaggregatedsets";
+const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/lws-system/leases";
+
+#[tokio::test]
+async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
+    on_own_cluster("tenant", async |ctx| {
+        let tenant = create_tenant(ctx).await?;
+        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.wait_for_available("demo").await?;
+        let members = start_tenant_groups(&tenant).await?;
+
+        monitor_manager(ctx, async {
+            alongside_bystander(ctx, "forged", forge_members(&tenant)).await?;
+            alongside_bystander(ctx, "timestamps", store_extreme_timestamps(&tenant)).await?;
+            check_forgeries_are_ignored(&tenant, &members).await?;
+            alongside_bystander(ctx, "replicas", request_huge_sets(ctx, &tenant)).await?;
+            alongside_bystander(ctx, "pods", submit_huge_pods(&tenant)).await?;
+            let _connections = occupy_webhook_port(ctx).await?;
+            recreate_and_roll_out(ctx, "connections").await
+        })
+        .await?;
+
+        ctx.env().terminate_manager()?;
+        ctx.env().start_manager()?;
+        monitor_manager(ctx, alongside_bystander(ctx, "restart", check_plugin(ctx))).await?;
+        check_forgeries_are_ignored(&tenant, &members).await?;
+        ensure!(!ctx.env().manager_log().contains("panicked"));
+        check_manager_permissions(ctx).await
+    })
+    .await
+}
+
+/// A client for untyped objects. kube's types cannot represent all that the tenant stores.
+struct User(Client);
+
+impl User {
+    async fn get(&self, path: &str, name: &str) -> Result<Value> {
+        let request = Request::new(path).get(name, &Default::default())?;
+        Ok(self.0.request(request).await?)
+    }
+
+    async fn create(&self, path: &str, object: impl Into<Value>) -> Result<Value> {
+        self.post(path, object.into(), false).await
+    }
+
+    /// Returns the message with which a dry run is denied, or an empty string if it is allowed.
+    async fn denial(&self, path: &str, object: Value) -> String {
+        let error = self.post(path, object, true).await.err();
+        error.map(|error| error.to_string()).unwrap_or_default()
+    }
+
+    async fn post(&self, path: &str, object: Value, dry_run: bool) -> Result<Value> {
+        let params = PostParams {
+            dry_run,
+            ..PostParams::default()
+        };
+        let request = Request::new(path).create(&params, serde_json::to_vec(&object)?)?;
+        Ok(self.0.request(request).await?)
+    }
+
+    async fn patch(&self, path: &str, name: &str, patch: &Value) -> Result<Value> {
+        let request = Request::new(path).patch(name, &Default::default(), &Patch::Merge(patch))?;
+        Ok(self.0.request(request).await?)
+    }
+
+    /// Waits for a true condition whose message contains `message`.
+    async fn wait_for_condition(
+        &self,
+        path: &str,
+        name: &str,
+        kind: &str,
+        message: &str,
+    ) -> Result<()> {
+        let mut conditions = Value::Null;
+        let result = wait_for(&format!("{name} has {kind}"), async || {
+            conditions = self.get(path, name).await?["status"]["conditions"].clone();
+            Ok(conditions
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|condition| {
+                    condition["type"] == kind
+                        && condition["status"] == "True"
+                        && condition["message"].to_string().contains(message)
+                }))
+        })
+        .await;
+        result.with_context(|| format!("conditions: {conditions}"))
+    }
+}
+
+async fn create_tenant(ctx: &TestContext) -> Result<User> {
+    ctx.kubectl(&["create", "namespace", "tenant"]).await?;
+    let binding = "-n tenant create rolebinding edit --clusterrole=edit --user=tenant";
+    ctx.kubectl(&Vec::from_iter(binding.split(' '))).await?;
+    let limits = json!({"pods": "12", "count/leaderworkersets.leaderworkerset.x-k8s.io": "12"});
+    create_quota(ctx, "objects", limits).await?;
+
+    let kubeconfig = Kubeconfig::read_from(ctx.env().target().kubeconfig())?;
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await?;
+    config.auth_info.impersonate = Some("tenant".to_owned());
+    let tenant = User(Client::try_from(config)?);
+    wait_for("the edit role covers LeaderWorkerSets", async || {
+        Ok(tenant
+            .denial(LWS, LwsBuilder::new("v", 1, 1).json())
+            .await
+            .is_empty())
+    })
+    .await?;
+    Ok(tenant)
+}
+
+/// Creates a quota with its status, because the quota controller discovers CRDs only every 30 s.
+async fn create_quota(ctx: &TestContext, name: &str, hard: Value) -> Result<()> {
+    let admin = User(ctx.client());
+    let resources = hard.as_object().context("limits are not a map")?.keys();
+    let used: Value = resources.map(|resource| (resource.clone(), "0")).collect();
+    admin
+        .create(
+            QUOTAS,
+            json!({"metadata": {"name": name}, "spec": {"hard": hard}}),
+        )
+        .await?;
+    let status = Patch::Merge(json!({"status": {"hard": hard, "used": used}}));
+    let request =
+        Request::new(QUOTAS).patch_subresource("status", name, &Default::default(), &status)?;
+    admin.0.request_text(request).await?;
+    Ok(())
+}
+
+/// Runs `scenario`, and fails if the manager exits, loses its Lease, fails three readiness probes
+/// in a row or exceeds its memory budget.
+async fn monitor_manager(
+    ctx: &TestContext,
+    scenario: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let manager = Manager::find(ctx.env().installation(), "lws-manager")?;
+    let manager = Arc::new(manager.context("the manager is not running")?);
+    let limit = [
+        format!("--pid={}", manager.pid()),
+        format!("--as={MAX_ADDRESS_SPACE}"),
+    ];
+    ensure!(Command::new("prlimit").args(limit).status()?.success());
+
+    let admin = User(ctx.client());
+    let term = async || {
+        let lease = admin.get(LEASES, "b8b2488c.x-k8s.io").await?;
+        anyhow::Ok(["holderIdentity", "acquireTime"].map(|field| lease["spec"][field].clone()))
+    };
+    wait_for("the manager leads", async || {
+        Ok(term().await?[0]
+            .as_str()
+            .is_some_and(|holder| !holder.is_empty()))
+    })
+    .await?;
+    let first_term = term().await?;
+
+    let probes = async {
+        let mut failures = 0;
+        while failures < 3 {
+            check_process(&manager)?;
+            let manager = manager.clone();
+            let is_ready = tokio::task::spawn_blocking(move || manager.is_ready()).await?;
+            failures = if is_ready { 0 } else { failures + 1 };
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+        bail!("the manager is not ready")
+    };
+    let result: Result<()> = tokio::select! {
+        result = Box::pin(scenario) => result,
+        result = probes => result,
+    };
+    println!("peak RSS: {} MiB", check_process(&manager)?);
+    ensure!(term().await? == first_term, "the manager lost its Lease");
+    result
+}
+
+/// Checks that the manager runs within its memory budget, and returns its peak RSS in MiB.
+fn check_process(manager: &Manager) -> Result<u64> {
+    manager.check_running()?;
+    let status = procfs::process::Process::new(manager.pid().try_into()?)?.status()?;
+    let peak = status.vmhwm.context("the process has no peak RSS")? / 1024;
+    ensure!(peak < MAX_RSS_MIB, "the manager used {peak} MiB");
+    Ok(peak)
+}
+
+async fn alongside_bystander(
+    ctx: &TestContext,
+    phase: &str,
+    attack: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let result = tokio::try_join!(Box::pin(attack), recreate_and_roll_out(ctx, phase));
+    result.map(drop).with_context(|| format!("phase {phase}"))
+}
+
+/// Fails the bystander's group and then updates it, and waits for new ready pods each time.
+async fn recreate_and_roll_out(ctx: &TestContext, phase: &str) -> Result<()> {
+    println!("{:.0} phase {phase}", jiff::Timestamp::now());
+    let old = ctx.state().uids("demo", 0);
+    ctx.delete(Kind::Pod, "demo-0-1").await?;
+    ctx.wait_for("the group is recreated", |state| {
+        state.is_replaced("demo", 0, &old)
+    })
+    .await?;
+    let old = ctx.state().uids("demo", 0);
+    ctx.update_image("demo", &format!("nginx:{phase}")).await?;
+    ctx.wait_for("the group is updated", |state| {
+        state.is_replaced("demo", 0, &old)
+    })
+    .await?;
+    ctx.wait_for_available("demo").await
+}
+
+/// Starts the tenant's healthy LeaderWorkerSet `v`, and returns the UIDs of its pods.
+async fn start_tenant_groups(tenant: &User) -> Result<Vec<Value>> {
+    let network = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
+    tenant
+        .create(LWS, LwsBuilder::new("v", 2, 2).spec(network))
+        .await?;
+    tenant.wait_for_condition(LWS, "v", "Available", "").await?;
+    member_uids(tenant).await
+}
+
+async fn member_uids(tenant: &User) -> Result<Vec<Value>> {
+    let mut uids = Vec::new();
+    for name in ["v-0", "v-0-1", "v-1", "v-1-1"] {
+        uids.push(tenant.get(PODS, name).await?["metadata"]["uid"].take());
+    }
+    Ok(uids)
+}
+
+/// Creates pods with the labels, annotations and owner of a real leader and a real worker.
+async fn forge_members(tenant: &User) -> Result<()> {
+    for (original, name) in [("v-0", "forged-0"), ("v-0-1", "v-0-9")] {
+        let metadata = &tenant.get(PODS, original).await?["metadata"];
+        let pod = json!({
+            "metadata": {
+                "name": name, "labels": metadata["labels"], "annotations": metadata["annotations"],
+                "ownerReferences": metadata["ownerReferences"],
+            },
+            "spec": {"hostname": name, "subdomain": name, "containers": [{"name": "c", "image": "i"}]},
+        });
+        tenant.create(PODS, pod).await?;
+    }
+    // The StatefulSet deletes its surplus pod, which must not count as a failure of the group.
+    wait_for("the forged worker is deleted", async || {
+        Ok(tenant.get(PODS, "v-0-9").await.is_err())
+    })
+    .await?;
+    tenant
+        .wait_for_condition(PODS, "forged-0", "Ready", "")
+        .await
+}
+
+async fn check_forgeries_are_ignored(tenant: &User, members: &[Value]) -> Result<()> {
+    for path in [STATEFUL_SETS, SERVICES] {
+        ensure!(
+            tenant.get(path, "forged-0").await.is_err(),
+            "{path}/forged-0 was created"
+        );
+    }
+    ensure!(
+        member_uids(tenant).await? == members,
+        "a healthy group was recreated"
+    );
+    let status = &tenant.get(LWS, "v").await?["status"];
+    ensure!(status["readyReplicas"] == 2, "{status}");
+    Ok(())
+}
+
+/// Stores a time that the API server accepts and that kube's metadata type cannot decode.
+async fn store_extreme_timestamps(tenant: &User) -> Result<()> {
+    const TIME: &str = "9999-12-31T00:00:00Z";
+    let metadata = json!({"name": "late", "labels": {label::NAME: "v"}, "annotations": {"a": "b"}});
+    let service = json!({"metadata": metadata, "spec": {"clusterIP": "None"}});
+    let lws = LwsBuilder::new("future", 0, 1).metadata(json!({"annotations": {"a": "b"}}));
+    for (path, name, object) in [(SERVICES, "late", service), (LWS, "future", lws.json())] {
+        let created = tenant.create(path, object).await?;
+        let patch = json!({"metadata": {"managedFields": [{
+            "manager": "tenant", "operation": "Update", "apiVersion": created["apiVersion"],
+            "time": TIME, "fieldsType": "FieldsV1",
+            "fieldsV1": {"f:metadata": {"f:annotations": {"f:a": {}}}},
+        }]}});
+        let stored = tenant.patch(path, name, &patch).await?;
+        ensure!(stored.to_string().contains(TIME), "{stored}");
+    }
+    tenant
+        .patch(LWS, "future", &json!({"spec": {"replicas": 1}}))
+        .await?;
+    wait_for("the LeaderWorkerSet is still reconciled", async || {
+        Ok(tenant.get(LWS, "future").await?["status"]["readyReplicas"] == 1)
+    })
+    .await
+}
+
+/// Requests 500 million groups with a few kilobytes of manifests.
+async fn request_huge_sets(ctx: &TestContext, tenant: &User) -> Result<()> {
+    // Kubernetes' own StatefulSet controller allocates memory for every requested replica.
+    let limits = json!({"count/statefulsets.apps": "0", "count/deployments.apps": "0"});
+    create_quota(ctx, "workloads", limits).await?;
+    let spec = &tenant.get(STATEFUL_SETS, "v").await?["spec"];
+    wait_for("the quota is enforced", async || {
+        let probe = json!({"metadata": {"name": "probe"}, "spec": spec});
+        Ok(tenant
+            .denial(STATEFUL_SETS, probe)
+            .await
+            .contains("exceeded quota"))
+    })
+    .await?;
+
+    let mut ds = DsBuilder::new("roles", &[]).spec(json!({"slices": 50}));
+    for role in 0..10 {
+        ds = ds.role(
+            &format!("r{role}"),
+            json!({"subRoles": [{"name": "s", "replicas": MILLION}]}),
+        );
+    }
+    let hash = LwsBuilder::new("hash", MILLION, 1).spec(json!({"groupIdentity": "Hash"}));
+    for (path, name, object) in [
+        (
+            LWS,
+            "ordinal",
+            LwsBuilder::new("ordinal", MILLION, 1).json(),
+        ),
+        (LWS, "hash", hash.json()),
+        (DS, "roles", ds.into()),
+    ] {
+        tenant.create(path, object).await?;
+        tenant
+            .wait_for_condition(path, name, "ReplicaFailure", "exceeded quota")
+            .await?;
+    }
+    Ok(())
+}
+
+/// Submits dry runs of pods that are expensive to parse or whose patch would be huge.
+async fn submit_huge_pods(tenant: &User) -> Result<()> {
+    let port = |length| json!([{"name": env::TPU_PROCESS_PORT, "value": "9".repeat(length)}]);
+    let many = (0..100_000).map(|index| json!({"name": format!("V{index}")}));
+    for (size, variables) in [
+        ("20000", port(4_000)),
+        ("20000", port(100_000)),
+        ("2", many.collect()),
+    ] {
+        let pod = json!({
+            "metadata": {
+                "name": "huge-0",
+                "labels": {label::NAME: "huge", label::WORKER_INDEX: "0"},
+                "annotations": {annotation::SIZE: size},
+            },
+            "spec": {"subdomain": "huge", "containers": [{
+                "name": "c", "image": "i", "env": variables,
+                "resources": {"limits": {TPU_RESOURCE: "4"}},
+            }]},
+        });
+        let denial = tenant.denial(PODS, pod).await;
+        ensure!(
+            denial.contains("denied the request") && denial.contains("too large"),
+            "unclear denial: {denial:.500}"
+        );
+    }
+    Ok(())
+}
+
+/// Opens 1,023 idle connections and 100 with an unfinished body, without credentials.
+async fn occupy_webhook_port(ctx: &TestContext) -> Result<impl Sized> {
+    const BODY_BYTES: usize = 6 << 20;
+    // The usual soft limit of 1,024 file descriptors is too low for this process.
+    let limit = [
+        format!("--pid={}", std::process::id()),
+        "--nofile=4096:".to_owned(),
+    ];
+    ensure!(Command::new("prlimit").args(limit).status()?.success());
+
+    let port = ctx.env().installation().webhook_port();
+    let unfinished = format!(
+        "POST /mutate--v1-pod HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n\
+         content-length: {BODY_BYTES}\r\n\r\n{}",
+        " ".repeat(BODY_BYTES - 1)
+    );
+    let payloads = std::iter::repeat_n("", 1_023).chain(std::iter::repeat_n(&*unfinished, 100));
+    let connections = stream::iter(payloads).map(async |payload| {
+        let mut connection = connect_to_anyone(port).await?;
+        // The server may close the connection or stop reading from it.
+        let write = connection.write_all(payload.as_bytes());
+        let _ = tokio::time::timeout(Duration::from_secs(5), write).await;
+        anyhow::Ok(connection)
+    });
+    connections
+        .buffer_unordered(25)
+        .try_collect::<Vec<_>>()
+        .await
+}
+
+async fn check_plugin(ctx: &TestContext) -> Result<()> {
+    for (arguments, expected) in [
+        (&["status", "-A"][..], "future"),
+        (&["status", "ordinal", "-n", "tenant"], "1000000"),
+    ] {
+        let output = tokio::process::Command::new(build_plugin()?)
+            .args(arguments)
+            .env("KUBECONFIG", ctx.env().target().kubeconfig())
+            .output()
+            .await?;
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        ensure!(stdout.lines().count() < 1_000);
+        ensure!(stdout.contains(expected), "{arguments:?}: {output:?}");
+    }
+    Ok(())
+}
+
+async fn check_manager_permissions(ctx: &TestContext) -> Result<()> {
+    for kind in ["mutating", "validating"] {
+        for verb in ["update", "patch"] {
+            let review = json!({"spec": {"user": MANAGER_USER, "resourceAttributes": {
+                "verb": verb, "group": "admissionregistration.k8s.io",
+                "resource": format!("{kind}webhookconfigurations"), "name": "other",
+            }}});
+            let path = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
+            let review = User(ctx.client()).create(path, review).await?;
+            ensure!(review["status"]["allowed"] == false, "{review}");
+        }
+    }
+    Ok(())
+}
