@@ -4,6 +4,7 @@
 //! only a pod for Pod Security, a LimitRange or a missing ServiceAccount. A rejection is stored in
 //! the `Stalled` condition, so it survives a restart of the manager.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
@@ -231,8 +232,12 @@ fn pod(workload: &Value, name: &str) -> Value {
         let claims: Vec<&str> = list("/spec/volumeClaimTemplates")
             .filter_map(|claim| claim.pointer("/metadata/name")?.as_str())
             .collect();
-        let own = list("/spec/template/spec/volumes")
-            .filter(|volume| claims.iter().all(|claim| volume["name"] != *claim));
+        let names: BTreeSet<&str> = claims.iter().copied().collect();
+        let own = list("/spec/template/spec/volumes").filter(|volume| {
+            volume["name"]
+                .as_str()
+                .is_none_or(|name| !names.contains(name))
+        });
         let claimed = claims.iter().map(|claim| {
             json!({"name": claim, "persistentVolumeClaim": {"claimName": format!("{claim}-{name}")}})
         });

@@ -7,6 +7,7 @@
 #![deny(missing_docs)]
 
 pub mod admission;
+mod batch;
 pub mod build;
 pub mod cache;
 pub mod conditions;

@@ -120,7 +120,7 @@ impl RestartCounts {
             .iter()
             .filter(|(key, _)| is_of_revision(key) && !owned.contains(*key))
             .collect();
-        free.sort_by_key(|(key, count)| (std::cmp::Reverse(**count), (*key).clone()));
+        free.sort_by_key(|(key, count)| (std::cmp::Reverse(**count), *key));
         free.into_iter().map(|(key, _)| key.clone()).collect()
     }
 

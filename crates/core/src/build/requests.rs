@@ -62,9 +62,13 @@ impl Requests {
             if container.as_value().get("restartPolicy") == Some(&Value::from("Always")) {
                 sum.add(&needed);
                 sidecars.add(&needed);
-                highest.raise(&sidecars);
             } else {
-                needed.add(&sidecars);
+                // `sum` already covers the resources that only sidecars request.
+                for (resource, amount) in &mut needed.0 {
+                    if let Some(running) = sidecars.0.get(resource) {
+                        *amount = amount.plus(*running);
+                    }
+                }
                 highest.raise(&needed);
             }
         }

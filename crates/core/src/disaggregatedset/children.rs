@@ -2,13 +2,14 @@
 //!
 //! Decided by UID (OWS-1): the labels of an object that somebody else controls say nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::{ds_annotation, ds_label};
 
 use super::executor::{self, Ready};
 use super::sub_roles::Counts;
+use crate::batch::BATCH_SIZE;
 use crate::model::{Lws, Uid};
 
 /// Annotations that hold how a child is divided.
@@ -144,6 +145,17 @@ impl Children {
     /// Those of one slice.
     pub fn in_slice(&self, slice: u32) -> impl Iterator<Item = &Child> {
         self.list.iter().filter(move |child| child.slice == slice)
+    }
+
+    /// Returns the slices below `desired` that have children, and one batch of the empty ones.
+    pub(super) fn slices_to_reconcile(&self, desired: u32) -> BTreeSet<u32> {
+        let slices = self.list.iter().map(|child| child.slice);
+        let existing: BTreeSet<u32> = slices.filter(|slice| *slice < desired).collect();
+        let empty = (0..desired).filter(|slice| !existing.contains(slice));
+        empty
+            .take(BATCH_SIZE)
+            .chain(existing.iter().copied())
+            .collect()
     }
 
     /// Nothing is owned.

@@ -19,6 +19,9 @@ use super::targets::{self, LeafKey, RoleTarget};
 use crate::build::child_set::{ChildSet, child_set};
 use crate::model::{Ds, Lws};
 
+/// The largest number of groups, over all slices, whose rollout is simulated.
+const MAX_GROUPS: u64 = 10_000;
+
 /// Why nothing can be foretold.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unclear {
@@ -28,6 +31,9 @@ pub enum Unclear {
     /// REC-6: until then the controller changes nothing.
     #[error("the number of groups is not known of: {0}")]
     Unresolved(String),
+    /// The simulation takes time and memory for each requested group.
+    #[error("changes are previewed only for sets of up to {MAX_GROUPS} groups")]
+    TooLarge,
 }
 
 /// What becomes of a slice.
@@ -70,7 +76,7 @@ pub enum Course {
 /// make it say (SCL-5).
 ///
 /// # Errors
-/// When a number is not known, or a divided child is not ready.
+/// Fails if a replica count is unknown, a child with sub-roles is unready, or the set is too large.
 pub fn foresee(
     set: &Ds,
     children: &Children,
@@ -80,6 +86,17 @@ pub fn foresee(
     let seed = |leaf: &_| i32::try_from(scalers::seed(set, children, &revision, leaf)).ok();
     let roles = resolved(set, |leaf| scaler(leaf).or_else(|| seed(leaf)))?;
     let wanted = u32::try_from(set.spec.slices()).unwrap_or_default();
+    // A new set is not simulated, so its replicas cost nothing.
+    check_size(total_groups(
+        set,
+        if children.is_empty() { &[] } else { &roles },
+    ))?;
+    let groups = |child: &Child| {
+        child
+            .issued()
+            .map_or(child.replicas().into(), |counts| counts.sum())
+    };
+    check_size(children.list.iter().map(groups).sum())?;
     let present = children.list.iter().map(|child| child.slice);
     let slices: BTreeSet<u32> = present.chain(0..wanted).collect();
     let fates = slices.into_iter().map(|index| {
@@ -99,6 +116,7 @@ pub fn foresee_from_rest(old: &Ds, new: &Ds) -> Result<Vec<Fate>, Unclear> {
     let target = Target::of(new, &first_slice(old, &current)).revision;
     let before = resolved(old, |_| Some(1))?;
     let after = resolved(new, |leaf| seed_at_rest(&before, new, leaf))?;
+    check_size(total_groups(old, &before).max(total_groups(new, &after)))?;
     let slices = |set: &Ds| u32::try_from(set.spec.slices()).unwrap_or_default();
     let fates = (0..slices(old).max(slices(new))).map(|index| {
         let is_there = index < slices(old);
@@ -111,6 +129,21 @@ pub fn foresee_from_rest(old: &Ds, new: &Ds) -> Result<Vec<Fate>, Unclear> {
         fate(index, slices(new), &slice)
     });
     Ok(fates.collect())
+}
+
+/// Counts the groups of all slices. An empty slice counts as one.
+fn total_groups(ds: &Ds, roles: &[RoleTarget]) -> u64 {
+    let per_slice: u64 = roles.iter().map(|role| role.replicas).sum();
+    per_slice
+        .max(1)
+        .saturating_mul(ds.spec.slices().unsigned_abs().into())
+}
+
+fn check_size(groups: u64) -> Result<(), Unclear> {
+    if groups > MAX_GROUPS {
+        return Err(Unclear::TooLarge);
+    }
+    Ok(())
 }
 
 /// Builds the children of one slice. A spec with another hash can still match and keep them.

@@ -71,7 +71,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         .collect();
     Some(Snapshot {
         claims: Claims::observe(&set, &children, cache),
-        occupied: occupied(&set, &target, cache),
+        occupied: occupied(&set, &children, &target, cache),
         orphans: cache
             .children_of(key)
             .filter(|lws| lws.meta.is_adoptable())
@@ -111,10 +111,17 @@ fn looked_at<'a>(set: &Ds, children: &'a Children) -> Vec<&'a Child> {
 }
 
 /// A child of the set's own whose labels somebody changed does not count as one (OWS-1), and keeps the name from another.
-fn occupied(set: &Ds, target: &Target, cache: &Cache) -> BTreeMap<Arc<str>, Arc<Lws>> {
+fn occupied(
+    set: &Ds,
+    children: &Children,
+    target: &Target,
+    cache: &Cache,
+) -> BTreeMap<Arc<str>, Arc<Lws>> {
     let key = set.key();
     let slices = u32::try_from(set.spec.slices()).unwrap_or_default();
-    (0..slices)
+    children
+        .slices_to_reconcile(slices)
+        .into_iter()
         .flat_map(|slice| set.spec.roles.iter().map(move |role| (slice, role)))
         .filter_map(|(slice, role)| {
             let name = child_set::name(&key.name, slice, &target.revision, &role.name);

@@ -63,6 +63,8 @@ pub(super) struct Basis {
     pub awaits_scalers: bool,
     /// The recorded rejection of the target revision.
     pub rejection: Option<String>,
+    /// The reason why the existing children of a slice cannot be planned.
+    pub invalid_children: Option<String>,
 }
 
 /// REC-1 … REC-7.
@@ -75,6 +77,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         plan: Plan::default(),
         left_alone: None,
         blocked: Vec::new(),
+        invalid_children: None,
     };
     if pass.adopt_orphans() {
         return pass.without_status();
@@ -111,6 +114,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
             set_step,
             awaits_scalers,
             rejection,
+            invalid_children: pass.invalid_children,
         }),
         left_alone: pass.left_alone,
     }
@@ -137,6 +141,7 @@ struct Pass<'a> {
     plan: Plan,
     left_alone: Option<Vec<Arc<str>>>,
     blocked: Vec<u32>,
+    invalid_children: Option<String>,
 }
 
 impl<'a> Pass<'a> {

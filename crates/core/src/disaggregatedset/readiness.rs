@@ -202,8 +202,9 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
     let worker_set = cache
         .stateful_set(&key.sibling(name))
         .filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
-    let workers: Vec<Arc<Pod>> = (1..size)
-        .filter_map(|index| cache.pod(&key.sibling(&format!("{name}-{index}"))))
+    let workers: Vec<Arc<Pod>> = cache
+        .pods_below(&key.sibling(name))
+        .filter_map(|(ordinal, pod)| (1..size).contains(&ordinal).then_some(pod))
         .filter(|pod| worker_set.is_some_and(|set| pod.meta.is_controlled_by(&set.meta.uid)))
         .cloned()
         .collect();

@@ -21,7 +21,12 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
     if basis.awaits_scalers && outcome.failure.is_none() {
         return Vec::new();
     }
-    let failure = failure(snapshot, plan, outcome);
+    let failure = failure(snapshot, plan, outcome).or_else(|| {
+        Some(Cause::new(
+            "InvalidChildren",
+            basis.invalid_children.as_ref()?,
+        ))
+    });
     let mut steps: Vec<Step> = write_scalers(snapshot, basis, now).collect();
     let rejection = dry_run::rejection(basis.rejection.as_deref(), &plan.plan.steps, outcome);
     let stalled = rejection.map(|message| Cause::new(dry_run::TEMPLATE_REJECTED, message));

@@ -14,11 +14,9 @@ use serde_json::{Value, json};
 use super::children::Child;
 use super::observe::Snapshot;
 use super::targets::{LeafKey, Wanted, unresolved};
+use crate::batch::truncate_messages;
 use crate::conditions::{self, Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true};
 use crate::model::RoleScaler;
-
-/// Most roles that a message lists.
-const MAX_LISTED: usize = 10;
 
 /// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
 /// and `stalled` why the rollout cannot start.
@@ -142,10 +140,7 @@ fn list(
         .iter()
         .filter_map(|entry| Some(format!("{} ({})", entry.name, describe(entry)?)))
         .collect();
-    if items.len() > MAX_LISTED {
-        let omitted = items.split_off(MAX_LISTED).len();
-        items.push(format!("and {omitted} more"));
-    }
+    truncate_messages(&mut items);
     (!items.is_empty()).then(|| items.join(", "))
 }
 

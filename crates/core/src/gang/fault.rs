@@ -1,5 +1,7 @@
 //! What keeps a set from being scheduled as it asks for (NAT-53).
 
+use crate::batch::truncate_messages;
+
 /// Reasons of the condition `WorkloadSchedulingCreated` when it is False.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
@@ -54,7 +56,8 @@ impl Fault {
     /// NAT-53: several faults as one; the first one's reason counts.
     pub(crate) fn joined(faults: Vec<Self>) -> Option<Self> {
         let reason = faults.first()?.reason;
-        let messages: Vec<_> = faults.into_iter().map(|fault| fault.message).collect();
+        let mut messages: Vec<_> = faults.into_iter().map(|fault| fault.message).collect();
+        truncate_messages(&mut messages);
         Some(Self::new(reason, messages.join("; ")))
     }
 

@@ -4,6 +4,7 @@
 //! restore creates objects in any order, so nothing waits for a missing leader: the rest of its
 //! group is deleted, and is created again if the leader appears.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
@@ -76,7 +77,7 @@ impl Orphans {
 ///
 /// The leader workload and the Workload are adopted where they would otherwise be created, and
 /// Kubernetes adopts pods.
-pub(super) fn plan(snapshot: &Snapshot) -> impl Iterator<Item = Step> {
+pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     let (lws, orphans) = (&*snapshot.lws, &snapshot.orphans);
     let revisions = eligible(&snapshot.revisions, &lws.meta.uid)
         .filter(|revision| revision.meta.is_adoptable() && !revision.key().is_empty())
@@ -86,30 +87,31 @@ pub(super) fn plan(snapshot: &Snapshot) -> impl Iterator<Item = Step> {
         .workloads(lws)
         .filter(|_| !snapshot.gangs.workloads.is_empty())
         .map(|workload| delete(Kind::Workload, &workload.meta));
+    let leaders = leaders(snapshot);
     revisions
         .chain(
             orphans
                 .services
                 .iter()
-                .filter_map(|orphan| service(snapshot, orphan)),
+                .filter_map(|orphan| service(snapshot, &leaders, orphan)),
         )
         .chain(
             orphans
                 .stateful_sets
                 .iter()
-                .filter_map(|orphan| worker_set(snapshot, orphan)),
+                .filter_map(|orphan| worker_set(snapshot, &leaders, orphan)),
         )
         .chain(
             orphans
                 .pods
                 .iter()
-                .filter_map(|orphan| worker(snapshot, orphan)),
+                .filter_map(|orphan| worker(snapshot, &leaders, orphan)),
         )
         .chain(
             orphans
                 .volcano_groups
                 .iter()
-                .filter_map(|orphan| volcano_group(snapshot, orphan)),
+                .filter_map(|orphan| volcano_group(snapshot, &leaders, orphan)),
         )
         .chain(
             snapshot
@@ -120,6 +122,7 @@ pub(super) fn plan(snapshot: &Snapshot) -> impl Iterator<Item = Step> {
         )
         .chain(duplicate_workloads)
         .map(|step| step.if_failed(IfFailed::Continue))
+        .collect()
 }
 
 /// Returns the Workload name that existing leaders use, unless an orphan has it.
@@ -146,27 +149,27 @@ pub(super) fn inherited_workload_name<'a>(
     (is_free && is_named_after(&snapshot.lws, name)).then_some(name)
 }
 
-fn service(snapshot: &Snapshot, service: &Service) -> Option<Step> {
+fn service(snapshot: &Snapshot, leaders: &Leaders<'_>, service: &Service) -> Option<Step> {
     let (lws, meta) = (&*snapshot.lws, &service.meta);
     if meta.key == *lws.key() {
         let is_ours = meta.is_adoptable() && service.serves(&shared_selector(lws));
         return is_ours.then(|| adopt_by_set(Kind::Service, meta, lws));
     }
     let index = orphaned_service_group(service, lws.key())?;
-    adopt_or_delete(Kind::Service, meta, leader(snapshot, index))
+    adopt_or_delete(Kind::Service, meta, leaders.get(index).copied())
 }
 
-fn worker_set(snapshot: &Snapshot, set: &StatefulSet) -> Option<Step> {
+fn worker_set(snapshot: &Snapshot, leaders: &Leaders<'_>, set: &StatefulSet) -> Option<Step> {
     if !is_worker_set(set, snapshot.lws.key()) {
         return None;
     }
-    let leader = leader(snapshot, set.meta.label(label::GROUP_INDEX));
+    let leader = leaders.get(set.meta.label(label::GROUP_INDEX)).copied();
     let leader = leader.filter(|leader| can_join(leader, &set.meta, &set.template_annotations));
     adopt_or_delete(Kind::StatefulSet, &set.meta, leader)
 }
 
 /// Deletes an ownerless worker pod, unless the worker StatefulSet of its leader can adopt it.
-fn worker(snapshot: &Snapshot, pod: &Pod) -> Option<Step> {
+fn worker(snapshot: &Snapshot, leaders: &Leaders<'_>, pod: &Pod) -> Option<Step> {
     let meta = &pod.meta;
     let index = meta.label(label::GROUP_INDEX);
     let (parent, _) = parse_ordinal(&meta.key.name)?;
@@ -175,8 +178,10 @@ fn worker(snapshot: &Snapshot, pod: &Pod) -> Option<Step> {
         && parent == group_name(snapshot.lws.key(), index)
         && !meta.label(label::GROUP_KEY).is_empty()
         && !meta.label(label::REVISION).is_empty();
-    let is_usable =
-        leader(snapshot, index).is_some_and(|leader| can_join(leader, meta, &meta.annotations));
+    let is_usable = leaders
+        .get(index)
+        .copied()
+        .is_some_and(|leader| can_join(leader, meta, &meta.annotations));
     (is_ours && !is_usable).then(|| delete(Kind::Pod, meta))
 }
 
@@ -221,7 +226,7 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
     })
 }
 
-fn volcano_group(snapshot: &Snapshot, meta: &Meta) -> Option<Step> {
+fn volcano_group(snapshot: &Snapshot, leaders: &Leaders<'_>, meta: &Meta) -> Option<Step> {
     let lws = &*snapshot.lws;
     let index = meta.label(label::GROUP_INDEX);
     if *meta.key.name != volcano::name(&lws.key().name, index, meta.label(label::REVISION)) {
@@ -230,16 +235,25 @@ fn volcano_group(snapshot: &Snapshot, meta: &Meta) -> Option<Step> {
     if lws.spec.scheduling.is_some() && lws.spec.group_identity() == GroupIdentity::Ordinal {
         return Some(adopt_by_set(Kind::VolcanoPodGroup, meta, lws));
     }
-    let leader =
-        leader(snapshot, index).filter(|leader| *meta.key.name == volcano::name_for(leader));
+    let leader = leaders
+        .get(index)
+        .copied()
+        .filter(|leader| *meta.key.name == volcano::name_for(leader));
     adopt_or_delete(Kind::VolcanoPodGroup, meta, leader)
 }
 
-fn leader<'a>(snapshot: &'a Snapshot, index: &str) -> Option<&'a Pod> {
-    snapshot.leaders.iter().map(Arc::as_ref).find(|leader| {
-        leader.meta.label(label::GROUP_INDEX) == index
-            && (leader.is_hash() || *leader.key().name == group_name(snapshot.lws.key(), index))
-    })
+/// Leader pods by group index.
+type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
+
+fn leaders(snapshot: &Snapshot) -> Leaders<'_> {
+    let mut leaders = Leaders::new();
+    for leader in &snapshot.leaders {
+        let index = leader.meta.label(label::GROUP_INDEX);
+        if leader.is_hash() || *leader.key().name == group_name(snapshot.lws.key(), index) {
+            leaders.entry(index).or_insert(leader);
+        }
+    }
+    leaders
 }
 
 fn is_named_after(lws: &Lws, name: &str) -> bool {

@@ -8,7 +8,7 @@
 //! A DisaggregatedSet scales down and deletes its children in every rollout. For a child, the
 //! policy therefore refers to the DisaggregatedSet, which takes the set's place as the owner.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
@@ -82,9 +82,11 @@ pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     let Some(retention) = &snapshot.retention else {
         return Vec::new();
     };
+    let leaders = snapshot.leaders.iter();
+    let running: BTreeSet<u32> = leaders.filter_map(|pod| pod.meta.group_index()).collect();
     let claims = snapshot.claims.iter();
     let mut steps: Vec<Step> = claims
-        .filter_map(|claim| reconcile(snapshot, retention, claim))
+        .filter_map(|claim| reconcile(snapshot, retention, &running, claim))
         .collect();
     if let Some(ds) = &retention.parent
         && !steps.is_empty()
@@ -94,7 +96,12 @@ pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     steps
 }
 
-fn reconcile(snapshot: &Snapshot, retention: &Retention, claim: &VolumeClaim) -> Option<Step> {
+fn reconcile(
+    snapshot: &Snapshot,
+    retention: &Retention,
+    running: &BTreeSet<u32>,
+    claim: &VolumeClaim,
+) -> Option<Step> {
     let (lws, meta) = (&*snapshot.lws, &claim.meta);
     let (root_kind, root) = match &retention.parent {
         Some(ds) => (Kind::DisaggregatedSet, &ds.meta),
@@ -107,7 +114,7 @@ fn reconcile(snapshot: &Snapshot, retention: &Retention, claim: &VolumeClaim) ->
     } = retention.policy;
 
     let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == root.uid.as_str();
-    if when_scaled && is_marked && is_scaled_down(snapshot, group) {
+    if when_scaled && is_marked && is_scaled_down(snapshot, running, group) {
         let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
         return Some(Step::new(Why::ClaimScaledDown, intent).if_failed(IfFailed::Continue));
     }
@@ -178,7 +185,7 @@ fn group_of(lws: &Lws, root: &Uid, claim: &VolumeClaim) -> Option<u32> {
 
 /// Returns whether a group is neither desired nor running. Kubernetes keeps a deleted claim until
 /// the last terminating worker has stopped using it.
-fn is_scaled_down(snapshot: &Snapshot, group: u32) -> bool {
+fn is_scaled_down(snapshot: &Snapshot, running: &BTreeSet<u32>, group: u32) -> bool {
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
     // A rollout lowers the `replicas` of a child. Only scaling its role lowers the annotation.
     let meta = &snapshot.lws.meta;
@@ -196,10 +203,7 @@ fn is_scaled_down(snapshot: &Snapshot, group: u32) -> bool {
         && !snapshot
             .stateful_sets
             .contains_key(&*group_name(snapshot.lws.key(), &group.to_string()))
-        && snapshot
-            .leaders
-            .iter()
-            .all(|leader| leader.meta.group_index() != Some(group))
+        && !running.contains(&group)
 }
 
 /// Puts the stored claim templates into the desired leader StatefulSet, and returns a warning if

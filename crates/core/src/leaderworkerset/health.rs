@@ -120,15 +120,16 @@ fn stable_cause(lws: &Lws, notice: &Notice) -> Cause {
 /// Finds a group without restart budget that neither a rollout nor a scale-down replaces.
 fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Cause> {
     let partition = u32::try_from(snapshot.lws.spec.partition()).unwrap_or_default();
+    let serving = snapshot
+        .leaders
+        .iter()
+        .filter(|pod| pod.ready && !pod.is_exhausted());
+    let lacks_groups = u32::try_from(serving.count()).is_ok_and(|count| count < desired);
     let mut exhausted = snapshot.leaders.iter().filter(|pod| pod.is_exhausted());
     let leader = exhausted.find(|leader| {
         let is_updated = leader.meta.label(label::REVISION) == revision_key;
         if leader.is_hash() {
-            let serving = snapshot
-                .leaders
-                .iter()
-                .filter(|pod| pod.ready && !pod.is_exhausted());
-            return is_updated && u32::try_from(serving.count()).is_ok_and(|count| count < desired);
+            return is_updated && lacks_groups;
         }
         let index = leader.meta.group_index();
         index.is_some_and(|index| index < desired && (is_updated || index < partition))

@@ -1,5 +1,7 @@
 //! The pass over a set with Ordinal identity, whose leaders a StatefulSet runs (ORD-20).
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use lws_api::leaderworkerset::SubdomainPolicy;
 use serde_json::{Value, json};
@@ -160,7 +162,8 @@ impl<'a> Ordinal<'a> {
         if !set.on_delete && i32::try_from(ready.count()) == Ok(set.replicas) {
             return;
         }
-        let indexes = rollout::replaceable(self.budget, self.want, &self.states);
+        let indexes =
+            BTreeSet::from_iter(rollout::replaceable(self.budget, self.want, &self.states));
         // The group controller releases the leader of an exhausted group.
         let deletions: Vec<Step> = leaders
             .filter(|leader| !leader.is_exhausted())

@@ -14,6 +14,7 @@ use super::observe::Snapshot;
 use super::rollout::BudgetError;
 use super::scheduling::Prepared;
 use super::{hash, ordinal};
+use crate::batch::truncate_messages;
 use crate::intent::{IfFailed, Intent, Kind, Plan, PlanError, Propagation, Step, Target, Why};
 use crate::model::{StatefulSet, Uid};
 
@@ -65,7 +66,8 @@ pub(super) struct Written {
 }
 
 impl SetPlan {
-    pub(super) fn new(plan: Plan, basis: Basis) -> Self {
+    pub(super) fn new(mut plan: Plan, basis: Basis) -> Self {
+        truncate_messages(&mut plan.remarks);
         let prepared = basis.prepared.as_ref();
         Self {
             plan,

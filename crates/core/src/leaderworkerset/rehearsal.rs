@@ -19,6 +19,9 @@ use crate::build::revision::revision_data;
 use crate::intent::Kind;
 use crate::model::Lws;
 
+/// The largest number of replicas whose rollout is simulated. The time is quadratic in it.
+const MAX_GROUPS: u32 = 1000;
+
 /// Where a rollout starts from.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Start {
@@ -42,6 +45,9 @@ pub enum Unclear {
     /// ORD-20 step 5: what has the name of the set is being deleted.
     #[error("the StatefulSet of that name is being deleted")]
     Leftover,
+    /// The simulation takes time and memory for each requested group.
+    #[error("changes are previewed only for sets of up to {MAX_GROUPS} groups")]
+    TooLarge,
 }
 
 impl Start {
@@ -51,23 +57,30 @@ impl Start {
     }
 
     /// A set that runs `old` with every group ready, and gets `new`.
-    pub fn at_rest(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> Self {
+    ///
+    /// # Errors
+    /// Fails if the set is too large to simulate.
+    pub fn at_rest(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> Result<Self, Unclear> {
         Self::healthy(old, is_new_template(old, new))
     }
 
     /// A set that runs `spec` with every group ready, and gets another template.
-    pub fn new_template(spec: &LeaderWorkerSetSpec) -> Self {
+    ///
+    /// # Errors
+    /// Fails if the set is too large to simulate.
+    pub fn new_template(spec: &LeaderWorkerSetSpec) -> Result<Self, Unclear> {
         Self::healthy(spec, true)
     }
 
-    fn healthy(spec: &LeaderWorkerSetSpec, template_changed: bool) -> Self {
+    fn healthy(spec: &LeaderWorkerSetSpec, template_changed: bool) -> Result<Self, Unclear> {
         let number = |number: i32| u32::try_from(number).unwrap_or_default();
         let replicas = number(spec.replicas());
+        check_size(replicas)?;
         let group = GroupState {
             is_ready: true,
             is_updated: !template_changed,
         };
-        Self {
+        Ok(Self {
             current: Some(Current {
                 replicas,
                 partition: number(spec.partition()),
@@ -76,7 +89,7 @@ impl Start {
             }),
             template_changed,
             groups: (0..replicas).map(|index| (index, group)).collect(),
-        }
+        })
     }
 
     /// What runs now. The set of the snapshot may have another spec than the stored one.
@@ -157,7 +170,11 @@ pub struct Scene {
 }
 
 /// Plays a rollout to its end. One that stands still ends there.
-pub fn rehearse(budget: Budget, start: Start) -> Rehearsal {
+///
+/// # Errors
+/// Fails if the set is too large to simulate.
+pub fn rehearse(budget: Budget, start: Start) -> Result<Rehearsal, Unclear> {
+    check_size(budget.desired_replicas)?;
     let ready = ready(&start.groups);
     let mut play = Play {
         budget,
@@ -168,11 +185,18 @@ pub fn rehearse(budget: Budget, start: Start) -> Rehearsal {
     };
     while play.advance() {}
     let lowest = play.scenes.iter().map(|scene| scene.ready);
-    Rehearsal {
+    Ok(Rehearsal {
         ready,
         lowest: lowest.fold(ready, u32::min),
         scenes: play.scenes,
+    })
+}
+
+fn check_size(groups: u32) -> Result<(), Unclear> {
+    if groups > MAX_GROUPS {
+        return Err(Unclear::TooLarge);
     }
+    Ok(())
 }
 
 struct Play {
@@ -338,7 +362,11 @@ mod tests {
     }
 
     fn update(spec: &LeaderWorkerSetSpec) -> Rehearsal {
-        rehearse(Budget::of(spec).unwrap(), Start::new_template(spec))
+        rehearse(
+            Budget::of(spec).unwrap(),
+            Start::new_template(spec).unwrap(),
+        )
+        .unwrap()
     }
 
     /// The sequences that e2e/tests/lws/rollout.rs sees on a control plane.
@@ -386,11 +414,11 @@ mod tests {
             ((0, 1), vec![(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]),
         ] {
             let spec = spec(4, budget, 0);
-            let mut start = Start::new_template(&spec);
+            let mut start = Start::new_template(&spec).unwrap();
             for group in start.groups.values_mut() {
                 group.is_ready = false;
             }
-            let rehearsal = rehearse(Budget::of(&spec).unwrap(), start);
+            let rehearsal = rehearse(Budget::of(&spec).unwrap(), start).unwrap();
             assert_eq!(pairs(&rehearsal), sequence, "{budget:?}");
         }
     }
@@ -399,10 +427,10 @@ mod tests {
     fn ord_50_rehearsed_scaling_with_and_without_an_update() {
         let (two, three) = (spec(2, (1, 0), 0), spec(3, (1, 0), 0));
         let budget = Budget::of(&three).unwrap();
-        let grown = rehearse(budget, Start::at_rest(&two, &three));
+        let grown = rehearse(budget, Start::at_rest(&two, &three).unwrap()).unwrap();
         assert_eq!(pairs(&grown), [(3, 0)]);
         assert_eq!((grown.rolled().len(), grown.lowest), (0, 2));
-        let both = rehearse(budget, Start::new_template(&two));
+        let both = rehearse(budget, Start::new_template(&two).unwrap()).unwrap();
         assert_eq!(pairs(&both), [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]);
         assert_eq!(both.lowest, 2);
         let waiting: Vec<_> = both
@@ -411,21 +439,29 @@ mod tests {
             .map(|scene| scene.waiting.as_slice())
             .collect();
         assert_eq!(waiting, [&[2][..], &[2, 3], &[1, 2], &[0, 1], &[]]);
-        let born = rehearse(budget, Start::nothing());
+        let born = rehearse(budget, Start::nothing()).unwrap();
         assert_eq!(pairs(&born), [(3, 0)]);
         assert_eq!(born.scenes[0].created, [0, 1, 2]);
-        let shrunk = rehearse(Budget::of(&two).unwrap(), Start::at_rest(&three, &two));
+        let shrunk = rehearse(
+            Budget::of(&two).unwrap(),
+            Start::at_rest(&three, &two).unwrap(),
+        )
+        .unwrap();
         assert_eq!(shrunk.scenes[0].removed, [2]);
     }
 
     #[test]
     fn ord_37_rehearsed_at_rest_sees_what_carries_meaning() {
         let old = demo_with(json!({})).spec;
-        assert!(!Start::at_rest(&old, &old).template_changed);
+        assert!(!Start::at_rest(&old, &old).unwrap().template_changed);
         let size = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 7}}})).spec;
-        assert!(Start::at_rest(&old, &size).template_changed);
+        assert!(Start::at_rest(&old, &size).unwrap().template_changed);
         let budget = json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 7}}});
-        assert!(!Start::at_rest(&old, &demo_with(budget).spec).template_changed);
+        assert!(
+            !Start::at_rest(&old, &demo_with(budget).spec)
+                .unwrap()
+                .template_changed
+        );
     }
 
     #[test]
@@ -449,7 +485,7 @@ mod tests {
             let new = spec(replicas, (surge, unavailable), 0);
             let budget = Budget::of(&new).unwrap();
             let old = spec(before, (0, 1), 0);
-            let rehearsal = rehearse(budget, Start::new_template(&old));
+            let rehearsal = rehearse(budget, Start::new_template(&old).unwrap()).unwrap();
             let floor = budget.desired_replicas.min(before.unsigned_abs()).saturating_sub(budget.max_unavailable);
             prop_assert!(rehearsal.lowest >= floor, "{rehearsal:?}");
             if replicas > 0 && before > 0 {

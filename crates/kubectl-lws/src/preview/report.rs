@@ -323,19 +323,16 @@ impl Groups {
     fn foretold(set: &Lws, before: &Before<'_>) -> Result<Self, Unclear> {
         let start = match before {
             Before::Nothing => Start::nothing(),
-            Before::Rest(old) => Start::at_rest(&old.spec, &set.spec),
+            Before::Rest(old) => Start::at_rest(&old.spec, &set.spec)?,
             Before::Running(snapshot) => Start::of(snapshot)?,
         };
-        Ok(Self::of(Budget::of(&set.spec)?, start))
-    }
-
-    fn of(budget: Budget, start: Start) -> Self {
+        let budget = Budget::of(&set.spec)?;
         let template_changed = start.template_changed;
         let Rehearsal {
             scenes,
             ready,
             lowest,
-        } = rehearsal::rehearse(budget, start);
+        } = rehearsal::rehearse(budget, start)?;
         let steps: Vec<Step> = scenes
             .into_iter()
             .map(|scene| Step {
@@ -348,7 +345,7 @@ impl Groups {
                 lowest_ready: scene.ready,
             })
             .collect();
-        Self {
+        Ok(Self {
             desired: budget.desired_replicas,
             template_changed,
             rolls: steps
@@ -358,7 +355,7 @@ impl Groups {
             ready,
             lowest_ready: lowest,
             steps,
-        }
+        })
     }
 }
 
@@ -481,6 +478,16 @@ mod tests {
     }
 
     const BUDGET: &str = "replicas: 4, rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 2, maxUnavailable: 2}}";
+
+    #[test]
+    fn huge_sets_are_validated_but_not_simulated() {
+        for (from, to) in [(1, 1_000_000), (1_000_000, 1), (1_000_000, 1_000_000)] {
+            let old = set("a", &format!("replicas: {from}"));
+            let report = report(&set("b", &format!("replicas: {to}")), Some(&old));
+            assert_eq!((report.denial, report.groups), (None, None));
+            assert!(report.unclear.unwrap().contains("up to 1000 groups"));
+        }
+    }
 
     #[test]
     fn ord_50_preview_of_an_update_lists_every_step() {

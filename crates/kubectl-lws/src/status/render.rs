@@ -75,6 +75,9 @@ pub fn tree(report: &Report, wide: bool, paint: Paint) -> String {
         rows(&mut table, group, at == last, wide);
     }
     text.push_str(&table.render(paint));
+    if let Some(omitted) = report.omitted_groups {
+        text.push_str(&format!("... and {omitted} more groups without pods\n"));
+    }
     text
 }
 

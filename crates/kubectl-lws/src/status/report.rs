@@ -1,6 +1,6 @@
 //! The tree of a set: what its groups and pods are, from objects alone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
@@ -14,6 +14,9 @@ use lws_core::restart_counts::RestartCounts;
 use serde::Serialize;
 
 use super::why;
+
+/// The maximum number of groups without pods that a report lists.
+const MAX_EMPTY_GROUPS: usize = 10;
 
 /// Everything that a status is made from.
 #[derive(Clone, Debug)]
@@ -73,6 +76,9 @@ pub struct Report {
     pub reasons: Vec<String>,
     /// Its groups.
     pub groups: Vec<Group>,
+    /// The number of further desired groups, which have no pods and are not listed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub omitted_groups: Option<usize>,
 }
 
 /// A group.
@@ -160,9 +166,12 @@ pub fn report(seen: &Seen) -> Report {
     let revision = revision
         .map(|meta| text(meta, label::REVISION))
         .unwrap_or_default();
-    let groups = indices(seen)
-        .iter()
-        .map(|index| group(seen, index, revision))
+    let counts = RestartCounts::parse(note(&seen.set.metadata, annotation::GROUP_RESTART_COUNTS))
+        .unwrap_or_default();
+    let (groups, omitted) = pods_by_group(seen);
+    let groups = groups
+        .into_iter()
+        .map(|((_, index), pods)| group(seen, &index, pods, revision, &counts))
         .collect();
     Report {
         summary: summary(&seen.set),
@@ -177,6 +186,7 @@ pub fn report(seen: &Seen) -> Report {
         }),
         reasons: why::set(seen),
         groups,
+        omitted_groups: (omitted > 0).then_some(omitted),
     }
 }
 
@@ -192,18 +202,6 @@ impl Seen {
         self.stateful_sets
             .iter()
             .find(|set| set.metadata.name.as_deref() == Some(name))
-    }
-
-    /// Pods of a group.
-    pub fn members(&self, index: &str) -> impl Iterator<Item = &Pod> {
-        self.pods
-            .iter()
-            .filter(move |pod| text(&pod.metadata, label::GROUP_INDEX) == index)
-    }
-
-    /// The leader of a group.
-    pub fn leader(&self, index: &str) -> Option<&Pod> {
-        self.members(index).find(|pod| is_leader(pod))
     }
 }
 
@@ -248,29 +246,42 @@ pub fn is_ready(pod: &Pod) -> bool {
             .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// The groups that are there or ought to be, in order.
-fn indices(seen: &Seen) -> Vec<String> {
-    let there = seen
-        .pods
-        .iter()
-        .map(|pod| text(&pod.metadata, label::GROUP_INDEX))
-        .filter(|index| !index.is_empty());
-    let mut indices: BTreeSet<(u64, String)> = there
-        .map(|index| (index.parse().unwrap_or(u64::MAX), index.to_owned()))
-        .collect();
-    if seen.set.spec.group_identity() == GroupIdentity::Ordinal {
-        let wanted = seen
-            .leader_set()
-            .and_then(|set| set.spec.replicas)
-            .unwrap_or_else(|| seen.set.spec.replicas());
-        let wanted = u64::try_from(wanted).unwrap_or_default();
-        indices.extend((0..wanted).map(|index| (index, index.to_string())));
+/// Pods by the ordinal and the index label of their group.
+type PodsByGroup<'a> = BTreeMap<(usize, String), Vec<&'a Pod>>;
+
+/// Returns the groups that have pods and the first empty ones, and the number of omitted groups.
+fn pods_by_group(seen: &Seen) -> (PodsByGroup<'_>, usize) {
+    let mut groups = PodsByGroup::new();
+    for pod in &seen.pods {
+        let index = text(&pod.metadata, label::GROUP_INDEX);
+        if !index.is_empty() {
+            let key = (index.parse().unwrap_or(usize::MAX), index.to_owned());
+            groups.entry(key).or_default().push(pod);
+        }
     }
-    indices.into_iter().map(|(_, index)| index).collect()
+    if seen.set.spec.group_identity() == GroupIdentity::Hash {
+        return (groups, 0);
+    }
+    let desired = seen.leader_set().and_then(|sts| sts.spec.replicas);
+    let desired = usize::try_from(desired.unwrap_or(seen.set.spec.replicas())).unwrap_or_default();
+    let empty: Vec<_> = (0..desired)
+        .map(|index| (index, index.to_string()))
+        .filter(|key| !groups.contains_key(key))
+        .take(MAX_EMPTY_GROUPS)
+        .collect();
+    groups.extend(empty.into_iter().map(|key| (key, Vec::new())));
+    let listed = groups.keys().filter(|(index, _)| *index < desired).count();
+    (groups, desired.saturating_sub(listed))
 }
 
-fn group(seen: &Seen, index: &str, current: &str) -> Group {
-    let leader = seen.leader(index);
+fn group(
+    seen: &Seen,
+    index: &str,
+    mut pods: Vec<&Pod>,
+    current: &str,
+    counts: &RestartCounts,
+) -> Group {
+    let leader = pods.iter().copied().find(|pod| is_leader(pod));
     let meta = leader.map(|leader| &leader.metadata);
     let revision = meta
         .map(|meta| text(meta, label::REVISION))
@@ -278,10 +289,7 @@ fn group(seen: &Seen, index: &str, current: &str) -> Group {
     let spec = &seen.set.spec.leader_worker_template;
     let size = meta.and_then(|meta| note(meta, annotation::SIZE).parse().ok());
     let size = size.unwrap_or_else(|| usize::try_from(spec.size()).unwrap_or_default());
-    let counts = RestartCounts::parse(note(&seen.set.metadata, annotation::GROUP_RESTART_COUNTS))
-        .unwrap_or_default();
     let restarts = counts.get(revision, index);
-    let mut pods: Vec<&Pod> = seen.members(index).collect();
     pods.sort_by_key(|pod| {
         text(&pod.metadata, label::WORKER_INDEX)
             .parse::<u64>()
@@ -303,7 +311,7 @@ fn group(seen: &Seen, index: &str, current: &str) -> Group {
             .is_some_and(|meta| note(meta, annotation::RESTART_BUDGET_EXHAUSTED) == "true"),
         backoff_seconds: leader.and_then(|leader| backoff(seen, leader, restarts)),
         reasons: if ready < size {
-            why::group(seen, index, size)
+            why::group(seen, index, &pods, size)
         } else {
             Vec::new()
         },

@@ -380,3 +380,17 @@ fn kc_status_of_roles_says_what_a_rollout_waits_for() {
         assert_eq!(Roles::of(&set(held), events, &[]).reason, None, "{held}");
     }
 }
+
+#[test]
+fn groups_without_pods_are_summarized() {
+    let mut seen = healthy();
+    seen.set.spec.replicas = Some(1_000_000);
+    seen.stateful_sets[0].spec.replicas = Some(1_000_000);
+    seen.pods.push(from(pod("llm-500", "500", "0", json!({}))));
+    let report = report(&seen);
+    assert_eq!(
+        (report.groups.len(), report.omitted_groups),
+        (12, Some(999_988))
+    );
+    assert_eq!(report.groups[11].index, "500");
+}

@@ -87,8 +87,8 @@ fn has_missing_leaders(seen: &Seen) -> bool {
 }
 
 /// Why a group lacks pods.
-pub fn group(seen: &Seen, index: &str, size: usize) -> Vec<String> {
-    let Some(leader) = seen.leader(index) else {
+pub fn group(seen: &Seen, index: &str, pods: &[&Pod], size: usize) -> Vec<String> {
+    let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
         return vec!["it has no leader pod".to_owned()];
     };
     if note(&leader.metadata, annotation::RESTART_BUDGET_EXHAUSTED) == "true" {
@@ -101,7 +101,7 @@ pub fn group(seen: &Seen, index: &str, size: usize) -> Vec<String> {
     if !note(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty() {
         reasons.push("it failed, and is recreated when the back-off ends".to_owned());
     }
-    if seen.members(index).count() < size {
+    if pods.len() < size {
         reasons.extend(missing_workers(seen, leader));
     }
     reasons

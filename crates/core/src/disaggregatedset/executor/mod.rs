@@ -182,12 +182,33 @@ pub struct Pass {
     pub faults: Vec<Fault>,
 }
 
+impl Pass {
+    /// Leaves the creation of children to a later reconcile.
+    pub(super) fn defer_creates(&mut self) {
+        let planned = self.acts.len();
+        self.acts.retain(|act| !matches!(act, Act::Create { .. }));
+        self.events.retain(|event| *event != Event::Started);
+        self.is_unfinished |= self.acts.len() < planned;
+    }
+}
+
 /// Something that is left as it is, since it should not be.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// ROL-17: the planner's step breaks a rule.
     #[error("step of the rollout refused: {0}")]
     Step(#[from] Violation),
+    /// The slice has too many children for the planner.
+    #[error(
+        "cannot plan a rollout of {revisions} old revisions with {roles} roles and sub-roles; \
+         delete obsolete LeaderWorkerSets"
+    )]
+    TooLarge {
+        /// The number of old revisions.
+        revisions: usize,
+        /// The number of distinct roles and sub-roles in all revisions.
+        roles: usize,
+    },
     /// Section 12.2: nothing is planned for a child with such counts.
     #[error("sub-role counts of {child}: {error}")]
     Counts {

@@ -15,6 +15,17 @@ use crate::disaggregatedset::targets::{LeafKey, RoleTarget};
 /// The reason while the readiness of a child is not known.
 const PENDING: &str = "waiting for observation";
 
+/// Rejects a slice that would take too long to plan.
+///
+/// Planning is quadratic in both numbers, and a user can raise them by creating LeaderWorkerSets
+/// with the set's owner reference. A spec has at most 320 sub-roles.
+fn check_size(revisions: usize, roles: usize) -> Result<(), Fault> {
+    if revisions > 128 || roles > 1024 || revisions * roles > 16_384 {
+        return Err(Fault::TooLarge { revisions, roles });
+    }
+    Ok(())
+}
+
 /// ROL-2 … ROL-12 and the clean-up of drained revisions.
 pub(super) fn pass(slice: &Slice) -> Pass {
     let transition = Transition {
@@ -27,6 +38,11 @@ pub(super) fn pass(slice: &Slice) -> Pass {
         return draft.unfinished(Rest::GoesOn);
     }
     let roles = plan_roles(slice, &transition.revisions);
+    if let Err(fault) = check_size(transition.revisions.old.len(), roles.len()) {
+        draft.faults.push(fault);
+        transition.clean_up(false, &mut draft);
+        return draft.finished();
+    }
     if !transition.settle_divisions(&roles, &mut draft) {
         return draft.unfinished(Rest::IsLeft);
     }

@@ -4,6 +4,7 @@ use lws_api::names::{annotation, ds_annotation, ds_label};
 use serde_json::{Map, Value, json};
 
 use super::{Pass, target_of};
+use crate::batch::BATCH_SIZE;
 use crate::disaggregatedset::children::Child;
 use crate::disaggregatedset::executor::Scale;
 use crate::disaggregatedset::plan::slices::SlicePlan;
@@ -36,7 +37,10 @@ impl<'a> Pass<'a> {
         slice: &mut SlicePlan<'a, '_>,
     ) {
         if let Some(seen) = self.snapshot.observation(child) {
-            for (key, group) in Routing::keyed(child, seen) {
+            let changed = Routing::keyed(child, seen).filter(|(key, _)| {
+                step.relabelled.contains_key(key) || step.marks.contains_key(key)
+            });
+            for (key, group) in changed.take(BATCH_SIZE) {
                 if let Some(to) = step.relabelled.get(&key) {
                     slice.others.extend(label(group, to.as_deref()));
                 }

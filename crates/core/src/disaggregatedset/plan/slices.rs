@@ -12,10 +12,11 @@ use serde_json::{Map, Value, json};
 
 use super::patches::Patches;
 use super::{Pass, UNFINISHED_WAIT, controller, delete};
+use crate::batch::CreateBatch;
 use crate::build::child_set::{self, ChildSet, rollout_budget};
 use crate::disaggregatedset::children::Child;
 use crate::disaggregatedset::events;
-use crate::disaggregatedset::executor::{self, Act, Event, Ready, Rest, Scale, Slice};
+use crate::disaggregatedset::executor::{self, Act, Event, Fault, Ready, Rest, Scale, Slice};
 use crate::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::disaggregatedset::targets::{Budget, RoleTarget};
 use crate::intent::{Accept, IfFailed, Intent, Kind, PlanError, Step, Target, Why};
@@ -28,15 +29,28 @@ impl<'a> Pass<'a> {
     /// REC-7: slices are independent of each other.
     pub(super) fn plan_slices(&mut self, targets: &[RoleTarget], now: Timestamp) {
         let max_unavailable = Arc::new(MaxUnavailable::recorded(self.set()));
-        for slice in 0..self.snapshot.slices() {
+        let mut batch = CreateBatch::default();
+        for slice in self
+            .snapshot
+            .children
+            .slices_to_reconcile(self.snapshot.slices())
+        {
             let children: Vec<&Child> = self.snapshot.children.in_slice(slice).collect();
-            let asked = executor::pass(&Slice {
+            let mut asked = executor::pass(&Slice {
                 policy: self.set().spec.scale_down_policy(),
                 revision: self.snapshot.target.revision.as_str().into(),
                 roles: targets.to_vec(),
                 max_unavailable: max_unavailable.clone(),
                 children: children.iter().map(|child| self.seen(child, now)).collect(),
             });
+            // Batches consist of whole slices, because a slice serves only with all its roles.
+            if batch.is_full() {
+                asked.defer_creates();
+            }
+            if let Some(fault) = asked.faults.iter().find(|it| !matches!(it, Fault::Step(_))) {
+                self.invalid_children
+                    .get_or_insert_with(|| format!("Slice {slice}: {fault}"));
+            }
             if asked.is_unfinished {
                 self.plan.wake_after = Some(UNFINISHED_WAIT);
             }
@@ -77,6 +91,7 @@ impl<'a> Pass<'a> {
             self.plan.steps.extend(slice.others);
             let part = slice.slice + 1;
             for step in self.plan.steps.iter_mut().skip(first) {
+                batch.record(step);
                 step.part = part;
                 step.if_failed = match asked.on_failure {
                     Rest::GoesOn => IfFailed::Continue,

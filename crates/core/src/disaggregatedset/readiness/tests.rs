@@ -446,3 +446,11 @@ fn dsr_rdy_2_hash_groups_of_others_do_not_count() {
     let world = world.leaders_of("c-a", "R").leaders_of("c-b", "R");
     assert_eq!(world.counts(), (1, 1));
 }
+
+#[test]
+fn huge_group_size_costs_only_the_existing_pods() {
+    let mut world = World::new(1, 1);
+    let size = json!({"metadata": {"annotations": {annotation::SIZE: i32::MAX.to_string()}}});
+    world.add_pod("c-0", "leaders", true, size);
+    assert_eq!(world.counts(), (0, 0));
+}

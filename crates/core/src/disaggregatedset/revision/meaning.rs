@@ -75,7 +75,7 @@ fn is_added_by_kueue(key: &str) -> bool {
 
 /// Lists the label and annotation keys of a child that come from neither its role nor a manager.
 fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
-    let of_role = [labels(role), annotations(role)].concat();
+    let of_role: BTreeSet<_> = labels(role).into_iter().chain(annotations(role)).collect();
     let meta = &child.lws.meta;
     let pairs = meta.labels.iter().chain(meta.annotations.iter());
     pairs

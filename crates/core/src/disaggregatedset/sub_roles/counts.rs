@@ -3,6 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The maximum number of names in an annotation. A role has at most 32 sub-roles, but removed
+/// ones stay listed with a count of 0.
+const MAX_NAMES: usize = 128;
+const MAX_ANNOTATION_BYTES: usize = 16 * 1024;
+
 /// Groups per sub-role, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts(BTreeMap<Arc<str>, u64>);
@@ -16,6 +21,9 @@ pub enum CountsError {
     /// More groups than a set can have.
     #[error("the counts add up to more than 2147483647")]
     TooMany,
+    /// The annotation lists more sub-roles than a role can have.
+    #[error("too many sub-roles")]
+    TooManyNames,
     /// The key that ends the division stands beside others.
     #[error("the empty name stands beside others")]
     Mixed,
@@ -32,8 +40,18 @@ impl Counts {
 
     /// Reads an annotation.
     pub fn parse(text: &str) -> Result<Self, CountsError> {
-        let counts: BTreeMap<Arc<str>, u64> =
+        if text.len() > MAX_ANNOTATION_BYTES {
+            return Err(CountsError::TooManyNames);
+        }
+        let mut counts: BTreeMap<Arc<str>, u64> =
             serde_json::from_str(text).map_err(|_| CountsError::Malformed)?;
+        if counts.len() > MAX_NAMES {
+            counts.retain(|_, count| *count > 0);
+            // Leave room for the names in the spec, which the next write adds back.
+            if counts.len() > MAX_NAMES / 2 {
+                return Err(CountsError::TooManyNames);
+            }
+        }
         if counts.values().any(|count| i32::try_from(*count).is_err()) {
             return Err(CountsError::Malformed);
         }

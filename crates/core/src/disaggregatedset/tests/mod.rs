@@ -2,4 +2,5 @@
 
 mod divisions;
 pub(crate) mod fixture;
+mod limits;
 mod passes;

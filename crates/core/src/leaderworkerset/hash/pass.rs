@@ -13,6 +13,7 @@ use lws_api::names::{annotation, label};
 use super::baseline::{apply_baseline, baseline};
 use super::counts::{hand_over, prune};
 use super::replacement::{Question, Verdict, decide};
+use crate::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::build::leader_deployment::{LeaderDeployment, leader_deployment};
 use crate::gang::Membership;
 use crate::gate;
@@ -125,6 +126,7 @@ impl<'a> Hash<'a> {
         let mut admitted = Vec::new();
         for (leader, verdict) in verdicts {
             match verdict {
+                Verdict::Admit if admitted.len() >= BATCH_SIZE => self.pass.wake(NEXT_BATCH_DELAY),
                 Verdict::Admit if is_prepared(snapshot, leader) => admitted.push(leader),
                 Verdict::Admit | Verdict::Hold => self.pass.wake(LOOK_AGAIN),
                 Verdict::Defer { groups } => {

@@ -11,6 +11,7 @@ use lws_api::names::label;
 use super::Prepared;
 use crate::gang::{Level, Part, carried, pod_group_name};
 use crate::intent::{IfFailed, Intent, Kind, Propagation, Step, Target, Why};
+use crate::leaderworkerset::observe::Snapshot;
 use crate::leaderworkerset::pass::Pass;
 use crate::model::Meta;
 
@@ -34,39 +35,18 @@ impl Pass<'_> {
                 && !desired.contains(&*group.key.name)
                 && !gangs.named.contains(&group.key.name)
         });
+        let has_unseen_leader = unseen_leader_check(self.snapshot);
         for group in unneeded {
             prepared.unneeded.push(group.uid.clone());
             let since = gangs.unneeded.get(&group.key.name);
             match left(since.copied(), now) {
                 Some(left) => self.wake(left),
-                None if self.has_unseen_leader(group) => {}
+                None if has_unseen_leader(group) => {}
                 None => {
                     self.push(delete(kind, group));
                 }
             }
         }
-    }
-
-    /// Returns whether the StatefulSets point to a leader that is not cached and may use `group`.
-    ///
-    /// A replica that takes over with a stalled pod watch would otherwise delete the PodGroups that
-    /// its predecessor created. The event that resolves the difference triggers a reconcile.
-    fn has_unseen_leader(&self, group: &Meta) -> bool {
-        let leaders = &self.snapshot.leaders;
-        let reported = self
-            .snapshot
-            .leader_set
-            .as_ref()
-            .map_or(0, |set| set.status.replicas);
-        let mut owners = self
-            .snapshot
-            .stateful_sets
-            .values()
-            .filter(|set| set.meta.label(label::GROUP_INDEX) == group.label(label::GROUP_INDEX))
-            .filter_map(|set| set.meta.owner.as_ref())
-            .filter(|owner| owner.kind == "Pod");
-        usize::try_from(reported).is_ok_and(|reported| reported > leaders.len())
-            || owners.any(|owner| leaders.iter().all(|leader| leader.meta.uid != owner.uid))
     }
 
     /// Names of native PodGroups that are wanted although no pod may name them yet.
@@ -84,6 +64,29 @@ impl Pass<'_> {
                 .collect(),
         }
     }
+}
+
+/// Returns a check of whether the StatefulSets point to an uncached leader that may use a PodGroup.
+///
+/// A replica that takes over with a stalled pod watch would otherwise delete the PodGroups that
+/// its predecessor created. The event that resolves the difference triggers a reconcile.
+fn unseen_leader_check(snapshot: &Snapshot) -> impl Fn(&Meta) -> bool {
+    let leaders: BTreeSet<_> = snapshot.leaders.iter().map(|pod| &pod.meta.uid).collect();
+    let reported = snapshot
+        .leader_set
+        .as_ref()
+        .map_or(0, |sts| sts.status.replicas);
+    let is_behind = usize::try_from(reported).is_ok_and(|count| count > snapshot.leaders.len());
+    let leaderless: BTreeSet<&str> = snapshot
+        .stateful_sets
+        .values()
+        .filter(|sts| {
+            let owner = sts.meta.owner.as_ref();
+            owner.is_some_and(|owner| owner.kind == "Pod" && !leaders.contains(&owner.uid))
+        })
+        .map(|sts| sts.meta.label(label::GROUP_INDEX))
+        .collect();
+    move |group| is_behind || leaderless.contains(group.label(label::GROUP_INDEX))
 }
 
 /// How long to wait yet; `None` if it has been long enough.

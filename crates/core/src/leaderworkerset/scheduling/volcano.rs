@@ -15,6 +15,7 @@ use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
 use super::{Gangs, Prepared};
+use crate::batch::{CreateBatch, NEXT_BATCH_DELAY};
 use crate::cache::Cache;
 use crate::gang::volcano::{
     Blocked, Owner, Wanted, check, create, is_member, judge, name, name_for, unexpected_owner,
@@ -26,6 +27,20 @@ use crate::leaderworkerset::revision::{by_key, eligible, restore};
 use crate::leaderworkerset::rollout::Parameters;
 use crate::model::{Lws, Pod};
 use crate::notice::Reference;
+
+/// The number of missing leaders whose PodGroups are created in advance.
+///
+/// The others get theirs once they exist, and Volcano keeps them pending until then. A pod quota
+/// therefore also limits PodGroups.
+const LOOKAHEAD: usize = 16;
+
+/// A group index that needs a PodGroup.
+struct Slot<'a> {
+    index: u32,
+    /// The revision that the leader has, or will be created from.
+    revision: String,
+    leader: Option<&'a Pod>,
+}
 
 impl Gangs {
     pub(super) fn of_volcano(lws: &Lws, cache: &Cache) -> Self {
@@ -82,10 +97,14 @@ impl<'a> Pass<'a> {
             return Ok(());
         };
         let (mut desired, mut faults) = (BTreeSet::new(), Vec::new());
-        for index in 0..slots.replicas {
-            let key = self.key_of(index, slots.partition).to_owned();
-            let name = name(&self.lws.key().name, &index.to_string(), &key);
-            faults.extend(self.fill(index, &key, &name, prepared).err());
+        let mut batch = CreateBatch::default();
+        for slot in self.slots(slots.replicas, slots.partition) {
+            let name = name(
+                &self.lws.key().name,
+                &slot.index.to_string(),
+                &slot.revision,
+            );
+            faults.extend(self.fill(&slot, &name, &mut batch, prepared).err());
             desired.insert(name);
         }
         let stored = gangs.volcano_groups.values().map(|group| &group.meta);
@@ -96,63 +115,77 @@ impl<'a> Pass<'a> {
     /// VOL-16: sees to the PodGroup of one leader.
     fn fill(
         &mut self,
-        index: u32,
-        revision: &str,
+        slot: &Slot<'_>,
         name: &str,
+        batch: &mut CreateBatch,
         prepared: &mut Prepared,
     ) -> Result<(), Fault> {
         let owner = Owner::Set(self.lws);
+        let regarding: Reference = slot.leader.map_or_else(|| self.lws.into(), Into::into);
         if let Some(stored) = self.snapshot.gangs.volcano_groups.get(name) {
             return judge(stored, owner).map_err(|blocked| {
                 if let Blocked::Foreign(fault) = &blocked {
-                    let notice = unexpected_owner(self.regarding(index), fault.message.clone());
+                    let notice = unexpected_owner(regarding, fault.message.clone());
                     self.plan.notices.push(notice);
                 }
                 blocked.fault().clone()
             });
         }
+        if batch.is_full() {
+            prepared.is_unfinished = true;
+            self.wake(NEXT_BATCH_DELAY);
+            return Ok(());
+        }
         let step = create(&Wanted {
             lws: self.lws,
-            spec: &*self.spec_of(revision)?,
+            spec: &*self.spec_of(&slot.revision)?,
             name,
-            group: &index.to_string(),
-            revision,
+            group: &slot.index.to_string(),
+            revision: &slot.revision,
             owner,
-            regarding: self.regarding(index),
+            regarding,
         });
+        batch.record(&step);
         self.push_prepared(Some(step), Reason::PodGroupCreateFailed, prepared);
         Ok(())
     }
 
-    /// The leader that an event about its PodGroup is about; the set while there is none.
-    fn regarding(&self, index: u32) -> Reference {
-        let leader = self.leader_at(index);
-        leader.map_or_else(|| self.lws.into(), Into::into)
-    }
+    /// Lists the indexes below `replicas` that have a leader or a PodGroup, or get a leader next.
+    fn slots(&self, replicas: u32, partition: u32) -> Vec<Slot<'a>> {
+        let snapshot = self.snapshot;
+        let leaders: BTreeMap<u32, &Pod> = snapshot
+            .leaders
+            .iter()
+            .rev()
+            .filter_map(|leader| Some((leader.meta.group_index()?, &**leader)))
+            .collect();
+        let stored = snapshot.gangs.volcano_groups.values();
+        let indexes: BTreeSet<u32> = (0..replicas)
+            .filter(|index| !leaders.contains_key(index))
+            .take(LOOKAHEAD)
+            .chain(leaders.keys().copied())
+            .chain(stored.filter_map(|group| group.meta.group_index()))
+            .collect();
 
-    fn leader_at(&self, index: u32) -> Option<&'a Pod> {
-        let mut leaders = self.snapshot.leaders.iter();
-        let leader = leaders.find(|leader| leader.meta.group_index() == Some(index));
-        leader.map(AsRef::as_ref)
-    }
-
-    /// VOL-14: the revision that the leader of this index has, or will be made of.
-    fn key_of(&self, index: u32, partition: u32) -> &str {
         let current = self.revision.key.as_str();
-        if index >= partition {
-            return current;
-        }
-        let own = self
-            .leader_at(index)
-            .map(|leader| leader.meta.label(label::REVISION))
-            .filter(|key| !key.is_empty());
-        own.or_else(|| {
-            eligible(&self.snapshot.revisions, &self.lws.meta.uid)
-                .filter(|revision| revision.key() != current)
-                .max_by_key(|revision| revision.number)
-                .map(|revision| revision.key())
-        })
-        .unwrap_or(current)
+        let previous = eligible(&snapshot.revisions, &self.lws.meta.uid)
+            .filter(|revision| revision.key() != current)
+            .max_by_key(|revision| revision.number)
+            .map_or(current, |revision| revision.key());
+        let slot = |&index: &u32| {
+            let leader = leaders.get(&index).copied();
+            let revision = match leader.map(|leader| leader.meta.label(label::REVISION)) {
+                _ if index >= partition => current,
+                None | Some("") => previous,
+                Some(own) => own,
+            };
+            Slot {
+                index,
+                revision: revision.to_owned(),
+                leader,
+            }
+        };
+        indexes.range(..replicas).map(slot).collect()
     }
 
     /// The spec as of a revision.

@@ -120,12 +120,16 @@ fn gang_vol_14_revision_of_each_leader() {
         (2, 2, &*current),
         (2, 3, "second"),
     ] {
-        assert_eq!(of.key_of(index, partition), key, "{index} {partition}");
+        assert_eq!(
+            of.slots(3, partition)[index].revision,
+            key,
+            "{index} {partition}"
+        );
     }
     snapshot.revisions = vec![revision(&snapshot.lws, &current, 3)];
     let found = Found::judge(&snapshot.lws, Some(Workload::from(&*set))).unwrap();
     let of = Pass::new(&snapshot, Kind::StatefulSet, found);
-    assert_eq!(of.key_of(2, 3), current, "no older one is left");
+    assert_eq!(of.slots(3, 3)[2].revision, current, "no older one is left");
 }
 
 #[test]
@@ -279,5 +283,38 @@ fn pod_gate_4_gang_vol_15_a_hash_leader_goes_once_its_pod_group_is_its_own() {
     for before in ["", "podgroup-1"] {
         assert!(plain.gangs.has_groups_of(&leader(before), &plain.lws));
         assert!(!snapshot.gangs.has_groups_of(&leader(before), &snapshot.lws));
+    }
+}
+
+#[test]
+fn pod_groups_of_a_huge_set_follow_its_leaders_in_batches() {
+    for (leaders, batches) in [(0, vec![16, 0]), (150, vec![100, 66, 0])] {
+        let lws = demo_with(json!({"spec": {"replicas": 1_000_000, "scheduling": {}}}));
+        let mut snapshot = with_volcano(running(lws, (1_000_000, 0), &"N".repeat(leaders)));
+        let far_ahead = format!("demo-5000-{}", key_of(&snapshot.lws));
+        put(
+            &mut snapshot,
+            &far_ahead,
+            json!({"labels": {label::GROUP_INDEX: "5000"}}),
+        );
+        for expected in batches {
+            let planned = plan(&snapshot, NOW);
+            assert!(planned.unneeded.is_empty());
+            assert!(
+                planned
+                    .plan
+                    .errors
+                    .iter()
+                    .all(|error| error.message.len() < 4096)
+            );
+            let targets = planned.plan.steps.iter().map(|step| step.intent.target());
+            let created: Vec<_> = targets
+                .filter(|it| it.kind == Kind::VolcanoPodGroup)
+                .collect();
+            assert_eq!(created.len(), expected, "{leaders} leaders");
+            for target in created {
+                put(&mut snapshot, &target.key.name, json!({}));
+            }
+        }
     }
 }
