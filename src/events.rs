@@ -16,6 +16,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use lws_api::names::{DS_REPORTING_CONTROLLER, FIELD_MANAGER, REPORTING_CONTROLLER};
 use lws_core::intent::{Kind, Plan};
+use lws_core::model::decode::Lenient;
 use lws_core::notice::sink::{Post, Sink};
 use lws_core::notice::{Notice, Reference};
 use lws_core::run::Outcome;
@@ -52,6 +53,11 @@ pub fn channel(metrics: Arc<Metrics>) -> (Notices, mpsc::Receiver<Notice>) {
 }
 
 impl Notices {
+    /// Returns the metrics of the process.
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
     /// Leaves what a plan tells, and what became of its passes.
     pub fn post(&self, plan: &Plan, passes: &[Outcome]) {
         plan.notices
@@ -175,6 +181,8 @@ impl Poster {
         let namespace = event.metadata.namespace.clone().unwrap_or_default();
         let api: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
         if let (Some(series), Some(name)) = (&event.series, &event.metadata.name) {
+            // Anyone who can edit events in the namespace may have changed this one.
+            let api: Api<Lenient<Event>> = Api::namespaced(self.client.clone(), &namespace);
             let patch = Patch::Merge(json!({"series": series}));
             match api
                 .patch(name, &PatchParams::apply(FIELD_MANAGER), &patch)

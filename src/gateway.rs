@@ -14,9 +14,8 @@ use http_body_util::BodyExt as _;
 use kube::Client;
 use kube::client::Body;
 use lws_core::intent::Step;
-use lws_core::model::raw;
+use lws_core::model::decode;
 use lws_core::run::{Class, Failure, Outcome, Request, Run};
-use serde::Deserialize as _;
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
@@ -101,7 +100,7 @@ impl Gateway {
         let (head, body) = response.into_parts();
         let bytes = body.collect().await.map_err(unknown)?.to_bytes();
         if head.status.is_success() {
-            return object(request, &bytes);
+            return decode::parse(&String::from_utf8_lossy(&bytes)).map_err(unknown);
         }
         Err(classify::failure(
             request,
@@ -110,18 +109,6 @@ impl Gateway {
             &bytes,
         ))
     }
-}
-
-/// The object in an answer. Who wrote which of its fields is read only to claim some.
-fn object(request: &Request, answer: &[u8]) -> Result<Value, Failure> {
-    let text = str::from_utf8(answer).map_err(unknown)?;
-    let mut read = serde_json::Deserializer::from_str(text);
-    let object = if request.reads_metadata_only() {
-        raw::read(&mut read)
-    } else {
-        Value::deserialize(&mut read)
-    };
-    object.map_err(unknown)
 }
 
 /// KRS-18: seconds only; the API server sends no dates.

@@ -1,7 +1,7 @@
-//! Watches one kind and tells what changed (KRS-31, KRS-41, KRS-43, KRS-44).
+//! Converts a [`kube::runtime::watcher()`] stream into cache updates.
 //!
-//! Each kind has a watch and a back-off of its own, so that one that cannot be read holds up nothing but itself. A list is told as a whole, so that
-//! whoever keeps the objects finds out what vanished meanwhile. It keeps nothing and decides nothing.
+//! A relist is delivered as one batch so that the cache can detect objects deleted while the
+//! watch was down. Each kind has its own backoff, so one failing watch does not delay the others.
 
 use std::fmt::Debug;
 use std::pin::pin;
@@ -11,7 +11,6 @@ use kube::Api;
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event, watcher};
 use lws_core::cache::Change;
-use lws_core::model::{ObjectKey, Uid};
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 
@@ -25,19 +24,6 @@ pub enum Told<T> {
     Listing,
     /// Objects came, changed or went.
     Change(Change<T>),
-    /// An object cannot be read. As long as that is so, it counts as no object (KRS-22).
-    Unreadable(Unreadable),
-}
-
-/// An object that is not of the form that its kind has.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unreadable {
-    /// Namespace and name.
-    pub key: ObjectKey,
-    /// UID.
-    pub uid: Uid,
-    /// What is wrong.
-    pub error: String,
 }
 
 /// The events of one kind, listed anew and watched on, with a back-off of its own.
@@ -55,7 +41,7 @@ where
 pub async fn run<K, T, S>(
     kind: &str,
     open: impl Fn() -> S,
-    project: impl Fn(K) -> Result<T, Unreadable>,
+    project: impl Fn(K) -> T,
     mut tell: impl FnMut(Told<T>),
     relist: &Notify,
 ) where
@@ -75,25 +61,22 @@ pub async fn run<K, T, S>(
                     listed.clear();
                     tell(Told::Listing);
                 }
-                Some(Ok(Event::InitApply(object))) => match project(object) {
-                    Ok(object) => listed.push(object),
-                    Err(unreadable) => tell(Told::Unreadable(unreadable)),
-                },
+                Some(Ok(Event::InitApply(object))) => listed.push(project(object)),
                 Some(Ok(Event::InitDone)) => {
                     tell(Told::Change(Change::Relisted(std::mem::take(&mut listed))))
                 }
-                Some(Ok(Event::Apply(object))) => tell(told(project(object), Change::Applied)),
-                Some(Ok(Event::Delete(object))) => tell(told(project(object), Change::Deleted)),
+                Some(Ok(Event::Apply(object))) => {
+                    tell(Told::Change(Change::Applied(project(object))))
+                }
+                Some(Ok(Event::Delete(object))) => {
+                    tell(Told::Change(Change::Deleted(project(object))))
+                }
                 Some(Err(error)) => tracing::warn!(kind, %error, "watch failed, trying again"),
                 None => break,
             }
         }
         tracing::debug!(kind, "listing anew");
     }
-}
-
-fn told<T>(projected: Result<T, Unreadable>, change: impl FnOnce(T) -> Change<T>) -> Told<T> {
-    projected.map_or_else(Told::Unreadable, |object| Told::Change(change(object)))
 }
 
 #[cfg(test)]
@@ -106,22 +89,6 @@ mod tests {
     use super::*;
 
     type Events = Vec<watcher::Result<Event<&'static str>>>;
-
-    fn unreadable() -> Unreadable {
-        Unreadable {
-            key: ObjectKey::new("ns", "bad"),
-            uid: "u".into(),
-            error: "bad".into(),
-        }
-    }
-
-    fn project(object: &'static str) -> Result<&'static str, Unreadable> {
-        if object == "bad" {
-            Err(unreadable())
-        } else {
-            Ok(object)
-        }
-    }
 
     /// What is told of `rounds`, each a stream of its own that stays open; a relist is asked for after each but the last.
     async fn told_of(rounds: Vec<Events>) -> Vec<Told<&'static str>> {
@@ -147,7 +114,7 @@ mod tests {
         let running = run(
             "Test",
             open,
-            project,
+            std::convert::identity,
             move |told| keep.borrow_mut().push(told),
             &relist,
         );
@@ -217,23 +184,5 @@ mod tests {
             told,
             [Told::Listing, listed("a"), Told::Listing, listed("b")]
         );
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn krs_22_an_unreadable_object_holds_up_no_other() {
-        let events = vec![
-            Ok(Event::Init),
-            Ok(Event::InitApply("bad")),
-            Ok(Event::InitApply("a")),
-            Ok(Event::InitDone),
-            Ok(Event::Apply("bad")),
-        ];
-        let wanted = [
-            Told::Listing,
-            Told::Unreadable(unreadable()),
-            change(Change::Relisted(vec!["a"])),
-            Told::Unreadable(unreadable()),
-        ];
-        assert_eq!(told_of(vec![events]).await, wanted);
     }
 }

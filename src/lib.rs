@@ -10,7 +10,6 @@ pub mod events;
 pub mod fence;
 pub mod flags;
 pub mod gateway;
-pub mod guarded;
 pub mod identity;
 pub mod informer;
 pub mod lease;

@@ -11,8 +11,8 @@ use lws_core::admission::Environment;
 use lws_core::cache::{Applied, Cache, Change, Wakes};
 use lws_core::group::GroupPlan;
 use lws_core::guard::{Guard, Passage};
-use lws_core::intent::{Kind, Target};
-use lws_core::model::{Ds, Lws, ObjectKey, RoleScaler, Uid};
+use lws_core::intent::Target;
+use lws_core::model::{ObjectKey, Uid};
 use lws_core::queue::{Counts, Queue, Retry, Turn, Verdict};
 use lws_core::run::Written;
 use tokio::sync::{Notify, watch};
@@ -374,51 +374,6 @@ impl Store {
         }
         self.release(locked);
     }
-
-    /// KRS-22: an object that cannot be read counts as none.
-    pub fn drop_object(&self, kind: Kind, key: &ObjectKey) {
-        match kind {
-            Kind::LeaderWorkerSet => {
-                let held = self.read(|cache| cache.set(key).cloned());
-                self.drop_held(kind, held, Lws::key, Cache::apply_sets);
-            }
-            Kind::DisaggregatedSet => {
-                let held = self.read(|cache| cache.disaggregated_set(key).cloned());
-                self.drop_held(kind, held, Ds::key, Cache::apply_disaggregated_sets);
-            }
-            Kind::RoleScaler => {
-                let held = self.read(|cache| cache.scaler(key).cloned());
-                self.drop_held(kind, held, RoleScaler::key, Cache::apply_scalers);
-            }
-            // Of these kinds whatever the API server stores can be read.
-            Kind::StatefulSet
-            | Kind::Deployment
-            | Kind::ControllerRevision
-            | Kind::Service
-            | Kind::Pod
-            | Kind::PersistentVolumeClaim
-            | Kind::Workload
-            | Kind::PodGroup
-            | Kind::VolcanoPodGroup => {}
-        }
-    }
-
-    fn drop_held<T: Clone>(
-        &self,
-        kind: Kind,
-        held: Option<Arc<T>>,
-        key: fn(&T) -> &ObjectKey,
-        apply: fn(&mut Cache, Change<T>) -> Wakes,
-    ) {
-        if let Some(held) = held {
-            self.apply(
-                kind.into(),
-                Change::Deleted(Arc::unwrap_or_clone(held)),
-                key,
-                apply,
-            );
-        }
-    }
 }
 
 /// For the controllers.
@@ -534,6 +489,7 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
+    use lws_core::intent::Kind;
     use lws_core::model::{Pod, wire};
     use lws_core::run::SeenAs;
     use serde_json::json;

@@ -1,12 +1,15 @@
 //! Which kinds are watched, how (CLI-5, CLI-6, KRS-37), and where their objects go.
 
+mod monitor;
+mod transport;
+
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use futures::StreamExt as _;
 use k8s_openapi::api::{apps::v1 as apps, core::v1 as core, scheduling::v1beta1 as scheduling};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PartialObjectMeta;
-use kube::core::error_boundary::InvalidObject;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource};
 use lws_api::disaggregatedset::DisaggregatedSet;
@@ -15,20 +18,21 @@ use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::admission::SchedulerProvider;
 use lws_core::cache::{Cache, Change, Wakes};
-use lws_core::intent::{Kind, Target};
+use lws_core::intent::Kind;
+use lws_core::model::decode::Lenient;
 use lws_core::model::{
     Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler,
     Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
 };
-use lws_core::notice::{Action, Notice, Reference};
+use lws_core::unsupported::Unsupported;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
+use self::monitor::Monitor;
 use crate::events::Notices;
-use crate::guarded::Guarded;
-use crate::informer::{self, Told, Unreadable};
+use crate::informer::{self, Told};
 use crate::store::Store;
 
 /// Revisions of sets. Those that Kubernetes makes of each worker StatefulSet carry the name of the set as well, and a hash of their own.
@@ -189,14 +193,14 @@ pub fn start_gangs(
             watches.add(
                 Kind::Workload,
                 watcher::Config::default(),
-                kept::<scheduling::Workload, _>,
+                trim::<scheduling::Workload, _>,
                 Workload::key,
                 Cache::apply_workloads,
             );
             watches.add(
                 Kind::PodGroup,
                 ours(),
-                kept::<scheduling::PodGroup, _>,
+                trim::<scheduling::PodGroup, _>,
                 PodGroup::key,
                 Cache::apply_pod_groups,
             );
@@ -204,7 +208,7 @@ pub fn start_gangs(
         SchedulerProvider::Volcano => watches.add(
             Kind::VolcanoPodGroup,
             ours(),
-            kept::<VolcanoPodGroup, _>,
+            trim::<VolcanoPodGroup, _>,
             VolcanoGroup::key,
             Cache::apply_volcano_groups,
         ),
@@ -226,11 +230,9 @@ pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<
     watches.add(
         Kind::LeaderWorkerSet,
         all(),
-        |Guarded::<LeaderWorkerSet>(object, unsupported)| {
-            Ok(Lws {
-                unsupported,
-                ..readable(object)?
-            })
+        |decoded: Lenient<LeaderWorkerSet, Unsupported>| Lws {
+            unsupported: decoded.unsupported,
+            ..decoded.object.into()
         },
         Lws::key,
         Cache::apply_sets,
@@ -238,11 +240,9 @@ pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<
     watches.add(
         Kind::DisaggregatedSet,
         all(),
-        |Guarded::<DisaggregatedSet>(object, unsupported)| {
-            Ok(Ds {
-                unsupported,
-                ..readable(object)?
-            })
+        |decoded: Lenient<DisaggregatedSet, Unsupported>| Ds {
+            unsupported: decoded.unsupported,
+            ..decoded.object.into()
         },
         Ds::key,
         Cache::apply_disaggregated_sets,
@@ -250,11 +250,9 @@ pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<
     watches.add(
         Kind::RoleScaler,
         all(),
-        |Guarded::<DisaggregatedSetRoleScaler>(object, unsupported)| {
-            Ok(RoleScaler {
-                unsupported,
-                ..readable(object)?
-            })
+        |decoded: Lenient<DisaggregatedSetRoleScaler, Unsupported>| RoleScaler {
+            unsupported: decoded.unsupported,
+            ..decoded.object.into()
         },
         RoleScaler::key,
         Cache::apply_scalers,
@@ -262,79 +260,73 @@ pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<
     watches.add(
         Kind::StatefulSet,
         ours(),
-        kept::<wire::StatefulSet, _>,
+        trim::<wire::StatefulSet, _>,
         StatefulSet::key,
         Cache::apply_stateful_sets,
     );
     watches.add(
         Kind::Deployment,
         ours(),
-        kept::<wire::Deployment, _>,
+        trim::<wire::Deployment, _>,
         Deployment::key,
         Cache::apply_deployments,
     );
     watches.add(
         Watched::ReplicaSet,
         ours(),
-        kept::<wire::ReplicaSet, _>,
+        trim::<wire::ReplicaSet, _>,
         ReplicaSet::key,
         Cache::apply_replica_sets,
     );
     watches.add(
         Kind::ControllerRevision,
         all().labels(REVISIONS),
-        kept::<apps::ControllerRevision, _>,
+        trim::<apps::ControllerRevision, _>,
         |kept: &Revision| &kept.meta.key,
         Cache::apply_revisions,
     );
     watches.add(
         Kind::Service,
         ours(),
-        kept::<core::Service, _>,
+        trim::<core::Service, _>,
         |kept: &Service| &kept.meta.key,
         Cache::apply_services,
     );
     watches.add(
         Kind::Pod,
         ours(),
-        kept::<wire::Pod, _>,
+        trim::<wire::Pod, _>,
         Pod::key,
         Cache::apply_pods,
     );
     watches.add(
         Kind::PersistentVolumeClaim,
         ours(),
-        claim,
+        |claim: Metadata<core::PersistentVolumeClaim>| VolumeClaim::new(claim.meta()),
         |kept: &VolumeClaim| &kept.meta.key,
         Cache::apply_claims,
     );
     watches.add(
         Watched::Node,
         all(),
-        node,
+        |node: Metadata<core::Node>| Node::new(node.meta()),
         |kept: &Node| &kept.meta.key,
         Cache::apply_nodes,
     );
     watches.add(
         Watched::Namespace,
         all().fields("status.phase=Terminating"),
-        |namespace: PartialObjectMeta<core::Namespace>| Ok(Meta::ours(&namespace.metadata)),
+        |namespace: Metadata<core::Namespace>| Meta::ours(namespace.meta()),
         |meta: &Meta| &meta.key,
         Cache::apply_namespaces,
     );
     tasks
 }
 
-fn kept<K, T: From<K>>(object: K) -> Result<T, Unreadable> {
-    Ok(object.into())
-}
+type Metadata<K> = Lenient<PartialObjectMeta<K>>;
 
-fn claim(claim: PartialObjectMeta<core::PersistentVolumeClaim>) -> Result<VolumeClaim, Unreadable> {
-    Ok(VolumeClaim::new(&claim.metadata))
-}
-
-fn node(node: PartialObjectMeta<core::Node>) -> Result<Node, Unreadable> {
-    Ok(Node::new(&node.metadata))
+fn trim<K, T: From<K>>(decoded: Lenient<K>) -> T {
+    decoded.object.into()
 }
 
 struct Watches<'a> {
@@ -345,69 +337,36 @@ struct Watches<'a> {
 }
 
 impl Watches<'_> {
-    fn add<K, T>(
+    fn add<K, U, T>(
         &mut self,
         kind: impl Into<Watched>,
         config: watcher::Config,
-        project: fn(K) -> Result<T, Unreadable>,
+        project: fn(Lenient<K, U>) -> T,
         key: fn(&T) -> &ObjectKey,
         apply: fn(&mut Cache, Change<T>) -> Wakes,
     ) where
-        K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
+        K: Resource<DynamicType = ()> + 'static,
+        U: 'static,
+        Lenient<K, U>: Clone + DeserializeOwned + Debug + Send + 'static,
         T: Send + 'static,
     {
         let kind = kind.into();
-        let api = Api::<K>::all(self.client.clone());
-        let (store, notices) = (self.store.clone(), self.notices.clone());
+        let monitor = Arc::new(Monitor::new(
+            kind,
+            self.client.clone(),
+            self.notices.clone(),
+        ));
+        let api = Api::<Lenient<K, U>>::all(transport::wrap(self.client.clone(), monitor.clone()));
+        let store = self.store.clone();
         self.tasks.spawn(async move {
-            let open = || informer::events(api.clone(), config.clone());
+            let open = || {
+                informer::events(api.clone(), config.clone()).inspect(|item| monitor.observe(item))
+            };
             let tell = |told| match told {
                 Told::Listing => store.listing(kind),
                 Told::Change(change) => store.apply(kind, change, key, apply),
-                Told::Unreadable(object) => give_up(kind, &object, &store, &notices),
             };
             informer::run(kind.name(), open, project, tell, store.relist(kind)).await;
         });
     }
-}
-
-/// KRS-22: an object that cannot be read is told about and left alone until it changes.
-fn give_up(kind: Watched, object: &Unreadable, store: &Store, notices: &Notices) {
-    tracing::error!(kind = kind.name(), object = %object.key, error = object.error, "object cannot be read");
-    let Watched::Written(kind) = kind else {
-        return;
-    };
-    let target = Target {
-        kind,
-        key: object.key.clone(),
-    };
-    let regarding = Reference {
-        target,
-        uid: object.uid.clone(),
-    };
-    let note = format!(
-        "Failed to read {} {}: {}",
-        kind.name().to_lowercase(),
-        object.key.name,
-        object.error
-    );
-    notices.send(Notice::warning(
-        regarding,
-        "FailedUpdate",
-        Action::Update,
-        note,
-    ));
-    store.drop_object(kind, &object.key);
-}
-
-/// KRS-22: the API server's schema lets numbers through that the types cannot hold.
-fn readable<K, T: From<K>>(object: Result<K, InvalidObject>) -> Result<T, Unreadable> {
-    object.map(T::from).map_err(|invalid| Unreadable {
-        key: ObjectKey::new(
-            invalid.metadata.namespace.as_deref().unwrap_or_default(),
-            invalid.metadata.name.as_deref().unwrap_or_default(),
-        ),
-        uid: invalid.metadata.uid.as_deref().unwrap_or_default().into(),
-        error: invalid.error,
-    })
 }

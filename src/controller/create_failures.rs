@@ -13,6 +13,7 @@ use kube::{Api, Client};
 use lws_core::conditions::{REPLICA_FAILURE, find_true};
 use lws_core::intent::Kind;
 use lws_core::leaderworkerset::CreateFailure;
+use lws_core::model::decode::Lenient;
 use lws_core::model::{Lws, ObjectKey, Uid};
 use tokio::time::{Instant, timeout};
 
@@ -87,11 +88,16 @@ impl CreateFailures {
     }
 
     async fn list(&self, namespace: &str) -> kube::Result<BTreeMap<Uid, String>> {
-        let api: Api<Event> = Api::namespaced(self.client.clone(), namespace);
+        let api: Api<Lenient<Event>> = Api::namespaced(self.client.clone(), namespace);
         let params = ListParams::default()
             .fields("reason=FailedCreate")
             .limit(MAX_EVENTS);
-        let mut events = api.list(&params).await?.items;
+        let mut events: Vec<_> = api
+            .list(&params)
+            .await?
+            .into_iter()
+            .map(|event| event.object)
+            .collect();
         events.sort_by_key(|event| {
             let created = event.metadata.creation_timestamp.as_ref();
             event.last_timestamp.as_ref().or(created).map(|time| time.0)

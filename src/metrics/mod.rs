@@ -47,12 +47,25 @@ pub struct Metrics {
     slow_renewals: IntCounterVec,
     expiries: GaugeVec,
     dropped_events: IntCounterVec,
+    watch_errors: IntCounterVec,
+    failing_watches: IntGaugeVec,
+    undecodable_objects: IntGaugeVec,
     /// Of admission.
     pub admission: lws_webhook::Metrics,
     /// Of the certificates that are read.
     pub certificates: lws_webhook::Reads,
     /// Of sets and groups.
     pub progress: Progress,
+}
+
+/// The series of one watched kind.
+pub struct WatchMetrics {
+    /// Failed list and watch requests.
+    pub errors: IntCounter,
+    /// 1 from a failure until a watch request succeeds.
+    pub failing: IntGauge,
+    /// Objects that have undecodable fields.
+    pub undecodable: IntGauge,
 }
 
 /// Registers what is made here.
@@ -166,6 +179,21 @@ impl Metrics {
                 "lws_events_dropped_total",
                 "Events that were not posted because too many waited",
                 &controller,
+            )?,
+            watch_errors: make.counters(
+                "lws_watch_errors_total",
+                "Failed list and watch requests",
+                &["kind"],
+            )?,
+            failing_watches: make.gauges(
+                "lws_watch_failing",
+                "1 from a failed list or watch until a watch request succeeds",
+                &["kind"],
+            )?,
+            undecodable_objects: make.gauges(
+                "lws_undecodable_objects",
+                "Stored objects that have undecodable fields",
+                &["kind"],
             )?,
             expiries,
             admission: lws_webhook::Metrics::register(&registry)?,
@@ -308,6 +336,15 @@ impl Metrics {
     /// A reconcile panicked.
     pub fn panicked(&self, controller: Controller) {
         self.panics.with_label_values(&[controller.name()]).inc();
+    }
+
+    /// Returns the series of the watch of `kind`.
+    pub fn watch(&self, kind: &str) -> WatchMetrics {
+        WatchMetrics {
+            errors: self.watch_errors.with_label_values(&[kind]),
+            failing: self.failing_watches.with_label_values(&[kind]),
+            undecodable: self.undecodable_objects.with_label_values(&[kind]),
+        }
     }
 
     /// Counters of requests to the API server, for a client.

@@ -37,6 +37,13 @@ spec:
       annotations:
         summary: "{{ $labels.pod }} has not listed {{ $labels.kind }}."
         description: It decides nothing before. Are its roles those of this version?
+    - alert: LwsWatchFailing
+      expr: max by (pod, kind) (avg_over_time(lws_watch_failing[3m])) > 0.5
+      for: 3m
+      labels: {severity: critical}
+      annotations:
+        summary: "{{ $labels.pod }} cannot watch {{ $labels.kind }}."
+        description: Its cache is stale, so it misses changes and pod failures. Run `kubectl lws doctor`.
     - alert: LwsCertificateExpires
       expr: min by (pod, kind) (lws_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
       for: 1h

@@ -7,6 +7,10 @@ pub const GROUP: &str = "leaderworkerset.x-k8s.io";
 pub const DS_GROUP: &str = "disaggregatedset.x-k8s.io";
 /// Field manager of every write (API 5.3).
 pub const FIELD_MANAGER: &str = "lws";
+/// Reason of the event that a manager emits on its own pod while a watch keeps failing.
+pub const WATCH_FAILED: &str = "WatchFailed";
+/// Reason of the event that follows [`WATCH_FAILED`] once the watch works again.
+pub const WATCH_RECOVERED: &str = "WatchRecovered";
 /// Field manager of merge patches to StatefulSets. An `Update` entry of [`FIELD_MANAGER`] would be
 /// mistaken for the one that a create leaves, and would replace the entry of our apply.
 pub const PATCH_FIELD_MANAGER: &str = "lws-patch";

@@ -21,6 +21,7 @@ pub mod identity;
 pub mod intent;
 pub mod leaderworkerset;
 pub mod lease;
+pub mod membership;
 pub mod model;
 pub mod notice;
 pub mod ownership;

@@ -27,11 +27,30 @@ const ROLLOUT_FIELDS: [&str; 7] = [
     ".rolloutStrategy.type",
 ];
 
-/// The paths that decoding dropped from a spec, each with its value if that is a string.
+/// The parts of a stored spec that decoding dropped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Unsupported(Vec<(String, Option<String>)>);
+pub struct Unsupported {
+    /// Paths of unknown fields and enum values, each with its value if that is a string.
+    unknown: Vec<(String, Option<String>)>,
+    /// The error for a known field whose value does not fit its type.
+    error: Option<String>,
+}
 
 impl Unsupported {
+    /// Marks a spec that lost a known field. Nothing may be decided from such a spec: the default
+    /// that replaces the field could scale the workload down.
+    pub(crate) fn undecodable(error: &str) -> Self {
+        Self {
+            unknown: Vec::new(),
+            error: Some(error.to_owned()),
+        }
+    }
+
+    /// Returns whether a known field is missing from the decoded spec.
+    pub fn is_undecodable(&self) -> bool {
+        self.error.is_some()
+    }
+
     /// Compares a stored spec with its decoded form.
     pub fn find(stored: &Value, decoded: &impl Serialize) -> Self {
         let mut found = Self::default();
@@ -47,7 +66,7 @@ impl Unsupported {
         }
         let Some(decoded) = decoded else {
             return self
-                .0
+                .unknown
                 .push((path.to_owned(), stored.as_str().map(str::to_owned)));
         };
         for (name, field) in stored.as_object().into_iter().flatten() {
@@ -74,7 +93,7 @@ impl Unsupported {
     }
 
     fn has(&self, suffix: &str) -> bool {
-        self.0.iter().any(|(path, _)| path.ends_with(suffix))
+        self.unknown.iter().any(|(path, _)| path.ends_with(suffix))
     }
 
     /// Sets or removes the condition. Returns an event if its message is new.
@@ -85,7 +104,8 @@ impl Unsupported {
         conditions: &mut Vec<Condition>,
         now: Timestamp,
     ) -> Option<Notice> {
-        let cause = (!self.0.is_empty()).then(|| Cause::new(UNSUPPORTED_FIELDS, self.message()));
+        let cause =
+            (*self != Self::default()).then(|| Cause::new(UNSUPPORTED_FIELDS, self.message()));
         let known = conditions::find_true(conditions, UNSUPPORTED_FIELDS);
         let event = cause
             .as_ref()
@@ -104,6 +124,9 @@ impl Unsupported {
 
     /// Describes what is unknown, and the consequence.
     pub(crate) fn message(&self) -> String {
+        if let Some(error) = &self.error {
+            return format!("Reconciliation is paused because the spec cannot be decoded: {error}");
+        }
         let effect = if self.blocks_scaling() {
             "Scaling and rollouts are paused because of"
         } else if self.blocks_recreation() {
@@ -114,7 +137,7 @@ impl Unsupported {
             "Ignoring"
         };
         let fields: Vec<String> = self
-            .0
+            .unknown
             .iter()
             .map(|(path, value)| match value {
                 Some(value) => format!("{path}={value:?}"),
@@ -195,6 +218,35 @@ mod tests {
                 &written["template"]["metadata"]["annotations"][lws_api::names::annotation::SIZE];
             assert_eq!(size == "9", rolls, "{spec}");
             assert!(rolls || written["replicas"] == 3, "{spec}");
+        }
+    }
+
+    #[test]
+    fn undecodable_spec_changes_only_the_status() {
+        let undecodable = Unsupported::undecodable("spec.replicas: too large");
+        let mut lws = demo_with(json!({}));
+        lws.unsupported = undecodable.clone();
+        let steps = pass(&bare(lws.clone())).plan.plan.steps;
+        assert_eq!(steps.len(), 1);
+        assert!(steps[0].on_success[0].note.ends_with("too large"));
+        let mut conditions = Vec::new();
+        undecodable.report(
+            &lws,
+            lws.meta.generation,
+            &mut conditions,
+            Timestamp::UNIX_EPOCH,
+        );
+        lws.status.conditions = conditions;
+        assert!(pass(&bare(lws)).writes().is_empty());
+
+        let mut set = ds::nginx(json!({}), json!({}));
+        let mut child = ds::built_child(&set, 0, "907fa611", "prefill");
+        std::sync::Arc::make_mut(&mut child.lws).unsupported = undecodable.clone();
+        let with_bad_child = ds::snapshot(set.clone(), vec![child]);
+        set.unsupported = undecodable;
+        for snapshot in [with_bad_child, ds::snapshot(set, Vec::new())] {
+            let planned = crate::disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH);
+            assert_eq!(planned.plan.steps, []);
         }
     }
 

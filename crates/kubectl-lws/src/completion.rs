@@ -10,11 +10,12 @@ use anyhow::Result;
 use clap::{Command, FromArgMatches};
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{Api, ListParams};
+use kube::api::{Api, ListParams, PartialObjectMeta};
 use kube::config::Kubeconfig;
 use kube::{Resource, ResourceExt};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_core::model::decode::Lenient;
 use serde::de::DeserializeOwned;
 
 use crate::cluster::{Cluster, Connection};
@@ -102,13 +103,16 @@ fn contexts() -> Vec<CompletionCandidate> {
 
 /// Names of all objects of a kind. None if the cluster does not tell them: an error in the middle of a command line helps nobody.
 #[tokio::main(flavor = "current_thread")]
-async fn names<K>(connection: &Connection, api: fn(Cluster) -> Api<K>) -> Vec<String>
+async fn names<K>(
+    connection: &Connection,
+    api: fn(Cluster) -> Api<Lenient<PartialObjectMeta<K>>>,
+) -> Vec<String>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
     let listed = async {
         let cluster = connection.connect().await?;
-        let objects = api(cluster).list_metadata(&ListParams::default()).await?;
+        let objects = api(cluster).list(&ListParams::default()).await?;
         anyhow::Ok(objects.items)
     };
     let listed = tokio::time::timeout(PATIENCE, listed).await;

@@ -11,6 +11,7 @@ mod doctor;
 #[cfg(test)]
 mod examples;
 mod manifest;
+mod objects;
 mod output;
 mod preview;
 mod recover;

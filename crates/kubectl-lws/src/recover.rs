@@ -6,11 +6,14 @@ use anyhow::{Context, Result, bail};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams, Patch, PatchParams};
+use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{annotation, label};
+use lws_core::model::decode::Lenient;
 use serde_json::{Value, json};
 
 use crate::cli::Found;
 use crate::cluster::{Connection, Kind, Named};
+use crate::objects;
 use crate::output::{self, SHORT_KEY};
 use crate::rollout::FIELD_MANAGER;
 
@@ -81,13 +84,19 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<Found
         );
     }
     let cluster = connection.connect().await?;
-    let pods: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let pods: Api<Lenient<Pod>> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let selector = format!("{}={},{}=0", label::NAME, name.name, label::WORKER_INDEX);
-    let leaders = pods
-        .list(&ListParams::default().labels(&selector))
+    let leaders = objects::list(&pods, &ListParams::default().labels(&selector))
         .await
         .context("cannot list leader pods")?;
-    let chosen = choose(&leaders.items, group.as_deref()).map_err(anyhow::Error::msg)?;
+    let sets: Api<Lenient<LeaderWorkerSet>> =
+        Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let lws = sets
+        .get(&name.name)
+        .await
+        .with_context(|| format!("cannot read {name}"))?;
+    let leaders = objects::members(&lws.object, leaders);
+    let chosen = choose(&leaders, group.as_deref()).map_err(anyhow::Error::msg)?;
     if chosen.is_empty() {
         output::print(&format!("no group of {} needs recovery\n", name.name))?;
     }

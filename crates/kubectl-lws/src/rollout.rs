@@ -8,7 +8,7 @@ mod verify;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use futures::{Stream, StreamExt, pin_mut};
+use futures::{Stream, StreamExt, TryStreamExt, pin_mut};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -20,10 +20,12 @@ use kube::runtime::watcher::{self, watch_object};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_core::conditions::{REPLICA_FAILURE, STALLED, find_true};
+use lws_core::model::decode::Lenient;
 use serde_json::{Value, json};
 
 use crate::cli::Found;
 use crate::cluster::{Cluster, Connection, Kind, Named};
+use crate::objects;
 use crate::output;
 
 /// Field manager of what users change through this plugin.
@@ -338,9 +340,12 @@ pub async fn run(connection: &Connection, command: &Command) -> Result<Found> {
         Command::Restart { name } => restart_now(&cluster, name).await,
         Command::Pause { name } => {
             let set = only_sets(&cluster, name).await?;
-            let leaders: Api<StatefulSet> =
+            let leaders: Api<Lenient<StatefulSet>> =
                 Api::namespaced(cluster.client.clone(), &cluster.namespace);
-            let leaders = leaders.get_opt(&name.name).await?;
+            let leaders = leaders
+                .get_opt(&name.name)
+                .await?
+                .map(objects::with_warning);
             write_partition(&cluster, &set, pause(&set, leaders.as_ref()), "paused").await
         }
         Command::Resume { name, partition } => {
@@ -358,13 +363,14 @@ async fn only_sets(cluster: &Cluster, name: &Named) -> Result<LeaderWorkerSet> {
         .get(&name.name)
         .await
         .with_context(|| format!("cannot read {name}"))
+        .and_then(objects::with_complete_spec)
 }
 
-fn sets(cluster: &Cluster) -> Api<LeaderWorkerSet> {
+fn sets(cluster: &Cluster) -> Api<Lenient<LeaderWorkerSet>> {
     Api::namespaced(cluster.client.clone(), &cluster.namespace)
 }
 
-fn role_sets(cluster: &Cluster) -> Api<DisaggregatedSet> {
+fn role_sets(cluster: &Cluster) -> Api<Lenient<DisaggregatedSet>> {
     Api::namespaced(cluster.client.clone(), &cluster.namespace)
 }
 
@@ -402,6 +408,7 @@ async fn restart_now(cluster: &Cluster, name: &Named) -> Result<Found> {
         Kind::LeaderWorkerSet => {
             let sets = sets(cluster);
             let set = sets.get(&name.name).await.with_context(failed)?;
+            let set = objects::with_complete_spec(set)?;
             ensure_not_paused(&set).with_context(failed)?;
             let patch = Patch::Merge(restart(&set, now));
             sets.patch(&name.name, &parameters(), &patch)
@@ -412,6 +419,7 @@ async fn restart_now(cluster: &Cluster, name: &Named) -> Result<Found> {
         Kind::DisaggregatedSet => {
             let sets = role_sets(cluster);
             let set = sets.get(&name.name).await.with_context(failed)?;
+            let set = objects::with_complete_spec(set)?;
             let patch = Patch::Merge(restart_roles(serde_json::to_value(set)?, now));
             sets.patch(&name.name, &parameters(), &patch)
                 .await
@@ -488,24 +496,31 @@ fn show(progress: &Progress) -> Result<Option<String>> {
 
 /// Prints every change of the progress, and returns the summary if the rollout completes.
 async fn follow_in<K>(
-    api: Api<K>,
+    api: Api<Lenient<K>>,
     name: &Named,
     watch: bool,
     progress: fn(&K) -> Progress,
 ) -> Result<Option<String>>
 where
-    K: kube::Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
+    K: kube::Resource<DynamicType = ()>
+        + Clone
+        + std::fmt::Debug
+        + serde::de::DeserializeOwned
+        + Send
+        + 'static,
 {
     let first = api
         .get(&name.name)
         .await
         .with_context(|| format!("cannot read {name}"))?;
-    let first = progress(&first);
+    let first = progress(&objects::with_complete_spec(first)?);
     let done = show(&first)?;
     if done.is_some() || !watch {
         return Ok(done);
     }
-    let changes = watch_object(api, &name.name).default_backoff();
+    let changes = watch_object(api, &name.name)
+        .default_backoff()
+        .map_ok(|found| found.map(|found| found.object));
     follow_changes(changes, name, first, progress)
         .await
         .map(Some)

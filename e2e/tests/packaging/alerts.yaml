@@ -15,6 +15,24 @@ tests:
         summary: No manager of LeaderWorkerSets is scraped.
         description: Sets cannot be written, their pods cannot be created, and failed groups are not recreated.
 
+- name: a watch that keeps failing, and one that fails briefly
+  interval: 1m
+  input_series:
+  - series: 'lws_watch_failing{pod="a", kind="Pod"}'
+    values: 0x4 1x14 0x10
+  - series: 'lws_watch_failing{pod="a", kind="Node"}'
+    values: 0x10 1 1 0x17
+  alert_rule_test:
+  - {eval_time: 7m, alertname: LwsWatchFailing, exp_alerts: []}
+  - eval_time: 12m
+    alertname: LwsWatchFailing
+    exp_alerts:
+    - exp_labels: {severity: critical, pod: a, kind: Pod}
+      exp_annotations:
+        summary: a cannot watch Pod.
+        description: Its cache is stale, so it misses changes and pod failures. Run `kubectl lws doctor`.
+  - {eval_time: 25m, alertname: LwsWatchFailing, exp_alerts: []}
+
 - name: a leader, and a time without one
   interval: 1m
   input_series:

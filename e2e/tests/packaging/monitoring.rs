@@ -53,6 +53,9 @@ const METRICS: [(&str, &str); 29] = [
         "namespace name role state",
     ),
     ("disaggregatedset_rollout_blocked", "namespace name slice"),
+    ("lws_watch_errors_total", "kind"),
+    ("lws_watch_failing", "kind"),
+    ("lws_undecodable_objects", "kind"),
     ("lws_cache_synced", "kind"),
     ("lws_events_dropped_total", "controller"),
 ];

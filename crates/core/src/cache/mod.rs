@@ -23,6 +23,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::label;
 
 pub use self::change::Change;
 pub use self::gangs::PodGroups;
@@ -37,6 +39,7 @@ use self::index::{Edit, Index};
 use self::lost::LostSets;
 use self::pods::Pods;
 use crate::intent::{Kind, Target};
+use crate::membership;
 use crate::model::{
     Deployment, Ds, Lws, Meta, Node, ObjectKey, Owner, Pod, ReplicaSet, Revision, RoleScaler,
     Service, StatefulSet, Uid, VolumeClaim,
@@ -157,12 +160,29 @@ impl Cache {
             .filter_map(|(ordinal, pod)| Some((ordinal?, pod)))
     }
 
-    /// Leader pods that carry the name of `set`.
+    /// Returns the leaders of `set`, without the pods that only have their labels.
     pub fn leaders_of<'a>(
         &'a self,
         set: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
-        self.pods.leaders.at(set).filter_map(|key| self.pod(key))
+        let lws = self.set(set);
+        let labeled = self.pods.leaders.at(set).filter_map(|key| self.pod(key));
+        labeled.filter(move |pod| lws.is_none_or(|lws| self.is_member(lws, pod)))
+    }
+
+    /// Returns whether a pod that has the name label of `lws` is one of its leaders or workers.
+    pub fn is_member(&self, lws: &Lws, pod: &Pod) -> bool {
+        if !membership::is_leader(lws, &pod.meta) {
+            return membership::is_worker(lws, &pod.meta);
+        }
+        if pod.meta.owner.is_some() || lws.spec.group_identity() == GroupIdentity::Ordinal {
+            return true;
+        }
+        // An ownerless leader that no ReplicaSet selects would hold a group's slot forever.
+        let hash = pod.meta.label(label::POD_TEMPLATE_HASH);
+        let mut replica_sets = self.replica_sets_of(lws.key()).peekable();
+        replica_sets.peek().is_none()
+            || replica_sets.any(|set| set.meta.label(label::POD_TEMPLATE_HASH) == hash)
     }
 
     /// StatefulSets that carry the name of `set`, the leader set included.
@@ -479,6 +499,7 @@ impl Cache {
     pub fn apply_pods(&mut self, change: Change<Pod>) -> Wakes {
         self.note_newest(Kind::Pod, &change);
         let mut wakes = Wakes::default();
+        let mut waiting = wakes::WaitingGroups::default();
         for step in moves(&self.pods.objects, change) {
             let vanished = step.old.as_ref().filter(|_| step.new.is_none());
             let set_owner = vanished.and_then(|pod| self.set_owner(pod));
@@ -489,8 +510,9 @@ impl Cache {
             }
             self.index_orphan(Kind::Pod, &step, &mut wakes);
             self.index_ready_worker(&step, &mut wakes);
-            self.wake_by_pod(&step, &mut wakes);
+            self.wake_by_pod(&step, &mut wakes, &mut waiting);
         }
+        self.wake_waiting(waiting, &mut wakes);
         wakes
     }
 

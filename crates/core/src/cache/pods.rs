@@ -10,6 +10,7 @@ use super::Cache;
 use super::change::{Move, Objects};
 use super::index::{Edit, Index};
 use crate::identity::parse_ordinal;
+use crate::membership::ordinal_below;
 use crate::model::{ObjectKey, Owner, Pod, Uid};
 
 /// FAIL-23: how long a standby keeps a tombstone while another replica leads.
@@ -192,7 +193,7 @@ impl Pods {
         if !self
             .objects
             .get(&key)
-            .is_some_and(|leader| is_live_leader(leader))
+            .is_some_and(|leader| is_live_leader(leader) && ordinal_below(leader, pod).is_some())
         {
             return;
         }

@@ -6,6 +6,7 @@ use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use super::Cache;
 use super::change::Move;
 use super::pods::group_of;
+use crate::membership::has_worker_name;
 use crate::model::{Phase, Pod, StatefulSet};
 
 impl Cache {
@@ -35,8 +36,13 @@ impl Cache {
         match old {
             None => u32::try_from(group.workers(self).count() + 1).is_ok_and(|pods| pods >= size),
             Some(old) => {
+                let leader = self.pod(&group_of(new));
+                let mut pending = group
+                    .workers(self)
+                    .filter(|pod| pod.phase == Phase::Pending);
                 old.phase == Phase::Pending
-                    && group.workers(self).all(|pod| pod.phase != Phase::Pending)
+                    && !pending
+                        .any(|pod| leader.is_none_or(|leader| has_worker_name(leader, None, pod)))
             }
         }
     }

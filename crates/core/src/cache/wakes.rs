@@ -34,6 +34,14 @@ pub struct Wakes {
     pub renewed_disaggregated_sets: BTreeSet<ObjectKey>,
 }
 
+/// LeaderWorkerSets whose retained or gated groups a batch of pod changes affects. Enqueuing those
+/// groups once per pod would make a relist quadratic.
+#[derive(Default)]
+pub(super) struct WaitingGroups {
+    retained: BTreeSet<ObjectKey>,
+    gated: BTreeSet<ObjectKey>,
+}
+
 impl Wakes {
     /// Nothing is to be done.
     pub fn is_empty(&self) -> bool {
@@ -99,11 +107,11 @@ impl Cache {
             return;
         };
         let concerns_groups = match (&step.old, &step.new) {
-            (Some(old), Some(new)) => {
+            (Some(old), Some(new)) if old.unsupported == new.unsupported => {
                 old.meta.generation != new.meta.generation
                     || old.meta.is_terminating() != new.meta.is_terminating()
             }
-            (None, Some(_)) => {
+            (_, Some(_)) => {
                 wakes.groups(self.pods.groups_of.at(&set));
                 true
             }
@@ -196,9 +204,17 @@ impl Cache {
     }
 
     /// ORD-12, ORD-16, ORD-19.
-    pub(super) fn wake_by_pod(&self, step: &Move<Pod>, wakes: &mut Wakes) {
+    pub(super) fn wake_by_pod(
+        &self,
+        step: &Move<Pod>,
+        wakes: &mut Wakes,
+        waiting: &mut WaitingGroups,
+    ) {
         let (old, new) = (step.old.as_deref(), step.new.as_deref());
-        if !self.is_mere_progress(step) {
+        let is_enqueued = step
+            .versions()
+            .all(|pod| wakes.groups.contains(&group_of(pod)));
+        if !is_enqueued && !self.is_mere_progress(step) {
             wakes
                 .groups
                 .extend(step.versions().map(|pod| group_of(pod)));
@@ -212,18 +228,24 @@ impl Cache {
         wakes.by_disaggregated_pod(step);
         // HASH-68: whether a retained group is surplus depends on the other leaders.
         for pod in step.versions().filter(|pod| is_news && pod.is_hash()) {
-            if let Some(set) = pod.meta.set_key() {
-                wakes.groups(self.pods.retained.at(&set));
-            }
+            waiting.retained.extend(pod.meta.set_key());
         }
         let left = old.and_then(|pod| pod.meta.set_key());
         let joined = new.and_then(|pod| pod.meta.set_key());
         // Only Hash leaders compete with each other for admission.
         let gate_came = old.is_none() && new.is_some_and(|pod| is_gated(pod) && pod.is_hash());
-        if let Some(set) = left.filter(|set| Some(set) != joined.as_ref()) {
-            self.wake_gated(set, wakes);
+        waiting
+            .gated
+            .extend(left.filter(|set| Some(set) != joined.as_ref()));
+        waiting.gated.extend(joined.filter(|_| gate_came));
+    }
+
+    /// Enqueues the groups that wait for the pods that changed.
+    pub(super) fn wake_waiting(&self, waiting: WaitingGroups, wakes: &mut Wakes) {
+        for set in waiting.retained {
+            wakes.groups(self.pods.retained.at(&set));
         }
-        if let Some(set) = joined.filter(|_| gate_came) {
+        for set in waiting.gated {
             self.wake_gated(set, wakes);
         }
     }
@@ -332,6 +354,7 @@ impl Cache {
 struct SetView<'a> {
     set: Option<ObjectKey>,
     uid: &'a str,
+    owner: Option<&'a Owner>,
     index: &'a str,
     revision: &'a str,
     size: &'a str,
@@ -347,6 +370,7 @@ fn set_view(pod: &Pod) -> Option<SetView<'_>> {
     pod.is_leader().then(|| SetView {
         set: pod.meta.set_key(),
         uid: pod.meta.uid.as_str(),
+        owner: pod.meta.owner.as_ref(),
         index: pod.meta.label(label::GROUP_INDEX),
         revision: pod.meta.label(label::REVISION),
         size: pod.meta.annotation(annotation::SIZE),

@@ -79,12 +79,13 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         blocked: Vec::new(),
         invalid_children: None,
     };
-    if pass.adopt_orphans() {
+    let is_decoded = !has_undecodable_spec(snapshot);
+    if is_decoded && pass.adopt_orphans() {
         return pass.without_status();
     }
     pass.tell_of_children_without_slice();
     pass.tell_of_groups_out_of_sight();
-    if snapshot.target.is_adopted {
+    if is_decoded && snapshot.target.is_adopted {
         pass.adopt();
         return pass.without_status();
     }
@@ -101,7 +102,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         // REC-6.
         None => pass.plan.wake_after = Some(UNFINISHED_WAIT),
     }
-    if is_paused(snapshot) {
+    if !is_decoded || is_paused(snapshot) {
         pass.plan = Plan::default();
     }
     let rejection = pass.check_templates();
@@ -118,6 +119,22 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         }),
         left_alone: pass.left_alone,
     }
+}
+
+/// Returns whether the spec of the set, of a child or of a scaler lost a field in decoding.
+fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
+    let set = &snapshot.set;
+    let mut scalers = snapshot
+        .scalers
+        .iter()
+        .filter(|scaler| scaler.meta.is_controlled_by(&set.meta.uid));
+    set.unsupported.is_undecodable()
+        || snapshot
+            .children
+            .list
+            .iter()
+            .any(|child| child.lws.unsupported.is_undecodable())
+        || scalers.any(|scaler| scaler.unsupported.is_undecodable())
 }
 
 /// Returns whether only the status may be written, because an unknown value would otherwise be

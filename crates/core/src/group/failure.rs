@@ -154,7 +154,9 @@ fn worker_failure<'a>(group: &Group<'_>, pod: &'a Pod) -> Option<Failed<'a>> {
 }
 
 fn is_recent(group: &Group<'_>, tombstone: &Tombstone) -> bool {
-    has_same_revision(group, &tombstone.pod) && was_worker_of(&group.leader.meta, tombstone)
+    has_same_revision(group, &tombstone.pod)
+        && group.snapshot.has_worker_name(&tombstone.pod)
+        && was_worker_of(&group.leader.meta, tombstone)
 }
 
 fn has_same_revision(group: &Group<'_>, pod: &Pod) -> bool {

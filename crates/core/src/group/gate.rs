@@ -9,6 +9,7 @@ use lws_api::names::annotation;
 use super::{Group, wake};
 use crate::gate;
 use crate::intent::Plan;
+use crate::membership::is_worker;
 use crate::model::{Pod, StatefulSet};
 use crate::ownership::{Ownership, judge};
 
@@ -38,7 +39,7 @@ fn has_predecessor(group: &Group<'_>) -> bool {
     let mut others = snapshot
         .peers
         .iter()
-        .filter(|pod| pod.meta.uid != group.leader.meta.uid);
+        .filter(|pod| is_worker(group.lws, &pod.meta));
     snapshot
         .worker_set
         .as_ref()

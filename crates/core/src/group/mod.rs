@@ -26,6 +26,7 @@ mod workers;
 mod tests;
 
 use std::borrow::Cow;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +40,7 @@ pub use self::plan::{GroupPlan, plan};
 
 use crate::build::group_size;
 use crate::intent::{Plan, PlanError};
+use crate::membership::is_group_name;
 use crate::model::{Lws, Pod};
 use crate::notice::{Action, Notice};
 use crate::ownership::Expected;
@@ -83,6 +85,18 @@ impl Group<'_> {
             name: self.leader.key().name.to_string(),
             uid: self.leader.meta.uid.clone(),
         }
+    }
+
+    /// Stops unless `name`, which the creator of the leader pod chose, is the group's own name.
+    fn check_child_name(&self, field: &str, name: &str, plan: &mut Plan) -> ControlFlow<()> {
+        if is_group_name(name, &self.leader.meta) {
+            return ControlFlow::Continue(());
+        }
+        plan.notices.push(self.failed_create(format!(
+            "The {field} {name:?} of leader pod {} is not the name of its group",
+            self.leader.key().name
+        )));
+        ControlFlow::Break(())
     }
 
     /// An event about a failed create, on the set, with the leader as related object.

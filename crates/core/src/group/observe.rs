@@ -10,6 +10,7 @@ use crate::build::worker_set::worker_set_name;
 use crate::cache::{Cache, Lost, Tombstone};
 use crate::gang::View;
 use crate::leaderworkerset::revision::by_key;
+use crate::membership;
 use crate::model::{
     Deployment, Lws, Meta, Node, ObjectKey, Owner, Pod, ReplicaSet, Revision, Service, StatefulSet,
 };
@@ -248,9 +249,33 @@ impl GroupSnapshot {
         deployment.filter(|found| is_ours(&found.meta, found.selector.as_ref(), lws))
     }
 
-    /// FAIL-36: the pod's controller chain ends at this leader: directly, or through a StatefulSet that exists.
+    /// Returns whether `pod` has the name of one of the leader's workers.
+    pub(super) fn has_worker_name(&self, pod: &Pod) -> bool {
+        let leader = self.leader.as_ref();
+        leader.is_some_and(|leader| {
+            membership::has_worker_name(leader, self.worker_set.as_deref(), pod)
+        })
+    }
+
+    /// Returns whether the leader has no workers and an ordinal that is not desired.
+    pub(super) fn is_out_of_range(&self, lws: &Lws, leader: &Pod) -> bool {
+        let (Some(sts), Some(index)) = (self.our_leader_set(lws), leader.meta.group_index()) else {
+            return false;
+        };
+        lws.spec.group_identity() == GroupIdentity::Ordinal
+            && self.worker_set.is_none()
+            && i64::from(index) >= i64::from(sts.replicas.max(lws.spec.replicas()))
+    }
+
+    /// Returns whether `pod` has a worker's name and is controlled by the leader, directly or
+    /// through a StatefulSet that exists.
     pub(super) fn is_worker_of(&self, leader: &Meta, pod: &Pod) -> bool {
-        let Some(owner) = &pod.meta.owner else {
+        let Some(owner) = pod
+            .meta
+            .owner
+            .as_ref()
+            .filter(|_| self.has_worker_name(pod))
+        else {
             return false;
         };
         match owner.kind.as_ref() {

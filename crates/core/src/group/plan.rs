@@ -19,6 +19,7 @@ use super::{
 use crate::cache::Cache;
 use crate::intent::{Plan, PlanError, Step, Why};
 use crate::leaderworkerset::revision::{RestoreError, placement_of, restore};
+use crate::membership::is_leader;
 use crate::model::{Lws, ObjectKey, Pod, Uid};
 
 /// FAIL-33: when a failed pod of a starting group is looked at again.
@@ -108,6 +109,9 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
             .extend(failure::without_leader_name(snapshot, lws));
         return all();
     };
+    if lws.unsupported.is_undecodable() || !is_leader(lws, &leader.meta) {
+        return Vec::new();
+    }
     if leader.is_exhausted() {
         retain(snapshot, lws, leader, plan);
         return all();
@@ -121,7 +125,8 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     if !snapshot.is_leader_ours(lws) {
         return Vec::new();
     }
-    if snapshot.awaits_ownership(lws, leader) {
+    // Either Kubernetes deletes a leader that is out of range, or the cached StatefulSet is stale.
+    if snapshot.awaits_ownership(lws, leader) || snapshot.is_out_of_range(lws, leader) {
         wake(plan, Duration::from_secs(1));
         return Vec::new();
     }

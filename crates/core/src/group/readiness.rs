@@ -44,7 +44,11 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
 }
 
 fn are_workers_ready(group: &Group<'_>) -> bool {
-    let workers = group.snapshot.workers.iter();
+    let workers = group
+        .snapshot
+        .workers
+        .iter()
+        .filter(|pod| group.snapshot.has_worker_name(pod));
     let ready = workers.filter(|pod| pod.ready && !pod.meta.is_terminating());
     usize::try_from(group.size()).is_ok_and(|size| ready.count() + 1 >= size)
 }

@@ -98,7 +98,11 @@ pub(super) fn mend_split(group: &Group<'_>, set: &StatefulSet, plan: &mut Plan) 
     let is_whole = set.template_annotations.text(annotation::WORKLOAD_NAME) == wanted.workload;
     let is_out_of_question =
         mode.is_empty() || leader.is_hash() || is_whole || set.meta.is_terminating();
-    let mut workers = group.snapshot.workers.iter();
+    let mut workers = group
+        .snapshot
+        .workers
+        .iter()
+        .filter(|pod| group.snapshot.has_worker_name(pod));
     if is_out_of_question || workers.any(|worker| !worker.node.is_empty()) {
         return;
     }

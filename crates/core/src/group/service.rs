@@ -25,6 +25,7 @@ pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
         return ControlFlow::Break(());
     }
     let Some(service) = &group.snapshot.service else {
+        group.check_child_name("subdomain", &group.leader.subdomain, plan)?;
         plan.steps.push(create(group));
         return ControlFlow::Continue(());
     };

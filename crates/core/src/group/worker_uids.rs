@@ -7,9 +7,9 @@ use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use super::{Group, failure, steps};
-use crate::build::worker_set::worker_set_name;
-use crate::identity::{parse_ordinal, sha256_hex};
+use crate::identity::sha256_hex;
 use crate::intent::{Step, Why};
+use crate::membership::ordinal_below;
 use crate::model::{Phase, Pod};
 
 /// The workers that a group had when it was first seen complete.
@@ -83,12 +83,9 @@ pub(super) fn record(group: &Group<'_>) -> Option<Step> {
 /// Owners are ignored: a worker is not lost when it is orphaned, or when the StatefulSet watch
 /// lags behind the pod watch.
 fn workers<'a>(group: &Group<'a>, count: usize) -> Vec<&'a Pod> {
-    let parents = [worker_set_name(group.leader), &*group.leader.key().name];
     let is_worker = |pod: &&Pod| {
-        parse_ordinal(&pod.key().name).is_some_and(|(parent, ordinal)| {
-            parents.contains(&parent)
-                && usize::try_from(ordinal).is_ok_and(|ordinal| (1..=count).contains(&ordinal))
-        })
+        ordinal_below(group.leader, pod)
+            .is_some_and(|ordinal| usize::try_from(ordinal).is_ok_and(|ordinal| ordinal <= count))
     };
     let peers = group.snapshot.peers.iter().map(|pod| &**pod);
     peers.filter(is_worker).collect()

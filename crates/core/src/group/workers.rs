@@ -54,6 +54,7 @@ pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Cont
         plan.errors.push(no_address(group.leader));
         return ControlFlow::Break(());
     }
+    group.check_child_name("hostname", &group.leader.hostname, plan)?;
     let topology = placement::topology(group, plan)?;
     match names(group) {
         Names::Free => match pause(group, now) {

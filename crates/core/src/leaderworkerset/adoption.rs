@@ -17,6 +17,7 @@ use crate::cache::Cache;
 use crate::gang::{incarnation, is_workload_of, volcano};
 use crate::identity::parse_ordinal;
 use crate::intent::{IfFailed, Intent, Kind, Step, Why};
+use crate::membership::is_leader;
 use crate::model::{Lws, Meta, ObjectKey, Pairs, Pod, PodGroup, Service, StatefulSet, Workload};
 use crate::ownership::{
     adopt, controller_reference, group_name, is_worker_set, orphaned_service_group,
@@ -247,7 +248,13 @@ type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
 
 fn leaders(snapshot: &Snapshot) -> Leaders<'_> {
     let mut leaders = Leaders::new();
-    for leader in &snapshot.leaders {
+    // A Hash leader can be restored before its ReplicaSet.
+    let restored = snapshot
+        .orphans
+        .pods
+        .iter()
+        .filter(|pod| is_leader(&snapshot.lws, &pod.meta));
+    for leader in snapshot.leaders.iter().chain(restored) {
         let index = leader.meta.label(label::GROUP_INDEX);
         if leader.is_hash() || *leader.key().name == group_name(snapshot.lws.key(), index) {
             leaders.entry(index).or_insert(leader);

@@ -69,7 +69,11 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         pods: if gated.is_empty() {
             Vec::new()
         } else {
-            cache.pods_of(key).cloned().collect()
+            cache
+                .pods_of(key)
+                .filter(|pod| cache.is_member(&lws, pod))
+                .cloned()
+                .collect()
         },
         served: gated
             .into_iter()

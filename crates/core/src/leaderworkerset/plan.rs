@@ -15,8 +15,10 @@ use super::rollout::BudgetError;
 use super::scheduling::Prepared;
 use super::{hash, ordinal};
 use crate::batch::truncate_messages;
-use crate::intent::{IfFailed, Intent, Kind, Plan, PlanError, Propagation, Step, Target, Why};
-use crate::model::{StatefulSet, Uid};
+use crate::intent::{
+    IfFailed, Intent, Kind, Plan, PlanError, Propagation, Step, Subresource, Target, Why,
+};
+use crate::model::{Lws, StatefulSet, Uid};
 
 /// ORD-20 step 5, ORD-135: when something of a predecessor stands in the way.
 pub(super) const LEFTOVER_WAIT: Duration = Duration::from_secs(5);
@@ -97,6 +99,13 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         }
         .into();
     }
+    if lws.unsupported.is_undecodable() {
+        return Plan {
+            steps: Vec::from_iter(report_undecodable(lws, now)),
+            ..Plan::default()
+        }
+        .into();
+    }
     let planned = super::template_check::plan(snapshot, now);
     planned.unwrap_or_else(|obstacle| match obstacle {
         Obstacle::Leftover => Plan {
@@ -114,6 +123,22 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         }
         .into(),
     })
+}
+
+/// Sets the condition that names the undecodable field, and keeps the rest of the status.
+fn report_undecodable(lws: &Lws, now: Timestamp) -> Option<Step> {
+    let mut status = lws.status.clone();
+    let event = lws
+        .unsupported
+        .report(lws, lws.meta.generation, &mut status.conditions, now)?;
+    let intent = Intent::Patch {
+        target: event.regarding.target.clone(),
+        uid: lws.meta.uid.clone(),
+        resource_version: Some(lws.meta.resource_version.clone()),
+        subresource: Subresource::Status,
+        body: super::status::patch(&status),
+    };
+    Some(Step::new(Why::StatusDiffers, intent).then(event))
 }
 
 pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {

@@ -1,7 +1,6 @@
 //! Metadata that every trimmed object carries.
 
 use std::borrow::Cow;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -46,7 +45,7 @@ impl ObjectKey {
     /// The key of `namespace/name`.
     pub fn new(namespace: &str, name: &str) -> Self {
         Self {
-            namespace: shared(namespace),
+            namespace: namespace.into(),
             name: name.into(),
         }
     }
@@ -58,17 +57,6 @@ impl ObjectKey {
             name: name.into(),
         }
     }
-}
-
-/// Most keys are made in a row for one namespace. They share its text, so that comparing keys touches less memory.
-fn shared(namespace: &str) -> Arc<str> {
-    thread_local!(static LAST: RefCell<Arc<str>> = RefCell::default());
-    LAST.with_borrow_mut(|last| {
-        if **last != *namespace {
-            *last = namespace.into();
-        }
-        last.clone()
-    })
 }
 
 impl fmt::Display for ObjectKey {
@@ -282,7 +270,7 @@ impl Meta {
     }
 }
 
-pub(super) fn is_ours(key: &str) -> bool {
+fn is_ours(key: &str) -> bool {
     key.starts_with("leaderworkerset.sigs.k8s.io/")
         || key.starts_with("disaggregatedset.x-k8s.io/")
         || key == annotation::POD_DELETION_COST
@@ -331,7 +319,7 @@ const KNOWN: &[&str] = &[
     "disaggregatedset.x-k8s.io/v1",
 ];
 
-pub(super) fn intern(text: &str) -> Cow<'static, str> {
+fn intern(text: &str) -> Cow<'static, str> {
     KNOWN.iter().find(|known| **known == text).map_or_else(
         || Cow::Owned(text.to_owned()),
         |known| Cow::Borrowed(*known),
@@ -347,14 +335,6 @@ mod tests {
             .iter()
             .map(|(k, v)| (k.to_string(), v.to_string()))
             .collect()
-    }
-
-    #[test]
-    fn keys_made_in_a_row_share_their_namespace() {
-        let [a, b, other, again] =
-            ["x", "x", "y", "x"].map(|namespace| ObjectKey::new(namespace, "n"));
-        assert!(Arc::ptr_eq(&a.namespace, &b.namespace));
-        assert_eq!((&*other.namespace, &a), ("y", &again));
     }
 
     #[test]

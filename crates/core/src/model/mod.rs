@@ -1,5 +1,6 @@
 //! Trimmed objects: of what the API server sends, the caches hold what the controllers read (KRS-37), and nothing else.
 
+pub mod decode;
 mod deployment;
 mod disaggregated;
 mod gang;

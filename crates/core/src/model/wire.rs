@@ -1,6 +1,7 @@
 //! Objects as the API server sends them, as far as they are read. Pods and what makes them are what most news is about, and most of each is which
 //! manager wrote which member, and how containers are to run: that is passed over.
 
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
 use k8s_openapi::api::apps::v1 as apps;
@@ -15,7 +16,6 @@ use super::Pairs;
 mod metadata;
 
 pub use metadata::Metadata;
-use metadata::Noted;
 
 /// What is read of an object of the kind `K`, whose spec and status are read as `S` and `T`.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -115,7 +115,7 @@ pub struct Template(Box<RawValue>);
 impl Template {
     /// All of it.
     pub(super) fn whole(&self) -> Option<Value> {
-        serde_json::from_str(self.0.get()).ok()
+        super::decode::parse(self.0.get()).ok()
     }
 
     /// Annotations of ours.
@@ -126,11 +126,11 @@ impl Template {
         }
         #[derive(Deserialize)]
         struct Metadata {
-            annotations: Option<Noted>,
+            annotations: Option<BTreeMap<String, String>>,
         }
         let template: Option<Template> = serde_json::from_str(self.0.get()).ok();
         let annotations = template.and_then(|template| template.metadata?.annotations);
-        annotations.unwrap_or_default().ours
+        Pairs::ours(annotations.as_ref())
     }
 }
 
@@ -147,10 +147,10 @@ impl<K: k8s_openapi::Resource, S, T> k8s_openapi::Metadata for Part<K, S, T> {
     type Ty = ObjectMeta;
 
     fn metadata(&self) -> &ObjectMeta {
-        &self.metadata.watched
+        &self.metadata.object_meta
     }
 
     fn metadata_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata.watched
+        &mut self.metadata.object_meta
     }
 }

@@ -105,6 +105,33 @@ pub const NEEDED: &[Permission] = &[
         "",
         "create",
     ),
+    may("", "pods", "", "list"),
+    may("", "services", "", "list"),
+    may("", "services", "", "watch"),
+    may("", "nodes", "", "list"),
+    may("", "namespaces", "", "list"),
+    may("", "persistentvolumeclaims", "", "list"),
+    may("apps", "statefulsets", "", "list"),
+    may("apps", "statefulsets", "", "watch"),
+    may("apps", "deployments", "", "list"),
+    may("apps", "deployments", "", "watch"),
+    may("apps", "replicasets", "", "list"),
+    may("apps", "controllerrevisions", "", "list"),
+    may("apps", "controllerrevisions", "", "watch"),
+    may("leaderworkerset.x-k8s.io", "leaderworkersets", "", "list"),
+    may("disaggregatedset.x-k8s.io", "disaggregatedsets", "", "list"),
+    may(
+        "disaggregatedset.x-k8s.io",
+        "disaggregatedsetrolescalers",
+        "",
+        "list",
+    ),
+    may(
+        "disaggregatedset.x-k8s.io",
+        "disaggregatedsetrolescalers",
+        "",
+        "watch",
+    ),
 ];
 
 /// What is thought of one thing.

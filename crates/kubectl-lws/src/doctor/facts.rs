@@ -17,6 +17,7 @@ use serde_json::json;
 
 use super::checks::{CRDS, NEEDED, Permission};
 use crate::cluster::Cluster;
+use crate::objects;
 
 /// Name of the Lease (LE-1).
 const LEASE: &str = "b8b2488c.x-k8s.io";
@@ -134,8 +135,9 @@ where
 
 async fn leases(client: &Client) -> Result<Vec<Lease>, String> {
     let named = ListParams::default().fields(&format!("metadata.name={LEASE}"));
-    let leases = Api::all(client.clone()).list(&named).await;
-    leases.map(|found| found.items).map_err(told)
+    objects::list(&Api::all(client.clone()), &named)
+        .await
+        .map_err(told)
 }
 
 fn told(error: kube::Error) -> String {

@@ -6,6 +6,7 @@ mod checks;
 mod facts;
 mod gang;
 mod stored;
+mod watches;
 
 #[cfg(test)]
 mod tests;
@@ -41,6 +42,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -
     let cluster = connection.connect().await?;
     let facts = facts::gather(&cluster, &arguments.system_namespace).await;
     let mut checks = checks::checks(&facts);
+    checks.extend(watches::checks(&cluster, &arguments.system_namespace).await);
     checks.extend(stored::checks(&cluster).await);
     let text = match output::structured(&checks, arguments.output)? {
         Some(text) => text,

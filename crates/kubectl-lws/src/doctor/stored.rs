@@ -6,10 +6,12 @@ use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
+use lws_core::model::decode::Lenient;
 use serde_json::Value;
 
 use super::checks::{Check, Verdict};
 use crate::cluster::Cluster;
+use crate::objects;
 use crate::schema;
 
 const AREA: &str = "stored objects";
@@ -39,7 +41,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
 }
 
 async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Check>> {
-    let api = Api::<DynamicObject>::all_with(cluster.client.clone(), resource);
+    let api = Api::<Lenient<DynamicObject>>::all_with(cluster.client.clone(), resource);
     let objects = match api.list(&ListParams::default()).await {
         // Older installations do not have all three CRDs.
         Err(kube::Error::Api(status)) if status.code == 404 => Vec::new(),
@@ -47,7 +49,15 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
     };
     let kind = &resource.kind;
     let mut checks = Vec::new();
-    for object in objects {
+    for decoded in objects {
+        if !decoded.errors.is_empty() {
+            checks.push(Check::new(
+                AREA,
+                Verdict::Doubtful,
+                objects::describe_errors(kind, &decoded),
+            ));
+        }
+        let object = decoded.object;
         let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
         let spec = object.data.get("spec").unwrap_or(&Value::Null);
         for problem in schema::incompatibilities(kind, spec)? {

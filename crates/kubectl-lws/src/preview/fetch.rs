@@ -17,6 +17,7 @@ use lws_core::cache::{Cache, Change};
 use lws_core::disaggregatedset::children::Children;
 use lws_core::disaggregatedset::targets::LeafKey;
 use lws_core::leaderworkerset::{Snapshot, observe};
+use lws_core::model::decode::Lenient;
 use lws_core::model::{Lws, RoleScaler, Uid, wire};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -24,6 +25,7 @@ use serde_json::{Value, json};
 use super::report::lws;
 use crate::cluster::{Cluster, Kind};
 use crate::manifest::Manifest;
+use crate::objects;
 
 /// The name by which kubectl applies.
 const KUBECTL: &str = "kubectl";
@@ -63,13 +65,15 @@ pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<Seen> {
         Kind::LeaderWorkerSet => ApiResource::erase::<LeaderWorkerSet>(&()),
         Kind::DisaggregatedSet => ApiResource::erase::<DisaggregatedSet>(&()),
     };
-    let api: Api<DynamicObject> =
+    let api: Api<Lenient<DynamicObject>> =
         Api::namespaced_with(cluster.client.clone(), namespace, &resource);
     let old = api
         .get_opt(manifest.name())
         .await
         .context("cannot read the live object")?;
-    let old = old.map(serde_json::to_value).transpose()?;
+    let old = old
+        .map(|old| serde_json::to_value(old.object))
+        .transpose()?;
     let new = apply(cluster, &api, manifest, old.as_ref()).await?;
     let running = match (&old, &new, manifest.kind) {
         (None, _, _) | (_, Err(_), _) => Running::Nothing,
@@ -84,7 +88,7 @@ pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<Seen> {
 /// What `kubectl apply` would store, or why it is refused. As with kubectl, members that do not exist are.
 async fn apply(
     cluster: &Cluster,
-    api: &Api<DynamicObject>,
+    api: &Api<Lenient<DynamicObject>>,
     manifest: &Manifest,
     old: Option<&Value>,
 ) -> Result<Result<Value, String>> {
@@ -102,7 +106,7 @@ async fn apply(
         }
     };
     match outcome {
-        Ok(stored) => Ok(Ok(serde_json::to_value(stored)?)),
+        Ok(stored) => Ok(Ok(serde_json::to_value(stored.object)?)),
         Err(kube::Error::Api(status)) => Ok(Err(status.message.clone())),
         Err(error) => Err(error).context("the dry run failed"),
     }
@@ -111,10 +115,10 @@ async fn apply(
 /// Creates an object in a dry run, with the given level of field validation.
 pub(super) async fn create(
     cluster: &Cluster,
-    api: &Api<DynamicObject>,
+    api: &Api<Lenient<DynamicObject>>,
     object: &Value,
     validation: &str,
-) -> Result<kube::Result<DynamicObject>> {
+) -> Result<kube::Result<Lenient<DynamicObject>>> {
     let dry = PostParams {
         dry_run: true,
         ..PostParams::default()
@@ -185,9 +189,9 @@ where
         + Debug
         + DeserializeOwned,
 {
-    let api: Api<K> = Api::namespaced(cluster.client.clone(), namespace);
+    let api: Api<Lenient<K>> = Api::namespaced(cluster.client.clone(), namespace);
     let selected = ListParams::default().labels(selector);
-    Ok(api.list(&selected).await?.items)
+    Ok(objects::list(&api, &selected).await?)
 }
 
 fn relisted<K, T: From<K>>(found: Vec<K>) -> Change<T> {

@@ -7,10 +7,13 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use kube::api::{Api, ListParams};
 use lws_api::names::{ds_label, label};
-use lws_core::model::{Pod, wire};
+use lws_core::membership::retain_members;
+use lws_core::model::decode::Lenient;
+use lws_core::model::{Lws, Pod, wire};
 
 use super::sets;
 use crate::cluster::{Cluster, Kind, Named};
+use crate::objects;
 use crate::output;
 
 /// Describes how the pods fall short of the desired groups, if they do.
@@ -31,17 +34,16 @@ async fn compare(cluster: &Cluster, name: &Named) -> kube::Result<Option<String>
     let labeled = |key| ListParams::default().labels(&format!("{key}={}", name.name));
     let (sets, selector) = match name.kind {
         Kind::LeaderWorkerSet => (
-            vec![sets(cluster).get(&name.name).await?],
+            vec![sets(cluster).get(&name.name).await?.object],
             labeled(label::NAME),
         ),
         Kind::DisaggregatedSet => {
             let selector = labeled(ds_label::NAME);
-            (sets(cluster).list(&selector).await?.items, selector)
+            (objects::list(&sets(cluster), &selector).await?, selector)
         }
     };
-    let api: Api<wire::Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    let pods: Vec<Pod> = api
-        .list(&selector)
+    let api: Api<Lenient<wire::Pod>> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let pods: Vec<Pod> = objects::list(&api, &selector)
         .await?
         .into_iter()
         .map(Pod::from)
@@ -52,14 +54,19 @@ async fn compare(cluster: &Cluster, name: &Named) -> kube::Result<Option<String>
     Ok(sets.find_map(|set| {
         let name = set.metadata.name.as_deref()?;
         let desired = usize::try_from(set.spec.replicas()).ok()?;
-        let ready = ready_groups(name, &pods);
+        let ready = ready_groups(&set.clone().into(), &pods);
         (ready < desired).then(|| format!("only {ready} of {desired} groups of {name} are ready"))
     }))
 }
 
-fn ready_groups(set: &str, pods: &[Pod]) -> usize {
+fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
+    let mut pods: Vec<_> = pods
+        .iter()
+        .filter(|pod| *pod.meta.label(label::NAME) == *lws.key().name)
+        .collect();
+    retain_members(lws, &mut pods, |pod| pod.meta.clone());
     let mut groups: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
-    for pod in pods.iter().filter(|pod| pod.meta.label(label::NAME) == set) {
+    for pod in pods {
         if pod.is_running_and_ready() && !pod.meta.is_terminating() {
             groups
                 .entry(pod.meta.label(label::GROUP_INDEX))

@@ -8,26 +8,34 @@ use kube::api::{Api, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
+use lws_core::model::decode::Lenient;
 
 use super::report::Seen;
 use super::roles::Roles;
 use crate::cluster::{Cluster, Named};
+use crate::objects;
 
 /// A LeaderWorkerSet.
 pub async fn set(cluster: &Cluster, name: &Named) -> Result<Seen> {
     let found = api::<LeaderWorkerSet>(cluster).get(&name.name).await;
-    let found = found.with_context(|| format!("cannot read {name}"))?;
+    let found = found
+        .map(objects::with_warning)
+        .with_context(|| format!("cannot read {name}"))?;
     one(cluster, found, &around(cluster).await?).await
 }
 
 /// A DisaggregatedSet with its LeaderWorkerSets.
 pub async fn roles(cluster: &Cluster, name: &Named) -> Result<Roles> {
     let found = api::<DisaggregatedSet>(cluster).get(&name.name).await;
-    let found = found.with_context(|| format!("cannot read {name}"))?;
+    let found = found
+        .map(objects::with_warning)
+        .with_context(|| format!("cannot read {name}"))?;
     let selector = format!("{}={}", ds_label::NAME, name.name);
-    let sets = api::<LeaderWorkerSet>(cluster)
-        .list(&ListParams::default().labels(&selector))
-        .await?;
+    let sets = objects::list(
+        &api::<LeaderWorkerSet>(cluster),
+        &ListParams::default().labels(&selector),
+    )
+    .await?;
     let around = around(cluster).await?;
     let mut seen = Vec::new();
     for set in sets {
@@ -38,13 +46,13 @@ pub async fn roles(cluster: &Cluster, name: &Named) -> Result<Roles> {
 
 /// All LeaderWorkerSets of the namespace, or of all.
 pub async fn all(cluster: &Cluster, everywhere: bool) -> Result<Vec<LeaderWorkerSet>> {
-    let sets: Api<LeaderWorkerSet> = if everywhere {
+    let sets: Api<Lenient<LeaderWorkerSet>> = if everywhere {
         Api::all(cluster.client.clone())
     } else {
         api(cluster)
     };
-    let found = sets.list(&ListParams::default()).await;
-    Ok(found.context("cannot list LeaderWorkerSets")?.items)
+    let found = objects::list(&sets, &ListParams::default()).await;
+    found.context("cannot list LeaderWorkerSets")
 }
 
 /// What stands beside the sets: objects under names that a set needs may be anybody's.
@@ -58,30 +66,27 @@ struct Around {
 
 async fn around(cluster: &Cluster) -> Result<Around> {
     let all = ListParams::default();
-    let nodes: Api<Node> = Api::all(cluster.client.clone());
+    let nodes: Api<Lenient<Node>> = Api::all(cluster.client.clone());
     Ok(Around {
-        stateful_sets: api::<StatefulSet>(cluster).list(&all).await?.items,
-        services: api::<Service>(cluster).list(&all).await?.items,
-        deployments: api::<Deployment>(cluster).list(&all).await?.items,
-        events: api::<Event>(cluster).list(&all).await?.items,
+        stateful_sets: objects::list(&api::<StatefulSet>(cluster), &all).await?,
+        services: objects::list(&api::<Service>(cluster), &all).await?,
+        deployments: objects::list(&api::<Deployment>(cluster), &all).await?,
+        events: objects::list(&api::<Event>(cluster), &all).await?,
         // Users of a namespace may often not read nodes: then nothing is said about them.
-        nodes: nodes
-            .list(&all)
-            .await
-            .map(|list| list.items)
-            .unwrap_or_default(),
+        nodes: objects::list(&nodes, &all).await.unwrap_or_default(),
     })
 }
 
 async fn one(cluster: &Cluster, set: LeaderWorkerSet, around: &Around) -> Result<Seen> {
     let name = set.metadata.name.clone().unwrap_or_default();
     let selector = format!("{}={name}", label::NAME);
-    let pods = api::<Pod>(cluster)
-        .list(&ListParams::default().labels(&selector))
-        .await?
-        .items;
+    let pods = objects::list(
+        &api::<Pod>(cluster),
+        &ListParams::default().labels(&selector),
+    )
+    .await?;
     Ok(Seen {
-        pods,
+        pods: objects::members(&set, pods),
         stateful_sets: around.stateful_sets.clone(),
         deployment: around
             .deployments
@@ -96,7 +101,7 @@ async fn one(cluster: &Cluster, set: LeaderWorkerSet, around: &Around) -> Result
     })
 }
 
-fn api<K>(cluster: &Cluster) -> Api<K>
+fn api<K>(cluster: &Cluster) -> Api<Lenient<K>>
 where
     K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope>,
     K::DynamicType: Default,

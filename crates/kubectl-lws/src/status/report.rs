@@ -359,7 +359,9 @@ fn member(seen: &Seen, pod: &Pod) -> Member {
             .and_then(|spec| spec.node_name.clone())
             .unwrap_or_default(),
         revision: text(&pod.metadata, label::REVISION).to_owned(),
-        restarts: containers.map(|container| container.restart_count).sum(),
+        restarts: containers
+            .map(|container| container.restart_count)
+            .fold(0, i32::saturating_add),
         age_seconds: created.map_or(0, |created| seen.now.duration_since(created.0).as_secs()),
         reason: if is_ready(pod) {
             None

@@ -561,10 +561,14 @@ fn ord_74_135_a_service_that_is_not_good_stops_its_group() {
 }
 
 #[test]
-fn ord_4_worker_set_is_named_after_the_hostname() {
+fn existing_worker_set_is_found_by_the_hostname() {
     let mut world = with_leader(json!({}));
+    world.worker_set(0);
+    world.edit(Kind::StatefulSet, "x-0", json!({"metadata": {"name": "h"}}));
+    world.gone(Kind::StatefulSet, "x-0");
     world.edit_pod("x-0", json!({"spec": {"hostname": "h"}}));
-    assert_eq!(world.run("x-0").writes(), ["create StatefulSet h"]);
+    let done = world.run("x-0");
+    assert_eq!((done.writes(), done.events()), (vec![], vec![]));
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod construction;
 mod decisions;
 mod hash;
 mod hostile;
+mod membership;
 mod replacement;
 mod scheduling;
 mod timelines;

@@ -262,21 +262,21 @@ fn gang_vol_15_a_gated_hash_leader_gets_its_pod_group_and_no_workers_yet() {
     for spec in [json!({}), json!({"scheduling": {}})] {
         let mut world = hash::hash(spec);
         world.cache.set_environment(volcano());
-        hash::leader(&mut world, "x-a", "key", 3);
+        hash::leader(&mut world, "x-rs-a", "key", 3);
         let gates = json!([{"name": REPLACEMENT_GATE}]);
         let named = json!({"annotations": {annotation::VOLCANO_GROUP_NAME: "x-key-r"}});
         world.edit_pod(
-            "x-a",
+            "x-rs-a",
             json!({"metadata": named, "spec": {"schedulingGates": gates, "nodeName": null}}),
         );
-        assert_eq!(world.run("x-a").writes(), ["create PodGroup x-key-r"]);
+        assert_eq!(world.run("x-rs-a").writes(), ["create PodGroup x-key-r"]);
         let group = world
             .object(Kind::VolcanoPodGroup, "x-key-r")
             .expect("a group");
-        let uid = world.uid(Kind::Pod, "x-a");
+        let uid = world.uid(Kind::Pod, "x-rs-a");
         assert_eq!(
             group["metadata"]["ownerReferences"],
-            owner("Pod", "x-a", &uid)
+            owner("Pod", "x-rs-a", &uid)
         );
     }
 }

@@ -1,25 +1,25 @@
-//! Metadata of the objects that most news is about. It is read into the form in which the caches keep it, and what is not kept is not copied.
+//! Metadata of pods and workloads. Skips the field sets in `managedFields`, which make up about
+//! half of each object.
 
-use std::borrow::Cow;
-use std::fmt;
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
 use lws_api::names::FIELD_MANAGER;
-use serde::de::{MapAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 
-use crate::model::meta::{Meta, ObjectKey, Owner, Pairs, intern, is_ours};
+use crate::model::Meta;
 use crate::ownership::is_tool_key;
 
 /// Annotations with this prefix belong to the Deployment controller, which changes them at every rollout.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 
-/// Metadata as far as it is read.
-#[derive(Clone, Debug, Default)]
+/// Object metadata and the values that the cache derives from it.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(from = "Wire")]
 pub struct Metadata {
-    /// The version only: a watch goes on from there.
-    pub(super) watched: ObjectMeta,
+    /// All metadata except `managedFields`.
+    pub(super) object_meta: ObjectMeta,
     /// What is kept, with our own labels and annotations.
     pub(crate) meta: Meta,
     /// KRS-57: a change of labels, annotations or owner references by somebody else shows here, not in the generation.
@@ -30,162 +30,95 @@ pub struct Metadata {
     pub(crate) tool_keys: Box<[Box<str>]>,
 }
 
-impl<'de> Deserialize<'de> for Metadata {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Wire::deserialize(deserializer).map(Self::from)
-    }
-}
-
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Wire<'a> {
-    #[serde(borrow)]
-    name: Option<Text<'a>>,
-    #[serde(borrow)]
-    namespace: Option<Text<'a>>,
-    #[serde(borrow)]
-    uid: Option<Text<'a>>,
-    #[serde(borrow)]
-    resource_version: Option<Text<'a>>,
+struct Wire {
+    name: Option<String>,
+    generate_name: Option<String>,
+    namespace: Option<String>,
+    uid: Option<String>,
+    resource_version: Option<String>,
     generation: Option<i64>,
     creation_timestamp: Option<Time>,
     deletion_timestamp: Option<Time>,
-    labels: Option<Noted>,
-    annotations: Option<Noted>,
-    finalizers: Option<Box<[Box<str>]>>,
-    #[serde(borrow)]
-    owner_references: Option<Vec<Reference<'a>>>,
-    #[serde(borrow)]
-    managed_fields: Option<Vec<Managed<'a>>>,
-}
-
-/// A text that is copied only where it has escapes.
-#[derive(Deserialize, Hash)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
-
-#[derive(Deserialize, Hash)]
-#[serde(rename_all = "camelCase")]
-struct Reference<'a> {
-    #[serde(borrow)]
-    api_version: Cow<'a, str>,
-    #[serde(borrow)]
-    kind: Cow<'a, str>,
-    #[serde(borrow)]
-    name: Cow<'a, str>,
-    #[serde(borrow)]
-    uid: Cow<'a, str>,
-    controller: Option<bool>,
-    block_owner_deletion: Option<bool>,
+    deletion_grace_period_seconds: Option<i64>,
+    labels: Option<BTreeMap<String, String>>,
+    annotations: Option<BTreeMap<String, String>>,
+    finalizers: Option<Vec<String>>,
+    owner_references: Option<Vec<OwnerReference>>,
+    managed_fields: Option<Vec<FieldManager>>,
 }
 
 #[derive(Deserialize)]
-struct Managed<'a> {
-    #[serde(borrow)]
-    manager: Option<Text<'a>>,
-    #[serde(borrow)]
-    operation: Option<Text<'a>>,
-    #[serde(borrow)]
-    subresource: Option<Text<'a>>,
+struct FieldManager {
+    manager: Option<String>,
+    operation: Option<String>,
+    subresource: Option<String>,
 }
 
-impl Managed<'_> {
-    /// KRS-54: a POST leaves an entry with operation `Update` and no subresource.
-    fn is_our_post(&self) -> bool {
-        text(&self.manager) == FIELD_MANAGER
-            && text(&self.operation) == "Update"
-            && text(&self.subresource).is_empty()
+impl FieldManager {
+    /// Returns whether this is the entry that our create request left.
+    fn is_our_create(&self) -> bool {
+        self.manager.as_deref() == Some(FIELD_MANAGER)
+            && self.operation.as_deref() == Some("Update")
+            && self.subresource.as_deref().is_none_or(str::is_empty)
     }
 }
 
-impl From<Wire<'_>> for Metadata {
-    fn from(wire: Wire<'_>) -> Self {
-        let labels = wire.labels.unwrap_or_default();
-        let annotations = wire.annotations.unwrap_or_default();
-        let owners = wire.owner_references.unwrap_or_default();
-        let mut hasher = DefaultHasher::new();
-        (labels.all.finish(), annotations.all.finish(), &owners).hash(&mut hasher);
-        let controller = owners.iter().find(|owner| owner.controller == Some(true));
-        let meta = Meta {
-            key: ObjectKey::new(text(&wire.namespace), text(&wire.name)),
-            uid: text(&wire.uid).into(),
-            resource_version: text(&wire.resource_version).into(),
-            generation: wire.generation.unwrap_or_default(),
-            created: wire.creation_timestamp.map(|time| time.0),
-            deleted: wire.deletion_timestamp.map(|time| time.0),
-            labels: labels.ours,
-            annotations: annotations.ours,
-            finalizers: wire.finalizers.unwrap_or_default(),
-            owner: controller.map(|it| Owner::new(&it.api_version, &it.kind, &it.name, &it.uid)),
-            has_owners: !owners.is_empty(),
+impl From<Wire> for Metadata {
+    fn from(wire: Wire) -> Self {
+        let object_meta = ObjectMeta {
+            name: wire.name,
+            generate_name: wire.generate_name,
+            namespace: wire.namespace,
+            uid: wire.uid,
+            resource_version: wire.resource_version,
+            generation: wire.generation,
+            creation_timestamp: wire.creation_timestamp,
+            deletion_timestamp: wire.deletion_timestamp,
+            deletion_grace_period_seconds: wire.deletion_grace_period_seconds,
+            labels: wire.labels,
+            annotations: wire.annotations,
+            finalizers: wire.finalizers,
+            owner_references: wire.owner_references,
+            ..ObjectMeta::default()
         };
-        let entries = wire.managed_fields.unwrap_or_default();
+        let keys = object_meta
+            .labels
+            .iter()
+            .chain(&object_meta.annotations)
+            .flat_map(BTreeMap::keys);
         Self {
-            watched: ObjectMeta {
-                resource_version: wire.resource_version.map(|version| version.0.into_owned()),
-                ..ObjectMeta::default()
-            },
-            meta,
-            hash: hasher.finish(),
-            is_unclaimed: entries.iter().any(Managed::is_our_post),
-            tool_keys: labels
-                .tool_keys
-                .into_iter()
-                .chain(annotations.tool_keys)
+            meta: Meta::ours(&object_meta),
+            hash: hash(&object_meta),
+            is_unclaimed: wire
+                .managed_fields
+                .iter()
+                .flatten()
+                .any(FieldManager::is_our_create),
+            tool_keys: keys
+                .filter(|key| is_tool_key(key))
+                .map(|key| key.as_str().into())
                 .collect(),
+            object_meta,
         }
     }
 }
 
-fn text<'a>(text: &'a Option<Text<'_>>) -> &'a str {
-    text.as_ref().map_or("", |text| &text.0)
-}
-
-/// Labels or annotations.
-#[derive(Default)]
-pub(super) struct Noted {
-    /// Those of this project.
-    pub(super) ours: Pairs,
-    /// Keys that belong to deployment tools.
-    tool_keys: Vec<Box<str>>,
-    /// All but those of the Deployment controller.
-    all: DefaultHasher,
-}
-
-impl<'de> Deserialize<'de> for Noted {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(NotedVisitor)
+fn hash(meta: &ObjectMeta) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for map in [&meta.labels, &meta.annotations] {
+        let pairs = map
+            .iter()
+            .flatten()
+            .filter(|(key, _)| !key.starts_with(DEPLOYMENT_PREFIX));
+        pairs.collect::<Vec<_>>().hash(&mut hasher);
     }
-}
-
-struct NotedVisitor;
-
-impl<'de> Visitor<'de> for NotedVisitor {
-    type Value = Noted;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("labels or annotations")
+    for owner in meta.owner_references.iter().flatten() {
+        (&owner.api_version, &owner.kind, &owner.name, &owner.uid).hash(&mut hasher);
+        (owner.controller, owner.block_owner_deletion).hash(&mut hasher);
     }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut read: A) -> Result<Noted, A::Error> {
-        let mut ours = Vec::with_capacity(read.size_hint().unwrap_or(16));
-        let mut tool_keys = Vec::new();
-        let mut all = DefaultHasher::new();
-        while let Some((Text(key), Text(value))) = read.next_entry()? {
-            if !key.starts_with(DEPLOYMENT_PREFIX) {
-                (&key, &value).hash(&mut all);
-            }
-            if is_ours(&key) {
-                ours.push((intern(&key), (*value).into()));
-            } else if is_tool_key(&key) {
-                tool_keys.push((*key).into());
-            }
-        }
-        Ok(Noted {
-            ours: ours.into(),
-            tool_keys,
-            all,
-        })
-    }
+    hasher.finish()
 }
 
 #[cfg(test)]
@@ -216,7 +149,7 @@ mod tests {
         let read: Metadata = serde_json::from_str(&text).expect("metadata");
         let typed: ObjectMeta = serde_json::from_str(&text).expect("metadata");
         assert_eq!(read.meta, Meta::ours(&typed));
-        assert_eq!(read.watched.resource_version, typed.resource_version);
+        assert_eq!(read.object_meta, typed);
     }
 
     #[test]

@@ -1,0 +1,314 @@
+//! Decodes stored objects one at a time, so that none can fail a list, a watch or a write.
+//!
+//! The API server stores values that the Rust types reject: timestamps after 9999-12-30, integers
+//! beyond 32 bits in custom resources, and JSON nested thousands of levels deep. Such a value is
+//! clamped or dropped and the rest is decoded, so the object is never mistaken for a deleted one.
+//!
+//! [`kube::core::DeserializeGuard`] is not enough. It still fails on bad metadata, and on deep
+//! nesting anywhere in the object.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::Resource;
+use kube::core::object::HasSpec;
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use serde_path_to_error::Segment;
+
+use crate::unsupported::Unsupported;
+
+/// Nesting that is kept of an object that serde_json rejects. Real objects need about 20 levels.
+const MAX_DEPTH: usize = 32;
+/// Values that are dropped one by one. Each costs a decoding attempt, so later attempts drop a
+/// whole second-level field, such as `status.conditions`.
+const PRECISE_ATTEMPTS: usize = 8;
+/// More attempts than any kind has second-level fields.
+const MAX_ATTEMPTS: usize = 128;
+/// Characters that are kept of an error, which can quote the value.
+const MAX_ERROR_LEN: usize = 256;
+/// Prefix of the map keys whose string value `Value` parses as JSON, with a new recursion limit.
+/// Nesting such strings would overflow the stack.
+const RESERVED_KEY: &str = "$serde_json::";
+
+/// An object without the values that `K` cannot represent. Use it as `Api<Lenient<K>>`.
+///
+/// `Lenient<K, Unsupported>` also finds the unknown fields in the spec of a custom resource.
+#[derive(Clone, Debug)]
+pub struct Lenient<K, U = ()> {
+    /// The decoded object.
+    pub object: K,
+    /// The values that were clamped or dropped.
+    pub errors: DecodeErrors,
+    /// The parts of the stored spec that `object` lacks.
+    pub unsupported: U,
+}
+
+/// The first decoding error below each top-level field of an object.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DecodeErrors(BTreeMap<String, String>);
+
+impl DecodeErrors {
+    /// Returns whether the object was decoded without loss.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the error in the spec. A spec that has one must not be acted on or written back.
+    pub fn in_spec(&self) -> Option<&str> {
+        self.0.get("spec").map(String::as_str)
+    }
+
+    fn add(&mut self, section: &str, error: fmt::Arguments<'_>) {
+        let message = || error.to_string().chars().take(MAX_ERROR_LEN).collect();
+        self.0.entry(section.to_owned()).or_insert_with(message);
+    }
+}
+
+impl fmt::Display for DecodeErrors {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&Vec::from_iter(self.0.values().map(String::as_str)).join("; "))
+    }
+}
+
+impl<'de, K: DeserializeOwned> Deserialize<'de> for Lenient<K> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let raw = Box::<RawValue>::deserialize(deserializer)?;
+        let mut errors = DecodeErrors::default();
+        let object = match decode_exactly(raw.get()) {
+            Some(object) => object,
+            None => parse_object(raw.get(), &mut errors)
+                .and_then(|mut stored| decode_pruning(&mut stored, &mut errors))
+                .map_err(D::Error::custom)?,
+        };
+        Ok(Self {
+            object,
+            errors,
+            unsupported: (),
+        })
+    }
+}
+
+impl<'de, K> Deserialize<'de> for Lenient<K, Unsupported>
+where
+    K: DeserializeOwned + HasSpec<Spec: Serialize>,
+{
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let raw = Box::<RawValue>::deserialize(deserializer)?;
+        let mut errors = DecodeErrors::default();
+        let mut stored = parse_object(raw.get(), &mut errors).map_err(D::Error::custom)?;
+        let object: K = decode_pruning(&mut stored, &mut errors).map_err(D::Error::custom)?;
+        let unsupported = match errors.in_spec() {
+            Some(error) => Unsupported::undecodable(error),
+            None => Unsupported::find(stored.get("spec").unwrap_or(&Value::Null), object.spec()),
+        };
+        Ok(Self {
+            object,
+            errors,
+            unsupported,
+        })
+    }
+}
+
+impl<K: Resource, U> Resource for Lenient<K, U> {
+    type DynamicType = K::DynamicType;
+    type Scope = K::Scope;
+
+    fn kind(dynamic: &K::DynamicType) -> Cow<'_, str> {
+        K::kind(dynamic)
+    }
+
+    fn group(dynamic: &K::DynamicType) -> Cow<'_, str> {
+        K::group(dynamic)
+    }
+
+    fn version(dynamic: &K::DynamicType) -> Cow<'_, str> {
+        K::version(dynamic)
+    }
+
+    fn plural(dynamic: &K::DynamicType) -> Cow<'_, str> {
+        K::plural(dynamic)
+    }
+
+    fn metadata_api() -> bool {
+        K::metadata_api()
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        self.object.meta()
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        self.object.meta_mut()
+    }
+}
+
+/// Parses an object as untyped JSON. Drops what `Value` cannot hold, and clamps the timestamps in
+/// its metadata and status.
+///
+/// # Errors
+/// If `json` is not well-formed.
+pub fn parse(json: &str) -> serde_json::Result<Value> {
+    parse_object(json, &mut DecodeErrors::default())
+}
+
+fn parse_object(json: &str, errors: &mut DecodeErrors) -> serde_json::Result<Value> {
+    let mut object = match decode_exactly(json) {
+        Some(object) => object,
+        None => parse_truncating(serde_json::from_str(json)?, "", 0, errors),
+    };
+    for section in ["metadata", "status"] {
+        if let Some(value) = object.get_mut(section) {
+            clamp_timestamps(value, section, section, errors);
+        }
+    }
+    Ok(object)
+}
+
+fn decode_exactly<K: DeserializeOwned>(json: &str) -> Option<K> {
+    // Any escape other than those that Go writes for `&`, `<` and `>` could spell a reserved key.
+    let mut escapes = json
+        .split('\\')
+        .skip(1)
+        .filter_map(|rest| rest.strip_prefix("u00"));
+    if json.contains(RESERVED_KEY)
+        || escapes.any(|hex| !matches!(hex.get(..2), Some("26" | "3c" | "3e")))
+    {
+        return None;
+    }
+    serde_json::from_str(json).ok()
+}
+
+/// Parses one level at a time, which confines an error to the value that has it.
+fn parse_truncating(
+    raw: &RawValue,
+    section: &str,
+    depth: usize,
+    errors: &mut DecodeErrors,
+) -> Value {
+    let json = raw.get();
+    let parsed = match json.chars().next() {
+        Some('{' | '[') if depth >= MAX_DEPTH => {
+            errors.add(section, format_args!("{section}: nested too deeply"));
+            Ok(json!({}))
+        }
+        Some('{') => serde_json::from_str(json).map(|fields: BTreeMap<String, &RawValue>| {
+            let fields = fields.into_iter().filter_map(|(name, field)| {
+                let section = if depth == 0 { name.as_str() } else { section };
+                if name.starts_with(RESERVED_KEY) {
+                    errors.add(section, format_args!("{section}: reserved key {name:?}"));
+                    return None;
+                }
+                let field = parse_truncating(field, section, depth + 1, errors);
+                Some((name, field))
+            });
+            Value::Object(fields.collect())
+        }),
+        Some('[') => serde_json::from_str(json).map(|items: Vec<&RawValue>| {
+            items
+                .into_iter()
+                .map(|item| parse_truncating(item, section, depth + 1, errors))
+                .collect()
+        }),
+        _ => serde_json::from_str(json),
+    };
+    parsed.unwrap_or_else(|error| {
+        errors.add(section, format_args!("{section}: {error}"));
+        Value::Null
+    })
+}
+
+/// Clamps instead of dropping, because a `deletionTimestamp` matters whatever its value.
+fn clamp_timestamps(value: &mut Value, section: &str, name: &str, errors: &mut DecodeErrors) {
+    let is_timestamp = || {
+        ["time", "Time", "Timestamp", "At"]
+            .iter()
+            .any(|end| name.ends_with(end))
+    };
+    match value {
+        Value::String(time) if is_timestamp() && time.parse::<Timestamp>().is_err() => {
+            errors.add(
+                section,
+                format_args!("{section}: {name} {time:?} is out of range"),
+            );
+            let year = if time.starts_with('-') { 1970 } else { 9999 };
+            *time = format!("{year}-01-01T00:00:00Z");
+        }
+        Value::Array(items) => {
+            for item in items {
+                clamp_timestamps(item, section, name, errors);
+            }
+        }
+        Value::Object(fields) if !matches!(name, "labels" | "annotations" | "fieldsV1") => {
+            for (name, field) in fields {
+                clamp_timestamps(field, section, name, errors);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Removes the values that `K` rejects from `stored` until it decodes.
+fn decode_pruning<K: DeserializeOwned>(
+    stored: &mut Value,
+    errors: &mut DecodeErrors,
+) -> serde_json::Result<K> {
+    let mut attempts = 0;
+    loop {
+        let error = match serde_path_to_error::deserialize(&*stored) {
+            Ok(object) => return Ok(object),
+            Err(error) => error,
+        };
+        attempts += 1;
+        let depth = if attempts > PRECISE_ATTEMPTS {
+            2
+        } else {
+            usize::MAX
+        };
+        let path: Vec<_> = error.path().iter().take(depth).collect();
+        let Some((Segment::Map { key }, path)) = path.split_first() else {
+            // The type of a custom resource requires a spec, but the installed CRD may not.
+            if let Some(fields) = stored
+                .as_object_mut()
+                .filter(|fields| !fields.contains_key("spec"))
+            {
+                errors.add("spec", format_args!("{error}"));
+                fields.insert("spec".to_owned(), json!({}));
+                continue;
+            }
+            return Err(error.into_inner());
+        };
+        let Some(section) = stored.get_mut(key).filter(|_| attempts < MAX_ATTEMPTS) else {
+            return Err(error.into_inner());
+        };
+        errors.add(key, format_args!("{error}"));
+        if !remove(section, path) {
+            *section = json!({});
+        }
+    }
+}
+
+/// Removes the deepest value on `path` that exists, and returns whether there was one.
+fn remove(parent: &mut Value, path: &[&Segment]) -> bool {
+    match (parent, path.split_first()) {
+        (Value::Object(fields), Some((Segment::Map { key }, rest))) => {
+            fields.get_mut(key).is_some_and(|field| remove(field, rest))
+                || fields.remove(key).is_some()
+        }
+        (Value::Array(items), Some((Segment::Seq { index }, rest))) if *index < items.len() => {
+            if !items.get_mut(*index).is_some_and(|item| remove(item, rest)) {
+                items.remove(*index);
+            }
+            true
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,93 @@
+//! Reports failing watches from the events that managers emit in their own namespace.
+
+use std::collections::BTreeMap;
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Event;
+use kube::api::{Api, ListParams};
+use lws_api::names::{WATCH_FAILED, WATCH_RECOVERED};
+
+use super::checks::{Check, Verdict};
+use crate::cluster::Cluster;
+use crate::objects;
+
+const AREA: &str = "watches";
+const ADVICE: &str =
+    "the manager does not see changes of this kind; check its ClusterRole and its log";
+/// A manager repeats the event at least once a minute. An older one is from a process that exited.
+const MAX_AGE: SignedDuration = SignedDuration::from_mins(2);
+
+/// Returns one check for each failing watch, or a single good one.
+pub async fn checks(cluster: &Cluster, namespace: &str) -> Vec<Check> {
+    let api = Api::namespaced(cluster.client.clone(), namespace);
+    match objects::list(&api, &ListParams::default()).await {
+        Ok(events) => evaluate(events, Timestamp::now()),
+        Err(error) => vec![Check::unreadable(AREA, &error.to_string())],
+    }
+}
+
+fn evaluate(mut events: Vec<Event>, now: Timestamp) -> Vec<Check> {
+    events.retain(|event| {
+        matches!(
+            event.reason.as_deref(),
+            Some(WATCH_FAILED | WATCH_RECOVERED)
+        ) && last_observed(event).is_some_and(|time| now.duration_since(time) < MAX_AGE)
+    });
+    events.sort_by_key(last_observed);
+    let mut latest = BTreeMap::new();
+    for event in events {
+        let manager = event.involved_object.name.clone().unwrap_or_default();
+        latest.insert((manager, event.action.clone()), event);
+    }
+    latest.retain(|_, event| event.reason.as_deref() == Some(WATCH_FAILED));
+    if latest.is_empty() {
+        return vec![Check::new(
+            AREA,
+            Verdict::Good,
+            "no manager reports a failing watch",
+        )];
+    }
+    let checks = latest.into_iter().map(|((manager, _), event)| {
+        let message = event.message.unwrap_or_default();
+        Check::new(AREA, Verdict::Broken, format!("{manager}: {message}")).advise(ADVICE)
+    });
+    checks.collect()
+}
+
+fn last_observed(event: &Event) -> Option<Timestamp> {
+    let repeated = event
+        .series
+        .as_ref()
+        .and_then(|series| series.last_observed_time.as_ref());
+    repeated.or(event.event_time.as_ref()).map(|time| time.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+
+    use super::*;
+
+    #[test]
+    fn watch_is_broken_until_it_recovers_or_the_reports_stop() {
+        let time = |second| Timestamp::from_second(second).unwrap();
+        let event = |reason: &str, action: &str, second| Event {
+            reason: Some(reason.to_owned()),
+            action: Some(action.to_owned()),
+            event_time: Some(MicroTime(time(second))),
+            ..Event::default()
+        };
+        for (recovered, at, now, expected) in [
+            ("WatchPod", 5, 30, Verdict::Broken),
+            ("WatchNode", 20, 30, Verdict::Broken),
+            ("WatchPod", 20, 30, Verdict::Good),
+            ("WatchPod", 5, 300, Verdict::Good),
+        ] {
+            let events = vec![
+                event(WATCH_RECOVERED, recovered, at),
+                event(WATCH_FAILED, "WatchPod", 10),
+            ];
+            assert_eq!(evaluate(events, time(now))[0].verdict, expected);
+        }
+    }
+}

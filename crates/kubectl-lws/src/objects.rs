@@ -1,0 +1,64 @@
+//! Reads objects so that an undecodable value in one of them does not fail a command.
+
+use std::fmt::Debug;
+
+use anyhow::{Result, bail};
+use kube::api::{Api, ListParams};
+use kube::{Resource, ResourceExt};
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_core::membership::retain_members;
+use lws_core::model::Meta;
+use lws_core::model::decode::Lenient;
+use serde::de::DeserializeOwned;
+
+use crate::output;
+
+/// Lists objects, and warns about each that has undecodable fields.
+pub async fn list<K>(api: &Api<Lenient<K>>, params: &ListParams) -> kube::Result<Vec<K>>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    Ok(api
+        .list(params)
+        .await?
+        .into_iter()
+        .map(with_warning)
+        .collect())
+}
+
+/// Returns the object, and warns if it has undecodable fields.
+pub fn with_warning<K: Resource<DynamicType = ()>>(decoded: Lenient<K>) -> K {
+    if !decoded.errors.is_empty() {
+        output::complain(&format!(
+            "warning: {}",
+            describe_errors(&K::kind(&()), &decoded)
+        ));
+    }
+    decoded.object
+}
+
+/// Returns the object for a command that computes a write from its spec.
+///
+/// # Errors
+/// If decoding dropped a part of the spec.
+pub fn with_complete_spec<K: Resource<DynamicType = ()>>(decoded: Lenient<K>) -> Result<K> {
+    if decoded.errors.in_spec().is_some() {
+        bail!(describe_errors(&K::kind(&()), &decoded));
+    }
+    Ok(decoded.object)
+}
+
+/// Names an object and its undecodable fields.
+pub fn describe_errors<K: Resource>(kind: &str, decoded: &Lenient<K>) -> String {
+    let (namespace, name) = (decoded.namespace().unwrap_or_default(), decoded.name_any());
+    format!(
+        "{kind} {namespace}/{name} has undecodable fields: {}",
+        decoded.errors
+    )
+}
+
+/// Returns the pods that are members of `lws`, out of those that have its name label.
+pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
+    retain_members(&lws.clone().into(), &mut pods, |pod| Meta::ours(pod.meta()));
+    pods
+}

@@ -1,0 +1,254 @@
+//! Reports failures of a watch, and the objects in it that have undecodable fields.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use kube::runtime::watcher;
+use kube::{Client, Resource, ResourceExt};
+use lws_api::names::{FIELD_MANAGER, WATCH_FAILED, WATCH_RECOVERED};
+use lws_core::intent::Target;
+use lws_core::model::Meta;
+use lws_core::model::decode::{DecodeErrors, Lenient};
+use lws_core::notice::{Action, Notice, Reference};
+use parking_lot::Mutex;
+
+use super::Watched;
+use crate::events::Notices;
+use crate::identity;
+use crate::metrics::WatchMetrics;
+
+/// Consecutive error responses after which each further one emits an event.
+const REPORT_AFTER: u32 = 3;
+const EVENT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Characters that always fit into the 1 KiB note of an event.
+const MAX_NOTE_LEN: usize = 256;
+
+/// The health of the watch of one kind.
+pub(super) struct Monitor {
+    kind: Watched,
+    metrics: WatchMetrics,
+    object_events: Notices,
+    /// Emits on the manager's own pod, where `kubectl lws doctor` looks. Needs no Lease.
+    manager_events: Recorder,
+    error_responses: AtomicU32,
+    /// The errors that were last reported, by object UID.
+    undecodable: Mutex<BTreeMap<String, DecodeErrors>>,
+}
+
+impl Monitor {
+    pub(super) fn new(kind: Watched, client: Client, object_events: Notices) -> Self {
+        let reporter = Reporter {
+            controller: FIELD_MANAGER.to_owned(),
+            instance: Some(identity::host_name()),
+        };
+        Self {
+            kind,
+            metrics: object_events.metrics().watch(kind.name()),
+            object_events,
+            manager_events: Recorder::new(client, reporter),
+            error_responses: AtomicU32::default(),
+            undecodable: Mutex::default(),
+        }
+    }
+
+    /// Records that the API server accepted a watch request.
+    pub(super) fn connected(&self) {
+        self.metrics.failing.set(0);
+        if self.error_responses.swap(0, Ordering::Relaxed) >= REPORT_AFTER {
+            self.emit(EventType::Normal, WATCH_RECOVERED, "recovered");
+        }
+    }
+
+    /// Records an item of the watcher stream.
+    pub(super) fn observe<K: Resource, U>(
+        &self,
+        item: &watcher::Result<watcher::Event<Lenient<K, U>>>,
+    ) {
+        use watcher::Event::{Apply, Delete, Init, InitApply, InitDone};
+
+        let mut undecodable = self.undecodable.lock();
+        match item {
+            Ok(Init) => undecodable.clear(),
+            Ok(InitDone) => {}
+            Ok(InitApply(object) | Apply(object)) if !object.errors.is_empty() => {
+                let reported =
+                    undecodable.insert(object.uid().unwrap_or_default(), object.errors.clone());
+                if reported.as_ref() != Some(&object.errors) {
+                    self.report_object(Meta::ours(object.meta()), &object.errors);
+                }
+            }
+            Ok(InitApply(object) | Apply(object) | Delete(object)) => {
+                undecodable.remove(object.meta().uid.as_deref().unwrap_or_default());
+            }
+            Err(error) => self.failed(error),
+        }
+        self.metrics
+            .undecodable
+            .set(undecodable.len().try_into().unwrap_or(i64::MAX));
+    }
+
+    fn report_object(&self, meta: Meta, errors: &DecodeErrors) {
+        tracing::warn!(kind = self.kind.name(), object = %meta.key, error = %errors, "object has undecodable fields");
+        if let Watched::Written(kind) = self.kind {
+            let regarding = Reference {
+                target: Target {
+                    kind,
+                    key: meta.key,
+                },
+                uid: meta.uid,
+            };
+            let note = format!("Cannot decode {errors}");
+            self.object_events.send(Notice::warning(
+                regarding,
+                "UndecodableFields",
+                Action::Ignore,
+                note,
+            ));
+        }
+    }
+
+    fn failed(&self, error: &watcher::Error) {
+        use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+
+        let response = match error {
+            // An expired resource version is routine, and is followed by a relist.
+            WatchError(status) if status.code == 410 => return,
+            InitialListFailed(cause) | WatchStartFailed(cause) | WatchFailed(cause) => {
+                match cause {
+                    kube::Error::Api(status) => Some(status.message.clone()),
+                    kube::Error::SerdeError(error) => Some(error.to_string()),
+                    // An unreachable API server would not receive the event either.
+                    _ => None,
+                }
+            }
+            other => Some(other.to_string()),
+        };
+        self.metrics.errors.inc();
+        self.metrics.failing.set(1);
+        if let Some(message) = response
+            && self.error_responses.fetch_add(1, Ordering::Relaxed) >= REPORT_AFTER - 1
+        {
+            self.emit(
+                EventType::Warning,
+                WATCH_FAILED,
+                &format!("failed: {message}"),
+            );
+        }
+    }
+
+    fn emit(&self, type_: EventType, reason: &str, outcome: &str) {
+        let kind = self.kind.name();
+        let event = Event {
+            type_,
+            reason: reason.to_owned(),
+            note: Some(
+                format!("Watch of {kind} {outcome}")
+                    .chars()
+                    .take(MAX_NOTE_LEN)
+                    .collect(),
+            ),
+            action: format!("Watch{kind}"),
+            secondary: None,
+        };
+        let pod = ObjectReference {
+            api_version: Some("v1".to_owned()),
+            kind: Some("Pod".to_owned()),
+            namespace: Some(identity::operator_namespace()),
+            name: Some(identity::host_name().to_lowercase()),
+            ..ObjectReference::default()
+        };
+        let recorder = self.manager_events.clone();
+        tokio::spawn(tokio::time::timeout(EVENT_TIMEOUT, async move {
+            if let Err(error) = recorder.publish(&event, &pod).await {
+                tracing::warn!(kind, %error, "failed to emit an event about the watch");
+            }
+        }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicBool;
+
+    use futures::StreamExt as _;
+    use http::{Method, Request, Response};
+    use k8s_openapi::api::core::v1::Service;
+    use kube::Api;
+    use kube::client::Body;
+    use lws_core::intent::Kind;
+    use serde_json::Value;
+
+    use super::*;
+    use crate::metrics::Metrics;
+    use crate::watches::transport;
+
+    const LIST: &[u8] = b"{\"metadata\": {\"resourceVersion\": \"1\"}, \"items\": [{\"x\": \"\xff\",
+        \"metadata\": {\"name\": \"bad\", \"managedFields\": [{\"time\": \"9999-12-31T00:00:00Z\"}]}}]}";
+    const DELETED: &[u8] =
+        br#"{"type": "DELETED", "object": {"metadata": {"resourceVersion": "2"}}}"#;
+
+    #[tokio::test(start_paused = true)]
+    async fn reports_a_bad_object_and_a_denied_watch_until_they_are_resolved() {
+        static ALLOWED: AtomicBool = AtomicBool::new(false);
+        let (sender, mut posted) = tokio::sync::mpsc::unbounded_channel::<Value>();
+        let server = tower::service_fn(move |request: Request<Body>| {
+            let sender = sender.clone();
+            async move {
+                let (code, body) = if request.method() == Method::POST {
+                    let body = request.into_body().collect_bytes().await.unwrap();
+                    sender.send(serde_json::from_slice(&body).unwrap()).unwrap();
+                    (201, body.to_vec())
+                } else if !request.uri().to_string().contains("watch=true") {
+                    (200, LIST.to_vec())
+                } else if ALLOWED.load(Ordering::Relaxed) {
+                    (200, DELETED.to_vec())
+                } else {
+                    (403, br#"{"code": 403, "message": "forbidden"}"#.to_vec())
+                };
+                Ok::<_, Infallible>(
+                    Response::builder()
+                        .status(code)
+                        .body(Body::from(body))
+                        .unwrap(),
+                )
+            }
+        });
+        let client = Client::new(server, "ns");
+        let (events, mut emitted) = crate::events::channel(Arc::new(Metrics::new().unwrap()));
+        let monitor = Arc::new(Monitor::new(Kind::Service.into(), client.clone(), events));
+        let api = Api::<Lenient<Service>>::all(transport::wrap(client, monitor.clone()));
+        let mut stream = crate::informer::events(api, watcher::Config::default())
+            .inspect(|item| monitor.observe(item))
+            .boxed();
+        let metrics = &monitor.metrics;
+        let values = || {
+            (
+                metrics.undecodable.get(),
+                metrics.failing.get(),
+                metrics.errors.get(),
+            )
+        };
+
+        // Three items of the list, then three denied watch requests.
+        stream.by_ref().take(6).count().await;
+        assert_eq!(values(), (1, 1, 3));
+        assert_eq!(
+            &*emitted.try_recv().unwrap().regarding.target.key.name,
+            "bad"
+        );
+        assert_eq!(
+            posted.recv().await.unwrap()["note"],
+            "Watch of Service failed: forbidden"
+        );
+
+        ALLOWED.store(true, Ordering::Relaxed);
+        stream.next().await;
+        assert_eq!(values(), (0, 0, 3));
+        assert_eq!(posted.recv().await.unwrap()["reason"], WATCH_RECOVERED);
+    }
+}
