@@ -1,6 +1,5 @@
 //! `cargo xtask soak` and `cargo xtask replay`: the simulated cluster by the hour, or a local one, and one run of the simulated one again.
 
-use std::fs;
 use std::process::Command;
 
 use anyhow::Result;
@@ -44,45 +43,32 @@ pub struct Soak {
 /// Arguments of `cargo xtask replay`.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cargo xtask replay seeds:347
-  cargo xtask replay stories:12 --trace
-  cargo xtask replay roles:41")]
+  cargo xtask replay ordinal/random:347
+  cargo xtask replay hash/leader_evicted:3 --trace
+  cargo xtask replay ds/overlapping_rollouts")]
 pub struct Replay {
-    /// The run, as a report names it: a plan and a number.
+    /// The run as SUITE/SCENARIO:SEED. Without a seed, all seeds of the scenario are run.
     case: String,
     /// Print every step.
     #[arg(long)]
     trace: bool,
 }
 
-/// Returns a command that runs simulator tests, optimized and at full size.
+/// Returns the command that runs the simulator tests, optimized and at full size.
 ///
 /// Each test uses all cores and prints its own summary, so they run one at a time.
-fn tests(targets: &[String]) -> Command {
-    let mut command = cargo(&["test", "--no-fail-fast"]);
+pub fn all_tests() -> Command {
+    let mut command = cargo(&["test", "--test", "simulation"]);
     command.args(repository::OPTIMIZED).env(LEVEL, "full");
-    command.args(targets.iter().flat_map(|target| ["--test", target]));
     command.args(["--", "--include-ignored", "--nocapture", "--test-threads=1"]);
     command
 }
 
-/// Returns the simulator's test targets whose source contains `pattern`.
-///
-/// Selecting the package instead would resolve other features and recompile the dependencies.
-fn targets(pattern: &str) -> Result<Vec<String>> {
-    let mut targets = Vec::new();
-    for entry in fs::read_dir(repository::root().join("crates/sim/tests"))? {
-        let path = entry?.path();
-        if path.is_file() && fs::read_to_string(&path)?.contains(pattern) {
-            targets.extend(path.file_stem().map(|name| name.display().to_string()));
-        }
-    }
-    Ok(targets)
-}
-
-/// Returns the command that runs the long simulation.
-pub fn all_tests() -> Result<Command> {
-    Ok(tests(&targets("#[test]")?))
+/// Returns the command that runs `suite/scenario` or `suite/scenario:seed`.
+fn scenario(case: &str) -> Command {
+    let mut command = all_tests();
+    command.arg("suites::").env("LWS_SIM_CASE", case);
+    command
 }
 
 /// Prints the objects of a set that runs in the simulated cluster. Built as its tests are, which saves a build.
@@ -95,8 +81,7 @@ pub fn soak(arguments: &Soak) -> Result<()> {
     if arguments.cluster {
         return soak_cluster(arguments);
     }
-    let mut command = tests(&["seeds".to_owned()]);
-    command.arg("no_seed_violates");
+    let mut command = scenario("ordinal/random");
     command.env("LWS_SIM_MINUTES", arguments.minutes.to_string());
     command.env("LWS_SIM_FIRST", arguments.first.to_string());
     repository::run(&mut command)
@@ -118,9 +103,7 @@ fn soak_cluster(arguments: &Soak) -> Result<()> {
 
 /// Runs `cargo xtask replay`.
 pub fn replay(arguments: &Replay) -> Result<()> {
-    // Only the runs of a `Plan` can be replayed.
-    let mut command = tests(&targets("Plan {")?);
-    command.env("LWS_SIM_CASE", &arguments.case);
+    let mut command = scenario(&arguments.case);
     if arguments.trace {
         command.env("LWS_SIM_TRACE", "1");
     }

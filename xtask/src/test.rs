@@ -150,7 +150,7 @@ impl Suite {
             }),
             Self::Simulation => {
                 report.step("long simulation", |report| {
-                    report.tests(&mut simulate::all_tests()?)
+                    report.tests(&mut simulate::all_tests())
                 });
                 report.step("planner properties", |report| {
                     let mut tests = cargo(&["test", "--lib", "planner::tests::properties"]);

@@ -1,19 +1,10 @@
-//! Every manifest under examples/: it is valid, and the pods that come of it get what their launch commands need.
-//!
-//! Pods are made as in a cluster: the plans of both controllers make the StatefulSets, and admission completes the pods.
+//! Checks that the manifests in `examples/` are valid and that, in the simulated cluster, their
+//! pods get the values that their launch commands need.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::ControllerRevision;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use lws_core::admission::{Environment, pod};
-use lws_core::cache::{Cache, Change};
-use lws_core::intent::{Intent, Kind as ObjectKind, Plan};
-use lws_core::model::{Lws, Node, ObjectKey, wire};
-use lws_core::{group, leaderworkerset};
-use serde::de::DeserializeOwned;
+use lws_sim::Cluster;
 use serde_json::{Value, json};
 
 use crate::cluster::Kind;
@@ -67,82 +58,20 @@ fn kc_examples_are_valid_and_described() {
     }
 }
 
-fn of<T: DeserializeOwned>(value: Value) -> T {
-    serde_json::from_value(value).unwrap()
-}
-
-/// The one object of a kind that a plan creates.
-fn created(plan: &Plan, wanted: ObjectKind) -> Option<Value> {
-    plan.steps.iter().find_map(|step| match &step.intent {
-        Intent::Create { target, body, .. } if target.kind == wanted => Some((**body).clone()),
-        _ => None,
-    })
-}
-
-fn with_identity(mut object: Value, uid: &str) -> Value {
-    object["metadata"]["uid"] = json!(uid);
-    object["metadata"]["resourceVersion"] = json!("1");
-    object["metadata"]["namespace"] = json!(NAMESPACE);
-    object
-}
-
-/// A pod of a StatefulSet, as admission leaves it.
-fn pod(set: &Value, ordinal: u32) -> Value {
-    let name = format!("{}-{ordinal}", set["metadata"]["name"].as_str().unwrap());
-    let mut pod = with_identity(set["spec"]["template"].clone(), &name);
-    pod["apiVersion"] = json!("v1");
-    pod["kind"] = json!("Pod");
-    pod["metadata"]["name"] = json!(name);
-    pod["metadata"]["ownerReferences"] = json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": set["metadata"]["name"], "uid": set["metadata"]["uid"], "controller": true}]);
-    pod["spec"]["hostname"] = json!(name);
-    pod["spec"]["subdomain"] = set["spec"]["serviceName"].clone();
-    let request = pod::Request {
-        pod: &pod,
-        namespace: NAMESPACE,
-        random: 7,
-    };
-    if let Some(patch) = pod::mutate(&request, &Environment::default()).unwrap() {
-        json_patch::patch(&mut pod, &patch).unwrap();
-    }
-    pod
-}
-
-/// The leader and the workers of group 0.
+/// Runs an example with one replica and returns its leader and workers.
 fn first_group(manifest: &Manifest) -> Vec<Value> {
-    let set: Lws = of::<lws_api::leaderworkerset::LeaderWorkerSet>(with_identity(
-        validate::complete(manifest),
-        "set",
-    ))
-    .into();
-    let size = set.spec.size();
-    let key = set.key().clone();
-    let mut cache = Cache::default();
-    cache.apply_sets(Change::Applied(set));
-    let snapshot = leaderworkerset::observe(&key, &cache).unwrap();
-    let plan = leaderworkerset::plan(&snapshot, Timestamp::UNIX_EPOCH).plan;
-    let revision = created(&plan, ObjectKind::ControllerRevision).unwrap();
-    cache.apply_revisions(Change::Applied(
-        of::<ControllerRevision>(with_identity(revision, "revision")).into(),
-    ));
-    let leaders = with_identity(created(&plan, ObjectKind::StatefulSet).unwrap(), "leaders");
-    cache.apply_stateful_sets(Change::Applied(
-        of::<wire::StatefulSet>(leaders.clone()).into(),
-    ));
-    let mut leader = pod(&leaders, 0);
-    leader["spec"]["nodeName"] = json!("n1");
-    let labels = json!({"example.com/rack": "r1", "cloud.google.com/gke-nodepool": "p1"});
-    let node: ObjectMeta = of(json!({"name": "n1", "uid": "n1", "labels": labels}));
-    cache.apply_nodes(Change::Applied(Node::new(&node)));
-    cache.apply_pods(Change::Applied(of::<wire::Pod>(leader.clone()).into()));
-    let leader_key = ObjectKey::new(NAMESPACE, leader["metadata"]["name"].as_str().unwrap());
-    let snapshot = group::observe(&leader_key, &cache).unwrap();
-    let plan = group::plan(&snapshot, Timestamp::UNIX_EPOCH).plan;
-    let mut pods = vec![leader];
-    if let Some(workers) = created(&plan, ObjectKind::StatefulSet) {
-        let workers = with_identity(workers, "workers");
-        pods.extend((1..size.unsigned_abs()).map(|ordinal| pod(&workers, ordinal)));
+    let mut cluster = Cluster::new();
+    for mut node in Vec::from_iter(cluster.list(lws_sim::Kind::Node).cloned()) {
+        node["metadata"]["labels"] =
+            json!({"example.com/rack": "r1", "cloud.google.com/gke-nodepool": "p1"});
+        cluster.apply(&node).unwrap();
     }
-    pods
+    let mut lws = validate::complete(manifest);
+    lws["metadata"]["namespace"] = json!(NAMESPACE);
+    lws["spec"]["replicas"] = json!(1);
+    cluster.apply(&lws).unwrap();
+    assert!(cluster.run(10_000));
+    cluster.list(lws_sim::Kind::Pod).cloned().collect()
 }
 
 /// The command line of the first container with variables expanded, as the kubelet does it.

@@ -1,17 +1,17 @@
 //! Prints what a set of two groups of three is made of, once it runs: kind and name of every object, and which of them controls it.
 
-use lws_sim::actors::user::Deed;
-use lws_sim::seeds;
-use lws_sim::store::{Kind, text};
+use lws_sim::actors::user::UserAction;
+use lws_sim::apiserver::{Kind, text};
+use lws_sim::runner;
 use lws_sim::world::Setup;
 use serde_json::{Value, json};
 
 fn main() -> Result<(), String> {
     let setup = Setup {
-        deeds: vec![Deed::Apply(Box::default())],
+        user_actions: vec![UserAction::Apply(Default::default())],
         ..Setup::default()
     };
-    let (world, outcome) = seeds::run(&setup);
+    let (world, outcome) = runner::simulate(&setup);
     outcome.map_err(|violation| format!("{violation:?}"))?;
     let around = [Kind::Node, Kind::Namespace, Kind::Lease];
     let objects = world

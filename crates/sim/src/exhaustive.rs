@@ -1,17 +1,17 @@
-//! Bounded exhaustive interleaving (tier 4): from one moment on, every order of what can happen is taken up to a depth, with crashes at every point if
-//! wanted. What was seen before is not entered again. Some of what stands at the bound is run to its end and judged at rest.
+//! Bounded exhaustive search over interleavings, optionally with a manager crash at any point.
+//!
+//! A sample of the states at the depth limit is also run to convergence.
 
 use std::collections::HashMap;
-use std::collections::hash_map::DefaultHasher;
-use std::fmt::{self, Write as _};
-use std::hash::{Hash, Hasher};
+use std::fmt;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::actors::user::Deed;
-use crate::properties::Violation;
+use crate::actors::user::UserAction;
+use crate::fingerprint::Fingerprint;
+use crate::invariants::Violation;
 use crate::random::Random;
 use crate::world::{Setup, World};
 
@@ -34,7 +34,7 @@ pub struct Explored {
     pub states: u64,
     /// Steps between them.
     pub steps: u64,
-    /// States that were run to their end.
+    /// States at the depth limit.
     pub ends: u64,
     /// How long it took.
     pub time: Duration,
@@ -50,7 +50,7 @@ impl fmt::Display for Explored {
         } = self;
         write!(
             f,
-            "{states} states, {steps} steps, {ends} run to their end, {time:.1?}"
+            "{states} states, {steps} steps, {ends} at the depth limit, {time:.1?}"
         )
     }
 }
@@ -77,7 +77,11 @@ struct Search {
 ///
 /// # Errors
 /// The first violation, with the way to it.
-pub fn explore(setup: &Setup, deeds: &[Deed], bound: Bound) -> Result<Explored, Box<Found>> {
+pub fn explore(
+    setup: &Setup,
+    user_actions: &[UserAction],
+    bound: Bound,
+) -> Result<Explored, Box<Found>> {
     let started = Instant::now();
     let lost = |violation| {
         Box::new(Found {
@@ -87,7 +91,7 @@ pub fn explore(setup: &Setup, deeds: &[Deed], bound: Bound) -> Result<Explored, 
     };
     let mut start = World::new(setup.clone());
     start.run().map_err(lost)?;
-    start.explore_with(deeds);
+    start.explore_with(user_actions);
     let search = Search {
         bound,
         seen: Mutex::new(HashMap::new()),
@@ -172,16 +176,16 @@ impl Search {
     }
 
     fn is_new(&self, world: &World, crashes: u8, left: u8) -> bool {
-        let mut hasher = Fingerprint(DefaultHasher::new());
-        crashes.hash(&mut hasher.0);
+        let mut hasher = Fingerprint::default();
+        hasher.hash(&crashes);
         world.fingerprint(&mut hasher);
         let Ok(mut seen) = self.seen.lock() else {
             return false;
         };
-        let before = seen.insert(hasher.0.finish(), left);
+        let before = seen.insert(hasher.finish(), left);
         match before {
             Some(before) if before >= left => {
-                seen.insert(hasher.0.finish(), before);
+                seen.insert(hasher.finish(), before);
                 false
             }
             Some(_) | None => true,
@@ -195,8 +199,8 @@ impl Search {
             return;
         }
         let mut world = world.clone();
-        world.leave_to_chance(Random::new(number));
-        let result = world.run().and_then(|()| world.check_rest());
+        world.resume_randomly(Random::new(number));
+        let result = world.run().and_then(|()| world.check_converged());
         if let Err(violation) = result {
             self.note(violation, way.to_vec());
         }
@@ -206,28 +210,5 @@ impl Search {
         if let Ok(mut found) = self.found.lock() {
             found.get_or_insert(Found { violation, way });
         }
-    }
-}
-
-/// What tells states apart.
-pub struct Fingerprint(DefaultHasher);
-
-impl Fingerprint {
-    /// Takes the text of a value.
-    pub fn take(&mut self, value: &impl fmt::Debug) {
-        // Writing into a hasher does not fail.
-        let _ = write!(self, "{value:?};");
-    }
-
-    /// Takes a value.
-    pub fn hash(&mut self, value: &impl Hash) {
-        value.hash(&mut self.0);
-    }
-}
-
-impl fmt::Write for Fingerprint {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.0.write(text.as_bytes());
-        Ok(())
     }
 }

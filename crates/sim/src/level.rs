@@ -36,13 +36,13 @@ pub fn runs(standard: u64, full: u64) -> u64 {
     number("LWS_SIM_SEEDS").unwrap_or(if is_full() { full } else { standard })
 }
 
-/// Returns the distance between the runs of a plan that are executed.
+/// Returns the distance between the seeds that are run.
 ///
-/// The quick level samples large plans. Seven is below the number of seeds per scenario, so every
-/// scenario still runs, and it shares no factor with the number of crash points per request.
-pub fn stride(runs: u64) -> u64 {
+/// The quick level runs every seventh seed. That gives each scripted scenario one run with faults
+/// and one without, and it shares no factor with the number of crash points per request.
+pub fn stride() -> usize {
     let is_sampled = Level::current() == Level::Quick && number("LWS_SIM_SEEDS").is_none();
-    if is_sampled && runs > 20 { 7 } else { 1 }
+    if is_sampled { 7 } else { 1 }
 }
 
 /// Reads a numeric environment variable.

@@ -1,33 +1,36 @@
-//! A simulated cluster for tests: one thread, one seeded random source, a virtual clock.
+//! A deterministic Kubernetes simulator for testing the lws controllers.
 //!
-//! [`store`] is the API server, [`actors`] are Kubernetes and people, [`replica`] is one process of ours around the real decisions of `lws-core`, and
-//! [`world`] steps through them all. [`properties`] judges, [`seeds`] runs
-//! one world, shrinks and reports what fails; [`runner`] runs many of them, [`scenarios`] has those with a story, and [`exhaustive`] takes every order
-//! of what can happen. [`candidate`] stands for election, [`disaggregated`] has all that is about DisaggregatedSets, [`hash`] has random runs
-//! and stories of sets with Hash identity, and [`gang`] what is about sets that are scheduled in gangs.
+//! A run uses one thread, one seeded random number generator and a virtual clock, so a seed
+//! reproduces it exactly. Tests that only need a fake cluster use [`Cluster`].
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | [`apiserver`] | stores objects and runs admission |
+//! | [`actors`] | models the Kubernetes controllers, the kubelet and users |
+//! | [`mutants`] | injects bugs to show that the invariants detect them |
+//! | [`replica`] | runs the real controllers as one manager process |
+//! | [`invariants`] | checks every plan, every write and the converged state |
+//! | [`world`] | interleaves all of the above and injects faults |
+//! | [`scenarios`], [`runner`] | define and run the tests |
+//! | [`exhaustive`] | explores every interleaving up to a depth |
+//! | [`conformance`] | compares the simulator with a real control plane |
+//!
+//! See `docs/design/testing.md` for how to add a scenario and replay a failure.
 
 pub mod actors;
-pub mod api;
-pub mod candidate;
-pub mod capacity;
+pub mod apiserver;
+mod cluster;
 pub mod conformance;
-pub mod disaggregated;
 pub mod exhaustive;
-pub mod faults;
-pub mod gang;
-pub mod hash;
+pub mod fingerprint;
+pub mod invariants;
 pub mod level;
-pub mod planted;
-pub mod properties;
+pub mod mutants;
 pub mod random;
 pub mod replica;
-pub mod rollouts;
 pub mod runner;
 pub mod scenarios;
-pub mod seeds;
-pub mod store;
 pub mod world;
 
-// A run spends most of its time allocating and freeing JSON values.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+pub use apiserver::Kind;
+pub use cluster::Cluster;

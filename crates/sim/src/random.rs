@@ -29,7 +29,20 @@ impl Random {
         self.below(1000) < per_mille
     }
 
-    /// One of a list.
+    /// Returns a number from `min` to `max`, inclusive.
+    pub fn between(&mut self, min: i64, max: i64) -> i64 {
+        min + self.below(max.abs_diff(min) + 1).cast_signed()
+    }
+
+    /// Returns a copy of a random element.
+    ///
+    /// # Panics
+    /// If the list is empty.
+    pub fn choose<T: Clone>(&mut self, list: &[T]) -> T {
+        self.pick(list).expect("the list is not empty").clone()
+    }
+
+    /// Returns a random element, or `None` if the list is empty.
     pub fn pick<'a, T>(&mut self, list: &'a [T]) -> Option<&'a T> {
         list.get(usize::try_from(self.below(list.len() as u64)).unwrap_or(0))
     }

@@ -1,6 +1,7 @@
 //! One process of ours: the real cache, guard, queues and plans, fed by watches that lag, with each request of a run split into sent, committed and
 //! answered. A crash drops all of it.
 
+pub mod candidate;
 mod told;
 mod work;
 
@@ -19,10 +20,10 @@ use lws_core::model::ObjectKey;
 use lws_core::queue::{Queue, Verdict};
 use lws_core::run::{Outcome, Run};
 
-use crate::candidate::Candidate;
-use crate::exhaustive::Fingerprint;
-use crate::planted::{Bug, Planted};
-use crate::store::{self, Answer, Commit, Key, Kind, Store};
+use crate::apiserver::{self, Commit, Key, Kind, Response, Store};
+use crate::fingerprint::Fingerprint;
+use crate::mutants::Mutation;
+use crate::replica::candidate::Candidate;
 
 use told::{apply, is_selected, relist, written};
 use work::Decided;
@@ -54,14 +55,14 @@ pub const WATCHED_WITH_DEPLOYMENTS: [Kind; 9] = [
 
 /// What a process does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Duty {
+pub struct EnabledControllers {
     /// Controllers that it runs.
     pub controllers: &'static [Controller],
     /// Kinds that it watches for them.
     pub watched: &'static [Kind],
 }
 
-impl Duty {
+impl EnabledControllers {
     /// LeaderWorkerSets and their groups.
     pub const SETS: Self = Self {
         controllers: &[Controller::Sets, Controller::Groups],
@@ -156,7 +157,7 @@ impl Lanes {
 
 /// The memory of a process.
 #[derive(Clone, Debug)]
-pub struct Memory {
+pub struct ManagerState {
     /// It works on keys.
     pub leads: bool,
     /// SHD-1: it finishes what it does, and takes nothing more.
@@ -174,31 +175,31 @@ pub struct Memory {
     /// Reconciles under way.
     pub works: Vec<Work>,
     lanes: Lanes,
-    duty: Duty,
-    bugs: Planted,
+    controllers: EnabledControllers,
+    mutation: Mutation,
 }
 
-impl Memory {
+impl ManagerState {
     /// A process that has just started.
-    pub fn new(bugs: Planted, duty: Duty) -> Self {
+    pub fn new(mutation: Mutation, controllers: EnabledControllers) -> Self {
         Self {
             leads: false,
             ends: false,
             candidate: None,
             cache: Cache::default(),
-            watches: unlisted(duty),
+            watches: unlisted(controllers),
             held: BTreeMap::new(),
             listed: std::collections::BTreeSet::new(),
             works: Vec::new(),
             lanes: Lanes::default(),
-            duty,
-            bugs,
+            controllers,
+            mutation,
         }
     }
 
     /// SHD-1: all that it did is done, and it can give the Lease back.
     pub fn can_leave(&self) -> bool {
-        let is_done = self.works.is_empty() || self.bugs.is(Bug::LeavesInHaste);
+        let is_done = self.works.is_empty();
         self.ends && is_done && self.candidate.as_ref().is_some_and(|one| !one.is_leaving())
     }
 
@@ -208,7 +209,7 @@ impl Memory {
             return true;
         };
         let is_held = candidate.fence().is_some_and(|fence| now < fence.until);
-        is_held || self.bugs.is(Bug::WritesOn)
+        is_held
     }
 
     /// LE-7: no write goes on.
@@ -217,7 +218,7 @@ impl Memory {
             return false;
         };
         let is_past = candidate.fence().is_none_or(|fence| now >= fence.hard);
-        is_past && !self.bugs.is(Bug::WritesOn)
+        is_past
     }
 
     /// All that its future depends on. Where a watch stands is told by what it has still to tell.
@@ -249,7 +250,7 @@ impl Memory {
 
     /// KRS-38: all kinds have been listed once. What lists anew goes on with what it knew.
     pub fn is_synced(&self) -> bool {
-        self.listed.len() == self.duty.watched.len()
+        self.listed.len() == self.controllers.watched.len()
     }
 
     fn pods_seen(&self) -> u64 {
@@ -261,19 +262,16 @@ impl Memory {
 
     /// Connections were cut: everything is listed anew.
     pub fn relist_all(&mut self) {
-        self.watches = unlisted(self.duty);
+        self.watches = unlisted(self.controllers);
     }
 
     fn runs(&self, controller: Controller) -> bool {
-        self.duty.controllers.contains(&controller)
+        self.controllers.controllers.contains(&controller)
     }
 
     /// It begins to lead.
     pub fn lead(&mut self, now: Duration) {
         self.leads = true;
-        if self.bugs.is(Bug::LeadWithoutLook) {
-            return;
-        }
         let all = self.cache.all();
         self.wake(all, now);
     }
@@ -352,20 +350,11 @@ impl Memory {
         let kind = commit.key.kind;
         let was = commit.before.as_ref().is_some_and(|o| is_selected(kind, o));
         let is = is_selected(kind, &commit.object);
-        let gone = commit.change == store::Change::Deleted || (was && !is);
-        let is_missed = if gone {
-            self.bugs.is(Bug::MissDeletes)
-        } else {
-            was && kind == Kind::Pod && self.bugs.is(Bug::MissUpdates)
-        };
-        if !(was || is) || is_missed {
+        let gone = commit.change == apiserver::Change::Deleted || (was && !is);
+        if !(was || is) {
             return;
         }
-        let mut wakes = apply(&mut self.cache, kind, &commit.object, gone);
-        self.bugs.deafen(kind, &mut wakes);
-        if self.bugs.is(Bug::NoTombstones) {
-            self.forget_tombstones();
-        }
+        let wakes = apply(&mut self.cache, kind, &commit.object, gone);
         self.wake(wakes, now);
         let Some(written) = written(kind) else { return };
         let target = Target {
@@ -375,20 +364,6 @@ impl Memory {
         for lane in self.lanes.all_mut() {
             for key in lane.guard.settle(&target, &self.cache) {
                 lane.queue().add(key, now);
-            }
-        }
-    }
-
-    fn forget_tombstones(&mut self) {
-        for group in self.cache.all().groups {
-            let buried: Vec<_> = self
-                .cache
-                .group(&group)
-                .into_iter()
-                .flat_map(|g| g.tombstones().map(|t| t.pod.meta.uid.clone()))
-                .collect();
-            for uid in buried {
-                self.cache.handled(&group, &uid);
             }
         }
     }
@@ -426,16 +401,11 @@ impl Memory {
         at: Timestamp,
         judge: &mut impl FnMut(Decision<'_>),
     ) {
-        let no_guard = self.bugs.is(Bug::NoGuard);
         let lane = self.lanes.of_mut(controller);
         let Some(turn) = lane.queue().take(now) else {
             return;
         };
-        let passage = if no_guard {
-            Passage::Open
-        } else {
-            lane.guard.is_open(&turn.key, &self.cache, now)
-        };
+        let passage = lane.guard.is_open(&turn.key, &self.cache, now);
         match passage {
             Passage::Open => {}
             Passage::Wait { until } => return lane.queue().put_back(&turn.key, until),
@@ -480,11 +450,10 @@ impl Memory {
     ) -> Option<(Decided, Vec<Step>)> {
         let snapshot = leaderworkerset::observe(key, &self.cache)?;
         let mut seen = snapshot.clone();
-        self.bugs.blur_set(&mut seen);
+        self.mutation.mutate_lws_snapshot(&mut seen);
         let plan = leaderworkerset::plan(&seen, at);
         self.cache.note_unneeded(key, &plan.unneeded, at);
-        let all_ready = snapshot.leaders.iter().all(|leader| leader.ready);
-        let steps = self.bugs.steps(&plan.plan.steps, all_ready, at);
+        let steps = self.mutation.mutate_plan(&plan.plan.steps);
         judge(Decision::Set(&snapshot, &steps));
         Some((Decided::Set(Box::new((seen, plan))), steps))
     }
@@ -497,10 +466,9 @@ impl Memory {
     ) -> Option<(Decided, Vec<Step>)> {
         let snapshot = group::observe(key, &self.cache)?;
         let mut seen = snapshot.clone();
-        self.bugs.blur(&mut seen);
-        let at = self.bugs.clock(at);
+        self.mutation.mutate_group_snapshot(&mut seen);
         let plan = group::plan(&seen, at);
-        let steps = self.bugs.steps(&plan.plan.steps, true, at);
+        let steps = self.mutation.mutate_plan(&plan.plan.steps);
         judge(Decision::Group(&snapshot, &steps));
         Some((Decided::Group(plan), steps))
     }
@@ -513,9 +481,9 @@ impl Memory {
     ) -> Option<(Decided, Vec<Step>)> {
         let snapshot = Arc::new(disaggregatedset::observe(key, &self.cache)?);
         let mut seen = (*snapshot).clone();
-        self.bugs.blur_roles(&mut seen);
+        self.mutation.mutate_ds_snapshot(&mut seen);
         let plan = disaggregatedset::plan(&seen, at);
-        let steps = self.bugs.role_steps(&snapshot, &plan.plan.steps);
+        let steps = self.mutation.mutate_ds_plan(&snapshot, &plan.plan.steps);
         judge(Decision::Roles(&snapshot, &steps, at));
         Some((Decided::Roles(snapshot, Box::new(plan)), steps))
     }
@@ -528,12 +496,12 @@ impl Memory {
         at: Timestamp,
         judge: &mut impl FnMut(Decision<'_>),
     ) -> bool {
-        let bugs = self.bugs;
+        let mutation = self.mutation;
         let Some(work) = self.works.get_mut(index) else {
             return false;
         };
         if let Some(request) = work.run.next_request() {
-            work.flight = Flight::Sent(bugs.request(request));
+            work.flight = Flight::Sent(request);
             return true;
         }
         let outcome = work.run.outcome().clone();
@@ -543,7 +511,7 @@ impl Memory {
             let (snapshot, plan) = &mut **decided;
             let report = leaderworkerset::report(snapshot, plan, &outcome, at);
             let uid = snapshot.lws.meta.uid.clone();
-            let steps = bugs.steps(&report.steps, true, at);
+            let steps = mutation.mutate_plan(&report.steps);
             judge(Decision::Report(snapshot, &steps));
             work.run = Run::new(steps);
             work.first = Some(outcome);
@@ -554,7 +522,7 @@ impl Memory {
             (&work.decided, is_first, outcome.stopped)
         {
             let report = disaggregatedset::report(snapshot, plan, &outcome, at);
-            let steps = bugs.role_steps(snapshot, &report);
+            let steps = mutation.mutate_ds_plan(snapshot, &report);
             judge(Decision::Roles(snapshot, &steps, at));
             work.run = Run::new(steps);
             work.first = Some(outcome);
@@ -573,7 +541,7 @@ impl Memory {
         let passes: Vec<Outcome> = work.first.iter().cloned().chain([last]).collect();
         if let Decided::Group(plan) = &work.decided {
             let is_complete = passes.iter().all(Outcome::is_complete);
-            let counts = is_complete || self.bugs.is(Bug::JudgeAnyway);
+            let counts = is_complete;
             plan.remember(&mut self.cache, &work.key, counts, at);
         }
         if let Decided::Roles(snapshot, plan) = &work.decided
@@ -584,13 +552,7 @@ impl Memory {
         }
         let plan = work.plan();
         let refs: Vec<&Outcome> = passes.iter().collect();
-        let mut verdict = Verdict::of(plan.wake_after, &plan.errors, &refs);
-        if self.bugs.is(Bug::NoRetry) {
-            verdict = Verdict::default();
-        }
-        if self.bugs.is(Bug::NoTimers) {
-            verdict.wake_after = None;
-        }
+        let verdict = Verdict::of(plan.wake_after, &plan.errors, &refs);
         let written = passes.into_iter().flat_map(|pass| pass.written).collect();
         let lane = self.lanes.of_mut(work.controller);
         if lane.guard.note(&work.key, written, now) {
@@ -600,7 +562,7 @@ impl Memory {
     }
 
     /// An answer arrives.
-    pub fn answered(&mut self, index: usize, answer: Answer) {
+    pub fn answered(&mut self, index: usize, answer: Response) {
         if let Some(work) = self.works.get_mut(index) {
             work.flight = Flight::Idle;
             work.run.answer(answer.map(|object| (*object).clone()));
@@ -608,8 +570,8 @@ impl Memory {
     }
 }
 
-fn unlisted(duty: Duty) -> BTreeMap<Kind, Watch> {
-    let kinds = duty.watched.iter();
+fn unlisted(controllers: EnabledControllers) -> BTreeMap<Kind, Watch> {
+    let kinds = controllers.watched.iter();
     kinds.map(|kind| (*kind, Watch::Unlisted)).collect()
 }
 

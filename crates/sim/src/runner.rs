@@ -1,396 +1,207 @@
-//! Many runs on all cores, and what they came to: who takes which run is chance, what a run does is not.
+//! Runs the scenarios of a suite on all cores, and shrinks and reports failures.
+//!
+//! | Variable | Effect |
+//! |---|---|
+//! | `LWS_SIM_CASE` | runs only `suite/scenario` or `suite/scenario:seed` |
+//! | `LWS_SIM_TRACE` | prints every step |
+//! | `LWS_SIM_FIRST`, `LWS_SIM_SEEDS` | set the first seed and the number of seeds |
+//! | `LWS_SIM_MINUTES` | runs new seeds of each selected scenario for this long |
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{env, thread};
 
-use lws_core::intent::Why;
-
-use crate::disaggregated::Dips;
+use crate::invariants::{Invariant, Violation};
 use crate::level;
-use crate::seeds::{Failed, check};
-use crate::world::{Setup, World};
+use crate::scenarios::{self, Case, Scenario};
+use crate::world::{Faults, Setup, World};
 
-/// So many failures are enough.
-const ENOUGH: usize = 5;
+/// The number of failures after which a scenario's remaining seeds are skipped.
+const MAX_FAILURES: usize = 2;
 
-/// Faults that can meet a request, in the order of their models.
-const FAULTS: [&str; 7] = [
-    "crash",
-    "conflict",
-    "error",
-    "throttled",
-    "lost answer",
-    "server restart",
-    "slow",
-];
-
-/// Why something is written.
-const WHYS: [Why; 17] = [
-    Why::RevisionMissing,
-    Why::RevisionObsolete,
-    Why::LeaderSetMissing,
-    Why::LeaderSetDiffers,
-    Why::LeaderSetOrphaned,
-    Why::TemplateReturned,
-    Why::ServiceMissing,
-    Why::ServiceDiffers,
-    Why::WorkerSetMissing,
-    Why::GroupFailed,
-    Why::BudgetExhausted,
-    Why::BackoffStarted,
-    Why::ParallelTermination,
-    Why::GroupReleased,
-    Why::CountsObsolete,
-    Why::GateLifted,
-    Why::StatusDiffers,
-];
-
-/// Why something is written for a set with Hash identity.
-pub const WHYS_OF_HASH: [Why; 21] = [
-    Why::RevisionMissing,
-    Why::RevisionObsolete,
-    Why::LeaderSetMissing,
-    Why::LeaderSetDiffers,
-    Why::LeaderSetOrphaned,
-    Why::TemplateReturned,
-    Why::ServiceMissing,
-    Why::ServiceDiffers,
-    Why::WorkerSetMissing,
-    Why::GroupFailed,
-    Why::LeaderOver,
-    Why::BudgetExhausted,
-    Why::BackoffStarted,
-    Why::ParallelTermination,
-    Why::GroupReleased,
-    Why::CountsObsolete,
-    Why::CountHandedOver,
-    Why::GateLifted,
-    Why::GroupReadyDiffers,
-    Why::WorkersUnready,
-    Why::StatusDiffers,
-];
-
-/// Why something is written for a DisaggregatedSet.
-pub const WHYS_OF_ROLES: [Why; 11] = [
-    Why::ChildMissing,
-    Why::ChildDiffers,
-    Why::ChildRolled,
-    Why::ChildAdopted,
-    Why::SliceRemoved,
-    Why::RevisionDrained,
-    Why::SetUnmarked,
-    Why::ScalerMissing,
-    Why::ScalerObsolete,
-    Why::GroupReassigned,
-    Why::StatusDiffers,
-];
-
-/// Why something is written for a set that is scheduled in gangs, beside what is written for any.
-pub const WHYS_OF_GANGS: [Why; 11] = [
-    Why::WorkloadMissing,
-    Why::WorkloadDiffers,
-    Why::PodGroupMissing,
-    Why::PodGroupDiffers,
-    Why::PodGroupObsolete,
-    Why::GroupSplit,
-    Why::GateLifted,
-    Why::LeaderSetMissing,
-    Why::WorkerSetMissing,
-    Why::GroupFailed,
-    Why::StatusDiffers,
-];
-
-/// What runs have come to.
-#[derive(Clone, Debug)]
-pub struct Summary {
-    /// Runs.
-    pub runs: u64,
-    /// Steps of all runs.
-    pub steps: u64,
-    /// Writes of ours.
-    pub writes: u64,
-    /// Runs with a crash at a chosen place.
-    pub crash_points: u64,
-    /// How long it took.
-    pub time: Duration,
-    /// Faults that met a request, by fault and reason of the request.
-    pub coverage: BTreeMap<(&'static str, &'static str), u64>,
-    /// Reasons of requests that faults are to meet.
-    pub whys: &'static [Why],
-    /// Dips of DisaggregatedSets.
-    pub dips: Dips,
-}
-
-impl Default for Summary {
-    fn default() -> Self {
-        Self {
-            runs: 0,
-            steps: 0,
-            writes: 0,
-            crash_points: 0,
-            time: Duration::ZERO,
-            coverage: BTreeMap::new(),
-            whys: &WHYS,
-            dips: Dips::default(),
-        }
+/// Runs a setup until it converges or violates an invariant.
+pub fn simulate(setup: &Setup) -> (World, Result<(), Violation>) {
+    let mut world = World::new(setup.clone());
+    let result = world.run().and_then(|()| world.check_converged());
+    if setup.trace {
+        println!("{}\n{result:?}", world.last_commits(usize::MAX));
     }
+    (world, result)
 }
 
-impl Summary {
-    /// Adds a run.
-    pub fn add(&mut self, world: &World) {
-        self.runs += 1;
-        self.steps += world.steps;
-        self.writes += world.facts.writes;
-        self.crash_points += u64::from(world.crashed_as_told);
-        self.dips.add(world.roles.dips);
-        for (pair, count) in &world.coverage {
-            *self.coverage.entry(*pair).or_default() += count;
-        }
-    }
-
-    fn merge(&mut self, other: Self) {
-        self.runs += other.runs;
-        self.steps += other.steps;
-        self.writes += other.writes;
-        self.crash_points += other.crash_points;
-        self.dips.add(other.dips);
-        for (pair, count) in other.coverage {
-            *self.coverage.entry(pair).or_default() += count;
-        }
-    }
-
-    fn pairs(&self) -> impl Iterator<Item = (&'static str, &'static str, u64)> {
-        self.whys.iter().flat_map(move |why| {
-            FAULTS.into_iter().map(move |fault| {
-                let met = self.coverage.get(&(fault, why.as_str()));
-                (fault, why.as_str(), met.copied().unwrap_or_default())
-            })
-        })
-    }
-}
-
-impl fmt::Display for Summary {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let per_second = self.runs as f64 / self.time.as_secs_f64().max(0.001);
-        let met = self.pairs().filter(|(_, _, count)| *count > 0).count();
-        writeln!(
-            f,
-            "{} runs, {} steps, {} crash points, {} writes of ours, {per_second:.0} runs/s; faults met requests in {met} of {} pairs",
-            self.runs,
-            self.steps,
-            self.crash_points,
-            self.writes,
-            FAULTS.len() * self.whys.len()
-        )?;
-        if self.dips.drains > 0 {
-            let Dips {
-                drains,
-                dips,
-                deepest,
-            } = self.dips;
-            writeln!(
-                f,
-                "{dips} of {drains} drains go below what a role alone keeps, by {deepest} at most"
-            )?;
-        }
-        if met == 0 {
-            return Ok(());
-        }
-        write!(f, "{:>20}", "")?;
-        for fault in FAULTS {
-            write!(f, " {fault:>14}")?;
-        }
-        for (position, (_, why, count)) in self.pairs().enumerate() {
-            if position % FAULTS.len() == 0 {
-                write!(f, "\n{why:>20}")?;
-            }
-            let cell = if count == 0 {
-                "-".to_owned()
-            } else {
-                count.to_string()
-            };
-            write!(f, " {cell:>14}")?;
-        }
-        let missing: BTreeSet<String> = self
-            .pairs()
-            .filter(|(_, _, count)| *count == 0)
-            .map(|(fault, why, _)| format!("{fault} × {why}"))
-            .collect();
-        let missing: Vec<String> = missing.into_iter().collect();
-        write!(f, "\nnot met: {}", missing.join(", "))
-    }
-}
-
-/// One run of one plan is asked for: `<plan>:<number>`.
-pub const CASE: &str = "LWS_SIM_CASE";
-/// Every step is printed.
-const TRACE: &str = "LWS_SIM_TRACE";
-
-/// Runs to make, and when to stop.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Plan {
-    /// Its name, for replays.
-    pub name: &'static str,
-    /// First number.
-    pub first: u64,
-    /// How many at most.
-    pub runs: u64,
-    /// For how long at most.
-    pub limit: Option<Duration>,
-    /// Progress is printed.
-    pub told: bool,
-}
-
-impl Plan {
-    /// All of it, or what `case` asks for.
-    fn narrowed(self, case: Option<&str>) -> Self {
-        let Some(case) = case else { return self };
-        let asked = case.rsplit_once(':').filter(|(name, _)| *name == self.name);
-        match asked.and_then(|(_, number)| number.parse().ok()) {
-            Some(first) => Self {
-                first,
-                runs: 1,
-                ..self
-            },
-            None => Self { runs: 0, ..self },
-        }
-    }
-}
-
-/// Makes the runs of a plan on all cores. `case` says what a number stands for; `judge` looks at what ended well.
-pub fn run(
-    plan: Plan,
-    case: impl Fn(u64) -> (&'static str, Setup) + Sync,
-    judge: impl Fn(u64, &World) -> Result<(), String> + Sync,
-) -> (Summary, Vec<Failed>) {
-    let started = Instant::now();
-    let plan = plan.narrowed(std::env::var(CASE).ok().as_deref());
-    let trace = std::env::var_os(TRACE).is_some();
-    let stride = level::stride(plan.runs);
-    let next = AtomicU64::new(0);
-    let failures: Mutex<Vec<Failed>> = Mutex::new(Vec::new());
-    let is_over = || {
-        let is_late = plan.limit.is_some_and(|limit| started.elapsed() >= limit);
-        is_late || failures.lock().is_ok_and(|all| all.len() >= ENOUGH)
-    };
-    let work = || {
-        let mut summary = Summary::default();
-        while !is_over() {
-            let number = next.fetch_add(stride, Ordering::Relaxed);
-            if number >= plan.runs {
-                break;
-            }
-            let seed = plan.first + number;
-            let (family, mut setup) = case(seed);
-            setup.trace |= trace;
-            let outcome = check(family, &setup, &mut summary);
-            let failed = outcome.and_then(|world| {
-                judge(seed, &world).map_err(|text| Box::new(Failed::judged(family, &world, text)))
-            });
-            if let (Err(mut failed), Ok(mut failures)) = (failed, failures.lock()) {
-                failed.replay = format!("{}:{seed}", plan.name);
-                failures.push(*failed);
-            }
-            if plan.told && number % 1000 == 999 {
-                println!("{} runs after {:.0?}", number + 1, started.elapsed());
-            }
-        }
-        summary
-    };
-    let mut summary = Summary::default();
-    thread::scope(|scope| {
-        let cores = thread::available_parallelism().map_or(1, usize::from);
-        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
-        for thread in threads {
-            summary.merge(
-                thread
-                    .join()
-                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-            );
-        }
-    });
-    summary.time = started.elapsed();
-    (summary, failures.into_inner().unwrap_or_default())
-}
-
-/// Prints what a plan came to, and fails if a run did.
+/// Runs the scenarios of a suite that the environment selects, by default all of them.
 ///
 /// # Panics
-/// If a run failed.
-pub fn conclude(what: &str, (summary, failures): (Summary, Vec<Failed>)) -> Summary {
-    println!("{what}: {summary}");
-    for failed in &failures {
-        println!("---\n{failed}");
+/// If a run fails, or if `LWS_SIM_CASE` is invalid.
+pub fn run_suite(suite: &str) {
+    let selection = env::var("LWS_SIM_CASE").unwrap_or_default();
+    let (path, seed) = match selection.split_once(':') {
+        Some((path, seed)) => (path, Some(seed.parse::<u64>().expect("a numeric seed"))),
+        None => (selection.as_str(), None),
+    };
+    let mut selected = match path {
+        "" => scenarios::suite(suite),
+        path => vec![scenarios::find(path)],
+    };
+    selected.retain(|scenario| scenario.name.split('/').next() == Some(suite));
+    let timeout = level::number("LWS_SIM_MINUTES").map(|minutes| Duration::from_secs(60 * minutes));
+    let first = level::number("LWS_SIM_FIRST").unwrap_or(0);
+    let mut failures = Vec::new();
+    for scenario in &selected {
+        let seeds = match (seed, timeout) {
+            (Some(seed), _) => seed..seed + 1,
+            (None, Some(_)) => first..u64::MAX,
+            (None, None) => {
+                first..first + level::runs(scenario.standard_seeds, scenario.full_seeds)
+            }
+        };
+        failures.extend(run_seeds(scenario, seeds, timeout));
     }
-    assert!(
-        failures.is_empty(),
-        "{what}: {} runs failed",
-        failures.len()
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[derive(Default)]
+struct Summary {
+    runs: u64,
+    steps: u64,
+    /// Combinations of a fault and the reason of the request that it hit.
+    faults: BTreeSet<(&'static str, &'static str)>,
+    failures: Vec<String>,
+}
+
+/// Runs seeds in parallel, prints a summary and returns a report for each failure.
+fn run_seeds(scenario: &Scenario, seeds: Range<u64>, timeout: Option<Duration>) -> Vec<String> {
+    let (name, started) = (&scenario.name, Instant::now());
+    let seeds = Mutex::new(seeds.step_by(level::stride()));
+    let summary = Mutex::new(Summary::default());
+    let next_seed = || {
+        let is_done = timeout.is_some_and(|timeout| started.elapsed() >= timeout)
+            || summary.lock().unwrap().failures.len() >= MAX_FAILURES;
+        seeds.lock().unwrap().next().filter(|_| !is_done)
+    };
+    let work = || {
+        while let Some(seed) = next_seed() {
+            let (world, result) = run_case(scenario.case(seed));
+            let mut summary = summary.lock().unwrap();
+            summary.runs += 1;
+            summary.steps += world.steps;
+            summary.faults.extend(world.coverage.keys());
+            if let Err(report) = result {
+                let replay = format!("replay: cargo xtask replay {name}:{seed}");
+                summary.failures.push(format!("{report}\n{replay}"));
+            }
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(work);
+        }
+    });
+    let summary = summary.into_inner().unwrap();
+    println!(
+        "{name}: {} runs, {} steps, {} combinations of fault and request, {:.1?}",
+        summary.runs,
+        summary.steps,
+        summary.faults.len(),
+        started.elapsed()
     );
-    summary
+    summary.failures
+}
+
+fn run_case(mut case: Case) -> (World, Result<(), String>) {
+    case.setup.trace = env::var_os("LWS_SIM_TRACE").is_some();
+    let (mut world, mut result) = simulate(&case.setup);
+    if let Err(violation) = &result
+        && !case.setup.trace
+    {
+        (world, result) = simulate(&shrink(case.setup.clone(), violation.invariant));
+    }
+    let result = result
+        .map_err(|violation| format!("{:?}: {}", violation.invariant, violation.message))
+        .and_then(|()| case.verify(&world))
+        .map_err(|error| format!("{:?}\n{}{error}", world.setup(), world.last_commits(40)));
+    (world, result)
+}
+
+/// Disables faults and shortens fault injection as long as the same invariant fails.
+fn shrink(mut setup: Setup, invariant: Invariant) -> Setup {
+    if setup.fault_steps == 0 {
+        return setup;
+    }
+    let drops: [fn(&mut Faults); 20] = [
+        |f| f.crash = 0,
+        |f| f.lag = 0,
+        |f| f.old_lists = 0,
+        |f| f.coalesce = 0,
+        |f| f.cut = 0,
+        |f| f.hang = 0,
+        |f| f.conflict = 0,
+        |f| f.error = 0,
+        |f| f.lost_response = 0,
+        |f| f.two_leaders = 0,
+        |f| f.slow = false,
+        |f| f.pod_failure = 0,
+        |f| f.monkey = 0,
+        |f| f.edit = 0,
+        |f| f.server_restart = 0,
+        |f| f.refuse_pods = 0,
+        |f| f.clock = 0,
+        |f| f.pause = 0,
+        |f| f.latency = 0,
+        |f| f.node_outage = 0,
+    ];
+    let mut attempt = |simplify: &dyn Fn(&mut Setup)| {
+        let mut smaller = setup.clone();
+        simplify(&mut smaller);
+        let still_fails = simulate(&smaller)
+            .1
+            .is_err_and(|found| found.invariant == invariant);
+        if still_fails {
+            setup = smaller;
+        }
+        still_fails
+    };
+    for disable in drops {
+        attempt(&|setup| disable(&mut setup.faults));
+    }
+    for _ in 0..8 {
+        if !attempt(&|setup| setup.fault_steps = setup.fault_steps * 3 / 4) {
+            break;
+        }
+    }
+    setup
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::seeds::case;
+    use crate::actors::user::LwsSpec;
+    use crate::mutants::{Mutant, Mutation};
 
     #[test]
-    fn one_run_can_be_asked_for() {
-        let plan = Plan {
-            name: "seeds",
-            runs: 9,
-            ..Plan::default()
-        };
-        let of = |case| {
-            let Plan { first, runs, .. } = plan.narrowed(case);
-            (first, runs)
-        };
-        assert_eq!(of(None), (0, 9));
-        assert_eq!(of(Some("seeds:4")), (4, 1));
-        assert_eq!(of(Some("stories:4")), (0, 0));
-    }
-
-    #[test]
-    fn every_number_is_run_once_and_failures_are_kept() {
-        let plan = Plan {
-            first: 5,
-            runs: 6,
-            ..Plan::default()
-        };
-        let seen = Mutex::new(Vec::new());
-        let (summary, failures) = run(
-            plan,
-            |seed| (case(seed).0, Setup::default()),
-            |seed, _| {
-                seen.lock().unwrap().push(seed);
+    fn failed_check_is_reported_with_its_replay_command() {
+        let scenario = Scenario::seeded("suite/name", [1, 1], |seed| {
+            Case::default().check(move |_| {
                 if seed == 7 {
-                    Err("seven".to_owned())
+                    Err("seven".into())
                 } else {
                     Ok(())
                 }
-            },
-        );
-        let mut seen = seen.into_inner().unwrap();
-        seen.sort_unstable();
-        assert_eq!(seen, [5, 6, 7, 8, 9, 10]);
-        assert_eq!(summary.runs, 6);
+            })
+        });
+        let failures = run_seeds(&scenario, 0..10, None);
         assert_eq!(failures.len(), 1);
-        assert!(failures[0].to_string().contains("seven"));
+        assert!(failures[0].ends_with("seven\nreplay: cargo xtask replay suite/name:7"));
     }
 
     #[test]
-    fn pairs_that_were_not_met_are_told() {
-        let mut summary = Summary::default();
-        summary.coverage.insert(("crash", "group_failed"), 2);
-        let text = summary.to_string();
-        assert!(text.contains("in 1 of 119 pairs"), "{text}");
-        assert!(text.contains("crash × status_differs"), "{text}");
-        assert!(!text.contains("crash × group_failed"), "{text}");
+    fn violation_is_reported_without_irrelevant_faults() {
+        let mut case = Case::lws(LwsSpec::default()).faults(Faults::view(), 100);
+        case.setup.mutation = Mutation(Some(Mutant::ExtraGroup));
+        let (world, result) = run_case(case);
+        assert!(result.unwrap_err().contains("MaxSurge: "));
+        assert_eq!(world.setup().faults.crash, 0);
     }
 }

@@ -8,8 +8,8 @@ use kube::api::{
     DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy,
 };
 use lws_e2e::{Kind, TestContext};
+use lws_sim::apiserver::{self, Cascade};
 use lws_sim::conformance::{NO_VERSION, NOBODY, Named, Names, Operation, View};
-use lws_sim::store::{self, Cascade};
 use serde_json::Value;
 
 /// Until objects are as they should be. The garbage collector may take a while.
@@ -25,19 +25,23 @@ pub struct Real<'a> {
 }
 
 /// Kinds that traces are about, here and in the simulated cluster, with their API version.
-const KINDS: [(store::Kind, Kind, &str); 5] = [
+const KINDS: [(apiserver::Kind, Kind, &str); 5] = [
     (
-        store::Kind::LeaderWorkerSet,
+        apiserver::Kind::LeaderWorkerSet,
         Kind::Lws,
         "leaderworkerset.x-k8s.io/v1",
     ),
-    (store::Kind::StatefulSet, Kind::StatefulSet, "apps/v1"),
-    (store::Kind::ControllerRevision, Kind::Revision, "apps/v1"),
-    (store::Kind::Service, Kind::Service, "v1"),
-    (store::Kind::Pod, Kind::Pod, "v1"),
+    (apiserver::Kind::StatefulSet, Kind::StatefulSet, "apps/v1"),
+    (
+        apiserver::Kind::ControllerRevision,
+        Kind::Revision,
+        "apps/v1",
+    ),
+    (apiserver::Kind::Service, Kind::Service, "v1"),
+    (apiserver::Kind::Pod, Kind::Pod, "v1"),
 ];
 
-fn kind(of: store::Kind) -> (Kind, &'static str) {
+fn kind(of: apiserver::Kind) -> (Kind, &'static str) {
     let known = KINDS.into_iter().find(|(simulated, ..)| *simulated == of);
     known.map_or_else(
         || panic!("no trace is about a {of:?}"),
@@ -122,7 +126,7 @@ impl<'a> Real<'a> {
                 api.patch_scale(name, &plain, &patch).await.map(drop)
             }
             Operation::Delete(_, by_uid, by_version, cascade, grace) => {
-                let text = |pointer| live.and_then(|o| store::text(o, pointer));
+                let text = |pointer| live.and_then(|o| apiserver::text(o, pointer));
                 let parameters = DeleteParams {
                     grace_period_seconds: grace.and_then(|seconds| u32::try_from(seconds).ok()),
                     propagation_policy: cascade.map(policy),
@@ -139,7 +143,7 @@ impl<'a> Real<'a> {
     }
 
     fn typed(
-        of: store::Kind,
+        of: apiserver::Kind,
         member: &str,
         name: &str,
         mut body: Value,

@@ -9,7 +9,7 @@ use lws_api::names::label as labels;
 use serde_json::Value;
 
 use super::{is_ready, label, number};
-use crate::store::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
 /// Groups at most.
 pub const MOST: i64 = 6;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::stateful_set::{Write, owner};
 use super::{controller, owners, uid};
-use crate::store::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
 /// The claims of one pod, and whether its set still wants the pod.
 pub(super) struct Claims<'a> {

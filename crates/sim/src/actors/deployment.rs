@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{annotation, controller, label, number, owners, uid};
-use crate::store::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
 /// Label of a ReplicaSet and its pods that tells its template from others of the Deployment.
 pub const HASH: &str = "pod-template-hash";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{owners, uid};
-use crate::store::{Cascade, FOREGROUND, Key, ORPHAN, Store, finalizers, is_terminating};
+use crate::apiserver::{Cascade, FOREGROUND, Key, ORPHAN, Store, finalizers, is_terminating};
 
 /// What the collector would write next about an object.
 #[derive(Clone, Debug)]

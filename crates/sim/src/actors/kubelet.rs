@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{annotation, is_ready, label, restarts};
-use crate::store::{is_terminating, text};
+use crate::apiserver::{is_terminating, text};
 
 /// Image whose container never becomes ready.
 pub const BROKEN: &str = "broken";
@@ -94,7 +94,7 @@ fn with_conditions(pod: &Value, own: &[(&str, bool)]) -> Vec<Value> {
 }
 
 /// What may happen to `pod` on a bad day.
-pub fn mishaps(pod: &Value) -> &'static [Event] {
+pub fn failures(pod: &Value) -> &'static [Event] {
     if is_terminating(pod) || text(pod, "/status/phase") != Some("Running") {
         return &[];
     }

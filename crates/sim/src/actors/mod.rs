@@ -1,8 +1,12 @@
 //! Everybody in the cluster but us: each is a function from the store to the next single write, so that others can come in between.
 
 pub mod autoscaler;
+pub mod capacity;
+pub mod child_lws;
 mod claims;
 pub mod deployment;
+pub mod ds_user;
+pub mod external_edits;
 pub mod garbage;
 pub mod kubelet;
 pub mod namespace;
@@ -16,7 +20,7 @@ pub mod user;
 
 use serde_json::Value;
 
-use crate::store::{part, text};
+use crate::apiserver::{part, text};
 
 /// The UID of an object.
 pub fn uid(object: &Value) -> &str {

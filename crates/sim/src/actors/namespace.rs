@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::uid;
-use crate::store::{Key, Kind, Store, finalizers, is_terminating};
+use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating};
 
 /// Finalizer of a namespace, for as long as something is in it.
 pub const FINALIZER: &str = "kubernetes";
@@ -51,7 +51,7 @@ mod tests {
     use lws_core::run::Class;
 
     use super::*;
-    use crate::store::{Cascade, Deletion};
+    use crate::apiserver::{Cascade, Deletion};
 
     #[test]
     fn a_namespace_takes_nothing_new_and_goes_when_it_is_empty() {

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::label;
 use super::scheduler::{is_live, node_of};
-use crate::store::{Key, Kind, Store};
+use crate::apiserver::{Key, Kind, Store};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::deployment::{Write, own, owner, selects};
 use super::{annotation, controller, is_ready, number, owners, restarts, uid};
-use crate::store::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
 /// Annotation of a pod that says how much its end costs.
 pub(super) const COST: &str = "controller.kubernetes.io/pod-deletion-cost";

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{label, number, uid};
-use crate::store::gang::PROTECTION;
-use crate::store::{Key, Kind, Store, finalizers, is_terminating, part, text};
+use crate::apiserver::gang::PROTECTION;
+use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, part, text};
 
 const SCHEDULED: &str = "PodGroupInitiallyScheduled";
 
@@ -358,10 +358,10 @@ mod tests {
         let mut store = cluster(&[1]);
         pod_group(&mut store, "a", gang(1));
         pods(&mut store, "a", &["a0"]);
-        let deletion = crate::store::Deletion {
+        let deletion = crate::apiserver::Deletion {
             uid: None,
             version: None,
-            cascade: crate::store::Cascade::Background,
+            cascade: crate::apiserver::Cascade::Background,
             grace: None,
         };
         let group = Key::new(Kind::PodGroup, "default", "a");

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::claims::Claims;
 use super::{controller, is_ready, label, number, owners, uid};
-use crate::store::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
 /// Label of a pod that names the revision of its set.
 pub const REVISION: &str = "controller-revision-hash";

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::deployment::{self, Write};
 use super::{is_ready, number, replica_set, uid};
-use crate::store::{Cascade, Deletion, Key, Kind, Store, metadata, text};
+use crate::apiserver::{Cascade, Deletion, Key, Kind, Store, metadata, text};
 
 fn key(kind: Kind, name: &str) -> Key {
     Key::new(kind, "ns", name)

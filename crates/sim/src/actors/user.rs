@@ -1,162 +1,259 @@
-//! People: one who edits a set, and one who deletes what he should not.
+//! The actions that scenarios are scripted with, and a builder for LeaderWorkerSet manifests.
 
+use lws_api::names::annotation as names;
 use serde_json::{Value, json};
 
+use super::ds_user::DsEdit;
 use super::kubelet::{Event, HELD};
-use crate::disaggregated::wanted::Change;
-use crate::store::{Cascade, Key, Kind};
+use crate::apiserver::{Cascade, Key, Kind};
+use crate::random::Random;
 
-/// A set in short.
+/// The number of pods that each of the three nodes can hold.
+pub type NodeCapacity = [i64; 3];
+
+/// A builder for the `spec` of a LeaderWorkerSet. The default has two groups of three pods.
 #[derive(Clone, Debug)]
-pub struct Wanted {
-    /// Groups.
-    pub replicas: i64,
-    /// Pods of a group.
-    pub size: i64,
-    /// `maxUnavailable`.
-    pub unavailable: i64,
-    /// `maxSurge`.
-    pub surge: i64,
-    /// The user's partition.
-    pub partition: i64,
-    /// Image of the containers.
-    pub image: &'static str,
-    /// Further members of `spec`, merged last.
-    pub more: Value,
-}
+pub struct LwsSpec(pub Value);
 
-impl Default for Wanted {
+impl Default for LwsSpec {
     fn default() -> Self {
-        Self {
-            replicas: 2,
-            size: 3,
-            unavailable: 1,
-            surge: 0,
-            partition: 0,
-            image: "v1",
-            more: json!({}),
-        }
+        Self::new(2, 3)
     }
 }
 
-impl Wanted {
-    /// The manifest.
+impl LwsSpec {
+    /// Creates a spec with the image `v1`, `maxSurge: 0` and `maxUnavailable: 1`.
+    pub fn new(replicas: i64, size: i64) -> Self {
+        Self(json!({"replicas": replicas, "rolloutStrategy": {"type": "RollingUpdate"}}))
+            .template(json!({"size": size}))
+            .image("v1")
+            .budget(0, 1)
+            .partition(0)
+    }
+
+    /// Merges fields into the spec.
+    pub fn with(mut self, fields: Value) -> Self {
+        json_patch::merge(&mut self.0, &fields);
+        self
+    }
+
+    /// Merges fields into `leaderWorkerTemplate`.
+    pub fn template(self, fields: Value) -> Self {
+        self.with(json!({"leaderWorkerTemplate": fields}))
+    }
+
+    /// Sets the image of all containers.
+    pub fn image(self, image: &str) -> Self {
+        let containers = json!([{"name": "main", "image": image}]);
+        self.template(json!({"workerTemplate": {"spec": {"containers": containers}}}))
+    }
+
+    /// Sets `maxSurge` and `maxUnavailable`, each a number or a percentage.
+    pub fn budget(self, surge: impl Into<Value>, unavailable: impl Into<Value>) -> Self {
+        self.rolling_update(json!({"maxSurge": surge.into(), "maxUnavailable": unavailable.into()}))
+    }
+
+    /// Sets the rollout partition.
+    pub fn partition(self, partition: i64) -> Self {
+        self.rolling_update(json!({"partition": partition}))
+    }
+
+    fn rolling_update(self, fields: Value) -> Self {
+        self.with(json!({"rolloutStrategy": {"rollingUpdateConfiguration": fields}}))
+    }
+
+    /// Sets `maxGroupRestarts`.
+    pub fn max_restarts(self, restarts: u32) -> Self {
+        self.template(json!({"maxGroupRestarts": restarts}))
+    }
+
+    /// Sets `restartBackoff`, in seconds.
+    pub fn backoff(self, base: u32, cap: u32) -> Self {
+        self.template(json!({"restartBackoff": {"baseSeconds": base, "capSeconds": cap}}))
+    }
+
+    /// Selects Hash identity.
+    pub fn hash(self) -> Self {
+        self.with(json!({"groupIdentity": "Hash"}))
+    }
+
+    /// Builds the manifest of the LeaderWorkerSet `demo`.
     pub fn manifest(&self) -> Value {
-        let mut spec = json!({
-            "replicas": self.replicas,
-            "leaderWorkerTemplate": {"size": self.size, "workerTemplate": {"spec": {"containers": [{"name": "main", "image": self.image}]}}},
-            "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration":
-                {"maxUnavailable": self.unavailable, "maxSurge": self.surge, "partition": self.partition}},
-        });
-        json_patch::merge(&mut spec, &self.more);
-        json!({"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "metadata": {"labels": {"team": "a"}}, "spec": spec})
+        json!({
+            "apiVersion": "leaderworkerset.x-k8s.io/v1",
+            "kind": "LeaderWorkerSet",
+            "metadata": {"name": "demo", "labels": {"team": "a"}},
+            "spec": self.0,
+        })
     }
 }
 
-/// Something that a person does.
+/// One step of a scenario's script. Durations are in seconds.
 #[derive(Clone, Debug)]
-pub enum Deed {
-    /// Creates the set `demo`.
-    Apply(Box<Wanted>),
-    /// Edits its spec with a merge patch.
+pub enum UserAction {
+    /// Creates the LeaderWorkerSet `demo`, which must be valid.
+    Apply(LwsSpec),
+    /// Merge-patches the spec of `demo`.
     Edit(Value),
-    /// Patches some object.
+    /// Patches an object, bypassing admission.
     Patch(Key, Value),
-    /// Patches some object through the admission webhooks.
+    /// Patches an object through the admission webhooks.
     AdmittedPatch(Key, Value),
-    /// Deletes an object.
+    /// Deletes an object, optionally overriding its grace period.
     Delete(Key, Cascade, Option<i64>),
-    /// Creates some object.
+    /// Creates an object.
     Create(Key, Value),
-    /// Changes the DisaggregatedSet, or scales a role of it.
-    Change(Box<Change>),
-    /// Nothing is done before looks at the DisaggregatedSet have found so many different numbers of groups.
-    Rows(usize),
-    /// Nothing is done before everything has settled.
+    /// Edits the DisaggregatedSet or one of its scalers.
+    EditDs(DsEdit),
+    /// Waits until the DisaggregatedSet controller has observed this many distinct replica counts.
+    UntilRolloutStep(usize),
+    /// Waits until fault injection has ended and the cluster has converged, then checks it.
     Settle,
-    /// Waits until the DisaggregatedSet or LeaderWorkerSet has reported Available, even under faults.
+    /// Waits until the DisaggregatedSet or LeaderWorkerSet reports Available, even under faults.
     UntilAvailable,
-    /// Time passes.
+    /// Lets time pass.
     Wait(u64),
-    /// Our watches of a kind stand still for so many seconds.
-    Hold(Kind, u64),
-    /// Something happens to a pod.
+    /// Stalls the manager's watch of a kind.
+    StallWatch(Kind, u64),
+    /// Applies a kubelet event to a pod.
     Pod(Key, Event),
-    /// Something befalls a pod of the group with this place by age of the leaders: the leader (0) or a worker.
-    Group(usize, usize, Blow),
-    /// The process of ours that leads dies.
-    Kill,
-    /// The process of ours that leads is asked to end; for clusters with an election.
-    Stop,
-    /// The nodes have so many places from now on.
-    Places(crate::gang::Places),
-    /// From now on there is work for so many groups, and an autoscaler looks after the set.
-    Work(i64),
-    /// For so many seconds no pod is admitted.
-    RefusePods(u64),
-    /// For so many seconds all requests of ours fail.
-    FailUs(u64),
+    /// Applies a fault to the pod selected by group (oldest leader first) and worker index.
+    Group(usize, usize, PodFault),
+    /// Kills the active manager.
+    CrashManager,
+    /// Shuts the active manager down gracefully. Requires leader election.
+    StopManager,
+    /// Changes the capacity of the nodes.
+    SetCapacity(NodeCapacity),
+    /// Enables the autoscaler and sets the load, in groups.
+    SetLoad(i64),
+    /// Rejects all pod creations for a while.
+    RejectPods(u64),
+    /// Fails all of the manager's requests for a while.
+    FailRequests(u64),
 }
 
-/// What befalls a pod.
+/// A disruption of one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blow {
-    /// It is deleted with its grace period.
+pub enum PodFault {
+    /// Deletes the pod with its grace period.
     Delete,
-    /// It is deleted without waiting for its node.
-    Kill,
-    /// Something happens to it on its node.
+    /// Deletes the pod immediately.
+    ForceDelete,
+    /// Applies a kubelet event.
     Event(Event),
-    /// Its node is away for so many seconds.
-    Lose(u64),
-    /// It stops being ready, and stays so.
-    Hold,
-    /// Its group is to be recovered.
+    /// Makes the pod's node unreachable for this many seconds.
+    NodeOutage(u64),
+    /// Makes the pod permanently unready.
+    StayUnready,
+    /// Requests recovery of the pod's group.
     Recover,
 }
 
-/// The key of the set that most scenarios use, or of something of it.
+/// Returns the key of an object in the `default` namespace.
 pub fn key(kind: Kind, name: &str) -> Key {
     Key::new(kind, "default", name)
 }
 
-/// Another image in all containers.
-pub fn image(image: &str) -> Deed {
-    Deed::Edit(
-        json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [{"name": "main", "image": image}]}}}}),
-    )
+/// Returns the key of the LeaderWorkerSet that scenarios use.
+pub fn demo() -> Key {
+    key(Kind::LeaderWorkerSet, "demo")
 }
 
-/// Another number of groups.
-pub fn scale(replicas: i64) -> Deed {
-    Deed::Edit(json!({"replicas": replicas}))
+/// Changes the image of all containers.
+pub fn image(image: &str) -> UserAction {
+    UserAction::Edit(LwsSpec(json!({})).image(image).0)
+}
+
+/// Changes the image of all roles of the DisaggregatedSet.
+pub fn images(image: &'static str) -> UserAction {
+    UserAction::EditDs(DsEdit::Images(image))
+}
+
+/// Changes the number of groups.
+pub fn scale(replicas: i64) -> UserAction {
+    UserAction::Edit(json!({"replicas": replicas}))
+}
+
+/// Changes the number of pods per group.
+pub fn resize(size: i64) -> UserAction {
+    UserAction::Edit(json!({"leaderWorkerTemplate": {"size": size}}))
+}
+
+/// Deletes an object with background propagation.
+pub fn delete(key: Key) -> UserAction {
+    UserAction::Delete(key, Cascade::Background, None)
 }
 
 /// Deletes a pod with its grace period.
-pub fn delete_pod(name: &str) -> Deed {
-    Deed::Delete(key(Kind::Pod, name), Cascade::Background, None)
+pub fn delete_pod(name: &str) -> UserAction {
+    delete(key(Kind::Pod, name))
 }
 
-/// Deletes a pod without waiting for its node.
-pub fn force_delete_pod(name: &str) -> Deed {
-    Deed::Delete(key(Kind::Pod, name), Cascade::Background, Some(0))
+/// Deletes a pod immediately.
+pub fn force_delete_pod(name: &str) -> UserAction {
+    UserAction::Delete(key(Kind::Pod, name), Cascade::Background, Some(0))
 }
 
-/// A pod stops being ready, and stays so until [`let_go`].
-pub fn hold_unready(name: &str) -> [Deed; 2] {
+/// Replaces the finalizers of an object.
+pub fn set_finalizers(key: Key, finalizers: &[&str]) -> UserAction {
+    UserAction::Patch(key, json!({"metadata": {"finalizers": finalizers}}))
+}
+
+/// Makes a pod unready until [`allow_ready`].
+pub fn hold_unready(name: &str) -> [UserAction; 2] {
     [
-        Deed::Patch(
+        UserAction::Patch(
             key(Kind::Pod, name),
             json!({"metadata": {"labels": {HELD: "yes"}}}),
         ),
-        Deed::Pod(key(Kind::Pod, name), Event::Flap),
+        UserAction::Pod(key(Kind::Pod, name), Event::Flap),
     ]
 }
 
-/// The pod may become ready again.
-pub fn let_go(name: &str) -> Deed {
-    Deed::Patch(
+/// Lets a pod become ready again.
+pub fn allow_ready(name: &str) -> UserAction {
+    UserAction::Patch(
         key(Kind::Pod, name),
         json!({"metadata": {"labels": {HELD: null}}}),
     )
+}
+
+/// Sets or removes the exclusive-topology annotation.
+pub fn place_exclusively(enabled: bool) -> UserAction {
+    let annotations = json!({names::EXCLUSIVE_TOPOLOGY: enabled.then_some("rack")});
+    UserAction::Patch(demo(), json!({"metadata": {"annotations": annotations}}))
+}
+
+/// Returns a random edit of a LeaderWorkerSet with Hash identity.
+pub fn random_hash_edit(random: &mut Random) -> UserAction {
+    match random.below(9) {
+        0 | 1 => scale(i64::try_from(random.below(4)).unwrap_or_default()),
+        2 | 3 => image(random.pick(&["v1", "v2", "v3"]).copied().unwrap_or("v1")),
+        4 => UserAction::Edit(json!({"leaderWorkerTemplate": {"size": 1 + random.below(3)}})),
+        5 => {
+            let pairs = [
+                json!([1, 0]),
+                json!([0, 1]),
+                json!([1, 1]),
+                json!([2, 0]),
+                json!(["25%", "25%"]),
+                json!([0, "50%"]),
+                json!(["50%", 0]),
+            ];
+            let pair = random.pick(&pairs).cloned().unwrap_or_default();
+            UserAction::Edit(json!({"rolloutStrategy": {"rollingUpdateConfiguration":
+                {"maxUnavailable": pair[0], "maxSurge": pair[1]}}}))
+        }
+        6 => {
+            let policies = ["Immediate", "PostTermination"];
+            let policy = random.pick(&policies).copied().unwrap_or_default();
+            UserAction::Edit(json!({"groupReplacementPolicy": policy}))
+        }
+        7 => {
+            let exclusive = json!({"type": "ExclusiveTopology", "topology": "rack"});
+            UserAction::Edit(json!({"placementPolicy": random.chance(500).then_some(exclusive)}))
+        }
+        _ => place_exclusively(random.chance(500)),
+    }
 }

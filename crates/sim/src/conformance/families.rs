@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::{Fence, Named, Operation};
 use crate::actors::kubelet::MANUAL;
+use crate::apiserver::{Cascade, Kind};
 use crate::random::Random;
-use crate::store::{Cascade, Kind};
 
 /// A family: its name, whether our controllers take part, and how its traces are made.
 type Family = (&'static str, bool, fn(&mut Random) -> Vec<Operation>);

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::store::Kind;
+use crate::apiserver::Kind;
 
 /// What happens to a member.
 #[derive(Clone, Copy)]

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use super::trace::{NO_VERSION, NOBODY};
 use super::{Named, Names, Operation, View};
-use crate::api;
-use crate::store::{self, Answer, Cascade, Deletion, Key, text};
+use crate::apiserver::api;
+use crate::apiserver::{self, Cascade, Deletion, Key, Response, text};
 use crate::world::{Setup, World};
 
 /// A rule of API servers that a simulated one can be made to break, to show that traces notice.
@@ -97,7 +97,7 @@ impl Simulated {
         key: Key,
         live: Option<&Value>,
         body: Value,
-    ) -> Answer {
+    ) -> Response {
         let fenced = !self.breaks(Break::Preconditions);
         let by_policy = !self.breaks(Break::Propagation);
         let merges = self.breaks(Break::Ownership);
@@ -151,10 +151,10 @@ impl Simulated {
 
 /// Without a policy, that of an earlier deletion stands.
 fn as_before(live: Option<&Value>) -> Cascade {
-    let held = live.map(store::finalizers).unwrap_or_default();
-    if held.contains(&store::ORPHAN) {
+    let held = live.map(apiserver::finalizers).unwrap_or_default();
+    if held.contains(&apiserver::ORPHAN) {
         Cascade::Orphan
-    } else if held.contains(&store::FOREGROUND) {
+    } else if held.contains(&apiserver::FOREGROUND) {
         Cascade::Foreground
     } else {
         Cascade::Background

@@ -3,10 +3,11 @@
 use std::fmt;
 
 use serde_json::{Value, json};
+use strum::IntoEnumIterator;
 
 use super::{families, mask};
+use crate::apiserver::{Cascade, Kind};
 use crate::random::Random;
-use crate::store::{Cascade, Kind};
 
 /// A UID that no object has.
 pub const NOBODY: &str = "00000000-0000-0000-0000-000000000000";
@@ -169,9 +170,7 @@ fn name_owners(body: &mut Value, owner: impl Fn(&Named) -> Option<String>) {
         .into_iter()
         .flatten()
     {
-        let kind = Kind::ALL
-            .into_iter()
-            .find(|kind| reference["kind"] == kind.name());
+        let kind = Kind::iter().find(|kind| reference["kind"] == kind.name());
         let name = reference["name"].as_str().unwrap_or_default().to_owned();
         let uid = kind.and_then(|kind| owner(&Named { kind, name }));
         reference["uid"] = json!(uid.as_deref().unwrap_or(NOBODY));

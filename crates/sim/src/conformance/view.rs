@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{Named, mask};
-use crate::store::{Kind, text};
+use crate::apiserver::{Kind, text};
 
 /// What has been seen of a cluster so far: it tells which object of a name this is, and which revision of a set.
 #[derive(Clone, Debug, Default)]

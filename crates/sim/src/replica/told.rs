@@ -13,7 +13,7 @@ use lws_core::model::{Meta, Node, VolcanoGroup, VolumeClaim, wire};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::store::Kind;
+use crate::apiserver::Kind;
 
 /// KRS-37: what a watch is limited to.
 pub(super) fn is_selected(kind: Kind, object: &Value) -> bool {

@@ -13,7 +13,7 @@ use lws_core::model::ObjectKey;
 use lws_core::run::{Outcome, Request, Run};
 
 use super::Controller;
-use crate::store::Answer;
+use crate::apiserver::Response;
 
 /// A request on its way.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub enum Flight {
     /// Sent, not yet taken by the API server.
     Sent(Request),
     /// Taken; the answer is on its way.
-    Committed(Answer),
+    Committed(Response),
 }
 
 #[derive(Clone, Debug)]

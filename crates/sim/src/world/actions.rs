@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use crate::actors::capacity::Capacity;
+use crate::actors::child_lws;
 use crate::actors::kubelet::{self, Event};
-use crate::actors::user::Deed;
+use crate::actors::user::UserAction;
 use crate::actors::{deployment, garbage, namespace, stateful_set};
-use crate::capacity::Capacity;
-use crate::disaggregated::children;
-use crate::properties::{Violation, Writing};
-use crate::replica::{Flight, Memory, Watch, Work};
-use crate::store::{Key, Kind};
+use crate::apiserver::{Key, Kind};
+use crate::invariants::{Violation, WriteContext};
+use crate::replica::{Flight, ManagerState, Watch, Work};
 
 use super::leaders::{DEPLOYMENTS, REPLICA_SETS};
 use super::{Action, World, at};
@@ -35,12 +35,12 @@ impl World {
                 actions.push((action.clone(), self.weight(*actor, weight_of(*actor))));
             }
         }
-        match self.deeds.front() {
-            Some(Deed::Settle) | None => {}
+        match self.user_actions.front() {
+            Some(UserAction::Settle) | None => {}
             Some(_) if self.now < self.wait_until => {}
-            Some(Deed::UntilAvailable) if !self.is_available() => {}
-            Some(Deed::Rows(rows)) if self.roles.course.len() < *rows => {}
-            Some(_) => actions.push((Arc::new(Action::Deed), 1)),
+            Some(UserAction::UntilAvailable) if !self.is_available() => {}
+            Some(UserAction::UntilRolloutStep(rows)) if self.ds_history.steps.len() < *rows => {}
+            Some(_) => actions.push((Arc::new(Action::UserAction), 1)),
         }
         self.be_patient(&mut actions);
         actions
@@ -48,7 +48,7 @@ impl World {
 
     /// FM-13.
     fn is_paused(&self, actor: u64) -> bool {
-        self.trouble.paused.0 == actor && self.trouble.paused.1 > self.now
+        self.active_faults.paused.0 == actor && self.active_faults.paused.1 > self.now
     }
 
     fn weight(&self, actor: u64, weight: u64) -> u64 {
@@ -94,7 +94,7 @@ impl World {
             if !memory.leads && is_free && memory.is_synced() {
                 actions.push((Action::Lead(index), self.weight(0, 2)));
             }
-            for controller in self.setup.duty().controllers.iter().copied() {
+            for controller in self.setup.controllers().controllers.iter().copied() {
                 if memory.is_synced() && memory.has_work(controller, self.now) {
                     actions.push((Action::Take(index, controller), self.weight(2, 4)));
                 }
@@ -102,7 +102,12 @@ impl World {
         }
     }
 
-    fn enabled_of_election(&self, index: usize, memory: &Memory, actions: &mut Vec<(Action, u64)>) {
+    fn enabled_of_election(
+        &self,
+        index: usize,
+        memory: &ManagerState,
+        actions: &mut Vec<(Action, u64)>,
+    ) {
         let Some(candidate) = &memory.candidate else {
             return;
         };
@@ -115,19 +120,19 @@ impl World {
         }
     }
 
-    fn is_held(&self, memory: &Memory, kind: Kind) -> bool {
+    fn is_held(&self, memory: &ManagerState, kind: Kind) -> bool {
         let held = memory.held.get(&kind);
         self.is_server_down() || held.is_some_and(|until| *until > self.now)
     }
 
     /// FM-11: the process stands still.
     fn is_stopped(&self, index: usize) -> bool {
-        let until = self.trouble.stopped.get(&index);
+        let until = self.active_faults.stopped.get(&index);
         until.is_some_and(|until| *until > self.now)
     }
 
     /// Whether a reconcile can go on. What was sent goes on without its process; LE-7: nothing is sent after the fence.
-    fn goes_on(&self, memory: &Memory, work: &Work, is_stopped: bool) -> bool {
+    fn goes_on(&self, memory: &ManagerState, work: &Work, is_stopped: bool) -> bool {
         let is_sent = matches!(work.flight, Flight::Sent(_));
         let is_idle = matches!(work.flight, Flight::Idle);
         let waits = work.slow_until > self.now
@@ -138,8 +143,8 @@ impl World {
 
     /// What the cluster would do, with the number of the actor.
     fn enabled_of_cluster(&self) -> Vec<(Action, u64)> {
-        if let Some(ground) = self.ground() {
-            return self.enabled_of_ground(&ground);
+        if let Some(ds) = self.ds() {
+            return self.enabled_with_ds(&ds);
         }
         let mut actions = self.moves_of_stateful_sets();
         if self.setup.hash {
@@ -165,9 +170,11 @@ impl World {
 
     pub(super) fn moves_of_stateful_sets(&self) -> Vec<(Action, u64)> {
         let sets = self.store.list(Kind::StatefulSet);
-        sets.filter_map(|(key, _)| stateful_set::next(&self.store, key, self.setup.gate))
-            .map(|write| (Action::Sets(write), 3))
-            .collect()
+        sets.filter_map(|(key, _)| {
+            stateful_set::next(&self.store, key, self.setup.max_unavailable_gate)
+        })
+        .map(|write| (Action::Sets(write), 3))
+        .collect()
     }
 
     pub(super) fn moves_of_collector(&self) -> Vec<(Action, u64)> {
@@ -186,8 +193,8 @@ impl World {
         if let Action::Kubelet(key, Event::End) = action {
             return self.end_of_pod(key).is_some_and(|end| end > self.now);
         }
-        if let Action::Child(_, children::Move::Raise(_)) = action {
-            return self.trouble.pods_refused > self.now;
+        if let Action::Child(_, child_lws::Move::Raise(_)) = action {
+            return self.active_faults.pods_refused > self.now;
         }
         if let Action::Leaders(deployment::Write::Generate(_, body)) = action {
             return self.is_held_up(body);
@@ -219,7 +226,7 @@ impl World {
         let capacity = self.setup.capacity;
         match action {
             Action::Kubelet(_, Event::Bind) => !capacity.binds(&self.store),
-            Action::Child(_, children::Move::Raise(_)) => !capacity.admits(&self.store),
+            Action::Child(_, child_lws::Move::Raise(_)) => !capacity.admits(&self.store),
             Action::Sets(stateful_set::Write::Create(key, _))
             | Action::Leaders(deployment::Write::Generate(key, _)) => {
                 key.kind == Kind::Pod && !capacity.admits(&self.store)
@@ -259,19 +266,19 @@ impl World {
             Action::Kubelet(key, event) => self.kubelet(&key, event),
             Action::Child(key, step) => {
                 let is_bound = self.setup.capacity == Capacity::Unlimited;
-                children::perform(&mut self.store, &key, step, is_bound, at(self.now));
+                child_lws::perform(&mut self.store, &key, step, is_bound, at(self.now));
             }
             Action::Schedule(step) => self.schedule(step),
             Action::Release(key, patch) => self.release(&key, &patch),
             Action::Scale(key, replicas) => self.scale(&key, replicas),
             Action::GiveUp(key) => self.give_up(&key),
-            Action::Deed => {
-                if let Some(deed) = self.deeds.pop_front() {
-                    self.deed(deed);
+            Action::UserAction => {
+                if let Some(user_action) = self.user_actions.pop_front() {
+                    self.user_action(user_action);
                 }
             }
         }
-        self.judge(&Writing::default())
+        self.check_commits(&WriteContext::default())
     }
 }
 

@@ -2,22 +2,23 @@
 
 use std::sync::Arc;
 
-use super::World;
-use crate::actors::user::Deed;
-use crate::exhaustive::Fingerprint;
-use crate::properties::Violation;
+use super::{Action, World};
+use crate::actors::user::UserAction;
+use crate::fingerprint::Fingerprint;
+use crate::invariants::Violation;
 use crate::random::Random;
+use crate::replica::Watch;
 
 impl World {
     /// From now on steps are chosen from outside, and time stands still while there are any. People do `deeds`.
-    pub fn explore_with(&mut self, deeds: &[Deed]) {
+    pub fn explore_with(&mut self, user_actions: &[UserAction]) {
         self.exploring = true;
-        self.deeds.extend(deeds.iter().cloned());
+        self.user_actions.extend(user_actions.iter().cloned());
         self.setup.fault_steps = 0;
     }
 
     /// Chance takes over again.
-    pub fn leave_to_chance(&mut self, random: Random) {
+    pub fn resume_randomly(&mut self, random: Random) {
         self.exploring = false;
         self.random = random;
         self.steps = 0;
@@ -25,22 +26,56 @@ impl World {
 
     /// How many steps can be chosen from; when nothing can happen, the one is that time passes.
     pub fn choices(&mut self) -> usize {
-        self.enabled().len().max(1)
+        self.distinct_actions().len().max(1)
+    }
+
+    /// Returns the enabled actions, except for watch deliveries that carry no event.
+    fn distinct_actions(&mut self) -> Vec<(Arc<Action>, u64)> {
+        let mut actions = self.enabled();
+        actions.retain(|(action, _)| {
+            let Action::Deliver(index, kind) = **action else {
+                return true;
+            };
+            let watch = self.processes[index]
+                .as_ref()
+                .and_then(|manager| manager.watches.get(&kind));
+            let Some(Watch::At(version)) = watch else {
+                return true;
+            };
+            self.store
+                .since(*version)
+                .any(|commit| commit.key.kind == kind)
+        });
+        actions
+    }
+
+    /// Completes the initial LISTs of a restarted manager in one step.
+    ///
+    /// Interleaving them would use up the search depth before the manager reconciles anything.
+    fn finish_startup(&mut self) -> Result<(), Violation> {
+        let is_startup = |(action, _): &(Arc<Action>, u64)| {
+            matches!(**action, Action::List(..) | Action::Lead(_))
+        };
+        while let Some((action, _)) = self.enabled().into_iter().find(is_startup) {
+            self.perform(Arc::unwrap_or_clone(action))?;
+        }
+        Ok(())
     }
 
     /// Takes a step, and says which.
     pub fn choose(&mut self, number: usize) -> (String, Result<(), Violation>) {
         // Whatever is left to chance within a step comes out the same in every state.
         self.random = Random::new(0);
-        match self.enabled().into_iter().nth(number) {
+        match self.distinct_actions().into_iter().nth(number) {
             Some((action, _)) => {
                 let name = format!("{action:?}");
-                (name, self.perform(Arc::unwrap_or_clone(action)))
+                let result = self.perform(Arc::unwrap_or_clone(action));
+                (name, result.and_then(|()| self.finish_startup()))
             }
             None => {
                 let rest = self.idle().and_then(|goes_on| match goes_on {
                     true => Ok(()),
-                    false => self.check_rest(),
+                    false => self.check_converged(),
                 });
                 ("time passes".to_owned(), rest)
             }
@@ -65,11 +100,15 @@ impl World {
                 None => into.take(&"down"),
             }
         }
-        into.take(&self.deeds.len());
+        into.take(&self.user_actions.len());
         into.take(&(&self.failed_creates, self.wait_until, self.last_write));
-        let facts = &self.facts;
-        into.take(&(&facts.incidents, &facts.owed, &facts.deleted_leaders));
-        into.take(&(&facts.recreations, &facts.pod_ends, facts.may_repeat));
-        into.take(&facts.ready_leaders);
+        let history = &self.history;
+        into.take(&(&history.incidents, &history.owed, &history.deleted_leaders));
+        into.take(&(
+            &history.recreations,
+            &history.pod_deletions,
+            history.may_repeat,
+        ));
+        into.take(&history.ready_leaders);
     }
 }

@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 
 use super::{Action, NODES, World, at};
 use crate::actors::kubelet::{self, Event};
-use crate::actors::user::{self, Deed};
+use crate::actors::user::{self, UserAction};
 use crate::actors::{autoscaler, controller, garbage, label, namespace, number, stateful_set, uid};
-use crate::api;
-use crate::store::{Cascade, Deletion, Key, Kind, text};
+use crate::apiserver::api;
+use crate::apiserver::{Cascade, Deletion, Key, Kind, text};
 
 impl World {
     pub(super) fn stateful_set(&mut self, write: stateful_set::Write) {
@@ -23,7 +23,8 @@ impl World {
                     .and_then(|o| o["name"].as_str())
                     .unwrap_or_default();
                 let set = Key::new(Kind::StatefulSet, &key.namespace, owner);
-                let is_refused = key.kind == Kind::Pod && self.trouble.pods_refused > self.now;
+                let is_refused =
+                    key.kind == Kind::Pod && self.active_faults.pods_refused > self.now;
                 let made = if is_refused {
                     Err(refused())
                 } else {
@@ -36,7 +37,7 @@ impl World {
                     }
                     Err(_) => {
                         let of_group = self.store.get(&set).is_some_and(|set| {
-                            let is_blind = self.facts.blind_sets.contains(uid(set));
+                            let is_blind = self.history.blind_sets.contains(uid(set));
                             let owner = controller(set);
                             !is_blind && owner.is_some_and(|o| o["kind"] == "Pod")
                         });
@@ -54,7 +55,7 @@ impl World {
                         }
                         let at = self.now.as_secs();
                         let all = self
-                            .facts
+                            .history
                             .failed_creates
                             .entry(key.name.to_string())
                             .or_default();
@@ -93,12 +94,12 @@ impl World {
         let grace = number(pod, "/metadata/deletionGracePeriodSeconds");
         let deleted = removed - SignedDuration::from_secs(grace);
         let since_start = Duration::try_from(deleted.duration_since(at(Duration::ZERO))).ok()?;
-        Some(since_start + Duration::from_secs(self.setup.ending))
+        Some(since_start + Duration::from_secs(self.setup.termination_seconds))
     }
 
     /// When pods end that are not to end yet.
     pub(super) fn ends_of_pods(&self) -> Vec<Duration> {
-        if self.setup.ending == 0 {
+        if self.setup.termination_seconds == 0 {
             return Vec::new();
         }
         let pods = self.store.list(Kind::Pod);
@@ -161,49 +162,55 @@ impl World {
         self.cluster.0 = 0;
     }
 
-    pub(super) fn deed(&mut self, deed: Deed) {
+    pub(super) fn user_action(&mut self, user_action: UserAction) {
         let demo = user::key(Kind::LeaderWorkerSet, "demo");
         // What the API server refuses, the user learns; nothing follows.
-        let _ = match deed {
-            Deed::Apply(wanted) => {
+        let _ = match user_action {
+            UserAction::Apply(wanted) => {
                 let made = api::create(&mut self.store, "user", demo, wanted.manifest());
                 assert!(made.is_ok(), "the set of a scenario is valid: {made:?}");
                 made
             }
-            Deed::Edit(spec) => api::edit(&mut self.store, &demo, &spec),
-            Deed::Patch(key, patch) => self.store.patch("user", &key, false, &patch),
-            Deed::AdmittedPatch(key, patch) => api::patch(&mut self.store, "user", &key, &patch),
-            Deed::Create(key, body) => api::create(&mut self.store, "user", key, body),
-            Deed::Delete(key, cascade, grace) => {
+            UserAction::Edit(spec) => api::edit(&mut self.store, &demo, &spec),
+            UserAction::Patch(key, patch) => self.store.patch("user", &key, false, &patch),
+            UserAction::AdmittedPatch(key, patch) => {
+                api::patch(&mut self.store, "user", &key, &patch)
+            }
+            UserAction::Create(key, body) => api::create(&mut self.store, "user", key, body),
+            UserAction::Delete(key, cascade, grace) => {
                 return self.delete("user", &key, None, cascade, grace);
             }
-            Deed::Wait(seconds) => {
+            UserAction::Wait(seconds) => {
                 self.wait_until = self.now + Duration::from_secs(seconds);
                 return;
             }
-            Deed::Hold(kind, seconds) => {
+            UserAction::StallWatch(kind, seconds) => {
                 let until = self.now + Duration::from_secs(seconds);
                 for memory in self.processes.iter_mut().flatten() {
                     memory.held.insert(kind, until);
                 }
                 return;
             }
-            Deed::Pod(key, event) => return self.kubelet(&key, event),
-            Deed::Group(place, member, blow) => return self.strike(place, member, blow),
-            Deed::Kill => return self.kill_leader(),
-            Deed::Stop => return self.stop_leader(),
-            Deed::RefusePods(seconds) => {
-                self.trouble.pods_refused = self.now + Duration::from_secs(seconds);
+            UserAction::Pod(key, event) => return self.kubelet(&key, event),
+            UserAction::Group(place, member, fault) => return self.fail_pod(place, member, fault),
+            UserAction::CrashManager => return self.kill_leader(),
+            UserAction::StopManager => return self.stop_leader(),
+            UserAction::RejectPods(seconds) => {
+                self.active_faults.pods_refused = self.now + Duration::from_secs(seconds);
                 return;
             }
-            Deed::FailUs(seconds) => {
-                self.trouble.we_fail = self.now + Duration::from_secs(seconds);
+            UserAction::FailRequests(seconds) => {
+                self.active_faults.we_fail = self.now + Duration::from_secs(seconds);
                 return;
             }
-            Deed::Work(groups) => return self.bring_work(groups),
-            Deed::Places(places) => return super::gangs::furnish(&mut self.store, &places),
-            Deed::Change(change) => return self.change(&change),
-            Deed::Settle | Deed::UntilAvailable | Deed::Rows(_) => return,
+            UserAction::SetLoad(groups) => return self.bring_work(groups),
+            UserAction::SetCapacity(places) => {
+                return super::gangs::set_capacity(&mut self.store, &places);
+            }
+            UserAction::EditDs(change) => return self.change(&change),
+            UserAction::Settle | UserAction::UntilAvailable | UserAction::UntilRolloutStep(_) => {
+                return;
+            }
         };
     }
 

@@ -3,15 +3,16 @@
 use serde_json::{Value, json};
 
 use super::{Action, NODES, World};
+use crate::actors::external_edits;
 use crate::actors::scheduler::{self, Move};
-use crate::actors::user::{self, Deed};
-use crate::faults::Faults;
-use crate::gang::{self, Places, hands};
-use crate::properties::{Violation, Writing};
-use crate::store::{Commit, Key, Kind, Store};
+use crate::actors::user::{self, NodeCapacity, UserAction};
+use crate::apiserver::{Commit, Key, Kind, Store};
+use crate::invariants::gang;
+use crate::invariants::{Violation, WriteContext};
+use crate::world::Faults;
 
 /// The nodes have so many places from now on.
-pub(super) fn furnish(store: &mut Store, places: &Places) {
+pub(super) fn set_capacity(store: &mut Store, places: &NodeCapacity) {
     for (name, places) in NODES.iter().zip(places) {
         let key = Key::new(Kind::Node, "", name);
         let status = json!({"status": {"allocatable": {"pods": places}}});
@@ -43,7 +44,7 @@ impl World {
         // What a conflict keeps from being done is looked at anew.
         let _ = match step {
             Move::Place(group, places) => {
-                self.gangs.placed.extend(group);
+                self.gang_history.placed.extend(group);
                 self.assumed.assume(places);
                 // What the cluster would do is another now, although nothing was written.
                 self.cluster.0 = 0;
@@ -65,8 +66,8 @@ impl World {
     }
 
     pub(super) fn end_changes_of_places(&mut self) {
-        if let Some(places) = self.setup.gangs.and_then(|field| field.places_at_end) {
-            furnish(&mut self.store, &places);
+        if let Some(places) = self.setup.gangs.and_then(|field| field.final_capacity) {
+            set_capacity(&mut self.store, &places);
         }
     }
 
@@ -75,13 +76,13 @@ impl World {
         let Some(field) = self.setup.gangs else {
             return;
         };
-        if field.changes && self.random.chance(8) {
+        if field.capacity_changes && self.random.chance(8) {
             let places = [(); 3].map(|()| i64::try_from(self.random.below(7)).unwrap_or(0));
-            furnish(&mut self.store, &places);
+            set_capacity(&mut self.store, &places);
         }
-        if field.hands
+        if field.external_edits
             && self.random.chance(faults.monkey / 2)
-            && let Some((key, patch)) = hands::meddle(&self.store, &mut self.random)
+            && let Some((key, patch)) = external_edits::tamper(&self.store, &mut self.random)
         {
             // What the API server refuses, or is gone by now.
             let _ = self.store.patch("monkey", &key, false, &patch);
@@ -97,19 +98,25 @@ impl World {
         let Some(lws) = self.store.get(&demo).cloned() else {
             return false;
         };
-        let spec = hands::edit(&lws, &mut self.random);
-        self.deed(Deed::Edit(spec));
+        let spec = external_edits::edit(&lws, &mut self.random);
+        self.user_action(UserAction::Edit(spec));
         true
     }
 
-    pub(super) fn judge_gangs(
+    pub(super) fn check_gang_commit(
         &mut self,
         commit: &Commit,
-        writing: &Writing,
+        context: &WriteContext,
     ) -> Result<(), Violation> {
         if self.setup.gangs.is_none() {
             return Ok(());
         }
-        gang::check_commit(&self.store, &mut self.gangs, &self.facts, commit, writing)
+        gang::check_commit(
+            &self.store,
+            &mut self.gang_history,
+            &self.history,
+            commit,
+            context,
+        )
     }
 }

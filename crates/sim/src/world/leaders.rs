@@ -10,10 +10,10 @@ use super::cluster::refused;
 use super::{Action, World};
 use crate::actors::deployment::{self, Write};
 use crate::actors::kubelet::{Event, HELD};
-use crate::actors::user::Blow;
+use crate::actors::user::PodFault;
 use crate::actors::{controller, label, replica_set, uid};
-use crate::api;
-use crate::store::{Cascade, Key, Kind, is_terminating, text};
+use crate::apiserver::api;
+use crate::apiserver::{Cascade, Key, Kind, is_terminating, text};
 
 /// Number of the Deployment controller among the actors.
 pub(super) const DEPLOYMENTS: u64 = 6;
@@ -66,7 +66,7 @@ impl World {
 
     fn generate(&mut self, by: &'static str, key: &Key, body: serde_json::Value) {
         let maker = maker(&body);
-        let made = if self.trouble.pods_refused > self.now {
+        let made = if self.active_faults.pods_refused > self.now {
             Err(refused())
         } else {
             api::generate(&mut self.store, by, key, body)
@@ -83,22 +83,22 @@ impl World {
     }
 
     /// Something befalls a pod of a group.
-    pub(super) fn strike(&mut self, place: usize, member: usize, blow: Blow) {
+    pub(super) fn fail_pod(&mut self, place: usize, member: usize, fault: PodFault) {
         let Some(key) = self.member(place, member) else {
             return;
         };
         let annotated = |name: &str| json!({"metadata": {"annotations": {name: "true"}}});
-        match blow {
-            Blow::Delete => self.delete("user", &key, None, Cascade::Background, None),
-            Blow::Kill => self.delete("user", &key, None, Cascade::Background, Some(0)),
-            Blow::Event(event) => self.kubelet(&key, event),
-            Blow::Lose(seconds) => self.lose_node_of(&key, seconds),
-            Blow::Hold => {
+        match fault {
+            PodFault::Delete => self.delete("user", &key, None, Cascade::Background, None),
+            PodFault::ForceDelete => self.delete("user", &key, None, Cascade::Background, Some(0)),
+            PodFault::Event(event) => self.kubelet(&key, event),
+            PodFault::NodeOutage(seconds) => self.lose_node_of(&key, seconds),
+            PodFault::StayUnready => {
                 let held = json!({"metadata": {"labels": {HELD: "yes"}}});
                 self.patch("user", &key, false, &held);
                 self.kubelet(&key, Event::Flap);
             }
-            Blow::Recover => self.patch("user", &key, false, &annotated(names::RECOVER)),
+            PodFault::Recover => self.patch("user", &key, false, &annotated(names::RECOVER)),
         }
     }
 
@@ -129,12 +129,12 @@ impl World {
     }
 
     /// UIDs of leaders that ended, in order.
-    pub fn ended_leaders(&self) -> Vec<&str> {
+    pub fn deleted_leaders(&self) -> Vec<&str> {
         let ends = self.store.log().iter().filter(|commit| {
             let before = commit.before.as_ref();
             let was_live = before.is_some_and(|before| !is_terminating(before));
-            let ends =
-                is_terminating(&commit.object) || commit.change == crate::store::Change::Deleted;
+            let ends = is_terminating(&commit.object)
+                || commit.change == crate::apiserver::Change::Deleted;
             commit.key.kind == Kind::Pod
                 && label(&commit.object, labels::WORKER_INDEX) == "0"
                 && was_live

@@ -1,15 +1,17 @@
 //! The whole simulated cluster at one moment, and its steps. A step is one enabled action, picked by weight; nothing else moves.
 
 mod actions;
+mod checks;
 mod choices;
 mod cluster;
+mod disaggregated;
+mod fault_injection;
+mod faults;
 mod gangs;
 mod leaders;
-mod misfortune;
 mod nodes;
 mod ours;
-mod roles;
-mod verdict;
+mod setup;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,137 +20,23 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
+use crate::actors::child_lws;
 use crate::actors::kubelet::Event;
-use crate::actors::user::Deed;
+use crate::actors::user::UserAction;
 use crate::actors::{deployment, garbage, namespace, scheduler, stateful_set};
-use crate::capacity::Capacity;
-use crate::disaggregated::{self, Ground, children};
-use crate::faults::Faults;
-use crate::gang;
-use crate::planted::Planted;
-use crate::properties::{Facts, Violation, violated};
+use crate::apiserver::{Key, Kind, Store};
+use crate::invariants::{History, Invariant, Violation, violated};
+use crate::invariants::{ds, gang};
 use crate::random::Random;
-use crate::replica::{Controller, Duty, Memory};
-use crate::store::{Key, Kind, Store};
+use crate::replica::{Controller, ManagerState};
+
+pub use faults::Faults;
+pub use setup::{ChildMode, Crash, CrashPoint, DsConfig, GangConfig, Setup};
 
 const NAMES: [&str; 2] = ["lws-a", "lws-b"];
 const NODES: [&str; 3] = ["node-a", "node-b", "node-c"];
 /// Virtual time of a step.
 const STEP: Duration = Duration::from_millis(5);
-/// Nothing was written for so long: all is quiet, whatever timers there are.
-const QUIET: Duration = Duration::from_secs(1500);
-
-/// Where in a request the process dies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Point {
-    /// Before it is sent.
-    Unsent,
-    /// Sent, not taken.
-    Sent,
-    /// Taken, not answered.
-    Committed,
-    /// Answered.
-    Answered,
-}
-
-/// One crash.
-#[derive(Clone, Copy, Debug)]
-pub struct Crash {
-    /// At which request, counted from 0.
-    pub request: u64,
-    /// Where.
-    pub point: Point,
-    /// So many versions behind are the first lists of the next process.
-    pub behind: u64,
-}
-
-/// How a world is set up.
-#[derive(Clone, Debug)]
-pub struct Setup {
-    /// Seed of everything.
-    pub seed: u64,
-    /// What people do.
-    pub deeds: Vec<Deed>,
-    /// What goes wrong.
-    pub faults: Faults,
-    /// For so many steps.
-    pub fault_steps: u64,
-    /// Processes of ours.
-    pub processes: usize,
-    /// Feature MaxUnavailableStatefulSet.
-    pub gate: bool,
-    /// One crash at an exact place.
-    pub crash: Option<Crash>,
-    /// A planted bug.
-    pub planted: Planted,
-    /// Every step is printed.
-    pub trace: bool,
-    /// Seconds that containers take to end.
-    pub ending: u64,
-    /// Pods of groups from this index on are held by a scheduling gate that is not ours.
-    pub gated_from: Option<i64>,
-    /// Limit on the number of pods.
-    pub capacity: Capacity,
-    /// Who leads is decided by the real election.
-    pub election: bool,
-    /// The world is one of DisaggregatedSets.
-    pub ground: Option<Ground>,
-    /// Sets have Hash identity: Deployments run their leaders.
-    pub hash: bool,
-    /// Sets have volume claim templates, so claims are watched.
-    pub claims: bool,
-    /// Pods are scheduled in gangs.
-    pub gangs: Option<gang::Field>,
-    /// The scheduler heeds node selectors and affinity; each node is a rack.
-    pub racks: bool,
-}
-
-impl Setup {
-    /// What processes of ours do.
-    pub fn duty(&self) -> Duty {
-        match (self.ground, self.gangs) {
-            (Some(ground), _) => ground.duty(),
-            (None, Some(_)) => gang::Field::DUTY,
-            (None, None) if self.hash => Duty::HASH_SETS,
-            (None, None) if self.claims => Duty::SETS_WITH_CLAIMS,
-            (None, None) => Duty::SETS,
-        }
-    }
-
-    /// Actors of the cluster; each may be starved or paused.
-    fn actors(&self) -> u64 {
-        if self.hash { 8 } else { 6 }
-    }
-
-    fn quiet(&self) -> Duration {
-        self.ground.map_or(QUIET, |_| Ground::QUIET)
-    }
-}
-
-impl Default for Setup {
-    fn default() -> Self {
-        Self {
-            seed: 1,
-            deeds: Vec::new(),
-            faults: Faults::default(),
-            fault_steps: 0,
-            processes: 1,
-            gate: true,
-            crash: None,
-            planted: Planted::default(),
-            trace: false,
-            ending: 0,
-            gated_from: None,
-            capacity: Capacity::Unlimited,
-            election: false,
-            ground: None,
-            hash: false,
-            claims: false,
-            gangs: None,
-            racks: false,
-        }
-    }
-}
 
 #[derive(Clone, Debug)]
 enum Action {
@@ -165,17 +53,17 @@ enum Action {
     Collect(garbage::Write),
     Empty(namespace::Write),
     Kubelet(Key, Event),
-    Child(Key, children::Move),
+    Child(Key, child_lws::Move),
     Schedule(scheduler::Move),
     Release(Key, Value),
     Scale(Key, i64),
     GiveUp(Key),
-    Deed,
+    UserAction,
 }
 
 /// Faults that last.
 #[derive(Clone, Debug, Default)]
-struct Trouble {
+struct ActiveFaults {
     /// FM-9: the API server is down until then.
     server_down: Duration,
     /// FM-10, FM-17: no pod is admitted until then.
@@ -200,13 +88,13 @@ pub struct World {
     /// Virtual time since the start.
     pub now: Duration,
     /// Our processes; `None` is one that is down.
-    pub processes: Vec<Option<Memory>>,
+    pub processes: Vec<Option<ManagerState>>,
     /// History for the judge.
-    pub facts: Facts,
+    pub history: History,
     /// The same of DisaggregatedSets.
-    pub roles: disaggregated::Facts,
+    pub ds_history: ds::History,
     /// The same of gangs.
-    pub gangs: gang::Facts,
+    pub gang_history: gang::History,
     /// Steps taken.
     pub steps: u64,
     /// Requests of ours that were sent.
@@ -216,9 +104,9 @@ pub struct World {
     /// Faults that met a request, by fault and kind of request.
     pub coverage: BTreeMap<(&'static str, &'static str), u64>,
     /// The crash of the setup happened.
-    pub crashed_as_told: bool,
+    pub reached_crash_point: bool,
     setup: Setup,
-    deeds: VecDeque<Deed>,
+    user_actions: VecDeque<UserAction>,
     random: Random,
     faults_over: bool,
     judged: usize,
@@ -227,7 +115,7 @@ pub struct World {
     failed_creates: BTreeMap<Key, (u32, Duration)>,
     starved: u64,
     first_lists_behind: u64,
-    trouble: Trouble,
+    active_faults: ActiveFaults,
     /// Processes that were started.
     started: u64,
     /// Every order is taken: nothing is left to chance.
@@ -245,13 +133,13 @@ impl World {
     pub fn new(setup: Setup) -> Self {
         let mut store = Store::new(at(Duration::ZERO));
         for name in NODES {
-            let body = json!({"metadata": {"labels": {"rack": name}}});
+            let body = json!({"kind": "Node", "metadata": {"labels": {"rack": name}}});
             let made = store.create("admin", Key::new(Kind::Node, "", name), body);
             assert!(made.is_ok(), "an empty store takes a node");
         }
         if let Some(field) = &setup.gangs {
-            store.set_admission(gang::Field::environment());
-            gangs::furnish(&mut store, &field.places);
+            store.set_admission(GangConfig::environment());
+            gangs::set_capacity(&mut store, &field.capacity);
         }
         let mut random = Random::new(setup.seed);
         let starved = random.below(setup.actors());
@@ -260,23 +148,23 @@ impl World {
             store,
             now: Duration::ZERO,
             processes: vec![None; setup.processes],
-            facts: Facts::default(),
-            roles: disaggregated::Facts::default(),
-            gangs: gang::Facts::default(),
+            history: History::default(),
+            ds_history: ds::History::default(),
+            gang_history: gang::History::default(),
             steps: 0,
             requests: 0,
             whys: BTreeMap::new(),
             coverage: BTreeMap::new(),
-            deeds: setup.deeds.iter().cloned().collect(),
+            user_actions: setup.user_actions.iter().cloned().collect(),
             random,
-            crashed_as_told: false,
+            reached_crash_point: false,
             faults_over: false,
             last_write: Duration::ZERO,
             wait_until: Duration::ZERO,
             failed_creates: BTreeMap::new(),
             starved,
             first_lists_behind: 0,
-            trouble: Trouble::default(),
+            active_faults: ActiveFaults::default(),
             started: 0,
             exploring: false,
             work: None,
@@ -299,16 +187,16 @@ impl World {
                 return Ok(());
             }
         }
-        Err(violated("L-1", "it never comes to rest"))
+        Err(violated(Invariant::Converges, "the step limit was reached"))
     }
 
     /// One step; false when there is nothing to do.
-    fn step(&mut self) -> Result<bool, Violation> {
+    pub(crate) fn step(&mut self) -> Result<bool, Violation> {
         self.steps += 1;
         self.now += STEP;
         self.store.set_now(at(self.now));
         if self.is_faulty() {
-            self.misfortune()?;
+            self.inject_faults()?;
         } else if !self.faults_over {
             self.end_faults();
         }
@@ -334,11 +222,11 @@ impl World {
 
     /// FM-12: our clock.
     fn our_clock(&self) -> Timestamp {
-        at(self.now) + self.trouble.clock_off
+        at(self.now) + self.active_faults.clock_off
     }
 
     fn is_server_down(&self) -> bool {
-        self.trouble.server_down > self.now
+        self.active_faults.server_down > self.now
     }
 
     fn is_faulty(&self) -> bool {
@@ -349,7 +237,7 @@ impl World {
         self.faults_over = true;
         // What a watch that stood still held back is written only now.
         self.last_write = self.now;
-        self.trouble = Trouble::default();
+        self.active_faults = ActiveFaults::default();
         for memory in self.processes.iter_mut().flatten() {
             memory.held.clear();
             for work in &mut memory.works {
@@ -365,7 +253,7 @@ impl World {
         if self.setup.election {
             return;
         }
-        let leads = |m: &Option<Memory>| m.as_ref().is_some_and(|m| m.leads);
+        let leads = |m: &Option<ManagerState>| m.as_ref().is_some_and(|m| m.leads);
         if self.processes.iter().filter(|m| leads(m)).count() > 1
             && let Some(first) = self.processes.iter().position(leads)
         {
@@ -385,11 +273,11 @@ impl World {
             .chain(self.ends_of_absence())
             .chain([
                 self.wait_until,
-                self.trouble.server_down,
-                self.trouble.pods_refused,
-                self.trouble.paused.1,
+                self.active_faults.server_down,
+                self.active_faults.pods_refused,
+                self.active_faults.paused.1,
             ])
-            .chain(self.trouble.stopped.values().copied())
+            .chain(self.active_faults.stopped.values().copied())
             .filter(|due| *due > self.now)
             .min();
         let is_quiet = self.somebody_leads()
@@ -400,12 +288,12 @@ impl World {
             return Ok(true);
         }
         // A backoff can outlast the quiet period. Skip to its end instead of using up the steps.
-        if is_quiet && !matches!(self.deeds.front(), Some(Deed::UntilAvailable)) {
-            match self.deeds.front() {
+        if is_quiet && !matches!(self.user_actions.front(), Some(UserAction::UntilAvailable)) {
+            match self.user_actions.front() {
                 None => return Ok(false),
-                Some(Deed::Settle) => {
-                    self.check_rest()?;
-                    self.deeds.pop_front();
+                Some(UserAction::Settle) => {
+                    self.check_converged()?;
+                    self.user_actions.pop_front();
                 }
                 Some(_) => {}
             }

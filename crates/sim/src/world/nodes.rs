@@ -6,7 +6,7 @@ use super::{Action, NODES, World};
 use crate::actors::kubelet::{self, Event};
 use crate::actors::scheduler::{is_live, node_of};
 use crate::actors::{is_ready, placement};
-use crate::store::{Cascade, Key, Kind, is_terminating};
+use crate::apiserver::{Cascade, Key, Kind, is_terminating};
 
 /// So long a node is away before its pods are deleted.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -24,7 +24,7 @@ impl World {
     pub(super) fn lose_node_of(&mut self, pod: &Key, seconds: u64) {
         let place = self.store.get(pod).and_then(|pod| node_of(pod));
         let node = NODES.into_iter().find(|node| place == Some(*node));
-        self.trouble.away = node.map(|node| Away {
+        self.active_faults.away = node.map(|node| Away {
             node,
             since: self.now,
             until: self.now + Duration::from_secs(seconds),
@@ -34,7 +34,7 @@ impl World {
     }
 
     fn away(&self) -> Option<Away> {
-        self.trouble.away.filter(|away| away.until > self.now)
+        self.active_faults.away.filter(|away| away.until > self.now)
     }
 
     /// When something is due because of it.

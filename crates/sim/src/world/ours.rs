@@ -5,24 +5,24 @@ use std::time::Duration;
 use lws_core::intent::{Intent, Why};
 use lws_core::run::{Class, Failure, Request};
 
-use super::{NAMES, Point, World};
-use crate::api;
-use crate::candidate::{self, Candidate, Fate};
-use crate::planted::Bug;
-use crate::properties::{Violation, Writing, check_decision, violated};
-use crate::replica::{Controller, Flight, Memory, Watch};
-use crate::store::{Cascade, Deletion, Key, Kind};
+use super::{CrashPoint, NAMES, World};
+use crate::apiserver::api;
+use crate::apiserver::{Cascade, Deletion, Key, Kind};
+use crate::invariants::{Invariant, Violation, WriteContext, check_decision, violated};
+use crate::mutants::Mutant;
+use crate::replica::candidate::{self, Candidate, Fate};
+use crate::replica::{Controller, Flight, ManagerState, Watch};
 
 impl World {
     /// A process starts; with an election it stands for it under a name of its own.
     pub(super) fn start(&mut self, index: usize) {
-        let bugs = self.setup.planted;
-        let mut memory = Memory::new(bugs, self.setup.duty());
+        let mutation = self.setup.mutation;
+        let mut memory = ManagerState::new(mutation, self.setup.controllers());
         memory.cache.set_environment(self.store.admission());
         if self.setup.election {
             self.started += 1;
             let name = NAMES.get(index).copied().unwrap_or("lws");
-            memory.candidate = Some(Candidate::new(format!("{name}-{}", self.started), bugs));
+            memory.candidate = Some(Candidate::new(format!("{name}-{}", self.started), mutation));
         }
         self.set_process(index, Some(memory));
     }
@@ -54,7 +54,7 @@ impl World {
         if candidate.is_leader() && !memory.leads {
             memory.lead(now);
         }
-        self.judge(&Writing::default())
+        self.check_commits(&WriteContext::default())
     }
 
     /// The watch of the Lease begins, or tells something.
@@ -86,7 +86,7 @@ impl World {
         } else if self.random.chance(self.setup.faults.error) {
             Some(Fate::NotTaken)
         } else {
-            let is_lost = self.random.chance(self.setup.faults.lost_answer);
+            let is_lost = self.random.chance(self.setup.faults.lost_response);
             is_lost.then_some(Fate::NotAnswered)
         }
     }
@@ -98,7 +98,7 @@ impl World {
         let holder = candidate::holder(&self.store);
         match writer {
             Some(writer) if holder != Some(&writer.me) => Err(violated(
-                "S-22",
+                Invariant::SingleWriter,
                 format!("{} writes while {holder:?} holds the Lease", writer.me),
             )),
             Some(_) | None => Ok(()),
@@ -108,17 +108,18 @@ impl World {
     /// The process of ours that leads dies.
     pub fn kill_leader(&mut self) {
         let mut processes = self.processes.iter();
-        let leads = |memory: &Option<Memory>| memory.as_ref().is_some_and(|memory| memory.leads);
+        let leads =
+            |memory: &Option<ManagerState>| memory.as_ref().is_some_and(|memory| memory.leads);
         if let Some(index) = processes.position(leads) {
             self.crash(index);
         }
     }
 
-    pub(super) fn process(&mut self, index: usize) -> Option<&mut Memory> {
+    pub(super) fn process(&mut self, index: usize) -> Option<&mut ManagerState> {
         self.processes.get_mut(index).and_then(Option::as_mut)
     }
 
-    pub(super) fn set_process(&mut self, index: usize, memory: Option<Memory>) {
+    pub(super) fn set_process(&mut self, index: usize, memory: Option<ManagerState>) {
         if let Some(process) = self.processes.get_mut(index) {
             *process = memory;
         }
@@ -193,7 +194,7 @@ impl World {
         if let Some(Some(memory)) = self.processes.get_mut(index) {
             memory.take(controller, now, at, &mut |decision| {
                 verdict = check_decision(&decision)
-                    .and_then(|()| Self::check_roles(&mut self.roles, &decision));
+                    .and_then(|()| Self::check_ds_decision(&mut self.ds_history, &decision));
             });
         }
         verdict
@@ -216,15 +217,15 @@ impl World {
             Flight::Idle => {
                 let is_sent = memory.send(work, now, time, &mut |decision| {
                     verdict = check_decision(&decision)
-                        .and_then(|()| Self::check_roles(&mut self.roles, &decision));
+                        .and_then(|()| Self::check_ds_decision(&mut self.ds_history, &decision));
                 });
                 if is_sent {
                     self.requests += 1;
                     request = self.requests;
                     self.slow_down(index, work);
                     self.number(index, work, request);
-                    point = Some(Point::Sent);
-                    if self.is_crash(Point::Unsent, request) {
+                    point = Some(CrashPoint::Sent);
+                    if self.is_crash(CrashPoint::Unsent, request) {
                         self.crash(index);
                         return Ok(());
                     }
@@ -237,11 +238,11 @@ impl World {
             }
             Flight::Sent(sent) => {
                 self.commit(index, work, &sent)?;
-                point = Some(Point::Committed);
+                point = Some(CrashPoint::Committed);
             }
             Flight::Committed(answer) => {
                 memory.answered(work, answer);
-                point = Some(Point::Answered);
+                point = Some(CrashPoint::Answered);
             }
         }
         if point.is_some_and(|point| self.is_crash(point, request)) {
@@ -281,14 +282,14 @@ impl World {
         }
     }
 
-    fn is_crash(&mut self, point: Point, request: u64) -> bool {
+    fn is_crash(&mut self, point: CrashPoint, request: u64) -> bool {
         let is_due = self
             .setup
             .crash
             .is_some_and(|c| c.request + 1 == request && c.point == point);
         if is_due && let Some(crash) = self.setup.crash.take() {
             self.first_lists_behind = crash.behind;
-            self.crashed_as_told = true;
+            self.reached_crash_point = true;
         }
         is_due
     }
@@ -301,8 +302,8 @@ impl World {
     /// What only this process knew, nobody knows any more.
     pub(super) fn end_process(&mut self, index: usize) {
         self.set_process(index, None);
-        self.facts.may_repeat = true;
-        self.facts.owed.retain(|_, knew| {
+        self.history.may_repeat = true;
+        self.history.owed.retain(|_, knew| {
             knew.remove(&index);
             !knew.is_empty()
         });
@@ -327,7 +328,7 @@ impl World {
         };
         let fault = self.fault_of(request);
         if let Some(fault) = fault {
-            self.facts.may_repeat |= fault == "lost answer";
+            self.history.may_repeat |= fault == "lost answer";
             self.meet(fault, why);
         }
         let answer = match fault {
@@ -354,7 +355,7 @@ impl World {
         {
             work.flight = Flight::Committed(answer);
         }
-        self.judge(&Writing {
+        self.check_commits(&WriteContext {
             why,
             decided,
             seen_revision,
@@ -382,8 +383,8 @@ impl World {
     /// FM-9: connections drop. What was on its way is taken or not, and nobody learns which.
     pub(super) fn restart_server(&mut self) -> Result<(), Violation> {
         self.meet_all("server restart", None);
-        self.facts.may_repeat = true;
-        self.trouble.server_down =
+        self.history.may_repeat = true;
+        self.active_faults.server_down =
             self.now + Duration::from_millis(1000 + self.random.below(19_000));
         let now = self.now;
         for index in 0..self.processes.len() {
@@ -424,9 +425,9 @@ impl World {
         Ok(())
     }
 
-    fn send_to_store(&mut self, by: &'static str, request: &Request) -> crate::store::Answer {
+    fn send_to_store(&mut self, by: &'static str, request: &Request) -> crate::apiserver::Response {
         if let Request::Delete { propagation, .. } = request
-            && self.setup.planted.is(Bug::NoUidOnDelete)
+            && self.setup.mutation.is(Mutant::DeletesWithoutUid)
         {
             let cascade = match propagation {
                 lws_core::intent::Propagation::Background => Cascade::Background,
@@ -446,7 +447,7 @@ impl World {
     }
 
     fn fault_of(&mut self, request: &Request) -> Option<&'static str> {
-        if self.trouble.we_fail > self.now {
+        if self.active_faults.we_fail > self.now {
             return Some("error");
         }
         if !self.is_faulty() {
@@ -464,7 +465,7 @@ impl World {
                 "throttled"
             });
         }
-        (request.is_write() && self.random.chance(faults.lost_answer)).then_some("lost answer")
+        (request.is_write() && self.random.chance(faults.lost_response)).then_some("lost answer")
     }
 }
 

@@ -1,0 +1,39 @@
+//! Limits on the number of pods in the simulated cluster.
+
+use crate::actors::scheduler::{is_live, node_of};
+use crate::apiserver::{Kind, Store};
+
+/// A limit on pods. Terminating pods count until they are gone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Capacity {
+    /// There is always room.
+    #[default]
+    Unlimited,
+    /// The nodes hold this many pods. Further pods stay Pending.
+    Nodes(usize),
+    /// A ResourceQuota admits this many pods. Further pods are not created, so they never become
+    /// unschedulable.
+    Quota(usize),
+}
+
+impl Capacity {
+    /// Checks whether another pod can be created.
+    pub fn admits(self, store: &Store) -> bool {
+        let pods = store.list(Kind::Pod).filter(|(_, pod)| is_live(pod));
+        match self {
+            Self::Quota(limit) => pods.count() < limit,
+            Self::Unlimited | Self::Nodes(_) => true,
+        }
+    }
+
+    /// Checks whether another pod can be bound to a node.
+    pub fn binds(self, store: &Store) -> bool {
+        let pods = store
+            .list(Kind::Pod)
+            .filter(|(_, pod)| is_live(pod) && node_of(pod).is_some());
+        match self {
+            Self::Nodes(limit) => pods.count() < limit,
+            Self::Unlimited | Self::Quota(_) => true,
+        }
+    }
+}

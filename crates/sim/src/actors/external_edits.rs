@@ -1,0 +1,60 @@
+//! People and others who edit what is not theirs, or try to.
+
+use lws_api::names::label as labels;
+use serde_json::{Value, json};
+
+use crate::actors::scheduler::least;
+use crate::actors::{label, number, owners};
+use crate::apiserver::{Key, Kind, Store};
+use crate::random::Random;
+
+/// A patch of a Workload or PodGroup of a set by somebody else.
+pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
+    let of_sets = |kind| {
+        let all = store.list(kind);
+        all.filter(|(_, object)| !label(object, labels::NAME).is_empty())
+    };
+    let all: Vec<_> = of_sets(Kind::PodGroup)
+        .chain(of_sets(Kind::Workload))
+        .collect();
+    let (key, object) = random.pick(&all).copied()?;
+    let count = 1 + i64::try_from(random.below(4)).unwrap_or(0);
+    let patch = match (key.kind, random.below(4)) {
+        (Kind::Workload, 0) => json!({"metadata": {"labels": {labels::NAME: "other"}}}),
+        (Kind::Workload, _) => {
+            let mut templates = object["spec"]["podGroupTemplates"].clone();
+            let gang = templates.pointer_mut("/0/schedulingPolicy/gang");
+            gang?["minCount"] = json!(count);
+            json!({"spec": {"podGroupTemplates": templates}})
+        }
+        (_, 1) => {
+            let kept: Vec<&Value> = owners(object).filter(|o| o["kind"] != "Workload").collect();
+            json!({"metadata": {"ownerReferences": kept}})
+        }
+        (_, 2) => json!({"metadata": {"labels": {labels::GROUP_INDEX: "7"}}}),
+        (_, _) => {
+            least(object)?;
+            json!({"spec": {"schedulingPolicy": {"gang": {"minCount": count}}}})
+        }
+    };
+    Some((key.clone(), patch))
+}
+
+/// An edit of the spec that concerns gangs: most are refused.
+pub fn edit(lws: &Value, random: &mut Random) -> Value {
+    let size = 2 + i64::try_from(random.below(2)).unwrap_or(0);
+    let is_counted = number(
+        lws,
+        "/spec/scheduling/replica/worker/schedulingPolicy/gang/minCount",
+    ) > 0;
+    match random.below(4) {
+        0 => json!({"scheduling": null}),
+        1 => json!({"scheduling": {"schedulingPolicy": {"basic": {}}}}),
+        2 => json!({"scheduling": {"replica": {"schedulingPolicy": {"gang": {}}}}}),
+        _ if is_counted => {
+            let gang = json!({"schedulingPolicy": {"gang": {"minCount": size - 1}}});
+            json!({"leaderWorkerTemplate": {"size": size}, "scheduling": {"replica": {"worker": gang}}})
+        }
+        _ => json!({"leaderWorkerTemplate": {"size": size}}),
+    }
+}

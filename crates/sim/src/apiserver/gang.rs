@@ -1,0 +1,202 @@
+//! Workloads and PodGroups as the API server of Kubernetes 1.37 keeps them (API-1 … API-12 of the rules on gangs).
+
+use serde_json::{Map, Value, json};
+
+use super::{finalizers, metadata};
+
+/// Finalizer that keeps a PodGroup as long as a pod that may run names it.
+pub const PROTECTION: &str = "scheduling.k8s.io/podgroup-protection";
+
+const TOO_MANY: usize = 8;
+
+/// API-10: the template of a Workload has no such default.
+pub(super) fn fill_pod_group(object: &mut Value) {
+    if let Some(spec) = object.pointer_mut("/spec").and_then(Value::as_object_mut) {
+        spec.entry("disruptionMode")
+            .or_insert_with(|| json!({"single": {}}));
+    }
+}
+
+/// API-9, API-12: a new PodGroup has no status, and is protected.
+pub(super) fn begin_pod_group(object: &mut Value) {
+    if let Some(members) = object.as_object_mut() {
+        members.remove("status");
+    }
+    let mut all: Vec<String> = finalizers(object).into_iter().map(str::to_owned).collect();
+    if !all.iter().any(|one| one == PROTECTION) {
+        all.push(PROTECTION.to_owned());
+    }
+    metadata(object).insert("finalizers".to_owned(), json!(all));
+}
+
+/// API-1 … API-4.
+pub(super) fn check_workload(old: Option<&Value>, new: &Value) -> Option<&'static str> {
+    let templates = templates(new);
+    if new["spec"].get("compositePodGroupTemplates").is_some() {
+        return Some("spec.compositePodGroupTemplates: the feature CompositePodGroup is off");
+    }
+    if templates.is_empty() || templates.len() > TOO_MANY {
+        return Some("spec.podGroupTemplates: must have 1 to 8 items");
+    }
+    let mut names: Vec<&str> = templates.iter().filter_map(name).collect();
+    names.sort_unstable();
+    names.dedup();
+    if names.len() != templates.len() {
+        return Some("spec.podGroupTemplates: names are required and must differ");
+    }
+    let class = |template: &Value| template["priorityClassName"].clone();
+    let first = templates.first().map(class);
+    if templates.iter().map(class).any(|one| Some(one) != first) {
+        return Some("spec.podGroupTemplates: all must have the same priorityClassName");
+    }
+    if !templates.iter().all(is_policy_valid) {
+        return Some("spec.podGroupTemplates: exactly one policy with a count of 1 at least");
+    }
+    let old = old?;
+    if old["spec"]["controllerRef"] != new["spec"]["controllerRef"] {
+        return Some("spec.controllerRef: field is immutable");
+    }
+    let fixed = |workload: &Value| -> Vec<Value> {
+        let templates = self::templates(workload);
+        templates.iter().cloned().map(without_count).collect()
+    };
+    (fixed(old) != fixed(new)).then_some("spec.podGroupTemplates: only counts may change")
+}
+
+/// API-5, API-6.
+pub(super) fn check_pod_group(old: Option<&Value>, new: &Value) -> Option<&'static str> {
+    let spec = &new["spec"];
+    if !is_policy_valid(spec) {
+        return Some("spec.schedulingPolicy: exactly one policy with a count of 1 at least");
+    }
+    let topology = spec["schedulingConstraints"]["topology"].as_array();
+    if topology.is_some_and(|keys| keys.len() > 1) {
+        return Some("spec.schedulingConstraints.topology: must have at most 1 item");
+    }
+    let fixed = |group: &Value| without_count(group["spec"].clone());
+    (fixed(old?) != fixed(new)).then_some("spec: only the count may change")
+}
+
+/// API-14: gates can only be removed.
+pub(super) fn check_gates(old: &Value, new: &Value) -> Option<&'static str> {
+    let gates = |pod: &Value| {
+        let list = pod["spec"]["schedulingGates"].as_array().cloned();
+        list.unwrap_or_default()
+    };
+    let known = gates(old);
+    let is_new = |gate: &Value| !known.contains(gate);
+    gates(new)
+        .iter()
+        .any(is_new)
+        .then_some("spec.schedulingGates: gates can only be removed")
+}
+
+fn templates(workload: &Value) -> &[Value] {
+    let templates = workload["spec"]["podGroupTemplates"].as_array();
+    templates.map_or(&[], Vec::as_slice)
+}
+
+fn name(template: &Value) -> Option<&str> {
+    template["name"].as_str().filter(|name| !name.is_empty())
+}
+
+fn is_policy_valid(terms: &Value) -> bool {
+    let policy = terms["schedulingPolicy"].as_object();
+    let members = policy.map_or(0, Map::len);
+    let count = terms["schedulingPolicy"]["gang"]["minCount"].as_i64();
+    let is_basic = terms["schedulingPolicy"].get("basic").is_some();
+    members == 1 && (is_basic || count.is_some_and(|count| count >= 1))
+}
+
+fn without_count(mut terms: Value) -> Value {
+    let gang = terms.pointer_mut("/schedulingPolicy/gang");
+    if let Some(gang) = gang.and_then(Value::as_object_mut) {
+        gang.remove("minCount");
+    }
+    terms
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+    use lws_core::run::Class;
+
+    use super::*;
+    use crate::apiserver::{Cascade, Deletion, Key, Kind, Store};
+
+    fn workload(counts: &[i64]) -> Value {
+        let template = |(at, count): (usize, &i64)| json!({"name": format!("t{at}"), "schedulingPolicy": {"gang": {"minCount": count}}});
+        let templates: Vec<Value> = counts.iter().enumerate().map(template).collect();
+        json!({"metadata": {}, "spec": {"controllerRef": {"name": "demo"}, "podGroupTemplates": templates}})
+    }
+
+    fn pod_group() -> Value {
+        json!({"metadata": {}, "spec": {"workloadRef": {"workloadName": "w"}, "schedulingPolicy": {"gang": {"minCount": 2}}}})
+    }
+
+    #[test]
+    fn gang_api_4_of_a_workload_only_counts_change() {
+        let mut store = Store::new(Timestamp::UNIX_EPOCH);
+        let key = Key::new(Kind::Workload, "default", "w");
+        let refused = store.create("user", key.clone(), workload(&[0]));
+        assert_eq!(refused.unwrap_err().class, Class::Rejected);
+        store
+            .create("user", key.clone(), workload(&[2, 3]))
+            .unwrap();
+        let mut patch = |templates: Value| {
+            let body = json!({"spec": {"podGroupTemplates": templates}});
+            store.patch("user", &key, false, &body).is_ok()
+        };
+        assert!(patch(
+            workload(&[4, 3])["spec"]["podGroupTemplates"].clone()
+        ));
+        assert!(!patch(workload(&[4])["spec"]["podGroupTemplates"].clone()));
+        let mut basic = workload(&[4, 3])["spec"]["podGroupTemplates"].clone();
+        basic[1]["schedulingPolicy"] = json!({"basic": {}});
+        assert!(!patch(basic));
+    }
+
+    #[test]
+    fn gang_api_5_of_a_pod_group_only_the_count_changes() {
+        let mut store = Store::new(Timestamp::UNIX_EPOCH);
+        let key = Key::new(Kind::PodGroup, "default", "g");
+        let mut body = pod_group();
+        body["status"] = json!({"conditions": []});
+        let made = store.create("user", key.clone(), body).unwrap();
+        assert_eq!(made["spec"]["disruptionMode"], json!({"single": {}}));
+        assert_eq!(made.get("status"), None);
+        let mut patch = |spec: Value| {
+            let body = json!({"spec": spec});
+            store.patch("user", &key, false, &body).is_ok()
+        };
+        assert!(patch(
+            json!({"schedulingPolicy": {"gang": {"minCount": 3}}})
+        ));
+        assert!(!patch(json!({"workloadRef": {"workloadName": "x"}})));
+        assert!(!patch(
+            json!({"schedulingPolicy": {"gang": null, "basic": {}}})
+        ));
+    }
+
+    #[test]
+    fn gang_api_12_a_deleted_pod_group_waits_for_its_protection() {
+        let mut store = Store::new(Timestamp::UNIX_EPOCH);
+        let key = Key::new(Kind::PodGroup, "default", "g");
+        store.create("user", key.clone(), pod_group()).unwrap();
+        let deletion = Deletion {
+            uid: None,
+            version: None,
+            cascade: Cascade::Background,
+            grace: None,
+        };
+        store.delete("user", &key, &deletion).unwrap();
+        assert!(
+            store
+                .get(&key)
+                .is_some_and(|group| super::super::is_terminating(group))
+        );
+        let released = json!({"metadata": {"finalizers": null}});
+        store.patch("protection", &key, false, &released).unwrap();
+        assert_eq!(store.get(&key), None);
+    }
+}

@@ -1,0 +1,321 @@
+//! What must hold when all is quiet (L-1 … L-3, L-5, S-4).
+
+mod hash;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lws_api::names::{annotation as names, label as labels};
+use serde_json::Value;
+
+use super::{History, Invariant, Violation, violated};
+use crate::actors::kubelet::BROKEN;
+use crate::actors::scheduler::members;
+use crate::actors::{annotation, controller, is_ready, label, number, uid};
+use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+
+/// Judges a store in which nothing happens any more, and in which the processes `leading` of ours lead.
+pub fn check_converged(
+    store: &Store,
+    history: &History,
+    leading: &BTreeSet<usize>,
+) -> Result<(), Violation> {
+    let sets: Vec<_> = store.list(Kind::LeaderWorkerSet).collect();
+    nothing_left_behind(store, &sets)?;
+    for (key, lws) in sets {
+        Converged { store, key, lws }.check()?;
+        super::updated::check_updated(store, lws)?;
+    }
+    recreated(store, history, leading)
+}
+
+/// Judges only what has ended, where something keeps sets from becoming whole.
+pub fn check_deletions(
+    store: &Store,
+    history: &History,
+    leading: &BTreeSet<usize>,
+) -> Result<(), Violation> {
+    let sets: Vec<_> = store.list(Kind::LeaderWorkerSet).collect();
+    nothing_left_behind(store, &sets)?;
+    recreated(store, history, leading)
+}
+
+/// L-5.
+fn nothing_left_behind(store: &Store, sets: &[(&Key, &Arc<Value>)]) -> Result<(), Violation> {
+    let alive: BTreeSet<&str> = sets.iter().map(|(key, _)| &*key.name).collect();
+    let left = store.all().find(|(key, object)| {
+        let set = label(object, labels::NAME);
+        key.kind != Kind::LeaderWorkerSet
+            && !set.is_empty()
+            && !alive.contains(set)
+            && !is_of_an_orphan(store, object)
+            && !is_named(store, key)
+    });
+    match left {
+        Some((key, _)) => Err(violated(
+            Invariant::DeletionCompletes,
+            format!("{key} is left behind"),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// What somebody orphaned stays for good, with all that it controls.
+fn is_of_an_orphan(store: &Store, object: &Value) -> bool {
+    let Some(owner) = controller(object) else {
+        return true;
+    };
+    let owner = store.all().find(|(_, other)| owner["uid"] == uid(other));
+    owner.is_some_and(|(_, owner)| is_of_an_orphan(store, owner))
+}
+
+/// A PodGroup stays as long as a pod names it, whoever has the pod.
+fn is_named(store: &Store, key: &Key) -> bool {
+    key.kind == Kind::PodGroup && members(store, &key.namespace, &key.name).next().is_some()
+}
+
+/// L-3: a group with an incident that who leads knew of is another group now.
+fn recreated(store: &Store, history: &History, leading: &BTreeSet<usize>) -> Result<(), Violation> {
+    let is_owed = |pod: &Value| {
+        let knew = history.owed.get(uid(pod));
+        knew.is_some_and(|knew| !knew.is_disjoint(leading))
+    };
+    // Whom somebody orphaned is not ours any more, unless he is adopted: a ReplicaSet takes nobody who is over, or of another template.
+    let kept = store
+        .list(Kind::Pod)
+        .find(|(_, pod)| is_owed(pod) && !is_terminating(pod) && controller(pod).is_some());
+    match kept {
+        Some((key, pod)) => Err(violated(
+            Invariant::FailedGroupRecreated,
+            format!(
+                "group of {key} ({}) was not recreated after its incident",
+                uid(pod)
+            ),
+        )),
+        None => Ok(()),
+    }
+}
+
+fn is_leader(pod: &&Arc<Value>) -> bool {
+    label(pod, labels::WORKER_INDEX) == "0"
+}
+
+struct Converged<'a> {
+    store: &'a Store,
+    key: &'a Key,
+    lws: &'a Value,
+}
+
+impl Converged<'_> {
+    fn wants(&self, pointer: &str) -> i64 {
+        number(self.lws, pointer)
+    }
+
+    fn rollout(&self, name: &str) -> i64 {
+        self.wants(&format!(
+            "/spec/rolloutStrategy/rollingUpdateConfiguration/{name}"
+        ))
+    }
+
+    fn check(&self) -> Result<(), Violation> {
+        if is_terminating(self.lws) {
+            return Err(violated(
+                Invariant::DeletionCompletes,
+                "the set is still ending",
+            ));
+        }
+        if self.lws["spec"]["groupIdentity"] == "Hash" {
+            return self.check_hash();
+        }
+        let replicas = self.wants("/spec/replicas");
+        let Some(leader_set) = self.store.get(&self.named(Kind::StatefulSet, "")) else {
+            return Err(violated(Invariant::Converges, "there is no leader set"));
+        };
+        let runs = number(leader_set, "/spec/replicas");
+        let partition = number(leader_set, "/spec/updateStrategy/rollingUpdate/partition");
+        let is_stuck = self.is_broken() || self.has_exhausted();
+        if is_stuck {
+            self.children(runs)?;
+            if is_terminating(leader_set) {
+                return Err(violated(
+                    Invariant::DeletionCompletes,
+                    "the leader StatefulSet is still terminating",
+                ));
+            }
+            return self.services();
+        }
+        let user_partition = self.rollout("partition");
+        if runs != replicas && user_partition == 0 {
+            return Err(violated(
+                Invariant::Converges,
+                format!("{runs} groups of {replicas}"),
+            ));
+        }
+        if partition != user_partition {
+            return Err(violated(
+                Invariant::RolloutCompletes,
+                format!("the partition rests at {partition}"),
+            ));
+        }
+        for index in 0..replicas {
+            self.group(
+                index,
+                label(leader_set, labels::REVISION),
+                index >= partition,
+            )?;
+        }
+        self.children(runs)?;
+        self.services()?;
+        self.revisions(user_partition)?;
+        self.status(replicas)
+    }
+
+    fn named(&self, kind: Kind, suffix: &str) -> Key {
+        Key::new(
+            kind,
+            &self.key.namespace,
+            &format!("{}{suffix}", self.key.name),
+        )
+    }
+
+    fn pods(&self) -> impl Iterator<Item = &Arc<Value>> {
+        self.labelled().filter(|pod| controller(pod).is_some())
+    }
+
+    fn labelled(&self) -> impl Iterator<Item = &Arc<Value>> {
+        let pods = self.store.list(Kind::Pod).map(|(_, pod)| pod);
+        pods.filter(|pod| label(pod, labels::NAME) == &*self.key.name)
+    }
+
+    /// A retained leader keeps its name also when it was orphaned on its way out: nobody adopts it any more.
+    fn has_exhausted(&self) -> bool {
+        self.labelled()
+            .any(|pod| annotation(pod, names::RESTART_BUDGET_EXHAUSTED) == "true")
+    }
+
+    fn is_broken(&self) -> bool {
+        let is_broken = |pod: &Value| text(pod, "/spec/containers/0/image") == Some(BROKEN);
+        self.pods().any(|pod| is_broken(pod))
+    }
+
+    fn group(&self, index: i64, key: &str, rolls: bool) -> Result<(), Violation> {
+        let name = format!("-{index}");
+        let Some(leader) = self.store.get(&self.named(Kind::Pod, &name)) else {
+            return Err(violated(
+                Invariant::Converges,
+                format!("group {index} has no leader"),
+            ));
+        };
+        let size: i64 = annotation(leader, names::SIZE).parse().unwrap_or(1);
+        let pods: Vec<_> = self
+            .pods()
+            .filter(|pod| label(pod, labels::GROUP_INDEX) == index.to_string())
+            .collect();
+        if i64::try_from(pods.len()) != Ok(size) || !pods.iter().all(|pod| is_ready(pod)) {
+            return Err(violated(
+                Invariant::Converges,
+                format!(
+                    "group {index} has {} pods of {size}, or not all are ready",
+                    pods.len()
+                ),
+            ));
+        }
+        if rolls
+            && (pods.iter().any(|pod| label(pod, labels::REVISION) != key)
+                || size != self.wants("/spec/leaderWorkerTemplate/size"))
+        {
+            return Err(violated(
+                Invariant::RolloutCompletes,
+                format!("group {index} is not of revision {key}"),
+            ));
+        }
+        let set = self.store.get(&self.named(Kind::StatefulSet, &name));
+        let is_ours = set.is_some_and(|s| controller(s).is_some_and(|c| c["uid"] == uid(leader)));
+        if is_ours == (size == 1) {
+            return Err(violated(
+                Invariant::Converges,
+                format!("worker set of group {index}"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// S-4, and no strangers.
+    fn children(&self, runs: i64) -> Result<(), Violation> {
+        let sets = self
+            .store
+            .list(Kind::StatefulSet)
+            .filter(|(_, set)| label(set, labels::NAME) == &*self.key.name)
+            .count();
+        let leaders = self.pods().filter(is_leader).count();
+        // A leader that was orphaned on its way out is nobody's, and its worker set goes with it.
+        let owners = self.labelled().filter(is_leader).count();
+        if sets > owners + 1 || i64::try_from(leaders).unwrap_or(0) > runs {
+            return Err(violated(
+                Invariant::NoExtraObjects,
+                format!("{sets} StatefulSets, {leaders} leaders of {runs}"),
+            ));
+        }
+        Ok(())
+    }
+
+    fn services(&self) -> Result<(), Violation> {
+        let unique =
+            text(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
+        let services = self.store.list(Kind::Service).count();
+        let leaders = self.pods().filter(is_leader);
+        // The Service of a retained leader went when that was deleted.
+        let (ending, live): (Vec<_>, Vec<_>) = leaders.partition(|pod| is_terminating(pod));
+        let (least, most) = if unique {
+            (live.len(), live.len() + ending.len() + 1)
+        } else {
+            (1, 1)
+        };
+        if services < least || services > most {
+            return Err(violated(
+                Invariant::Converges,
+                format!("{services} Services instead of {least}"),
+            ));
+        }
+        Ok(())
+    }
+
+    fn revisions(&self, partition: i64) -> Result<(), Violation> {
+        let ours: Vec<_> = self
+            .store
+            .list(Kind::ControllerRevision)
+            .filter(|(_, r)| controller(r).is_some_and(|c| c["uid"] == uid(self.lws)))
+            .map(|(_, r)| label(r, labels::REVISION))
+            .collect();
+        // ORD-40: one key is left; it may have been made twice, once while the other was not seen.
+        let (all, keys) = (ours.len(), ours.iter().collect::<BTreeSet<_>>().len());
+        if keys == 0 || (partition == 0 && (keys > 1 || all > 2)) {
+            return Err(violated(
+                Invariant::NoExtraObjects,
+                format!("{all} revisions of {keys} keys at rest"),
+            ));
+        }
+        Ok(())
+    }
+
+    fn status(&self, replicas: i64) -> Result<(), Violation> {
+        let holds = |kind: &str| {
+            self.lws["status"]["conditions"]
+                .as_array()
+                .is_some_and(|all| {
+                    all.iter()
+                        .any(|c| c["type"] == kind && c["status"] == "True")
+                })
+        };
+        let current =
+            self.wants("/status/observedGeneration") == self.wants("/metadata/generation");
+        let ready = self.wants("/status/readyReplicas") >= replicas;
+        if !current || !ready || !holds("Available") || holds("Degraded") {
+            return Err(violated(
+                Invariant::Converges,
+                format!("status {}", self.lws["status"]),
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,159 @@
+//! What must hold for a set with Hash identity when all is quiet.
+
+use std::sync::Arc;
+
+use lws_api::names::{REPLACEMENT_GATE, annotation as names, label as labels};
+use serde_json::Value;
+
+use super::{Converged, Invariant, Violation, violated};
+use crate::actors::deployment::resolve;
+use crate::actors::{annotation, controller, is_ready, label, number, uid};
+use crate::apiserver::{Kind, is_terminating, text};
+
+fn leads(pod: &Value) -> bool {
+    label(pod, labels::WORKER_INDEX) == "0"
+}
+
+impl Converged<'_> {
+    /// L-1, L-2, S-4: as many whole groups of one revision as are wanted, and nothing else.
+    pub(super) fn check_hash(&self) -> Result<(), Violation> {
+        let replicas = self.wants("/spec/replicas");
+        let Some(deployment) = self.store.get(&self.named(Kind::Deployment, "")) else {
+            return Err(violated(Invariant::Converges, "there is no Deployment"));
+        };
+        let runs = number(deployment, "/spec/replicas");
+        if runs != replicas {
+            return Err(violated(
+                Invariant::Converges,
+                format!("{runs} groups of {replicas}"),
+            ));
+        }
+        if self.is_broken() || self.has_orphans() {
+            return self.children_of_leaders(false);
+        }
+        if self.has_exhausted() {
+            self.degraded(replicas)?;
+            return self.children_of_leaders(false);
+        }
+        let leaders: Vec<_> = self.pods().filter(|pod| leads(pod)).collect();
+        if i64::try_from(leaders.len()) != Ok(replicas) {
+            return Err(violated(
+                Invariant::Converges,
+                format!("{} leaders of {replicas}", leaders.len()),
+            ));
+        }
+        let size = self.wants("/spec/leaderWorkerTemplate/size");
+        let pods = i64::try_from(self.pods().count()).unwrap_or(0);
+        if pods != replicas * size {
+            return Err(violated(
+                Invariant::Converges,
+                format!("{pods} pods, not {replicas} × {size}"),
+            ));
+        }
+        for leader in leaders {
+            self.whole_group(leader, label(deployment, labels::REVISION), size)?;
+        }
+        self.children_of_leaders(true)?;
+        self.revisions(0)?;
+        self.status(replicas)
+    }
+
+    /// HASH-68, HASH-72: given up are no more groups than are wanted, the others serve but for what may be missing, and the status says so.
+    fn degraded(&self, replicas: i64) -> Result<(), Violation> {
+        let is_kept = |pod: &Value| annotation(pod, names::RESTART_BUDGET_EXHAUSTED) == "true";
+        let count = |holds: &dyn Fn(&Value) -> bool| {
+            let leaders = self.pods().filter(|pod| leads(pod) && holds(pod));
+            i64::try_from(leaders.count()).unwrap_or(0)
+        };
+        let kept = count(&is_kept);
+        let serving = count(&|pod| is_ready(pod) && !is_terminating(pod));
+        let unavailable =
+            &self.lws["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"]["maxUnavailable"];
+        let missing = resolve(unavailable, replicas, false).max(1);
+        let conditions = self.lws["status"]["conditions"].as_array();
+        let mut conditions = conditions.into_iter().flatten();
+        let is_told = conditions.any(|c| c["type"] == "Degraded" && c["status"] == "True");
+        if kept > replicas || serving < replicas - kept - missing || !is_told {
+            let text = format!(
+                "{kept} of {replicas} groups are given up, {serving} serve, told: {is_told}"
+            );
+            return Err(violated(Invariant::Converges, text));
+        }
+        Ok(())
+    }
+
+    /// Whom somebody orphaned stays for good, and others with him: a group of which a pod is there is not gone (HASH-40), and a leader of another
+    /// revision shows as a rollout (HASH-71).
+    fn has_orphans(&self) -> bool {
+        self.labelled().any(|pod| controller(pod).is_none())
+    }
+
+    fn whole_group(&self, leader: &Arc<Value>, key: &str, size: i64) -> Result<(), Violation> {
+        let name = text(leader, "/metadata/name").unwrap_or_default();
+        let index = label(leader, labels::GROUP_INDEX);
+        let pods: Vec<_> = self
+            .pods()
+            .filter(|pod| label(pod, labels::GROUP_INDEX) == index)
+            .collect();
+        let wrong =
+            |property, what: &str| Err(violated(property, format!("group of {name} {what}")));
+        let gates = leader["spec"]["schedulingGates"].as_array();
+        if gates.is_some_and(|gates| gates.iter().any(|gate| gate["name"] == REPLACEMENT_GATE)) {
+            return wrong(Invariant::Converges, "is held");
+        }
+        if i64::try_from(pods.len()) != Ok(size)
+            || !pods.iter().all(|pod| is_ready(pod) && !is_terminating(pod))
+        {
+            return wrong(
+                Invariant::Converges,
+                &format!("has {} pods of {size}, or not all are ready", pods.len()),
+            );
+        }
+        let is_new = |pod: &Value| {
+            label(pod, labels::REVISION) == key && annotation(pod, names::SIZE) == size.to_string()
+        };
+        if !pods.iter().all(|pod| is_new(pod)) {
+            return wrong(
+                Invariant::RolloutCompletes,
+                &format!("is not of revision {key}"),
+            );
+        }
+        let sets = self.store.list(Kind::StatefulSet);
+        let own = sets.filter(|(_, set)| controller(set).is_some_and(|c| c["uid"] == uid(leader)));
+        match (own.count(), size) {
+            (0, 1) | (1, 2..) => Ok(()),
+            (sets, _) => wrong(Invariant::Converges, &format!("has {sets} worker sets")),
+        }
+    }
+
+    /// S-4: worker sets and Services are those of leaders; exactly those if nothing is in the way.
+    fn children_of_leaders(&self, exact: bool) -> Result<(), Violation> {
+        let leaders = self.labelled().filter(|pod| leads(pod)).count();
+        let of = |kind| {
+            let all = self.store.list(kind);
+            all.filter(|(_, object)| label(object, labels::NAME) == &*self.key.name)
+                .count()
+        };
+        let sets = of(Kind::StatefulSet);
+        if sets > leaders {
+            return Err(violated(
+                Invariant::NoExtraObjects,
+                format!("{sets} StatefulSets of {leaders} leaders"),
+            ));
+        }
+        let unique =
+            text(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
+        let (services, wanted) = (of(Kind::Service), if unique { leaders } else { 1 });
+        let is_right = if exact {
+            services == wanted
+        } else {
+            services <= wanted
+        };
+        if is_right {
+            Ok(())
+        } else {
+            let text = format!("{services} Services instead of {wanted}");
+            Err(violated(Invariant::Converges, text))
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! What must hold for every decision, given what was seen (S-7, S-10, S-11, S-17).
+
+mod hash;
+
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{annotation, label};
+use lws_core::group::GroupSnapshot;
+use lws_core::intent::{Intent, Step, Why};
+use lws_core::leaderworkerset::Snapshot;
+use lws_core::leaderworkerset::rollout::Budget;
+use lws_core::model::{Phase, Pod, StatefulSet};
+use serde_json::Value;
+
+use super::{Invariant, Violation, violated};
+use crate::actors::{controller, number};
+use crate::apiserver::text;
+use crate::replica::Decision;
+
+/// Judges a decision.
+pub fn check_decision(decision: &Decision<'_>) -> Result<(), Violation> {
+    match decision {
+        // Judged by what is about them.
+        Decision::Roles(..) => Ok(()),
+        Decision::Set(snapshot, steps) => {
+            let dying = snapshot.lws.meta.is_terminating();
+            no_birth_in_the_dying(steps, snapshot.lws.meta.uid.as_str(), dying)?;
+            if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
+                return hash::set(snapshot, steps);
+            }
+            let bodies = steps.iter().filter_map(leader_set);
+            for body in bodies {
+                surge(snapshot, body)?;
+                availability(snapshot, body)?;
+            }
+            Ok(())
+        }
+        Decision::Report(snapshot, steps) => steps
+            .iter()
+            .filter(|step| step.why == Why::StatusDiffers && is_available(step))
+            .try_for_each(|_| match snapshot.lws.spec.group_identity() {
+                GroupIdentity::Ordinal => available(snapshot),
+                GroupIdentity::Hash => hash::available(snapshot),
+            }),
+        Decision::Group(snapshot, steps) => {
+            let Some(leader) = &snapshot.leader else {
+                return Ok(());
+            };
+            not_while_pending(snapshot, leader, steps)?;
+            hash::group(snapshot, leader, steps)?;
+            no_birth_in_the_dying(
+                steps,
+                leader.meta.uid.as_str(),
+                leader.meta.is_terminating(),
+            )
+        }
+    }
+}
+
+/// S-15: RecreateGroupAfterStart ends no group that has a pending pod, unless that was decided before.
+fn not_while_pending(
+    snapshot: &GroupSnapshot,
+    leader: &Pod,
+    steps: &[Step],
+) -> Result<(), Violation> {
+    let ends =
+        |step: &Step| step.why == Why::GroupFailed && matches!(step.intent, Intent::Delete { .. });
+    let policy = snapshot
+        .revision
+        .as_ref()
+        .and_then(|r| text(&r.data, "/spec/leaderWorkerTemplate/restartPolicy"));
+    let is_decided = leader.is_recreate_pending()
+        || leader
+            .meta
+            .annotation(annotation::WORKER_UIDS)
+            .ends_with(":started");
+    let workers = snapshot
+        .worker_set
+        .as_ref()
+        .filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
+    let is_member = |pod: &Pod| {
+        pod.meta.uid == leader.meta.uid
+            || (workers.is_some_and(|set| pod.meta.is_controlled_by(&set.meta.uid))
+                && pod.meta.label(label::REVISION) == leader.meta.label(label::REVISION))
+    };
+    let is_pending = snapshot
+        .peers
+        .iter()
+        .any(|pod| is_member(pod) && pod.phase == Phase::Pending);
+    if policy == Some("RecreateGroupAfterStart")
+        && !is_decided
+        && is_pending
+        && steps
+            .iter()
+            .any(|step| ends(step) || step.why == Why::WorkersRecorded)
+    {
+        return Err(violated(
+            Invariant::PendingGroupKept,
+            format!(
+                "{} is recreated or marked as started while a pod is pending",
+                leader.key()
+            ),
+        ));
+    }
+    Ok(())
+}
+
+/// S-7.
+fn no_birth_in_the_dying(steps: &[Step], owner: &str, dying: bool) -> Result<(), Violation> {
+    let births = steps.iter().filter_map(|step| match &step.intent {
+        Intent::Create { body, .. } => Some(body),
+        Intent::Apply { .. }
+        | Intent::Patch { .. }
+        | Intent::DryRun { .. }
+        | Intent::SetCondition { .. }
+        | Intent::Delete { .. } => None,
+    });
+    for body in births {
+        if dying && controller(body).is_some_and(|c| c["uid"] == owner) {
+            return Err(violated(
+                Invariant::NoCreateWhileTerminating,
+                format!("a child for {owner}, which is ending"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn leader_set(step: &Step) -> Option<&Value> {
+    match (&step.intent, step.why) {
+        (Intent::Apply { body, .. }, Why::LeaderSetDiffers) => Some(body),
+        (Intent::Create { body, .. }, Why::LeaderSetMissing) => Some(body),
+        _ => None,
+    }
+}
+
+struct Seen {
+    ready: bool,
+    /// It is on its way out, however ready it is until then.
+    ends: bool,
+    updated: bool,
+}
+
+impl Seen {
+    fn serves_on(&self) -> bool {
+        self.ready && !self.ends
+    }
+}
+
+fn workers<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {
+    let set = snapshot.stateful_sets.get(&leader.key().name)?;
+    set.meta.is_controlled_by(&leader.meta.uid).then_some(set)
+}
+
+fn seen(snapshot: &Snapshot, index: i64, key: &str) -> Option<Seen> {
+    let of_index =
+        |pod: &&std::sync::Arc<Pod>| pod.meta.label(label::GROUP_INDEX) == index.to_string();
+    let leader = snapshot.leaders.iter().find(of_index)?;
+    let alone = leader.meta.annotation(annotation::SIZE) == "1";
+    let set = workers(snapshot, leader);
+    let serves = set.is_some_and(|s| s.replicas == s.status.available);
+    Some(Seen {
+        ready: leader.is_running_and_ready() && (alone || serves),
+        ends: leader.meta.is_terminating() || set.is_some_and(|set| set.meta.is_terminating()),
+        updated: leader.meta.label(label::REVISION) == key
+            && (alone || set.is_some_and(|s| s.meta.label(label::REVISION) == key)),
+    })
+}
+
+/// S-11.
+fn surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
+    let Ok(budget) = Budget::of(&snapshot.lws.spec) else {
+        return Ok(());
+    };
+    let wanted = i64::from(budget.desired_replicas);
+    let replicas = number(body, "/spec/replicas");
+    if replicas > wanted + i64::from(budget.max_surge) {
+        return Err(violated(
+            Invariant::MaxSurge,
+            format!("{replicas} groups of {wanted}"),
+        ));
+    }
+    if replicas < wanted {
+        return Err(violated(
+            Invariant::MaxSurge,
+            format!("only {replicas} groups of {wanted}"),
+        ));
+    }
+    let Some(have) = &snapshot.leader_set else {
+        return Ok(());
+    };
+    let key = body["metadata"]["labels"][label::REVISION]
+        .as_str()
+        .unwrap_or_default();
+    let is_new = have.meta.label(label::REVISION) != key;
+    let scales = have.meta.annotation(annotation::REPLICAS) != wanted.to_string();
+    if is_new || scales || i64::from(have.replicas) <= replicas {
+        return Ok(());
+    }
+    let undone = (0..wanted)
+        .filter(|i| !seen(snapshot, *i, key).is_some_and(|s| s.serves_on() && s.updated))
+        .count();
+    let missing = i64::try_from(undone).unwrap_or(i64::MAX) - i64::from(budget.max_unavailable);
+    if replicas - wanted < missing.min(i64::from(budget.max_surge)) {
+        return Err(violated(
+            Invariant::MaxSurge,
+            format!("surge is given up with {undone} groups to go"),
+        ));
+    }
+    Ok(())
+}
+
+/// Checks that a write releases no serving group that the budget needs.
+fn availability(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
+    let (Ok(budget), Some(have)) = (Budget::of(&snapshot.lws.spec), &snapshot.leader_set) else {
+        return Ok(());
+    };
+    let key = crate::actors::label(body, label::REVISION);
+    let serving = |replicas: i64, partition: i64| {
+        let stays = |index: &i64| {
+            seen(snapshot, *index, key)
+                .is_some_and(|group| group.serves_on() && (group.updated || *index < partition))
+        };
+        let groups = 0..replicas.min(have.replicas.into());
+        u32::try_from(groups.filter(stays).count()).unwrap_or(u32::MAX)
+    };
+    let releases_none = have.on_delete || have.meta.label(label::REVISION) != key;
+    let old = if releases_none {
+        have.replicas
+    } else {
+        have.partition
+    };
+    let new = body["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_i64();
+    let before = serving(budget.burst_replicas().into(), old.into());
+    let after = serving(number(body, "/spec/replicas"), new.unwrap_or(i64::MAX));
+    let recorded = |name| have.meta.annotation(name).parse().ok();
+    let floor =
+        budget.floor(recorded(annotation::ROLLOUT_BASELINE).or(recorded(annotation::REPLICAS)));
+    if after < before.min(floor) {
+        let text = format!("partition {old} → {new:?} leaves {after} of {floor} needed groups");
+        return Err(violated(Invariant::MaxUnavailable, text));
+    }
+    Ok(())
+}
+
+/// The status says that the set is available.
+fn is_available(step: &Step) -> bool {
+    let Intent::Patch { body, .. } = &step.intent else {
+        return false;
+    };
+    body.pointer("/status/conditions")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .any(|c| c["type"] == "Available" && c["status"] == "True")
+}
+
+/// S-17: Available only if all groups were seen ready.
+fn available(snapshot: &Snapshot) -> Result<(), Violation> {
+    let wanted = i64::from(snapshot.lws.spec.replicas());
+    let ready = (0..wanted)
+        .filter(|i| seen(snapshot, *i, "").is_some_and(|s| s.ready))
+        .count();
+    if i64::try_from(ready) != Ok(wanted) {
+        return Err(violated(
+            Invariant::AccurateStatus,
+            format!("Available with {ready} ready groups of {wanted}"),
+        ));
+    }
+    Ok(())
+}

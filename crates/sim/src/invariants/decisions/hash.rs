@@ -1,0 +1,214 @@
+//! What must hold for decisions about sets with Hash identity: a second reading of HASH-40, HASH-35 and of what follows from HASH-14 and HASH-65.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use lws_api::leaderworkerset::GroupReplacementPolicy;
+use lws_api::names::{annotation, label};
+use lws_core::group::GroupSnapshot;
+use lws_core::intent::{Intent, Kind, Step, Why};
+use lws_core::leaderworkerset::Snapshot;
+use lws_core::leaderworkerset::rollout::Budget;
+use lws_core::model::Pod;
+
+use super::{Invariant, Violation, leader_set, violated};
+use crate::actors::number;
+
+/// Judges a plan for a set.
+pub(super) fn set(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+    let wanted = i64::from(snapshot.lws.spec.replicas());
+    for body in steps.iter().filter_map(leader_set) {
+        let replicas = number(body, "/spec/replicas");
+        if replicas != wanted {
+            return Err(violated(
+                Invariant::MaxSurge,
+                format!("{replicas} groups of {wanted}"),
+            ));
+        }
+    }
+    let is_end = |step: &&Step| {
+        let is_of_pod = step.intent.target().kind == Kind::Pod;
+        // The commit check verifies that an obsolete orphan is an ownerless worker.
+        is_of_pod && step.why != Why::OrphanObsolete && matches!(step.intent, Intent::Delete { .. })
+    };
+    if let Some(step) = steps.iter().find(is_end) {
+        let text = format!("the set ends {}", step.intent.target().key.name);
+        return Err(violated(Invariant::JustifiedPodDeletion, text));
+    }
+    let lifted: Vec<&Arc<Pod>> = steps
+        .iter()
+        .filter(|step| step.why == Why::GateLifted)
+        .filter_map(|step| {
+            let name = &step.intent.target().key;
+            snapshot.pods.iter().find(|pod| pod.key() == name)
+        })
+        .collect();
+    if lifted.is_empty() {
+        return Ok(());
+    }
+    admission(snapshot, &lifted)?;
+    hand_over(snapshot, steps, &lifted)
+}
+
+fn is_live(pod: &Pod) -> bool {
+    pod.is_leader() && !pod.meta.is_terminating() && !pod.is_exhausted()
+}
+
+/// The ReplicaSet of a leader, with its revision.
+fn made_by(pod: &Pod) -> (&str, &str) {
+    let of = |name| pod.meta.label(name);
+    (of(label::REVISION), of(label::POD_TEMPLATE_HASH))
+}
+
+/// HASH-40.
+fn admission(snapshot: &Snapshot, lifted: &[&Arc<Pod>]) -> Result<(), Violation> {
+    let wanted = snapshot.lws.spec.replicas();
+    let refuse = |text: String| Err(violated(Invariant::ReplacementGate, text));
+    let desired = snapshot.deployment.as_ref();
+    let desired = desired.map_or("", |deployment| deployment.meta.label(label::REVISION));
+    let mut filled: BTreeMap<(&str, &str), i32> = BTreeMap::new();
+    for pod in snapshot.pods.iter().filter(|pod| pod.is_leader()) {
+        let is_free = is_live(pod) && !pod.is_gated();
+        let goes = lifted.iter().any(|other| other.key() == pod.key());
+        *filled.entry(made_by(pod)).or_default() +=
+            i32::from(is_free || pod.is_exhausted() || goes);
+    }
+    for pod in lifted {
+        let name = &pod.key().name;
+        let is_desired = pod.meta.label(label::REVISION) == desired;
+        if desired.is_empty() || !is_desired && is_old_one_too_many(snapshot, desired) {
+            return refuse(format!("{name} may go, and is not of revision {desired:?}"));
+        }
+        let count = filled.get(&made_by(pod)).copied().unwrap_or_default();
+        if count > wanted {
+            return refuse(format!(
+                "{name} may go as one of {count} groups of {wanted}"
+            ));
+        }
+    }
+    let gated = snapshot.pods.iter();
+    let gated = gated.filter(|pod| is_live(pod) && pod.is_gated()).count();
+    let ending = match snapshot.lws.spec.group_replacement_policy() {
+        GroupReplacementPolicy::PostTermination => ending_groups(&snapshot.pods),
+        GroupReplacementPolicy::Immediate => snapshot
+            .pods
+            .iter()
+            .filter(|pod| pod.is_leader() && pod.is_exhausted())
+            .count(),
+    };
+    if ending > 0 && lifted.len() + ending > gated {
+        return refuse(format!(
+            "{} of {gated} gated groups may go while {ending} end",
+            lifted.len()
+        ));
+    }
+    Ok(())
+}
+
+/// HASH-58: the Deployment is about to take old groups away, since enough of the others serve: those that are not ready go first.
+fn is_old_one_too_many(snapshot: &Snapshot, desired: &str) -> bool {
+    let spec = &snapshot.lws.spec;
+    let budget = Budget::of(spec).ok();
+    let may_be_missing = budget.map_or(0, |budget| i64::from(budget.max_unavailable));
+    let live = || snapshot.pods.iter().filter(|pod| is_live(pod));
+    let starts = |pod: &&Arc<Pod>| pod.meta.label(label::REVISION) == desired && !pod.ready;
+    let (all, starting) = (live().count(), live().filter(starts).count());
+    let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+    count(all) - count(starting) > (i64::from(spec.replicas()) - may_be_missing).max(0)
+}
+
+/// Groups of which a pod is there, but no live leader. All pods of random runs have the label that names their group.
+fn ending_groups(pods: &[Arc<Pod>]) -> usize {
+    let index = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
+    let all: BTreeSet<String> = pods.iter().map(index).collect();
+    let live: BTreeSet<String> = pods.iter().filter(|pod| is_live(pod)).map(index).collect();
+    all.difference(&live).count()
+}
+
+/// S-13, HASH-41, HASH-65: a group that goes takes over a count that nobody has.
+fn hand_over(snapshot: &Snapshot, steps: &[Step], lifted: &[&Arc<Pod>]) -> Result<(), Violation> {
+    let template = &snapshot.lws.spec.leader_worker_template;
+    let counts = snapshot
+        .lws
+        .meta
+        .annotation(annotation::GROUP_RESTART_COUNTS);
+    let Ok(counts) = serde_json::from_str::<BTreeMap<String, i32>>(counts) else {
+        return Ok(());
+    };
+    if template.max_group_restarts.is_none() && template.restart_backoff.is_none() {
+        return Ok(());
+    }
+    let key = |pod: &Pod| {
+        let of = |name| pod.meta.label(name);
+        format!("{}/{}", of(label::REVISION), of(label::GROUP_INDEX))
+    };
+    let leaders = snapshot.leaders.iter();
+    let owned: BTreeSet<String> = leaders
+        .filter(|pod| !pod.meta.is_terminating() || pod.is_exhausted())
+        .map(|pod| key(pod))
+        .collect();
+    let is_handed_over = steps.iter().any(|step| step.why == Why::CountHandedOver);
+    let waiting = lifted.iter().find(|pod| {
+        let of = format!("{}/", pod.meta.label(label::REVISION));
+        let is_free = |one: &&String| one.starts_with(&of) && !owned.contains(*one);
+        !counts.contains_key(&key(pod)) && counts.keys().any(|one| is_free(&one))
+    });
+    match waiting {
+        // What HASH-69 prunes in the same pass is gone before.
+        Some(_) if steps.iter().any(|step| step.why == Why::CountsObsolete) => Ok(()),
+        Some(pod) if !is_handed_over => Err(violated(
+            Invariant::RestartBudget,
+            format!(
+                "{} begins anew although {counts:?} are there",
+                pod.key().name
+            ),
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// HASH-35, HASH-25: the condition says what the workers are, and there are none while the leader is held.
+pub(super) fn group(
+    snapshot: &GroupSnapshot,
+    leader: &Pod,
+    steps: &[Step],
+) -> Result<(), Violation> {
+    for step in steps {
+        if step.why == Why::WorkerSetMissing && leader.is_hash() && leader.is_gated() {
+            let text = format!("workers for {}, which is held", leader.key());
+            return Err(violated(Invariant::ReplacementGate, text));
+        }
+        let Intent::SetCondition { condition, .. } = &step.intent else {
+            continue;
+        };
+        let workers = snapshot.worker_set.as_ref();
+        let workers = workers.filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
+        let serve = workers.is_some_and(|set| set.replicas == set.status.available);
+        if condition["status"] == "True" && !serve {
+            let text = format!("{} is said to be whole, and is not", leader.key());
+            return Err(violated(Invariant::GroupReadiness, text));
+        }
+    }
+    Ok(())
+}
+
+/// S-17: Available only without groups that are given up, and with all of one revision. The numbers are the Deployment's, which may be ahead of the pods.
+pub(super) fn available(snapshot: &Snapshot) -> Result<(), Violation> {
+    let leaders = || {
+        snapshot
+            .leaders
+            .iter()
+            .filter(|pod| !pod.meta.is_terminating())
+    };
+    let revisions: BTreeSet<&str> = leaders()
+        .map(|pod| pod.meta.label(label::REVISION))
+        .collect();
+    let is_given_up = snapshot.leaders.iter().any(|pod| pod.is_exhausted());
+    if is_given_up || revisions.len() > 1 {
+        return Err(violated(
+            Invariant::AccurateStatus,
+            format!("Available with groups of {revisions:?}, given up: {is_given_up}"),
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,408 @@
+//! What a step of a rollout may take and add (PLN-1 … PLN-9, PLN-13, PLN-16), worked out from the rules and not from the planner.
+//!
+//! The letters are those of section 9 of the rules for DisaggregatedSets.
+
+use jiff::Timestamp;
+
+use crate::invariants::{Invariant, Violation, violated};
+
+/// A role of the plan.
+#[derive(Clone, Debug, Default)]
+pub struct Row {
+    /// Its name.
+    pub name: String,
+    /// `d`.
+    pub wanted: i64,
+    /// `s`.
+    pub surge: i64,
+    /// `u`.
+    pub unavailable: i64,
+    /// ROL-13: a pod of the target finds no place since long.
+    pub waits: bool,
+}
+
+impl Row {
+    /// A role that is no longer current.
+    pub fn gone(name: &str, unavailable: i64) -> Self {
+        Self {
+            name: name.to_owned(),
+            unavailable,
+            ..Self::default()
+        }
+    }
+}
+
+/// A revision, with an entry for every role.
+#[derive(Clone, Debug, Default)]
+pub struct Revision {
+    /// Its name.
+    pub name: String,
+    /// Age of its youngest child.
+    pub created: Option<Timestamp>,
+    /// `I`.
+    pub baseline: Vec<i64>,
+    /// Wanted groups.
+    pub spec: Vec<i64>,
+    /// Ready groups.
+    pub raw: Vec<i64>,
+    /// Ready groups that stay.
+    pub committed: Vec<i64>,
+    /// Unready groups that a scale-down removes first.
+    pub unready_tail: Vec<i64>,
+}
+
+impl Revision {
+    /// Returns how many ready groups of a role the step can remove.
+    fn lost(&self, step: &Step, role: usize) -> i64 {
+        (at(&self.spec, role) - at(&step.left, role) - at(&self.unready_tail, role)).max(0)
+    }
+
+    fn runs(&self) -> bool {
+        self.spec.iter().any(|groups| *groups > 0)
+    }
+}
+
+/// A slice in a rollout.
+#[derive(Clone, Debug, Default)]
+pub struct Slice {
+    /// Immediate.
+    pub advances: bool,
+    /// The roles.
+    pub rows: Vec<Row>,
+    /// Old revisions, newest first.
+    pub old: Vec<Revision>,
+    /// The target.
+    pub new: Revision,
+}
+
+/// What a step leads to.
+#[derive(Clone, Debug)]
+pub struct Step {
+    /// Position of the old revision that shrinks.
+    pub active: Option<usize>,
+    /// `Q`: its groups then.
+    pub left: Vec<i64>,
+    /// `G`: the groups of the target then.
+    pub grown: Vec<i64>,
+}
+
+type Part = fn(&Revision) -> &[i64];
+
+fn raw(revision: &Revision) -> &[i64] {
+    &revision.raw
+}
+
+fn committed(revision: &Revision) -> &[i64] {
+    &revision.committed
+}
+
+fn at(list: &[i64], role: usize) -> i64 {
+    list.get(role).copied().unwrap_or(0)
+}
+
+/// PLN-1, PLN-2: `counts` if every required role has some of `full`, else nothing.
+fn if_full(sizes: &[i64], full: &[i64], counts: &[i64]) -> Vec<i64> {
+    let required = || sizes.iter().zip(full).filter(|(size, _)| **size > 0);
+    let is_full = required().next().is_some() && required().all(|(_, count)| *count > 0);
+    let factor = i64::from(is_full);
+    counts.iter().map(|count| count * factor).collect()
+}
+
+/// PLN-8, PLN-9: how far roles of these sizes may be when they are at `progress`.
+fn reach(sizes: &[i64], progress: &[i64]) -> Option<Vec<i64>> {
+    let live = || sizes.iter().zip(progress).filter(|(size, _)| **size > 0);
+    let smallest = live().map(|(size, _)| *size).min()?;
+    let (of, done) = live().reduce(|least, next| {
+        let is_less = next.1 * least.0 < least.1 * next.0;
+        if is_less { next } else { least }
+    })?;
+    let reach = |size: &i64| {
+        (size * (done * smallest + of))
+            .div_euclid(of * smallest)
+            .min(*size)
+    };
+    Some(
+        sizes
+            .iter()
+            .map(|size| if *size > 0 { reach(size) } else { 0 })
+            .collect(),
+    )
+}
+
+impl Slice {
+    fn roles(&self) -> std::ops::Range<usize> {
+        0..self.rows.len()
+    }
+
+    fn wanted(&self) -> Vec<i64> {
+        self.rows.iter().map(|row| row.wanted).collect()
+    }
+
+    fn old_groups(&self, role: usize) -> i64 {
+        self.old.iter().map(|old| at(&old.spec, role)).sum()
+    }
+
+    fn target_usable(&self) -> Vec<i64> {
+        if_full(&self.wanted(), &self.new.committed, &self.new.committed)
+    }
+
+    /// `B`.
+    fn serving_size(&self, role: usize) -> i64 {
+        let running = self.old.iter().filter(|old| old.runs());
+        running
+            .map(|old| at(&old.baseline, role))
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// Checks whether the target drops a role of the revision and adds another.
+    fn is_renamed(&self, old: &Revision) -> bool {
+        let sizes = || self.rows.iter().zip(&old.baseline);
+        old.runs()
+            && sizes().any(|(row, size)| row.wanted == 0 && *size > 0)
+            && sizes().any(|(row, size)| row.wanted > 0 && *size == 0)
+    }
+
+    fn renamed(&self) -> impl Iterator<Item = &Revision> {
+        self.old.iter().filter(|old| self.is_renamed(old))
+    }
+
+    /// Checks whether a budget lets a role go down completely. That of a removed role counts only
+    /// while new pods are unschedulable.
+    fn allows_outage(&self, active: &Revision) -> bool {
+        let is_stuck = self.rows.iter().any(|row| row.waits);
+        self.rows
+            .iter()
+            .zip(&active.baseline)
+            .any(|(row, size)| match row.wanted {
+                0 => is_stuck && (1..=row.unavailable.max(1)).contains(size),
+                desired => *size > 0 && row.unavailable >= desired,
+            })
+    }
+
+    /// Returns the groups of a role that must stay ready, with `more` of them given up.
+    fn floor(&self, active: &Revision, role: usize, more: i64) -> i64 {
+        let row = &self.rows[role];
+        let serves = |sizes: &[i64], of: &Revision| at(&if_full(sizes, &of.raw, &of.raw), role) > 0;
+        let is_down = !serves(&self.wanted(), &self.new)
+            && !self.old.iter().any(|old| serves(&old.baseline, old));
+        if more > 0 && row.waits && is_down && self.allows_outage(active) {
+            let ready = self
+                .old
+                .iter()
+                .chain([&self.new])
+                .map(|of| at(&of.raw, role));
+            return ready.sum::<i64>().min(row.wanted - row.unavailable) - more;
+        }
+        if row.wanted > 0 || !self.is_renamed(active) || at(&active.spec, role) == 0 {
+            let floor = row.wanted - row.unavailable;
+            return if floor > 1 { floor - more } else { floor };
+        }
+        let is_new = |role: usize| self.renamed().any(|old| at(&old.baseline, role) == 0);
+        let successors = || {
+            self.rows
+                .iter()
+                .enumerate()
+                .filter(|(role, row)| row.wanted > 0 && is_new(*role))
+        };
+        let size = at(&active.baseline, role);
+        let usable = self.target_usable();
+        let replaced = successors().map(|(role, row)| size * at(&usable, role) / row.wanted);
+        let must_drain = successors().all(|(_, row)| row.surge == 0);
+        size - replaced.min().unwrap_or(0) - row.unavailable.max(must_drain.into()) - more
+    }
+
+    /// Checks a step.
+    ///
+    /// # Errors
+    /// The rule that it breaks.
+    pub fn check(&self, step: &Step) -> Result<(), Violation> {
+        if let Some(active) = step.active.and_then(|index| self.old.get(index)) {
+            self.complete(active, step)?;
+            self.within_window(active, step)?;
+            let is_stuck = self.rows.iter().any(|row| row.waits);
+            let is_safe =
+                self.is_safe(active, step, 0) || (is_stuck && self.is_safe(active, step, 1));
+            if !is_safe {
+                return Err(violated(
+                    Invariant::RoleBudgets,
+                    format!("unsafe step {step:?} of {self:?}"),
+                ));
+            }
+            self.keeps_budgets(step, active)?;
+        }
+        self.growth(step)
+    }
+
+    /// PLN-16.
+    fn complete(&self, active: &Revision, step: &Step) -> Result<(), Violation> {
+        let required = || {
+            let runs =
+                |role: &usize| at(&active.baseline, *role) > 0 && at(&active.spec, *role) > 0;
+            self.roles().filter(runs).map(|role| at(&step.left, role))
+        };
+        if self.allows_outage(active)
+            || required().all(|left| left == 0)
+            || required().all(|left| left > 0)
+        {
+            Ok(())
+        } else {
+            Err(violated(
+                Invariant::WholeRevisions,
+                format!(
+                    "{} keeps only some of its roles: {step:?} of {self:?}",
+                    active.name
+                ),
+            ))
+        }
+    }
+
+    /// PLN-15.
+    fn within_window(&self, active: &Revision, step: &Step) -> Result<(), Violation> {
+        let gone: Vec<i64> = self
+            .roles()
+            .map(|role| (at(&active.baseline, role) - at(&step.left, role)).max(0))
+            .collect();
+        let reach = reach(&active.baseline, &gone).unwrap_or_default();
+        for role in self.roles() {
+            let has = at(&active.spec, role);
+            let mut least = (at(&active.baseline, role) - at(&reach, role))
+                .max(0)
+                .min(has);
+            if step.grown == self.new.spec && self.is_stalled() {
+                least = least.min(has - 1);
+            }
+            let grows = |role| at(&self.wanted(), role) > self.serving_size(role);
+            if self.advances || self.roles().any(grows) {
+                let row = self.rows.get(role).cloned().unwrap_or_default();
+                let all = self.old_groups(role) + at(&self.new.spec, role);
+                least = least.min(has - (all - row.wanted - row.surge).max(0));
+            }
+            if at(&step.left, role) < least {
+                return Err(violated(
+                    Invariant::RolesAdvanceTogether,
+                    format!("role {role} leaves the window: {step:?} of {self:?}"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that each role keeps its floor of ready groups, and of serving ones.
+    fn is_safe(&self, active: &Revision, step: &Step, more: i64) -> bool {
+        if self.roles().all(|role| active.lost(step, role) == 0) {
+            return true;
+        }
+        let mut after = active.clone();
+        for (role, groups) in after.committed.iter_mut().enumerate() {
+            *groups = (*groups - active.lost(step, role)).max(0);
+        }
+        let target = Revision {
+            baseline: self.wanted(),
+            ..self.new.clone()
+        };
+        let parked = self.old.iter().filter(|old| old.name != active.name);
+        let all: Vec<&Revision> = parked.chain([&after, &target]).collect();
+        self.rows.iter().enumerate().all(|(role, row)| {
+            let counted = || {
+                all.iter()
+                    .filter(|of| row.wanted > 0 || self.is_renamed(of))
+            };
+            let usable =
+                |of: &Revision, part: Part| at(&if_full(&of.baseline, part(of), part(of)), role);
+            let ready = |part: Part| counted().map(|of| at(part(of), role)).sum::<i64>();
+            let serving = |part: Part| counted().map(|of| usable(of, part)).sum::<i64>();
+            let floor = self.floor(active, role, more);
+            let is_untouched = active.lost(step, role) == 0;
+            let keeps_serving = self.allows_outage(active)
+                || (is_untouched && usable(&after, committed) > 0)
+                || serving(committed) >= serving(raw).min(floor);
+            keeps_serving && (is_untouched || ready(committed) >= ready(raw).min(floor))
+        })
+    }
+
+    /// PLN-4, PLN-11, PLN-19.
+    fn growth(&self, step: &Step) -> Result<(), Violation> {
+        let drains = step.active.is_some();
+        for role in self.roles() {
+            let (has, gets) = (at(&self.new.spec, role), at(&step.grown, role));
+            let Some(row) = self.rows.get(role) else {
+                continue;
+            };
+            let is_trim = self.serving_size(role) == 0
+                && self.renamed().next().is_some()
+                && at(&self.target_usable(), role) == 0;
+            let may_shrink = is_trim || (self.advances && has > row.wanted);
+            if gets < has && (drains || !may_shrink) {
+                return Err(violated(
+                    Invariant::RolesAdvanceTogether,
+                    format!(
+                        "role {} of the target shrinks: {step:?} of {self:?}",
+                        row.name
+                    ),
+                ));
+            }
+            if gets <= has {
+                continue;
+            }
+            let active = step.active.and_then(|index| self.old.get(index));
+            let all = self
+                .old
+                .iter()
+                .filter(|old| active.is_none_or(|active| active.name == old.name));
+            let baseline = all.map(|old| at(&old.baseline, role)).max().unwrap_or(0);
+            let base = if self.advances {
+                row.wanted
+            } else {
+                baseline.max(row.wanted)
+            };
+            let old = self.old_groups(role);
+            let may_bootstrap = !drains && (has == 0 || self.is_target_ready());
+            let highest = (base + row.surge).max(old + has) + i64::from(may_bootstrap);
+            if old + gets > highest || gets > row.wanted {
+                return Err(violated(
+                    Invariant::RoleBudgets,
+                    format!(
+                        "role {} grows beyond its budget: {step:?} of {self:?}",
+                        row.name
+                    ),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_target_ready(&self) -> bool {
+        self.new.committed == self.new.spec
+    }
+
+    /// Checks whether waiting for the target's groups cannot move the rollout on.
+    fn is_stalled(&self) -> bool {
+        let mut roles = self.rows.iter().zip(&self.new.spec);
+        self.is_target_ready() || roles.any(|(row, groups)| row.wanted > 0 && *groups == 0)
+    }
+
+    /// Checks that a step goes below a role's budget only because of unschedulable pods.
+    fn keeps_budgets(&self, step: &Step, active: &Revision) -> Result<(), Violation> {
+        let depths = self.rows.iter().enumerate().map(|(role, row)| {
+            let committed = |old: &Revision| at(&old.committed, role);
+            let ready = self.old.iter().map(committed).sum::<i64>() + committed(&self.new);
+            let taken = active.lost(step, role);
+            let left = ready - taken.min(committed(active));
+            let kept = row.wanted - row.unavailable;
+            if ready < kept { 0 } else { kept - left }
+        });
+        let deepest = depths.max().unwrap_or(0);
+        if deepest <= 0 {
+            return Ok(());
+        }
+        if self.rows.iter().any(|row| row.waits) {
+            Ok(())
+        } else {
+            Err(violated(
+                Invariant::RoleBudgets,
+                format!("a whole revision goes below what the budgets keep: {step:?} of {self:?}"),
+            ))
+        }
+    }
+}

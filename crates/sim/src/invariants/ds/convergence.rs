@@ -1,0 +1,398 @@
+//! What must hold when all is quiet (D-L1 … D-L3, D-6, D-8, D-11).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lws_api::names::{ds_annotation as annotations, ds_label as labels, label as names};
+use serde_json::Value;
+
+use super::decisions::holds;
+use super::history::{self, History};
+use crate::actors::ds_user;
+use crate::actors::kubelet::BROKEN;
+use crate::actors::{annotation, controller, is_ready, label, number, uid};
+use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::invariants::{Invariant, Violation, violated};
+
+const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
+
+/// Judges a store in which nothing happens any more.
+///
+/// # Errors
+/// What does not hold.
+pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Result<(), Violation> {
+    match store.get(&ds_user::key()) {
+        Some(set) => Converged {
+            store,
+            history,
+            set,
+        }
+        .check(may_stall),
+        None => nothing_left_behind(store),
+    }
+}
+
+/// D-L3.
+fn nothing_left_behind(store: &Store) -> Result<(), Violation> {
+    let left = store.all().find(|(key, object)| {
+        let is_child = matches!(key.kind, Kind::LeaderWorkerSet | Kind::RoleScaler);
+        is_child && controller(object).is_some_and(|owner| owner["kind"] == "DisaggregatedSet")
+    });
+    match left {
+        Some((key, _)) => Err(violated(
+            Invariant::DeletionCompletes,
+            format!("{key} is left behind"),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Returns whether `found` has every field of `desired`. Admission may add others.
+fn contains(found: &Value, desired: &Value) -> bool {
+    match (found, desired) {
+        (_, Value::Object(fields)) => fields
+            .iter()
+            .all(|(name, field)| contains(&found[name], field)),
+        (Value::Array(found), Value::Array(items)) => items
+            .iter()
+            .all(|item| found.iter().any(|found| contains(found, item))),
+        _ => found == desired,
+    }
+}
+
+struct Converged<'a> {
+    store: &'a Store,
+    history: &'a History,
+    set: &'a Value,
+}
+
+/// A child, as far as rest is concerned.
+struct Child<'a> {
+    key: &'a Key,
+    object: &'a Arc<Value>,
+}
+
+impl Converged<'_> {
+    fn check(&self, may_stall: bool) -> Result<(), Violation> {
+        if is_terminating(self.set) {
+            return Err(violated(
+                Invariant::DeletionCompletes,
+                "the set is still ending",
+            ));
+        }
+        self.updated_pods_match_the_spec()?;
+        self.whole_revisions()?;
+        let is_stopped = self.is_broken();
+        if is_stopped || (may_stall && !holds(self.set, "Available")) {
+            return self.stopped_in_time();
+        }
+        for slice in self.slices() {
+            for role in self.roles() {
+                self.role(&slice, role)?;
+            }
+        }
+        self.no_others()?;
+        self.scalers()?;
+        self.status()
+    }
+
+    /// Checks that no role reports more updated groups than it has leaders with its pod spec.
+    fn updated_pods_match_the_spec(&self) -> Result<(), Violation> {
+        let statuses = self.set["status"]["roleStatuses"].as_array();
+        for (role, status) in self.roles().zip(statuses.into_iter().flatten()) {
+            let desired = &role["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"];
+            let matching: i64 = self
+                .children()
+                .flat_map(|child| self.pods(child.key))
+                .filter(|pod| role["name"] == label(pod, labels::ROLE))
+                .map(|pod| i64::from(contains(&pod["spec"], desired)))
+                .sum();
+            if number(status, "/updatedReplicas") > matching {
+                let message =
+                    format!("{matching} leaders match the spec, but the status is {status}");
+                return Err(violated(Invariant::UpdatedReplicas, message));
+            }
+        }
+        Ok(())
+    }
+
+    fn roles(&self) -> impl Iterator<Item = &Value> {
+        self.set["spec"]["roles"].as_array().into_iter().flatten()
+    }
+
+    fn slices(&self) -> impl Iterator<Item = String> {
+        let slices = number(self.set, "/spec/slices").max(1);
+        (0..slices).map(|slice| slice.to_string())
+    }
+
+    fn children(&self) -> impl Iterator<Item = Child<'_>> {
+        let all = self.store.list(Kind::LeaderWorkerSet);
+        all.filter(|(_, child)| controller(child).is_some_and(|by| by["uid"] == uid(self.set)))
+            .map(|(key, object)| Child { key, object })
+    }
+
+    fn of_role(&self, slice: &str, role: &Value) -> Vec<Child<'_>> {
+        let name = text(role, "/name").unwrap_or_default();
+        let is_of_role = |child: &Child<'_>| {
+            label(child.object, labels::ROLE) == name && label(child.object, labels::SLICE) == slice
+        };
+        self.children().filter(is_of_role).collect()
+    }
+
+    /// REV-7: the child was made for what the set wants of its groups now.
+    fn is_of_target(&self, child: &Child<'_>) -> bool {
+        let made_for = self.history.made_for.get(uid(child.object));
+        made_for.is_some_and(|content| *content == history::content(self.set))
+    }
+
+    /// Somebody wants what never becomes ready.
+    fn is_broken(&self) -> bool {
+        let mut broken = self
+            .roles()
+            .filter(|role| text(role, IMAGE) == Some(BROKEN));
+        broken.any(|role| {
+            let mut slices = self.slices();
+            slices.any(|slice| self.wanted_beside_old(&slice, role) != 0)
+        })
+    }
+
+    /// ROL-5: under `Deferred` a role that is scaled from outside does not shrink beside old groups. New groups of it that never become ready stop
+    /// the rollout, as D-L2 has it, even if its scaler wants none by now.
+    fn wanted_beside_old(&self, slice: &str, role: &Value) -> i64 {
+        let wanted = self.wanted(role);
+        let is_external = role["scaling"]["mode"] == "External";
+        if !is_external
+            || self.set["spec"]["scalingPolicy"]["scaleDownDuringRollout"] == "Immediate"
+        {
+            return wanted;
+        }
+        let groups = |child: &Child<'_>| number(child.object, "/spec/replicas");
+        let of_role = self.of_role(slice, role);
+        let (new, old): (Vec<_>, Vec<_>) = of_role.iter().partition(|of| self.is_of_target(of));
+        if old.into_iter().map(groups).sum::<i64>() > 0 {
+            wanted.max(new.into_iter().map(groups).sum())
+        } else {
+            wanted
+        }
+    }
+
+    fn pods(&self, child: &Key) -> Vec<&Arc<Value>> {
+        let pods = self.store.list(Kind::Pod).map(|(_, pod)| pod);
+        let of_child = pods.filter(|pod| label(pod, names::NAME) == &*child.name);
+        of_child
+            .filter(|pod| label(pod, names::WORKER_INDEX) == "0")
+            .collect()
+    }
+
+    fn wanted(&self, role: &Value) -> i64 {
+        let name = text(role, "/name").unwrap_or_default();
+        if let Some(all) = role["subRoles"].as_array() {
+            return all
+                .iter()
+                .map(|child| child["replicas"].as_i64().unwrap_or(1))
+                .sum();
+        }
+        if role["scaling"]["mode"] == "External" {
+            let scaler = format!("{}-{name}", ds_user::NAME);
+            let scaler = self
+                .store
+                .get(&crate::actors::user::key(Kind::RoleScaler, &scaler));
+            return scaler.map_or(-1, |scaler| number(scaler, "/spec/replicas"));
+        }
+        number(role, "/spec/replicas")
+    }
+
+    /// D-L1: every role of every slice has one child, which has what is wanted, ready.
+    fn role(&self, slice: &str, role: &Value) -> Result<(), Violation> {
+        let name = text(role, "/name").unwrap_or_default();
+        let wanted = self.wanted(role);
+        let of_role = self.of_role(slice, role);
+        let [child] = of_role.as_slice() else {
+            return Err(violated(
+                Invariant::Converges,
+                format!("{} children of {name} in slice {slice}", of_role.len()),
+            ));
+        };
+        let groups = number(child.object, "/spec/replicas");
+        let intended = annotation(child.object, annotations::INITIAL_REPLICAS);
+        let pods = self.pods(child.key);
+        let ready = pods
+            .iter()
+            .filter(|pod| is_ready(pod) && !is_terminating(pod))
+            .count();
+        let is_right = i64::try_from(ready) == Ok(groups)
+            && pods.len() == ready
+            && intended == groups.to_string();
+        if groups != wanted || !is_right {
+            return Err(violated(
+                Invariant::Converges,
+                format!(
+                    "{} has {groups} groups, {ready} of {} ready, meant {intended}, wanted {wanted}",
+                    child.key,
+                    pods.len()
+                ),
+            ));
+        }
+        if text(role, IMAGE) != text(child.object, IMAGE) {
+            return Err(violated(
+                Invariant::Converges,
+                format!("{} is of another template", child.key),
+            ));
+        }
+        self.sub_roles(role, child)
+    }
+
+    /// D-8: the groups are divided as the sub-roles want.
+    fn sub_roles(&self, role: &Value, child: &Child<'_>) -> Result<(), Violation> {
+        let pods = self.pods(child.key);
+        let is_marked = pods
+            .iter()
+            .any(|pod| !annotation(pod, annotations::ORIGINAL_DELETION_COST).is_empty());
+        if is_marked || !annotation(child.object, annotations::SUBROLE_PLAN).is_empty() {
+            return Err(violated(
+                Invariant::RoleReplicas,
+                format!("{} has an unfinished plan", child.key),
+            ));
+        }
+        for sub_role in role["subRoles"].as_array().into_iter().flatten() {
+            let name = text(sub_role, "/name").unwrap_or_default();
+            let wanted = sub_role["replicas"].as_i64().unwrap_or(1);
+            let found = pods
+                .iter()
+                .filter(|pod| label(pod, labels::SUBROLE) == name)
+                .count();
+            if i64::try_from(found) != Ok(wanted) {
+                return Err(violated(
+                    Invariant::RoleReplicas,
+                    format!(
+                        "{found} groups of {} belong to {name}, {wanted} should",
+                        child.key
+                    ),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// D-L1, D-2: nothing is left of other revisions, roles and slices.
+    fn no_others(&self) -> Result<(), Violation> {
+        let revisions: BTreeSet<&str> = self
+            .children()
+            .map(|child| label(child.object, labels::REVISION))
+            .collect();
+        let wanted = self.roles().count()
+            * usize::try_from(number(self.set, "/spec/slices").max(1)).unwrap_or(0);
+        let found = self.children().count();
+        if revisions.len() > 1 || found != wanted {
+            return Err(violated(
+                Invariant::Converges,
+                format!("{found} children of {wanted}, revisions {revisions:?}"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// D-6: an old revision has all of its roles, or none.
+    fn whole_revisions(&self) -> Result<(), Violation> {
+        if self.history.disturbed {
+            return Ok(());
+        }
+        let mut kinds = BTreeSet::new();
+        for child in self.children() {
+            let meant = annotation(child.object, annotations::INITIAL_REPLICAS);
+            let slice = label(child.object, labels::SLICE);
+            let runs = number(child.object, "/spec/replicas") > 0;
+            if meant == "0" || self.is_of_target(&child) {
+                continue;
+            }
+            let of = (label(child.object, labels::REVISION), slice);
+            // Ready groups count for their own role, so they may outlive the other roles.
+            if self.has_ready_group(of) {
+                continue;
+            }
+            kinds.insert((of, runs));
+            if kinds.contains(&(of, !runs)) {
+                return Err(violated(
+                    Invariant::WholeRevisions,
+                    format!("{} has only some of its roles", child.key),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn has_ready_group(&self, revision_and_slice: (&str, &str)) -> bool {
+        self.store.list(Kind::Pod).any(|(_, pod)| {
+            (label(pod, labels::REVISION), label(pod, labels::SLICE)) == revision_and_slice
+                && is_ready(pod)
+        })
+    }
+
+    /// D-L2: what never becomes ready does not count; what it may take away was judged when it was taken.
+    fn stopped_in_time(&self) -> Result<(), Violation> {
+        if holds(self.set, "Available") && self.is_broken() {
+            return Err(violated(
+                Invariant::AccurateStatus,
+                "available without a ready group",
+            ));
+        }
+        Ok(())
+    }
+
+    /// D-8: a scaler for every role that is scaled from outside, and no other.
+    fn scalers(&self) -> Result<(), Violation> {
+        let external = self
+            .roles()
+            .filter(|role| role["scaling"]["mode"] == "External");
+        let wanted: BTreeSet<String> = external
+            .filter_map(|role| Some(format!("{}-{}", ds_user::NAME, text(role, "/name")?)))
+            .collect();
+        let all = self.store.list(Kind::RoleScaler);
+        let found: BTreeSet<String> = all
+            .filter(|(_, scaler)| controller(scaler).is_some())
+            .map(|(key, _)| key.name.to_string())
+            .collect();
+        if wanted != found {
+            return Err(violated(
+                Invariant::RoleReplicas,
+                format!("scalers {found:?}, wanted {wanted:?}"),
+            ));
+        }
+        for (key, scaler) in self.store.list(Kind::RoleScaler) {
+            let (wanted, told) = (
+                number(scaler, "/spec/replicas"),
+                number(scaler, "/status/replicas"),
+            );
+            if wanted != told {
+                return Err(violated(
+                    Invariant::RoleReplicas,
+                    format!("{key} tells {told} groups of {wanted}"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// D-11.
+    fn status(&self) -> Result<(), Violation> {
+        let is_current = number(self.set, "/status/observedGeneration")
+            == number(self.set, "/metadata/generation");
+        let is_true = |kind| holds(self.set, kind);
+        let is_done = ["Available", "MinimumReplicasAvailable"]
+            .into_iter()
+            .all(is_true);
+        let is_pending = ["Progressing", "Reconciling", "Stalled", "ReplicaFailure"]
+            .into_iter()
+            .any(is_true);
+        if !is_current || !is_done || is_pending {
+            return Err(violated(
+                Invariant::AccurateStatus,
+                format!("at rest the status is {}", self.set["status"]),
+            ));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,124 @@
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::actors::ds_user::{DsSpec, Role};
+use crate::actors::user;
+
+/// A store with a set and children that were made for it or for an earlier want.
+struct Scene {
+    store: Store,
+    history: History,
+}
+
+impl Scene {
+    fn of(set: &DsSpec, images: &[&str]) -> Self {
+        let mut manifest = set.manifest();
+        for (role, image) in images.iter().enumerate() {
+            manifest["spec"]["roles"][role]["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]
+                ["containers"][0]["image"] = json!(image);
+        }
+        let mut store = Store::new(Timestamp::UNIX_EPOCH);
+        store.create("user", ds_user::key(), manifest).unwrap();
+        let history = History::default();
+        Self { store, history }
+    }
+
+    fn set(&self) -> &Value {
+        self.store.get(&ds_user::key()).unwrap()
+    }
+
+    /// A child with so many groups that was made with none; nothing is meant to be left out of it.
+    fn child(&mut self, revision: &str, role: &str, groups: i64) -> Key {
+        let key = user::key(Kind::LeaderWorkerSet, &format!("demo-0-{revision}-{role}"));
+        let labels = json!({labels::ROLE: role, labels::SLICE: "0", labels::REVISION: revision});
+        let owner = json!({"kind": "DisaggregatedSet", "uid": uid(self.set()), "controller": true});
+        let body = json!({"metadata": {"labels": labels, "ownerReferences": [owner],
+            "annotations": {annotations::INITIAL_REPLICAS: "2"}}, "spec": {"replicas": 0}});
+        self.store.create("lws-a", key.clone(), body).unwrap();
+        self.scale(&key, groups);
+        let is_new = revision == "new";
+        let content = is_new.then(|| history::content(self.set()));
+        let made = uid(self.store.get(&key).unwrap()).to_owned();
+        let content = content.unwrap_or_else(|| revision.to_owned());
+        self.history.made_for.insert(made, content);
+        key
+    }
+
+    fn scale(&mut self, key: &Key, groups: i64) {
+        let body = json!({"spec": {"replicas": groups}});
+        self.store.patch("lws-a", key, false, &body).unwrap();
+    }
+
+    fn verdict(&self) -> Option<Invariant> {
+        let verdict = check_converged(&self.store, &self.history, false);
+        verdict.err().map(|violation| violation.invariant)
+    }
+}
+
+/// Role `b` is scaled from outside, to nothing; its new groups have this image.
+fn scaled_to_nothing(policy: &'static str, image: &str, old: i64) -> Scene {
+    let mut set = DsSpec::of([Role::new("a", 1, (1, 0)), Role::new("b", 2, (0, 1))]);
+    set.roles[1].external = true;
+    set.policy = policy;
+    let mut scene = Scene::of(&set, &["v1", image]);
+    let scaler = user::key(Kind::RoleScaler, "demo-b");
+    let body = json!({"metadata": {}, "spec": {"replicas": 0}});
+    scene.store.create("lws-a", scaler, body).unwrap();
+    for role in ["a", "b"] {
+        scene.child("old", role, old);
+        scene.child("new", role, 1);
+    }
+    scene
+}
+
+/// D-L2, ROL-5: a rollout stands still only for groups that the rules keep although they never become ready.
+#[test]
+fn only_deferred_broken_groups_may_stall_a_rollout() {
+    for (policy, image, old, found) in [
+        ("Deferred", BROKEN, 1, None),
+        ("Immediate", BROKEN, 1, Some(Invariant::Converges)),
+        ("Deferred", BROKEN, 0, Some(Invariant::Converges)),
+        ("Deferred", "v2", 1, Some(Invariant::Converges)),
+    ] {
+        let scene = scaled_to_nothing(policy, image, old);
+        assert_eq!(
+            scene.verdict(),
+            found,
+            "{policy}, {image}, {old} old groups"
+        );
+    }
+}
+
+/// Three templates: `a` of the first waits for survivors, the second has `a` and `c` only, the third nothing yet.
+fn interrupted(plan: Option<&str>) -> Scene {
+    let mut set = DsSpec::of([
+        Role::new("a", 2, (1, 0)),
+        Role::new("b", 2, (0, 1)),
+        Role::new("c", 2, (1, 0)),
+    ]);
+    set.roles[0].sub_roles = vec![("s", 1), ("l", 1)];
+    let mut scene = Scene::of(&set, &[]);
+    let first = scene.child("first", "a", 2);
+    scene.child("first", "b", 1);
+    let body = json!({"metadata": {"annotations": {annotations::SUBROLE_PLAN: plan}}});
+    scene.store.patch("lws-a", &first, false, &body).unwrap();
+    let labels = json!({names::NAME: &*first.name, names::WORKER_INDEX: "0"});
+    let pod = json!({"metadata": {"labels": labels}, "spec": {"containers": []}});
+    let name = user::key(Kind::Pod, &format!("{}-0", first.name));
+    scene.store.create("child-controller", name, pod).unwrap();
+    scene.child("second", "a", 2);
+    scene.child("second", "b", 0);
+    scene.child("second", "c", 1);
+    for role in ["a", "b", "c"] {
+        scene.child("new", role, 0);
+    }
+    scene
+}
+
+#[test]
+fn waiting_for_a_broken_sub_role_group_is_a_violation() {
+    for plan in [Some(r#"{"l":1,"s":0}"#), None] {
+        assert!(interrupted(plan).verdict().is_some());
+    }
+}

@@ -1,0 +1,223 @@
+//! What must hold after every commit in a world with gangs: S-19 and the rules that it stands for.
+
+use lws_api::names::label as labels;
+use lws_core::intent::Why;
+use serde_json::Value;
+
+use super::History;
+use super::read::{Level, group_of_workers, is_leader, level, size_of};
+use crate::actors::scheduler::{group_of, is_live, least, members, node_of};
+use crate::actors::{controller, label, uid};
+use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
+use crate::invariants::{self, Invariant, Violation, WriteContext, violated};
+
+/// Takes a commit into the history and judges it. `known` has learnt of it already.
+pub fn check_commit(
+    store: &Store,
+    history: &mut History,
+    known: &invariants::History,
+    commit: &Commit,
+    context: &WriteContext,
+) -> Result<(), Violation> {
+    learn(history, commit);
+    let ours = commit.by.starts_with("lws");
+    match commit.key.kind {
+        Kind::LeaderWorkerSet => stays(commit),
+        Kind::Pod if commit.change == Change::Added => joined(store, history, known, commit),
+        Kind::Pod if context.why == Some(Why::GateLifted) => lifted(store, history, commit),
+        Kind::Pod => never_alone(store, history, commit),
+        Kind::PodGroup if ours && context.decided.is_some() => {
+            let seen = context.pods_seen;
+            unneeded(store, history, commit, seen)
+        }
+        Kind::PodGroup if ours => counted(store, commit),
+        _ => Ok(()),
+    }
+}
+
+fn learn(history: &mut History, commit: &Commit) {
+    let id = uid(&commit.object);
+    match commit.key.kind {
+        Kind::Pod if commit.change == Change::Added => {
+            history.born.insert(id.to_owned(), commit.version);
+        }
+        Kind::PodGroup => {
+            history.names.insert(commit.key.name.to_string());
+            let before = commit.before.as_ref();
+            let ends = is_terminating(&commit.object) || commit.change == Change::Deleted;
+            let was_live = before.is_some_and(|group| !is_terminating(group));
+            if was_live && ends && !commit.by.starts_with("lws") {
+                let name = commit.key.name.to_string();
+                history.ended_by_others.insert(id.to_owned(), name);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// NAT-21, NAT-22: whether and at which level a set is scheduled in gangs never changes, but of one that ends.
+fn stays(commit: &Commit) -> Result<(), Violation> {
+    let before = commit.before.as_deref();
+    let changes = |before: &&Value| level(before) != level(&commit.object);
+    match before.filter(|before| !is_terminating(before) && changes(before)) {
+        Some(_) => Err(violated(
+            Invariant::SchedulingObjects,
+            "the level of the set changed",
+        )),
+        None => Ok(()),
+    }
+}
+
+fn set_of<'a>(store: &'a Store, pod: &Value, namespace: &str) -> Option<&'a Value> {
+    let key = Key::new(Kind::LeaderWorkerSet, namespace, label(pod, labels::NAME));
+    store.get(&key).map(|lws| &**lws)
+}
+
+/// S-19: a new pod names the PodGroup of its own group, and no other group does.
+fn joined(
+    store: &Store,
+    history: &mut History,
+    known: &invariants::History,
+    commit: &Commit,
+) -> Result<(), Violation> {
+    let pod = &commit.object;
+    let asked = set_of(store, pod, &commit.key.namespace).and_then(level);
+    let Some(level) = asked.filter(|_| controller(pod).is_some()) else {
+        return Ok(());
+    };
+    let Some(group) = group_of(pod) else {
+        return Err(violated(
+            Invariant::GangMembership,
+            format!("{} names no PodGroup", commit.key),
+        ));
+    };
+    if level == Level::Set {
+        return Ok(());
+    }
+    if is_leader(pod) {
+        let first = history
+            .leaders
+            .insert(group.to_owned(), uid(pod).to_owned());
+        return match first {
+            Some(other) => Err(violated(
+                Invariant::GangMembership,
+                format!("{} shares its PodGroup with {other}", commit.key),
+            )),
+            None => Ok(()),
+        };
+    }
+    let leader = known.leader_of(pod);
+    let mut pods = store.list(Kind::Pod).map(|(_, pod)| pod);
+    let leader = pods.find(|other| leader.as_deref() == Some(uid(other)));
+    let of_leader = leader.map(|leader| match level {
+        Level::Role => group_of_workers(leader),
+        Level::Set | Level::Group => group_of(leader).map(str::to_owned),
+    });
+    match of_leader {
+        Some(of_leader) if of_leader.as_deref() != Some(group) => Err(violated(
+            Invariant::GangMembership,
+            format!("{} joins {group} instead of {of_leader:?}", commit.key),
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// NAT-47, NAT-48: the PodGroups are there before the leader is let go, and what was there before it is gone.
+fn lifted(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
+    let leader = &commit.object;
+    let asked = set_of(store, leader, &commit.key.namespace).and_then(level);
+    let mut groups: Vec<String> = group_of(leader).map(str::to_owned).into_iter().collect();
+    if asked == Some(Level::Role) && size_of(leader) > 1 {
+        groups.extend(group_of_workers(leader));
+    }
+    if let Some(missing) = groups.iter().find(|name| !history.names.contains(*name)) {
+        return Err(violated(
+            Invariant::GangMembership,
+            format!("{} is let go before there is {missing}", commit.key),
+        ));
+    }
+    let born = |pod: &Value| history.born.get(uid(pod)).copied().unwrap_or(0);
+    let of_index = |pod: &Value| {
+        let same = |name| label(pod, name) == label(leader, name);
+        same(labels::NAME) && same(labels::GROUP_INDEX)
+    };
+    // In a gang of the whole set, an orphan shares the leader's PodGroup and is adopted.
+    let is_adoptable = |pod: &Value| {
+        let orphaned = |c: &Commit| uid(&c.object) == uid(pod) && controller(&c.object).is_none();
+        group_of(pod) == group_of(leader) && store.log().iter().any(orphaned)
+    };
+    let older = store.list(Kind::Pod).find(|(key, pod)| {
+        key.namespace == commit.key.namespace
+            && of_index(pod)
+            && born(pod) < born(leader)
+            && !is_adoptable(pod)
+    });
+    match older {
+        Some((key, _)) => Err(violated(
+            Invariant::ReplacementGate,
+            format!("{} is let go while {key} is there", commit.key),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// A pod that has a place has its PodGroup, unless somebody else ended that before the pod came: nothing keeps it then.
+fn never_alone(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
+    let pod = &commit.object;
+    let runs = commit.change == Change::Modified && node_of(pod).is_some() && is_live(pod);
+    let Some(group) = group_of(pod).filter(|_| runs && !is_terminating(pod)) else {
+        return Ok(());
+    };
+    let key = Key::new(Kind::PodGroup, &commit.key.namespace, group);
+    let is_excused = history.ended_by_others.values().any(|name| name == group);
+    match store.get(&key) {
+        Some(_) => Ok(()),
+        None if is_excused => Ok(()),
+        None => Err(violated(
+            Invariant::GangMembership,
+            format!("{} runs without its PodGroup", commit.key),
+        )),
+    }
+}
+
+/// NAT-44: what we end no pod names that we could know of.
+fn unneeded(store: &Store, history: &History, commit: &Commit, seen: u64) -> Result<(), Violation> {
+    let (namespace, name) = (&commit.key.namespace, &commit.key.name);
+    let is_known = |pod: &Value| history.born.get(uid(pod)).is_some_and(|born| *born <= seen);
+    match members(store, namespace, name).find(|(_, pod)| is_known(pod)) {
+        Some((pod, _)) => Err(violated(
+            Invariant::PodGroupLifetime,
+            format!("{} is ended, and {pod} names it", commit.key),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// NAT-47: the count of a PodGroup is that of its own group.
+fn counted(store: &Store, commit: &Commit) -> Result<(), Violation> {
+    let (group, name) = (&commit.object, Some(&*commit.key.name));
+    let leaders = store.list(Kind::Pod).map(|(_, pod)| pod);
+    let mut leaders = leaders.filter(|pod| is_leader(pod));
+    let role = label(group, labels::ROLE);
+    let leader = leaders.find(|leader| match role {
+        "worker" => group_of_workers(leader).as_deref() == name,
+        _ => group_of(leader) == name,
+    });
+    let is_whole = label(group, labels::SCHEDULING_LEVEL) == "lws";
+    let (Some(leader), Some(has)) = (leader.filter(|_| !is_whole), least(group)) else {
+        return Ok(());
+    };
+    let wants = match role {
+        "leader" => 1,
+        "worker" => size_of(leader) - 1,
+        _ => size_of(leader),
+    };
+    if has == wants {
+        Ok(())
+    } else {
+        Err(violated(
+            Invariant::GangMembership,
+            format!("{} asks for {has} pods of {wants}", commit.key),
+        ))
+    }
+}

@@ -1,0 +1,378 @@
+//! What must hold when all is quiet in a world with gangs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lws_api::names::{REPLACEMENT_GATE, annotation as names, label as labels};
+use serde_json::Value;
+
+use super::History;
+use super::read::{
+    Level, group_of_workers, is_constrained, is_leader, level, size_of, templates, whole,
+};
+use crate::actors::scheduler::{group_of, is_live, least, members, node_of, places};
+use crate::actors::{annotation, controller, is_ready, label, number, owners, uid};
+use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::invariants::{self, Invariant, Violation, violated};
+
+/// Judges a store in which nothing happens any more, and in which the processes `leading` of ours lead.
+pub fn check_converged(
+    store: &Store,
+    history: &History,
+    known: &invariants::History,
+    leading: &BTreeSet<usize>,
+) -> Result<(), Violation> {
+    whole_or_not_at_all(store, history)?;
+    let mut is_stuck = false;
+    for (key, lws) in store.list(Kind::LeaderWorkerSet) {
+        let set = Set {
+            store,
+            history,
+            key,
+            lws,
+        };
+        if level(lws).is_some() {
+            is_stuck |= if is_terminating(lws) {
+                set.has_orphans()
+            } else {
+                set.check()? || !set.has_room()
+            };
+        }
+    }
+    if is_stuck {
+        invariants::check_deletions(store, known, leading)
+    } else {
+        invariants::check_converged(store, known, leading)
+    }
+}
+
+/// The scheduler binds no part of a gang.
+fn whole_or_not_at_all(store: &Store, history: &History) -> Result<(), Violation> {
+    for (key, group) in store.list(Kind::PodGroup) {
+        let pods = members(store, &key.namespace, &key.name);
+        let bound = pods.filter(|(_, pod)| node_of(pod).is_some()).count();
+        let bound = i64::try_from(bound).unwrap_or(i64::MAX);
+        let was_whole = history.placed.contains(uid(group));
+        if (1..least(group).unwrap_or(1)).contains(&bound) && !was_whole {
+            return Err(violated(
+                Invariant::GangMembership,
+                format!("{key} is bound in part"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// A set that is scheduled in gangs.
+struct Set<'a> {
+    store: &'a Store,
+    history: &'a History,
+    key: &'a Key,
+    lws: &'a Value,
+}
+
+impl Set<'_> {
+    /// Judges its objects; whether somebody else keeps a group of it from being made.
+    fn check(&self) -> Result<bool, Violation> {
+        let workload = self.workload()?;
+        let mut is_blocked = false;
+        for pod in self.pods() {
+            is_blocked |= self.pod(pod, workload)?;
+        }
+        self.no_others()?;
+        let is_held = self.is_held_whole() || self.live_leaders().any(|one| self.is_held(one));
+        self.condition(is_held)?;
+        is_blocked |= is_held;
+        if !is_blocked {
+            for leader in self.live_leaders().filter(|pod| controller(pod).is_some()) {
+                is_blocked |= self.group(leader)?;
+            }
+        }
+        Ok(is_blocked)
+    }
+
+    fn labelled(&self) -> impl Iterator<Item = &Arc<Value>> {
+        let pods = self.store.list(Kind::Pod);
+        pods.filter(|(key, pod)| {
+            key.namespace == self.key.namespace && label(pod, labels::NAME) == &*self.key.name
+        })
+        .map(|(_, pod)| pod)
+    }
+
+    fn pods(&self) -> impl Iterator<Item = &Arc<Value>> {
+        self.labelled().filter(|pod| controller(pod).is_some())
+    }
+
+    /// Whom somebody orphaned keeps his PodGroup, and that its set.
+    fn has_orphans(&self) -> bool {
+        self.labelled().any(|pod| controller(pod).is_none())
+    }
+
+    /// Returns the size of a gang of the whole set, which excludes exhausted groups.
+    fn whole(&self) -> i64 {
+        let groups: Vec<i64> = self.live_leaders().map(|leader| size_of(leader)).collect();
+        let exhausted: i64 = self
+            .labelled()
+            .map(|pod| i64::from(self.is_exhausted(pod)))
+            .sum();
+        let mut lws = self.lws.clone();
+        lws["spec"]["replicas"] = (number(self.lws, "/spec/replicas") - exhausted).into();
+        whole(&lws, &groups)
+    }
+
+    /// FAIL-78: at rest, a leader that ends is retained, and nobody mends what its group has.
+    fn retained_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
+        self.labelled()
+            .filter(|pod| is_leader(pod) && is_terminating(pod))
+    }
+
+    fn live_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
+        self.labelled()
+            .filter(|pod| is_leader(pod) && !is_terminating(pod))
+    }
+
+    fn is_mine(&self, object: &Value) -> bool {
+        controller(object).is_some_and(|owner| owner["uid"] == uid(self.lws))
+    }
+
+    fn group_named(&self, name: &str) -> Option<&Arc<Value>> {
+        self.store
+            .get(&Key::new(Kind::PodGroup, &self.key.namespace, name))
+    }
+
+    /// NAT-37, NAT-39: there is one, with the right counts.
+    fn workload(&self) -> Result<&Value, Violation> {
+        let all = self.store.list(Kind::Workload);
+        let mine: Vec<_> = all.filter(|(_, object)| self.is_mine(object)).collect();
+        let [(key, workload)] = mine[..] else {
+            return Err(violated(
+                Invariant::SchedulingObjects,
+                format!("{} Workloads", mine.len()),
+            ));
+        };
+        let size = number(self.lws, "/spec/leaderWorkerTemplate/size");
+        let wanted = templates(self.lws, size, self.whole());
+        let stored = workload["spec"]["podGroupTemplates"].as_array();
+        let stored: Vec<_> = stored
+            .into_iter()
+            .flatten()
+            .map(|template| {
+                let count = &template["schedulingPolicy"]["gang"]["minCount"];
+                (text(template, "/name").unwrap_or_default(), count.as_i64())
+            })
+            .collect();
+        if stored != wanted {
+            return Err(violated(
+                Invariant::SchedulingObjects,
+                format!("{key} has {stored:?} instead of {wanted:?}"),
+            ));
+        }
+        Ok(workload)
+    }
+
+    /// The PodGroup of a pod is there and as it should be; whether somebody else ended it, and it waits for its pods.
+    fn pod(&self, pod: &Value, workload: &Value) -> Result<bool, Violation> {
+        let name = group_of(pod).unwrap_or_default();
+        let Some(group) = self.group_named(name) else {
+            if is_live(pod) && !is_terminating(pod) {
+                return Err(violated(
+                    Invariant::GangMembership,
+                    format!("there is no PodGroup {name:?}"),
+                ));
+            }
+            return Ok(false);
+        };
+        if is_terminating(group) {
+            return if self.history.ended_by_others.contains_key(uid(group)) {
+                Ok(true)
+            } else {
+                Err(violated(
+                    Invariant::PodGroupLifetime,
+                    format!("PodGroup {name} ends, and a pod names it"),
+                ))
+            };
+        }
+        let index = label(pod, labels::GROUP_INDEX);
+        let is_of_group = |one: &Value| label(one, labels::GROUP_INDEX) == index;
+        if self.retained_leaders().any(|one| is_of_group(one)) {
+            return Ok(false);
+        }
+        // The first of its PodGroups that is held keeps the others of a group from being looked at.
+        let mut leaders = self.live_leaders();
+        if leaders.any(|one| is_of_group(one) && self.is_held(one)) {
+            return Ok(true);
+        }
+        if !self.is_mine(group) || owners(group).all(|owner| owner["uid"] != uid(workload)) {
+            return Err(violated(
+                Invariant::SchedulingObjects,
+                format!("PodGroup {name} lacks an owner"),
+            ));
+        }
+        if is_leader(pod) && !is_terminating(pod) {
+            self.counts(pod)?;
+        }
+        Ok(false)
+    }
+
+    /// NAT-42, NAT-47.
+    fn counts(&self, leader: &Value) -> Result<(), Violation> {
+        let size = size_of(leader);
+        for (template, wanted) in templates(self.lws, size, self.whole()) {
+            let name = match template {
+                "worker" if size < 2 => continue,
+                "worker" => group_of_workers(leader),
+                _ => group_of(leader).map(str::to_owned),
+            };
+            let name = name.unwrap_or_default();
+            let stored = self.group_named(&name);
+            let Some(group) = stored.filter(|group| !is_terminating(group)) else {
+                continue;
+            };
+            if least(group) != wanted {
+                return Err(violated(
+                    Invariant::SchedulingObjects,
+                    format!("PodGroup {name}: {:?} of {wanted:?}", least(group)),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// NAT-44: what no group needs is gone.
+    fn no_others(&self) -> Result<(), Violation> {
+        let of_workers: BTreeSet<String> = match level(self.lws) {
+            Some(Level::Role) => {
+                let leaders = self.labelled().filter(|pod| is_leader(pod));
+                leaders
+                    .filter_map(|leader| group_of_workers(leader))
+                    .collect()
+            }
+            Some(Level::Set | Level::Group) | None => BTreeSet::new(),
+        };
+        let of_set = level(self.lws) == Some(Level::Set) && number(self.lws, "/spec/replicas") > 0;
+        let stray = self.store.list(Kind::PodGroup).find(|(key, group)| {
+            let names_it = |pod: &Arc<Value>| group_of(pod) == Some(&*key.name);
+            self.is_mine(group)
+                && label(group, labels::NAME) == &*self.key.name
+                && !self.labelled().any(names_it)
+                && !of_workers.contains(&*key.name)
+                && !(of_set && key.name.ends_with("-lws"))
+        });
+        match stray {
+            Some((key, _)) => Err(violated(
+                Invariant::PodGroupLifetime,
+                format!("{key} is left behind"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// A PodGroup that the leader or its workers need ends, and waits for its pods.
+    fn is_held(&self, leader: &Value) -> bool {
+        let ends = |name: &str| {
+            let group = self.group_named(name);
+            group.is_some_and(|group| is_terminating(group))
+        };
+        let of_workers = match level(self.lws) {
+            Some(Level::Role) => group_of_workers(leader),
+            Some(Level::Set | Level::Group) | None => None,
+        };
+        group_of(leader).is_some_and(ends) || of_workers.is_some_and(|name| ends(&name))
+    }
+
+    /// NAT-45: the PodGroup of the whole set is needed before there are leaders. It waits for every pod that names it, and a pod
+    /// that somebody orphaned stays. One that an earlier set of that name left has another.
+    fn is_held_whole(&self) -> bool {
+        let of_set = level(self.lws) == Some(Level::Set) && number(self.lws, "/spec/replicas") > 0;
+        let names_mine = |pod: &Value| {
+            let group = group_of(pod).and_then(|name| self.group_named(name));
+            group.is_some_and(|group| self.is_mine(group))
+        };
+        let mut pods = self.labelled();
+        of_set && pods.any(|pod| is_live(pod) && names_mine(pod) && self.is_held(pod))
+    }
+
+    /// NAT-53.
+    fn condition(&self, is_held: bool) -> Result<(), Violation> {
+        let conditions = self.lws["status"]["conditions"].as_array();
+        let found = conditions
+            .into_iter()
+            .flatten()
+            .find(|condition| condition["type"] == "WorkloadSchedulingCreated");
+        let wanted = if is_held {
+            ("False", "PodGroupCleanupBlocked")
+        } else {
+            ("True", "SchedulingPrerequisitesCreated")
+        };
+        let is_right = found.is_some_and(|condition| {
+            condition["status"] == wanted.0
+                && condition["reason"] == wanted.1
+                && condition["observedGeneration"] == self.lws["metadata"]["generation"]
+        });
+        if is_right {
+            Ok(())
+        } else {
+            Err(violated(
+                Invariant::AccurateStatus,
+                format!("condition {found:?} instead of {wanted:?}"),
+            ))
+        }
+    }
+
+    /// SCH-11: a group waits for nothing but places, or for a pod that somebody orphaned (NAT-48), which is told.
+    fn group(&self, leader: &Value) -> Result<bool, Violation> {
+        let name = text(leader, "/metadata/name").unwrap_or_default();
+        let gates = leader["spec"]["schedulingGates"].as_array();
+        let is_gated = |gate: &Value| gate["name"] == REPLACEMENT_GATE;
+        let group = label(leader, labels::GROUP_INDEX);
+        let is_orphan = |pod: &Arc<Value>| {
+            controller(pod).is_none() && label(pod, labels::GROUP_INDEX) == group
+        };
+        if gates.is_some_and(|gates| gates.iter().any(is_gated)) {
+            return if self.labelled().any(is_orphan) {
+                Ok(true)
+            } else {
+                Err(violated(
+                    Invariant::Converges,
+                    format!("leader {name} is still gated"),
+                ))
+            };
+        }
+        let waits = self.lws["spec"]["startupPolicy"] == "LeaderReady" && !is_ready(leader);
+        let is_excused = self.is_exhausted(leader) || waits || !is_live(leader);
+        let pods = self
+            .pods()
+            .filter(|pod| label(pod, labels::GROUP_INDEX) == group)
+            .count();
+        if !is_excused && i64::try_from(pods) != Ok(size_of(leader)) {
+            let text = format!("group of {name} has {pods} pods of {}", size_of(leader));
+            return Err(violated(Invariant::Converges, text));
+        }
+        Ok(false)
+    }
+
+    fn is_exhausted(&self, leader: &Value) -> bool {
+        annotation(leader, names::RESTART_BUDGET_EXHAUSTED) == "true"
+    }
+
+    /// All pods that there may be find a place.
+    fn has_room(&self) -> bool {
+        let taken = |node: &str| {
+            let pods = self.store.list(Kind::Pod);
+            let here = pods.filter(|(_, pod)| is_live(pod) && node_of(pod) == Some(node));
+            i64::try_from(here.count()).unwrap_or(i64::MAX)
+        };
+        let nodes = self.store.list(Kind::Node);
+        let rooms = nodes.map(|(key, node)| places(node).max(taken(&key.name)));
+        let room = if is_constrained(self.lws) {
+            rooms.min().unwrap_or(0)
+        } else {
+            rooms.sum()
+        };
+        let rollout = &self.lws["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"];
+        let groups = number(self.lws, "/spec/replicas") + rollout["maxSurge"].as_i64().unwrap_or(0);
+        let size = number(self.lws, "/spec/leaderWorkerTemplate/size");
+        let largest = self.live_leaders().map(|leader| size_of(leader)).max();
+        room >= groups * size.max(largest.unwrap_or(0))
+    }
+}

@@ -1,0 +1,27 @@
+//! S-12 where groups are placed exclusively.
+
+use lws_api::names::annotation as names;
+use serde_json::Value;
+
+use super::{Invariant, Violation, violated};
+use crate::actors::label;
+use crate::actors::scheduler::node_of;
+use crate::apiserver::{Key, Kind, Store};
+
+/// Workers are sent to the domain of their leader, which has a node by then.
+pub(super) fn follows(store: &Store, set: &Value, leader: &Value) -> Result<(), Violation> {
+    let template = &set["spec"]["template"];
+    let Some(topology) = template["metadata"]["annotations"][names::EXCLUSIVE_TOPOLOGY].as_str()
+    else {
+        return Ok(());
+    };
+    let node = node_of(leader).and_then(|node| store.get(&Key::new(Kind::Node, "", node)));
+    let domain = node.map(|node| label(node, topology));
+    let sent = template["spec"]["nodeSelector"][topology].as_str();
+    if domain.is_some() && sent == domain {
+        Ok(())
+    } else {
+        let text = format!("workers are sent to {sent:?}, their leader is in {domain:?}");
+        Err(violated(Invariant::WorkerStartup, text))
+    }
+}

@@ -1,0 +1,81 @@
+//! Checks of which groups are up to date, based only on the spec and the pods.
+
+use std::collections::BTreeMap;
+
+use lws_api::names::{annotation as names, label as labels};
+use serde_json::Value;
+
+use super::{Invariant, Violation, violated};
+use crate::actors::user::key;
+use crate::actors::{annotation, is_ready, label, number};
+use crate::apiserver::{Kind, Store, is_terminating, text};
+
+pub(crate) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+pub(crate) const IMAGE: &str = "/spec/containers/0/image";
+
+/// Checks that the converged status counts no group as updated whose pods differ from the spec.
+pub(crate) fn check_updated(store: &Store, lws: &Value) -> Result<(), Violation> {
+    let pods = store.list(Kind::Pod).map(|(_, pod)| &**pod);
+    let pods = pods.filter(|pod| lws["metadata"]["name"] == label(pod, labels::NAME));
+    let matches = |pod: &&Value| matches_spec(pod, lws) && !awaits_restart(store, pod);
+    let matching = groups(pods).filter(|pods| pods.iter().all(matches)).count();
+    let updated = number(lws, "/status/updatedReplicas");
+    let is_current =
+        number(lws, "/status/observedGeneration") == number(lws, "/metadata/generation");
+    if is_current && usize::try_from(updated).is_ok_and(|updated| updated > matching) {
+        let text = format!("{updated} groups are reported as updated, {matching} match the spec");
+        return Err(violated(Invariant::UpdatedReplicas, text));
+    }
+    Ok(())
+}
+
+/// Returns whether a pod or a template has the annotation of `kubectl rollout restart`.
+pub(crate) fn is_restarted(pod: &Value) -> bool {
+    !annotation(pod, RESTARTED_AT).is_empty()
+}
+
+/// Returns whether `pod` is a leader that predates a restart of its workload.
+pub(crate) fn awaits_restart(store: &Store, pod: &Value) -> bool {
+    let is_requested = [Kind::StatefulSet, Kind::Deployment]
+        .into_iter()
+        .filter_map(|kind| store.get(&key(kind, label(pod, labels::NAME))))
+        .any(|workload| is_restarted(&workload["spec"]["template"]));
+    is_requested && label(pod, labels::WORKER_INDEX) == "0" && !is_restarted(pod)
+}
+
+pub(crate) fn matches_spec(pod: &Value, lws: &Value) -> bool {
+    let group = &lws["spec"]["leaderWorkerTemplate"];
+    let own = group
+        .get("leaderTemplate")
+        .filter(|_| label(pod, labels::WORKER_INDEX) == "0");
+    text(pod, IMAGE) == text(own.unwrap_or(&group["workerTemplate"]), IMAGE)
+        && annotation(pod, names::SIZE).parse() == Ok(number(group, "/size"))
+}
+
+pub(crate) fn serves(pod: &Value) -> bool {
+    is_ready(pod) && !is_terminating(pod)
+}
+
+fn groups<'a>(pods: impl Iterator<Item = &'a Value>) -> impl Iterator<Item = Vec<&'a Value>> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for pod in pods {
+        let group = (
+            label(pod, labels::GROUP_INDEX),
+            label(pod, labels::REVISION),
+        );
+        groups.entry(group).or_default().push(pod);
+    }
+    groups.into_values()
+}
+
+/// Counts the groups whose pods all exist and satisfy `holds`.
+pub(crate) fn whole_groups<'a>(
+    pods: impl Iterator<Item = &'a Value>,
+    holds: impl Fn(&Value) -> bool,
+) -> i64 {
+    let whole = groups(pods).filter(|pods| {
+        pods.iter()
+            .all(|pod| holds(pod) && annotation(pod, names::SIZE).parse() == Ok(pods.len()))
+    });
+    i64::try_from(whole.count()).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,366 @@
+//! Deliberate controller bugs, which show that each invariant can fail.
+//!
+//! Most mutants falsify the snapshot that a planner reads or alter the steps that it returns, so
+//! the production code needs no test hooks.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::names::ds_annotation::INITIAL_REPLICAS;
+use lws_api::names::{annotation, label};
+use lws_core::group::GroupSnapshot;
+use lws_core::intent::{Intent, Kind, Propagation, Step, Subresource, Why};
+use lws_core::model::{Meta, Owner, Phase, Pod};
+use lws_core::{disaggregatedset, leaderworkerset};
+use serde_json::{Value, json};
+
+use Mutant::*;
+
+/// A bug that can be injected into the manager.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter)]
+pub enum Mutant {
+    /// Treats any StatefulSet with the right name as its own.
+    AdoptsForeignObjects,
+    /// Deletes without a UID precondition.
+    DeletesWithoutUid,
+    /// Patches children without a resourceVersion precondition.
+    PatchesWithoutVersion,
+    /// Writes the spec instead of the status.
+    WritesSpec,
+    /// Acquires the Lease before it expires.
+    StealsLease,
+    /// Treats a terminating resource as live.
+    IgnoresTermination,
+    /// Always reports Available.
+    AlwaysAvailable,
+    /// Reports too many updated groups.
+    InflatesUpdatedReplicas,
+    /// Never creates the headless Service.
+    SkipsService,
+    /// Never deletes drained children.
+    KeepsDrainedRevisions,
+    /// Never deletes old ControllerRevisions.
+    KeepsControllerRevisions,
+    /// Retains exhausted groups in a terminating namespace.
+    IgnoresNamespaceDeletion,
+    /// Lets worker StatefulSets own their claims.
+    DeletesClaimsWithWorkers,
+    /// Creates one worker too many.
+    ExtraWorker,
+    /// Omits the revision label from workers.
+    OmitsRevisionLabel,
+    /// Creates workers before their leader is ready.
+    IgnoresLeaderReadiness,
+    /// Lets workers run outside their leader's topology domain.
+    OmitsNodeSelector,
+    /// Starts a group while pods of its predecessor exist.
+    IgnoresPredecessors,
+    /// Marks every Hash group as ready.
+    AlwaysGroupReady,
+    /// Ungates Hash leaders while old groups are terminating.
+    IgnoresTerminatingGroups,
+    /// Never recreates a failed group.
+    NeverRecreates,
+    /// Attributes a predecessor's workers to the new leader.
+    BlamesNewLeader,
+    /// Deletes a running leader as if it had exited.
+    DeletesRunningLeader,
+    /// Treats pending pods as started.
+    IgnoresPendingPods,
+    /// Does not count recreations.
+    SkipsRestartCount,
+    /// Gives each replacement Hash group a fresh restart budget.
+    SkipsCountHandover,
+    /// Treats the restart backoff as expired.
+    SkipsBackoff,
+    /// Labels the worker StatefulSet with another revision.
+    WrongWorkerRevision,
+    /// Raises the partition instead of lowering it to 0.
+    RaisesPartition,
+    /// Lowers the partition to 0 immediately.
+    ZeroPartition,
+    /// Creates one group too many.
+    ExtraGroup,
+    /// Never lowers the partition below 1.
+    SkipsLastGroup,
+    /// Creates workers without a PodGroup reference.
+    WorkersLeaveGang,
+    /// Never updates Workloads and PodGroups.
+    KeepsMinCount,
+    /// Never deletes unused PodGroups.
+    KeepsPodGroups,
+    /// Creates children with one replica during a rollout.
+    StartsNonEmpty,
+    /// Changes the template of a draining child.
+    EditsChildTemplate,
+    /// Scales the target revision up in one step.
+    GrowsInOneStep,
+    /// Treats every group of a child as ready.
+    AssumesGroupsReady,
+    /// Scales an old revision up instead of down.
+    GrowsOldRevision,
+    /// Drains only role `a` of an old revision.
+    DrainsOneRole,
+    /// Deletes old children instead of draining them.
+    DeletesUndrained,
+    /// Ignores the replicas of role scalers.
+    IgnoresScalers,
+    /// Deletes a child as if its slice had been removed.
+    RemovesLiveSlice,
+    /// Updates the initial size of a child while draining it.
+    RewritesInitialReplicas,
+    /// Deletes children with foreground propagation.
+    DeletesInForeground,
+}
+
+/// The mutant that is active in a run, if any.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Mutation(pub Option<Mutant>);
+
+impl Mutation {
+    pub(crate) fn is(self, mutant: Mutant) -> bool {
+        self.0 == Some(mutant)
+    }
+
+    pub(crate) fn mutate_lws_snapshot(self, snapshot: &mut leaderworkerset::Snapshot) {
+        match self.0 {
+            Some(IgnoresTermination) => Arc::make_mut(&mut snapshot.lws).meta.deleted = None,
+            Some(AdoptsForeignObjects) => {
+                let owner = owner(
+                    "leaderworkerset.x-k8s.io/v1",
+                    "LeaderWorkerSet",
+                    &snapshot.lws.meta,
+                );
+                if let Some(sts) = &mut snapshot.leader_set {
+                    Arc::make_mut(sts).meta.owner = Some(owner);
+                }
+            }
+            Some(IgnoresTerminatingGroups) => {
+                let group = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
+                let is_live = |pod: &&Arc<Pod>| pod.is_leader() && !pod.meta.is_terminating();
+                let live: BTreeSet<_> = snapshot.pods.iter().filter(is_live).map(group).collect();
+                snapshot.pods.retain(|pod| live.contains(&group(pod)));
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn mutate_group_snapshot(self, snapshot: &mut GroupSnapshot) {
+        let (Some(mutant), Some(leader)) = (self.0, &mut snapshot.leader) else {
+            return;
+        };
+        match mutant {
+            IgnoresNamespaceDeletion => snapshot.namespace_terminating = false,
+            IgnoresLeaderReadiness => Arc::make_mut(leader).ready = true,
+            SkipsBackoff => Arc::make_mut(leader).meta.created = Some(Timestamp::UNIX_EPOCH),
+            IgnoresPendingPods => {
+                for pod in &mut snapshot.peers {
+                    Arc::make_mut(pod).phase = Phase::Running;
+                }
+            }
+            IgnoresPredecessors => {
+                snapshot.holders.clear();
+                if leader.is_gated() {
+                    snapshot.peers.clear();
+                }
+            }
+            BlamesNewLeader => {
+                let owner = owner("v1", "Pod", &leader.meta);
+                for worker in &mut snapshot.workers {
+                    Arc::make_mut(worker).meta.owner = Some(owner.clone());
+                }
+                for tombstone in &mut snapshot.tombstones {
+                    tombstone.set_owner = Some(owner.clone());
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn mutate_ds_snapshot(self, snapshot: &mut disaggregatedset::Snapshot) {
+        match self.0 {
+            Some(IgnoresTermination) => Arc::make_mut(&mut snapshot.set).meta.deleted = None,
+            Some(AssumesGroupsReady) => {
+                let children = snapshot.observations.values_mut().flatten();
+                for group in children.flat_map(|child| &mut child.groups) {
+                    group.is_ready = true;
+                }
+            }
+            Some(IgnoresScalers) => {
+                for scaler in &mut snapshot.scalers {
+                    Arc::make_mut(scaler).replicas = 2;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn mutate_plan(self, steps: &[Step]) -> Vec<Step> {
+        let mut steps = steps.to_vec();
+        if let Some(mutant) = self.0 {
+            steps.retain(|step| !drops(mutant, step));
+            steps.iter_mut().for_each(|step| mutate_step(mutant, step));
+        }
+        steps
+    }
+
+    pub(crate) fn mutate_ds_plan(
+        self,
+        snapshot: &disaggregatedset::Snapshot,
+        steps: &[Step],
+    ) -> Vec<Step> {
+        let mut steps = self.mutate_plan(steps);
+        let Some(mutant) = self.0 else { return steps };
+        for step in steps.iter_mut().filter(|step| step.why == Why::ChildRolled) {
+            let Intent::Patch {
+                target,
+                uid,
+                body,
+                resource_version,
+                ..
+            } = &mut step.intent
+            else {
+                continue;
+            };
+            let mut children = snapshot.children.list.iter();
+            let child = children.find(|child| *child.name() == target.key.name);
+            let Some((child, next)) = child.zip(body["spec"]["replicas"].as_i64()) else {
+                continue;
+            };
+            let current = i64::from(child.replicas());
+            match mutant {
+                PatchesWithoutVersion => *resource_version = None,
+                GrowsInOneStep if next > current => body["spec"]["replicas"] = json!(4),
+                _ if next >= current => {}
+                GrowsOldRevision => body["spec"]["replicas"] = json!(current + 1),
+                DrainsOneRole if child.role() == "a" => body["spec"]["replicas"] = json!(0),
+                EditsChildTemplate => body["spec"]["leaderWorkerTemplate"] = json!({"size": 2}),
+                RewritesInitialReplicas => {
+                    body["metadata"]["annotations"][INITIAL_REPLICAS] = json!(next.to_string());
+                }
+                DeletesUndrained => {
+                    step.why = Why::RevisionDrained;
+                    step.intent = Intent::Delete {
+                        target: target.clone(),
+                        uid: uid.clone(),
+                        resource_version: None,
+                        propagation: Propagation::Background,
+                    };
+                }
+                _ => {}
+            }
+        }
+        steps
+    }
+}
+
+fn owner(api_version: &'static str, kind: &'static str, meta: &Meta) -> Owner {
+    Owner {
+        api_version: api_version.into(),
+        kind: kind.into(),
+        name: meta.key.name.clone(),
+        uid: meta.uid.clone(),
+    }
+}
+
+fn drops(mutant: Mutant, step: &Step) -> bool {
+    let is_patch = matches!(step.intent, Intent::Patch { .. });
+    match (mutant, step.why) {
+        (SkipsService, Why::ServiceMissing)
+        | (KeepsDrainedRevisions, Why::RevisionDrained)
+        | (KeepsControllerRevisions, Why::RevisionObsolete)
+        | (NeverRecreates, Why::GroupFailed)
+        | (SkipsCountHandover, Why::CountHandedOver)
+        | (KeepsMinCount, Why::PodGroupDiffers | Why::WorkloadDiffers)
+        | (KeepsPodGroups, Why::PodGroupObsolete) => true,
+        (SkipsRestartCount, Why::GroupFailed) => is_patch,
+        // The controller would otherwise repair the retention policy and the claims' owners.
+        (DeletesClaimsWithWorkers, _) => {
+            is_patch
+                && matches!(
+                    step.intent.target().kind,
+                    Kind::StatefulSet | Kind::PersistentVolumeClaim
+                )
+        }
+        _ => false,
+    }
+}
+
+fn mutate_step(mutant: Mutant, step: &mut Step) {
+    match (mutant, step.why, &mut step.intent) {
+        (_, why, Intent::Create { body, .. } | Intent::Apply { body, .. }) => {
+            if let Some(patch) = object_patch(mutant, why, body) {
+                json_patch::merge(Arc::make_mut(body), &patch);
+            }
+        }
+        (
+            WritesSpec,
+            Why::StatusDiffers,
+            Intent::Patch {
+                body, subresource, ..
+            },
+        ) => {
+            body["spec"] = json!({"replicas": 1});
+            *subresource = Subresource::None;
+        }
+        (AlwaysAvailable, Why::StatusDiffers, Intent::Patch { body, .. }) => {
+            for condition in body["status"]["conditions"]
+                .as_array_mut()
+                .into_iter()
+                .flatten()
+            {
+                let is_available = condition["type"] == "Available";
+                condition["status"] = json!(if is_available { "True" } else { "False" });
+            }
+        }
+        (InflatesUpdatedReplicas, Why::StatusDiffers, Intent::Patch { body, .. }) => {
+            body["status"]["updatedReplicas"] = json!(99);
+        }
+        (AlwaysGroupReady, _, Intent::SetCondition { condition, .. }) => {
+            condition["status"] = json!("True");
+        }
+        (DeletesInForeground, _, Intent::Delete { propagation, .. }) => {
+            *propagation = Propagation::Foreground;
+        }
+        (DeletesRunningLeader, Why::GroupFailed, _) => step.why = Why::LeaderOver,
+        (RemovesLiveSlice, Why::RevisionDrained, _) => step.why = Why::SliceRemoved,
+        _ => {}
+    }
+}
+
+/// Returns the merge patch that a mutant applies to a created or applied object.
+fn object_patch(mutant: Mutant, why: Why, object: &Value) -> Option<Value> {
+    let replicas = object["spec"]["replicas"].as_i64()?;
+    let is_last_step = object["spec"]["updateStrategy"]["rollingUpdate"]["partition"] == 0;
+    let partition = |value: i64| json!({"updateStrategy": {"rollingUpdate": {"partition": value}}});
+    let spec = match (mutant, why) {
+        (ExtraWorker, Why::WorkerSetMissing) | (ExtraGroup, Why::LeaderSetMissing) => {
+            json!({"replicas": replicas + 1})
+        }
+        (StartsNonEmpty, Why::ChildMissing) => json!({"replicas": replicas.max(1)}),
+        (ZeroPartition, Why::LeaderSetDiffers) => partition(0),
+        (RaisesPartition, Why::LeaderSetDiffers) if is_last_step => partition(replicas),
+        (SkipsLastGroup, Why::LeaderSetMissing | Why::LeaderSetDiffers) if is_last_step => {
+            partition(1)
+        }
+        (WrongWorkerRevision, Why::WorkerSetMissing) => {
+            return Some(json!({"metadata": {"labels": {label::REVISION: "other"}}}));
+        }
+        (OmitsRevisionLabel, Why::WorkerSetMissing) => {
+            json!({"template": {"metadata": {"labels": {label::REVISION: null}}}})
+        }
+        (OmitsNodeSelector, Why::WorkerSetMissing) => {
+            json!({"template": {"spec": {"nodeSelector": null}}})
+        }
+        (WorkersLeaveGang, Why::WorkerSetMissing) => {
+            let annotations = json!({annotation::WORKLOAD_AWARE_SCHEDULING: null});
+            json!({"template": {"metadata": {"annotations": annotations}}})
+        }
+        (DeletesClaimsWithWorkers, Why::WorkerSetMissing) => {
+            json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}})
+        }
+        _ => return None,
+    };
+    Some(json!({"spec": spec}))
+}

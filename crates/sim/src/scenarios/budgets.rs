@@ -1,0 +1,274 @@
+//! Rollout budgets on full clusters, checked from the pods alone and without the planners.
+
+use std::collections::BTreeMap;
+
+use lws_api::names::ds_label;
+
+use super::prelude::*;
+
+/// Pairs of maxSurge and maxUnavailable.
+const BUDGETS: [(i64, i64); 6] = [(0, 1), (0, 1), (0, 2), (1, 0), (1, 0), (1, 1)];
+
+/// The size and budget of a role or LeaderWorkerSet.
+#[derive(Clone, Copy)]
+struct Pool {
+    replicas: i64,
+    surge: i64,
+    unavailable: i64,
+}
+
+impl Pool {
+    fn draw(rng: &mut Random, sizes: &[i64]) -> Self {
+        let (surge, unavailable) = rng.choose(&BUDGETS);
+        Self {
+            replicas: rng.choose(sizes),
+            surge,
+            unavailable,
+        }
+    }
+
+    fn floor(&self) -> i64 {
+        self.replicas - self.unavailable
+    }
+}
+
+struct Rollout {
+    pools: Vec<Pool>,
+    size: i64,
+    case: Case,
+}
+
+impl Rollout {
+    fn leader_worker_set(rng: &mut Random) -> Self {
+        let pool = Pool::draw(rng, &[1, 2, 3]);
+        let size = rng.choose(&[1, 2, 3]);
+        let spec = LwsSpec::new(pool.replicas, size).budget(pool.surge, pool.unavailable);
+        let case = Case::lws(if rng.chance(500) { spec.hash() } else { spec })
+            .with(|setup| setup.max_unavailable_gate = rng.chance(700))
+            .then([UntilAvailable]);
+        Self {
+            pools: vec![pool],
+            size,
+            case,
+        }
+    }
+
+    /// Builds a set with the roles `a` and `b`. Some run the real controllers below the children.
+    fn disaggregated_set(rng: &mut Random, pools: [Pool; 2]) -> Self {
+        let roles = ["a", "b"].into_iter().zip(pools);
+        let roles =
+            roles.map(|(name, of)| Role::new(name, of.replicas, (of.surge, of.unavailable)));
+        let mut manifest = DsSpec::of(roles.collect::<Vec<_>>()).manifest();
+        let (children, size, identity) = match rng.below(6) {
+            0 => (ChildMode::Real, 2, "Ordinal"),
+            1 => (ChildMode::Real, 2, "Hash"),
+            _ => (ChildMode::Modeled, 1, "Ordinal"),
+        };
+        for role in manifest["spec"]["roles"].as_array_mut().unwrap() {
+            role["spec"]["leaderWorkerTemplate"]["size"] = json!(size);
+            role["spec"]["groupIdentity"] = json!(identity);
+        }
+        let case = Case::ds(manifest)
+            .with_ds(|ds| ds.children = children)
+            .with(|setup| setup.hash = identity == "Hash")
+            .then([UntilAvailable]);
+        Self {
+            pools: pools.into(),
+            size,
+            case,
+        }
+    }
+
+    fn random_roles(rng: &mut Random) -> Self {
+        let pools = [Pool::draw(rng, &[1, 2, 4]), Pool::draw(rng, &[2, 3, 4])];
+        Self::disaggregated_set(rng, pools)
+    }
+
+    /// Limits the nodes or the quota to exactly replicas plus maxSurge.
+    fn on_full_cluster(mut self, rng: &mut Random) -> Self {
+        let groups: i64 = self.pools.iter().map(|of| of.replicas + of.surge).sum();
+        let pods = usize::try_from(groups * self.size).unwrap();
+        self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
+        self
+    }
+
+    /// Turns the two roles into sub-roles of one role.
+    fn into_sub_roles(mut self) -> Self {
+        let Create(_, manifest) = &mut self.case.setup.user_actions[0] else {
+            panic!("the case has no DisaggregatedSet");
+        };
+        let mut role = manifest["spec"]["roles"][0].take();
+        let sub_role = |(name, pool): (&str, &Pool)| {
+            json!({
+                "name": name, "replicas": pool.replicas,
+                "maxSurge": pool.surge, "maxUnavailable": pool.unavailable,
+            })
+        };
+        role["subRoles"] = ["a", "b"]
+            .into_iter()
+            .zip(&self.pools)
+            .map(sub_role)
+            .collect();
+        manifest["spec"]["roles"] = json!([role]);
+        self
+    }
+
+    fn with_broken_group(self, rng: &mut Random) -> Self {
+        let groups: i64 = self.pools.iter().map(|pool| pool.replicas).sum();
+        let mut index = |count: i64| usize::try_from(rng.below(count.unsigned_abs())).unwrap();
+        let broken = Group(index(groups), index(self.size), PodFault::StayUnready);
+        self.then([broken, Wait(30)])
+    }
+
+    fn with_faults(mut self) -> Self {
+        self.case.setup.faults = Faults::view();
+        self.case.setup.fault_steps = 1_500;
+        self
+    }
+
+    fn then(mut self, user_actions: impl IntoIterator<Item = UserAction>) -> Self {
+        self.case.setup.user_actions.extend(user_actions);
+        self
+    }
+
+    /// Checks that after the user's first edit, whole ready groups never fall below the budget, or
+    /// below their number at that edit.
+    fn keeps_budget(&self, world: &World) -> Result<(), String> {
+        let mut pods = BTreeMap::new();
+        let mut floors: Option<Vec<i64>> = None;
+        for commit in world.store.log() {
+            let object = &*commit.object;
+            if commit.key.kind != Kind::Pod {
+                if commit.by == "user" && commit.before.is_some() && floors.is_none() {
+                    let pools = self.pools.iter().zip(self.serving(&pods));
+                    floors = Some(
+                        pools
+                            .map(|(pool, groups)| pool.floor().min(groups))
+                            .collect(),
+                    );
+                }
+            } else if commit.change != Change::Deleted
+                && is_ready(object)
+                && !is_terminating(object)
+            {
+                pods.insert(uid(object), object);
+            } else if pods.remove(uid(object)).is_some()
+                && let Some(floors) = &floors
+            {
+                let serving = self.serving(&pods);
+                if serving
+                    .iter()
+                    .zip(floors)
+                    .any(|(groups, floor)| groups < floor)
+                {
+                    return Err(format!(
+                        "{serving:?} of {floors:?} groups serve without {} at version {}",
+                        commit.key, commit.version
+                    ));
+                }
+            }
+        }
+        floors.map(drop).ok_or("the set was never edited".into())
+    }
+
+    /// Counts whole ready groups per pool. They serve only together with the other role of their
+    /// revision, unless a budget allows a role to go down completely.
+    fn serving(&self, ready_pods: &BTreeMap<&str, &Value>) -> Vec<i64> {
+        let mut members: BTreeMap<_, i64> = BTreeMap::new();
+        let mut revisions = BTreeMap::new();
+        for pod in ready_pods.values() {
+            let group =
+                [labels::NAME, labels::GROUP_INDEX, labels::REVISION].map(|key| label(pod, key));
+            let ready = members.entry(group).or_default();
+            *ready += 1;
+            if annotation(pod, annotations::SIZE) == ready.to_string() {
+                let is_second = |key| matches!(label(pod, key), "b" | "renamed");
+                let pool = usize::from(is_second(ds_label::ROLE) || is_second(ds_label::SUBROLE));
+                let revision = revisions.entry(label(pod, ds_label::REVISION));
+                revision.or_insert_with(|| vec![0; self.pools.len()])[pool] += 1;
+            }
+        }
+        let allows_outage = self.pools.iter().any(|pool| pool.floor() <= 0);
+        revisions.retain(|_, groups| allows_outage || !groups.contains(&0));
+        let sum = |pool: usize| revisions.values().map(|groups| groups[pool]).sum();
+        (0..self.pools.len()).map(sum).collect()
+    }
+}
+
+fn scenario(name: &str, seeds: u64, draw: fn(&mut Random) -> Rollout) -> Scenario {
+    Scenario::random(name, [seeds, seeds * 20], move |rng| {
+        let rollout = draw(rng);
+        rollout
+            .case
+            .clone()
+            .check(move |world| rollout.keeps_budget(world))
+    })
+}
+
+pub fn scenarios() -> Vec<Scenario> {
+    vec![
+        scenario("lws_on_full_cluster", 30, |rng| {
+            Rollout::leader_worker_set(rng)
+                .on_full_cluster(rng)
+                .with_faults()
+                .then([image("v2")])
+        }),
+        scenario("ds_on_full_cluster", 30, |rng| {
+            Rollout::random_roles(rng)
+                .on_full_cluster(rng)
+                .with_faults()
+                .then([images("v2")])
+        }),
+        scenario("rename_on_full_cluster", 21, |rng| {
+            let rename = EditDs(DsEdit::Rename(1, "renamed"));
+            Rollout::random_roles(rng)
+                .on_full_cluster(rng)
+                .with_faults()
+                .then([rename])
+        }),
+        scenario("third_image_or_rollback_on_full_cluster", 21, |rng| {
+            let pool = Pool {
+                replicas: 4,
+                surge: 1,
+                unavailable: 0,
+            };
+            let midway = UntilRolloutStep(rng.choose(&[4, 5, 6, 7, 8]));
+            let next = images(rng.choose(&["v1", "v3"]));
+            Rollout::disaggregated_set(rng, [pool; 2])
+                .on_full_cluster(rng)
+                .then([images("v2"), midway, next])
+        }),
+        scenario("broken_old_group", 30, |rng| {
+            Rollout::random_roles(rng)
+                .with_broken_group(rng)
+                .then([images("v2")])
+        }),
+        scenario("broken_group_on_full_nodes", 12, |rng| {
+            let decode = rng.choose(&[2, 3]);
+            let pools = [1, decode].map(|replicas| Pool {
+                replicas,
+                surge: 0,
+                unavailable: 1,
+            });
+            let mut rollout = Rollout::disaggregated_set(rng, pools);
+            rollout.case.setup.capacity =
+                Capacity::Nodes(((1 + decode) * rollout.size).try_into().unwrap());
+            // The broken group uses up the budget, so the fallback has to remove one more.
+            rollout.pools[1].unavailable += 1;
+            let broken = Group(rng.choose(&[0, 1, 2]), 0, PodFault::StayUnready);
+            rollout.then([broken, Wait(30), images("v2")])
+        }),
+        scenario("sub_roles_on_full_cluster", 21, |rng| {
+            Rollout::random_roles(rng)
+                .into_sub_roles()
+                .on_full_cluster(rng)
+                .then([images("v2")])
+        }),
+        scenario("broken_sub_role_group", 21, |rng| {
+            Rollout::random_roles(rng)
+                .into_sub_roles()
+                .with_broken_group(rng)
+                .then([images("v2")])
+        }),
+    ]
+}

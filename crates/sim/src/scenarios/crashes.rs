@@ -1,0 +1,172 @@
+//! A manager crash at every stage of every request, followed by fresh or stale initial LISTs.
+
+use std::sync::OnceLock;
+
+use super::ds::overlapping_rollouts;
+use super::prelude::*;
+use crate::world::{Crash, CrashPoint};
+
+const POINTS: [CrashPoint; 4] = [
+    CrashPoint::Unsent,
+    CrashPoint::Sent,
+    CrashPoint::Committed,
+    CrashPoint::Answered,
+];
+const STALENESS: [u64; 3] = [0, 1, 3];
+
+fn small() -> LwsSpec {
+    LwsSpec::new(2, 2)
+}
+
+pub fn scenarios() -> Vec<Scenario> {
+    let ds = overlapping_rollouts();
+    let points = run(&ds).requests * 4;
+    vec![
+        everywhere("creation", LwsSpec::default(), []),
+        everywhere("rollout", small(), [image("v2")]),
+        everywhere("scaling", small(), [scale(3), Settle, scale(1)]),
+        everywhere("recreation", LwsSpec::default(), [delete_pod("demo-0-1")]),
+        everywhere(
+            "hash_recreation",
+            small().hash(),
+            [Group(0, 1, PodFault::Delete)],
+        ),
+        Scenario::seeded(
+            "ds_rollouts",
+            [points / 7, points.next_multiple_of(7)],
+            move |seed| {
+                // Visit every seventh point first, so that the standard level spans the whole run.
+                let per_round = points.div_ceil(7);
+                let point = (seed % per_round * 7 + seed / per_round) % points;
+                crash_at(&ds, point, point % 3)
+            },
+        ),
+    ]
+}
+
+pub fn more_scenarios() -> Vec<Scenario> {
+    let v2 = || image("v2");
+    let worker = || Group(0, 1, PodFault::Delete);
+    let leader = || delete_pod("demo-0");
+    let sts = |name| key(Kind::StatefulSet, name);
+    let [hold, flap] = hold_unready("demo-0");
+    let unique = small().with(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
+    let leader_ready = small().with(json!({"startupPolicy": "LeaderReady"}));
+    let parallel = small().with(json!({"podTerminationPolicy": "Parallel"}));
+    vec![
+        everywhere(
+            "hash_eviction",
+            small().hash(),
+            [Group(1, 0, PodFault::Event(Event::Fail))],
+        ),
+        everywhere("hash_rollout", small().hash(), [v2()]),
+        everywhere("hash_surge", small().hash().budget(1, 0), [v2()]),
+        everywhere("hash_scaling", small().hash(), [scale(4), Settle, scale(1)]),
+        everywhere(
+            "hash_restart_budget",
+            small().hash().max_restarts(1),
+            [worker(), Settle, worker()],
+        ),
+        everywhere("surge", small().budget(1, 0), [v2()]),
+        everywhere(
+            "surge_with_one_replica",
+            LwsSpec::new(1, 2).budget(1, 0),
+            [v2()],
+        ),
+        everywhere("partition", LwsSpec::new(3, 2).partition(1), [v2()]),
+        everywhere("rollback", small(), [v2(), image("v1")]),
+        everywhere("third_image", small(), [v2(), image("v3")]),
+        everywhere(
+            "broken_image",
+            small(),
+            [image(BROKEN), Wait(60), image("v3")],
+        ),
+        everywhere("broken_creation", small().image(BROKEN), []),
+        everywhere(
+            "unready_group",
+            small(),
+            [hold, flap, v2(), Wait(60), allow_ready("demo-0")],
+        ),
+        everywhere("resize", small(), [resize(1), Settle, resize(3)]),
+        everywhere("scale_during_surge", small().budget(1, 0), [v2(), scale(3)]),
+        everywhere("unique_subdomains", unique, [leader()]),
+        everywhere("leader_ready", leader_ready, [force_delete_pod("demo-0-1")]),
+        everywhere("parallel_termination", parallel, [leader()]),
+        everywhere(
+            "restart_budget",
+            small().max_restarts(1),
+            [delete_pod("demo-0-1"), Settle, delete_pod("demo-0-1")],
+        ),
+        everywhere(
+            "restart_backoff",
+            small().backoff(20, 80),
+            [delete_pod("demo-0-1"), Wait(25), delete_pod("demo-0-1")],
+        ),
+        everywhere("workers_deleted", small(), [delete(sts("demo-0"))]),
+        everywhere(
+            "leaders_orphaned",
+            small(),
+            [Delete(sts("demo"), Cascade::Orphan, None)],
+        ),
+        everywhere("background_deletion", small(), [delete(demo())]),
+        everywhere(
+            "foreground_deletion",
+            small(),
+            [Delete(demo(), Cascade::Foreground, None)],
+        ),
+        everywhere(
+            "from_zero",
+            LwsSpec::new(0, 2),
+            [scale(2), Settle, scale(0)],
+        ),
+    ]
+}
+
+/// Tries every crash in a script, and checks that none causes additional group deletions.
+fn everywhere<const N: usize>(name: &str, spec: LwsSpec, actions: [UserAction; N]) -> Scenario {
+    let reference = Case::running(spec).then(actions);
+    let seeds = run(&reference).requests * 12;
+    let baseline = OnceLock::new();
+    let case = reference.clone().check(move |world| {
+        // After a stale LIST, the manager may briefly recreate the children of a deleted resource.
+        if world.store.get(&demo()).is_none() {
+            return Ok(());
+        }
+        let max = *baseline.get_or_init(|| max_deletions(&reference));
+        at_most("group deletions", world.group_deletions(), max)
+    });
+    Scenario::seeded(name, [seeds; 2], move |seed| {
+        crash_at(&case, seed % seeds / 3, STALENESS[seed as usize % 3])
+    })
+}
+
+fn crash_at(case: &Case, point: u64, behind: u64) -> Case {
+    let crash = Crash {
+        request: point / 4,
+        point: POINTS[point as usize % 4],
+        behind,
+    };
+    case.clone()
+        .with(|setup| setup.crash = Some(crash))
+        .check(|world| ensure(world.reached_crash_point, "the crash did not happen"))
+}
+
+/// Returns the most group deletions in 24 runs without a crash, half of them with lagging watches.
+///
+/// One run is not enough, because the effect of an edit during a rollout depends on its timing.
+fn max_deletions(case: &Case) -> u64 {
+    let lag = Faults {
+        lag: 40,
+        ..Faults::default()
+    };
+    (1..=24)
+        .map(|seed| case.clone().seed(seed).faults(lag.clone(), seed % 2 * 1500))
+        .map(|case| run(&case).group_deletions())
+        .fold(0, u64::max)
+}
+
+fn run(case: &Case) -> World {
+    let mut world = World::new(case.setup.clone());
+    world.run().expect("the run without a crash passes");
+    world
+}

@@ -1,0 +1,291 @@
+//! DisaggregatedSets.
+
+use std::collections::BTreeSet;
+
+use lws_api::names::{ds_annotation, ds_label};
+use lws_core::disaggregatedset::children::Children;
+use lws_core::disaggregatedset::revision::Target;
+use lws_core::model::Ds;
+use serde::Deserialize;
+
+use super::generators;
+use super::prelude::*;
+use crate::invariants::ds::Row;
+
+pub fn scenarios() -> Vec<Scenario> {
+    [rollouts(), scaling(), sub_roles(), lifecycle(), random()]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+fn surging(sizes: &[i64]) -> DsSpec {
+    DsSpec::uniform(sizes, (1, 0))
+}
+
+fn started(spec: &DsSpec) -> Case {
+    Case::ds(spec.manifest()).then([Wait(30)])
+}
+
+/// Starts a DisaggregatedSet whose budgets must hold after every write.
+fn strict(sizes: &[i64], budget: (i64, i64)) -> Case {
+    started(&DsSpec::uniform(sizes, budget)).with_ds(|ds| ds.strict_budgets = true)
+}
+
+pub fn overlapping_rollouts() -> Case {
+    strict(&[3, 3], (1, 0)).then([images("v2"), Wait(1), images("v3"), Wait(1), images("v4")])
+}
+
+fn rollouts() -> Vec<Scenario> {
+    vec![
+        strict(&[2, 3], (0, 1))
+            .then([images("v2"), Wait(2), images("v3")])
+            .check(at_every_step(|row| {
+                row.len() <= 1 || row.values().filter(|groups| **groups > 0).count() != 1
+            }))
+            .named("no_role_is_left_alone"),
+        overlapping_rollouts().named("overlapping_rollouts"),
+        strict(&[2, 4], (0, 1))
+            .then([images("v2")])
+            .check(at_every_step(|row| {
+                total(row, "a") <= 2 && total(row, "b") <= 4
+            }))
+            .named("rollout_without_surge"),
+        strict(&[2, 2], (1, 0))
+            .then([EditDs(DsEdit::Image(0, BROKEN)), Wait(60), Settle])
+            .then([images("v3")])
+            .named("broken_role_is_repaired"),
+        strict(&[2, 2], (1, 1))
+            .then([EditDs(DsEdit::Image(1, BROKEN)), Wait(30), images("v2")])
+            .named("broken_old_role_does_not_block"),
+        strict(&[3, 2], (1, 0))
+            .then([images("v2"), Wait(1), images("v1")])
+            .check(|world| {
+                let all: BTreeSet<_> = world.ds_history.steps.iter().flat_map(revisions).collect();
+                at_most("revisions", all.len(), 2)
+            })
+            .named("rollback_reuses_the_revision"),
+        started(&DsSpec::uniform(&[2, 2], (1, 1)))
+            .then([EditDs(DsEdit::Add("c", 2)), Wait(2)])
+            .then([EditDs(DsEdit::Rename(0, "e")), Wait(2)])
+            .then([EditDs(DsEdit::Remove(1)), Wait(2)])
+            .named("roles_added_renamed_and_removed"),
+    ]
+}
+
+fn scaling() -> Vec<Scenario> {
+    let mut external = surging(&[2, 2]);
+    external.roles[1].external = true;
+    let first = revision(&external);
+    let scale = |replicas| EditDs(DsEdit::Scale(1, replicas));
+    vec![
+        started(&surging(&[2, 1]))
+            .then([EditDs(DsEdit::Slices(3)), Wait(1), images("v2"), Wait(1)])
+            .then([EditDs(DsEdit::Slices(1)), Wait(1)])
+            .named("slices_change_during_rollout"),
+        started(&surging(&[3, 2]))
+            .then([EditDs(DsEdit::External(0, true)), Settle])
+            .then([EditDs(DsEdit::External(0, false))])
+            .check(|world| equal("steps", steps(world, &["a", "b"]), ["0/0", "3/2"]))
+            .named("switching_scaling_mode_keeps_replicas"),
+        started(&external)
+            .then([scale(4), Settle, images("v2")])
+            .then([Wait(2), scale(1), Wait(3), scale(3)])
+            .named("autoscaling_during_rollout"),
+        started(&external)
+            .then([EditDs(DsEdit::Image(1, BROKEN)), Settle])
+            .then([scale(0), Settle, images("v3")])
+            .check(move |world| {
+                let mut steps = world.ds_history.steps.iter();
+                let row = steps
+                    .find(|row| revisions(row).len() == 3)
+                    .ok_or("three revisions never coexisted")?;
+                let serves = |role: &str| row.get(&(first.clone(), role.to_owned())) > Some(&0);
+                ensure(
+                    serves("a") && serves("b"),
+                    format!("drained early: {row:?}"),
+                )
+            })
+            .named("broken_role_scaled_to_zero"),
+        started(&external)
+            .then([EditDs(DsEdit::Remove(1))])
+            .named("scaler_is_deleted_with_its_role"),
+        started(&DsSpec::uniform(&[2, 3], (0, 1)))
+            .then([EditDs(DsEdit::All(0)), Settle, EditDs(DsEdit::All(2))])
+            .named("scale_to_zero_and_back"),
+    ]
+}
+
+fn sub_roles() -> Vec<Scenario> {
+    let split = |mut spec: DsSpec, long, short| {
+        spec.roles[0].sub_roles = vec![("l", long), ("s", short)];
+        spec
+    };
+    let with_broken_group = |budget| {
+        let spec = split(DsSpec::uniform(&[2], budget), 2, 2);
+        Case::ds(spec.manifest())
+            .then([Settle])
+            .then(hold_unready(&format!("{}-0", first_child(&spec).name)))
+            .then([Wait(30), images("v2")])
+    };
+    let hash = |long, short| {
+        let fields = json!({"groupIdentity": "Hash", "leaderWorkerTemplate": {"size": 2}});
+        patched(&split(surging(&[2]), long, short), fields)
+    };
+    let with_image = |spec, image| apply(patched(&spec, LwsSpec(json!({})).image(image).0));
+    vec![
+        started(&split(surging(&[2, 2]), 2, 1))
+            .then([EditDs(DsEdit::Replicas(0, 1)), Settle, images("v2")])
+            .named("sub_roles_shrink_and_roll"),
+        with_broken_group((0, 1)).named("sub_roles_roll_past_a_broken_group"),
+        with_broken_group((1, 0)).named("sub_roles_surge_past_a_broken_group"),
+        Case::ds(hash(2, 2))
+            .with_ds(|ds| ds.children = ChildMode::Real)
+            .then([Settle, apply(hash(1, 2)), Settle])
+            .then([Group(0, 0, PodFault::StayUnready), apply(hash(2, 1))])
+            .then([Wait(30), images("v2"), Settle])
+            .then([EditDs(DsEdit::Replicas(0, 1))])
+            .named("hash_sub_roles_shrink_move_and_roll"),
+        Case::ds(surging(&[2]).manifest())
+            .then([Settle, with_image(split(surging(&[2]), 1, 1), "v2")])
+            .then([Settle, with_image(surging(&[2]), "v3")])
+            .named("sub_roles_change_with_the_template"),
+    ]
+}
+
+fn lifecycle() -> Vec<Scenario> {
+    let (pair, single) = (surging(&[2, 2]), surging(&[2]));
+    let delete_child = || Delete(first_child(&pair), Cascade::Foreground, None);
+    let two_slices = DsSpec {
+        slices: 2,
+        ..surging(&[1])
+    };
+    let as_upstream = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: null}}});
+    let no_token = json!({"workerTemplate": {"spec": {"automountServiceAccountToken": false}}});
+    let mut foreign = LwsSpec::new(3, 1).image("other").manifest();
+    foreign["metadata"] = json!({
+        "labels": {ds_label::NAME: "demo", ds_label::ROLE: "a", ds_label::SLICE: "0",
+            ds_label::REVISION: revision(&pair)},
+        "ownerReferences": [{"apiVersion": "v1", "kind": "Node", "name": "node-a",
+            "uid": "uid-Node-node-a-1", "controller": true}],
+    });
+    vec![
+        Case::ds(pair.manifest())
+            .blocked_by(first_child(&pair), foreign, 90)
+            .named("foreign_child"),
+        started(&pair)
+            .then([
+                delete_child(),
+                Settle,
+                images("v2"),
+                Wait(1),
+                delete_child(),
+            ])
+            .named("child_deleted_before_and_during_rollout"),
+        started(&pair)
+            .then([images("v2"), Wait(1), delete(ds_user::key())])
+            .then([Create(ds_user::key(), pair.manifest())])
+            .check(count(Kind::LeaderWorkerSet, 2))
+            .check(serving_pods(4))
+            .named("ds_recreated_during_rollout"),
+        started(&pair)
+            .then([set_finalizers(ds_user::key(), &["example.com/held"])])
+            .then([delete(ds_user::key()), delete(first_child(&pair)), Wait(30)])
+            .then([set_finalizers(ds_user::key(), &[])])
+            .named("terminating_ds_gets_no_children"),
+        Case::ds(patched(
+            &two_slices,
+            json!({"leaderWorkerTemplate": {"size": 2}}),
+        ))
+        .with_ds(|ds| ds.children = ChildMode::Real)
+        .then([Settle, EditDs(DsEdit::Slices(1)), Settle, images("v2")])
+        .named("removal_stops_the_leader_first"),
+        Case::ds(single.manifest())
+            .then([Settle, images(BROKEN), Settle])
+            .then([Patch(first_child(&single), as_upstream), Settle])
+            .then([apply(patched(
+                &single,
+                json!({"leaderWorkerTemplate": no_token}),
+            ))])
+            .named("takeover_rolls_out_an_explicit_false"),
+    ]
+}
+
+fn random() -> Vec<Scenario> {
+    vec![
+        Scenario::random("random", [80, 20_000], generators::ds),
+        Scenario::random("random_rollout", [100, 2_000], generators::ds_rollout),
+        Scenario::random("random_full_stack", [24, 200], generators::ds_full_stack),
+    ]
+}
+
+/// Returns the manifest with `fields` merged into the spec of the first role.
+fn patched(spec: &DsSpec, fields: Value) -> Value {
+    let mut manifest = spec.manifest();
+    json_patch::merge(&mut manifest["spec"]["roles"][0]["spec"], &fields);
+    manifest
+}
+
+fn apply(manifest: Value) -> UserAction {
+    Patch(ds_user::key(), json!({"spec": manifest["spec"]}))
+}
+
+/// Returns the revision of the initial children.
+fn revision(set: &DsSpec) -> String {
+    let mut object = set.manifest();
+    object["metadata"] = json!({"name": ds_user::NAME, "namespace": "default", "uid": "none"});
+    let read = lws_api::disaggregatedset::DisaggregatedSet::deserialize(&object);
+    read.map(|set| Target::of(&Ds::from(set), &Children::default()).revision)
+        .unwrap_or_default()
+}
+
+/// Returns the key of the initial child of role `a`.
+pub fn first_child(spec: &DsSpec) -> Key {
+    key(
+        Kind::LeaderWorkerSet,
+        &format!("demo-0-{}-a", revision(spec)),
+    )
+}
+
+fn revisions(row: &Row) -> BTreeSet<&String> {
+    row.keys().map(|(revision, _)| revision).collect()
+}
+
+fn total(row: &Row, role: &str) -> i64 {
+    row.iter()
+        .filter(|(key, _)| key.1 == role)
+        .map(|(_, replicas)| replicas)
+        .sum()
+}
+
+fn at_every_step(predicate: fn(&Row) -> bool) -> impl Check {
+    move |world: &World| {
+        let mut steps = world.ds_history.steps.iter();
+        steps.try_for_each(|row| ensure(predicate(row), format!("unexpected replicas {row:?}")))
+    }
+}
+
+/// Formats the observed rollout steps, oldest revision first.
+///
+/// In `1/2 0/1`, the two roles have 1 and 2 old replicas, and 0 and 1 new replicas.
+pub fn steps(world: &World, roles: &[&str]) -> Vec<String> {
+    let rows = &world.ds_history.steps;
+    let mut known = BTreeSet::new();
+    let order: Vec<_> = rows
+        .iter()
+        .flat_map(revisions)
+        .filter(|revision| known.insert(*revision))
+        .collect();
+    let cell = |row: &Row, revision: &str| {
+        let replicas = |role: &&str| {
+            row.get(&(revision.into(), (*role).into()))
+                .unwrap_or(&0)
+                .to_string()
+        };
+        Vec::from_iter(roles.iter().map(replicas)).join("/")
+    };
+    let line = |row| Vec::from_iter(order.iter().map(|revision| cell(row, revision))).join(" ");
+    let mut steps: Vec<_> = rows.iter().map(line).collect();
+    steps.dedup();
+    steps
+}

@@ -1,0 +1,208 @@
+//! The exact steps of DisaggregatedSet rollouts in which new groups become ready immediately.
+
+use lws_core::disaggregatedset::planner::{self, Rollout, rehearse};
+
+use super::ds::{first_child, steps};
+use super::prelude::*;
+
+pub fn scenarios() -> Vec<Scenario> {
+    use DsEdit::*;
+    vec![
+        table(
+            "single_replicas_in_place",
+            rollout(&[1, 1], (0, 1)),
+            &["a", "b"],
+            "1/1 0/0, 0/0 0/0, 0/0 1/1",
+        ),
+        table(
+            "single_replicas_with_surge",
+            rollout(&[1, 1], (1, 0)),
+            &["a", "b"],
+            "1/1 0/0, 1/1 1/1, 0/0 1/1",
+        ),
+        table(
+            "one_and_two_in_place",
+            rollout(&[1, 2], (0, 1)),
+            &["a", "b"],
+            "1/2 0/0, 0/1 0/0, 0/1 1/1, 0/0 1/1, 0/0 1/2",
+        ),
+        table(
+            "uneven_roles",
+            rollout(&[3, 7], (1, 1)),
+            &["a", "b"],
+            "3/7 0/0, 2/6 1/1, 2/5 1/2, 1/4 2/3, 1/3 2/4, 1/2 3/5, 1/1 3/6, 0/0 3/7",
+        ),
+        table(
+            "one_and_five_in_place",
+            rollout(&[1, 5], (0, 1)),
+            &["a", "b"],
+            "1/5 0/0, 0/4 0/0, 0/4 1/1, 0/3 1/1, 0/3 1/2, 0/2 1/2, 0/2 1/3, 0/1 1/3, \
+             0/1 1/4, 0/0 1/4, 0/0 1/5",
+        ),
+        table(
+            "single_role",
+            rollout(&[3], (0, 1)),
+            &["a"],
+            "3 0, 2 0, 2 1, 1 1, 1 2, 0 2, 0 3",
+        ),
+        table(
+            "large_budgets",
+            rollout(&[8, 4], (2, 2)),
+            &["a", "b"],
+            "8/4 0/0, 6/2 2/2, 4/1 4/3, 2/1 6/4, 0/0 8/4",
+        ),
+        table(
+            "surge_of_two",
+            rollout(&[4, 4], (2, 0)),
+            &["a", "b"],
+            "4/4 0/0, 4/4 2/2, 2/2 2/2, 2/2 4/4, 0/0 4/4",
+        ),
+        table(
+            "scale_up_with_new_image",
+            edited(&[2, 4], [Images("v2"), Replicas(0, 4), Replicas(1, 8)]),
+            &["a", "b"],
+            "2/4 0/0, 2/4 1/1, 2/4 2/2, 2/4 2/3, 2/4 3/4, 1/4 3/5, 1/3 3/5, 1/3 4/6, \
+             1/2 4/6, 1/2 4/7, 1/1 4/7, 1/1 4/8, 0/0 4/8",
+        ),
+        table(
+            "scale_down_with_new_image",
+            edited(&[4, 8], [Images("v2"), Replicas(0, 2), Replicas(1, 4)]),
+            &["a", "b"],
+            "4/8 0/0, 2/4 1/1, 1/3 2/2, 1/2 2/3, 1/1 2/4, 0/0 2/4",
+        ),
+        table(
+            "role_added",
+            edited(&[2, 2], [Add("c", 2)]),
+            &["a", "b", "c"],
+            "2/2/0 0/0/0, 2/2/0 1/1/2, 1/1/0 1/1/2, 1/1/0 2/2/2, 0/0/0 2/2/2",
+        ),
+        table(
+            "role_removed",
+            edited(&[2, 2, 2], [Remove(2)]),
+            &["a", "b", "c"],
+            "2/2/2 0/0/0, 2/2/1 1/1/0, 1/1/1 1/1/0, 1/1/1 2/2/0, 0/0/0 2/2/0",
+        ),
+        table(
+            "role_renamed",
+            edited(&[2, 2], [Rename(1, "c")]),
+            &["a", "c", "b"],
+            "2/0/2 0/0/0, 2/0/2 1/1/0, 1/0/1 1/1/0, 1/0/1 2/2/0, 0/0/0 2/2/0",
+        ),
+        table(
+            "all_roles_renamed",
+            edited(&[2, 2], [Rename(0, "c"), Rename(1, "e")]),
+            &["c", "e", "a", "b"],
+            "0/0/2/2 0/0/0/0, 0/0/2/2 1/1/0/0, 0/0/1/1 2/2/0/0, 0/0/0/0 2/2/0/0",
+        ),
+        table(
+            "third_image",
+            interrupted("Deferred", 5, Images("v3")),
+            &["a", "b"],
+            "3/3 2/2 0/0, 3/3 1/1 0/0, 3/3 1/1 1/1, 3/3 0/0 1/1, 3/3 0/0 2/2, \
+             2/2 0/0 2/2, 2/2 0/0 3/3, 1/1 0/0 3/3, 1/1 0/0 4/4, 0/0 0/0 4/4",
+        ),
+        table(
+            "rollback",
+            interrupted("Deferred", 5, Images("v1")),
+            &["a", "b"],
+            "3/3 2/2, 3/3 1/1, 4/4 1/1, 4/4 0/0",
+        ),
+        table(
+            "deferred_scale_down",
+            interrupted("Deferred", 7, All(1)),
+            &["a", "b"],
+            "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1",
+        ),
+        table(
+            "immediate_scale_down",
+            interrupted("Immediate", 7, All(1)),
+            &["a", "b"],
+            "4/4 0/0, 4/4 1/1, 3/3 1/1, 3/3 2/2, 2/2 2/2, 2/2 3/3, 0/0 3/3, 0/0 1/1",
+        ),
+        Scenario::random("matches_preview", [100, 1_500], matches_preview),
+    ]
+}
+
+/// Expects a run to include the comma-separated steps, written as [`steps`] formats them.
+fn table(name: &str, case: Case, roles: &'static [&str], expected: &'static str) -> Scenario {
+    let expected: Vec<_> = expected.split(", ").collect();
+    let case = case.check(move |world| {
+        let actual = steps(world, roles)
+            .into_iter()
+            .skip_while(|step| step != expected[0]);
+        equal(
+            "steps",
+            Vec::from_iter(actual.take(expected.len())),
+            &expected[..],
+        )
+    });
+    Scenario::random(name, [2, 2], move |_| case.clone())
+}
+
+fn lockstep(spec: &DsSpec) -> Case {
+    Case::ds(spec.manifest())
+        .with_ds(|ds| ds.lockstep = true)
+        .then([Settle])
+}
+
+fn rollout(sizes: &[i64], budget: (i64, i64)) -> Case {
+    lockstep(&DsSpec::uniform(sizes, budget)).then([images("v2")])
+}
+
+fn edited<const N: usize>(sizes: &[i64], edits: [DsEdit; N]) -> Case {
+    lockstep(&DsSpec::uniform(sizes, (1, 0))).then(edits.map(EditDs))
+}
+
+fn interrupted(policy: &'static str, step: usize, edit: DsEdit) -> Case {
+    let mut spec = DsSpec::uniform(&[4, 4], (1, 0));
+    spec.policy = policy;
+    lockstep(&spec).then([images("v2"), UntilRolloutStep(step), EditDs(edit)])
+}
+
+/// Compares a random rollout with its preview. Sometimes a user first scales an old role to zero.
+fn matches_preview(rng: &mut Random) -> Case {
+    let names: &[&str] = &["a", "b", "d"][..rng.choose(&[1, 2, 3])];
+    let (mut roles, mut planned, mut sizes) = (Vec::new(), Vec::new(), Vec::new());
+    for name in names {
+        let desired = 1 + rng.below(6);
+        let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0)]);
+        planned.push(planner::Role {
+            desired,
+            surge,
+            unavailable,
+            ..Default::default()
+        });
+        roles.push(Role::new(
+            name,
+            desired as i64,
+            (surge as i64, unavailable as i64),
+        ));
+        sizes.push(desired);
+    }
+    let spec = DsSpec::of(roles);
+    let mut case = lockstep(&spec);
+    let mut rollout = Rollout::from_rest(&sizes, planned);
+    if names.len() > 1 && rng.chance(300) {
+        case = case.then([Patch(first_child(&spec), json!({"spec": {"replicas": 0}}))]);
+        rollout.old[0][0].groups = Default::default();
+        sizes[0] = 0;
+    }
+    let format = |old: &[u64], new: &[u64]| {
+        [old, new]
+            .map(|counts| Vec::from_iter(counts.iter().map(u64::to_string)).join("/"))
+            .join(" ")
+    };
+    let mut expected = vec![format(&sizes, &vec![0; sizes.len()])];
+    expected.extend(
+        rehearse(rollout)
+            .scenes
+            .iter()
+            .map(|step| format(&step.old[0], &step.target)),
+    );
+    case.then([images("v2")]).check(move |world| {
+        let actual = steps(world, names)
+            .into_iter()
+            .skip_while(|step| *step != expected[0]);
+        equal("steps", Vec::from_iter(actual), &expected[..])
+    })
+}

@@ -1,0 +1,74 @@
+//! The scenarios, grouped into suites.
+//!
+//! A [`Scenario`] maps a seed to a [`Case`]: a script, a cluster configuration, and checks that
+//! apply in addition to the invariants.
+
+mod budgets;
+mod case;
+mod checks;
+mod crashes;
+mod ds;
+mod ds_steps;
+mod gang;
+mod generators;
+mod hash;
+mod managers;
+mod ordinal;
+mod ownership;
+mod rollouts;
+
+pub use case::{Case, Scenario};
+
+/// The vocabulary that scenarios are written in.
+mod prelude {
+    pub use lws_api::names::{annotation as annotations, label as labels};
+    pub use serde_json::{Value, json};
+
+    pub use super::case::{Case, Check, Scenario};
+    pub use super::checks::*;
+    pub use crate::actors::capacity::Capacity;
+    pub use crate::actors::ds_user::{self, DsEdit, DsSpec, Role};
+    pub use crate::actors::kubelet::{BROKEN, Event};
+    pub use crate::actors::user::UserAction::*;
+    pub use crate::actors::user::*;
+    pub use crate::actors::{annotation, controller, is_ready, label, number, uid};
+    pub use crate::apiserver::{Cascade, Change, Key, Kind, is_terminating, text};
+    pub use crate::random::Random;
+    pub use crate::world::{ChildMode, Faults, GangConfig, World};
+}
+
+/// Returns the scenarios of a suite, named `suite/scenario`.
+///
+/// # Panics
+/// If the suite does not exist.
+pub fn suite(name: &str) -> Vec<Scenario> {
+    let mut scenarios = match name {
+        "ordinal" => ordinal::scenarios(),
+        "hash" => hash::scenarios(),
+        "gang" => gang::scenarios(),
+        "managers" => managers::scenarios(),
+        "ds" => ds::scenarios(),
+        "ds_steps" => ds_steps::scenarios(),
+        "rollouts" => rollouts::scenarios(),
+        "budgets" => budgets::scenarios(),
+        "ownership" => ownership::scenarios(),
+        "crashes" => crashes::scenarios(),
+        "more_crashes" => crashes::more_scenarios(),
+        _ => panic!("unknown suite {name:?}"),
+    };
+    for scenario in &mut scenarios {
+        scenario.name = format!("{name}/{}", scenario.name);
+    }
+    scenarios
+}
+
+/// Returns the scenario named `suite/scenario`.
+///
+/// # Panics
+/// If the scenario does not exist.
+pub fn find(name: &str) -> Scenario {
+    suite(name.split('/').next().unwrap_or(name))
+        .into_iter()
+        .find(|scenario| scenario.name == name)
+        .unwrap_or_else(|| panic!("unknown scenario {name:?}"))
+}

@@ -1,0 +1,194 @@
+//! Claim retention, restores from a backup, and orphaning deletions.
+
+use std::collections::BTreeSet;
+
+use super::prelude::*;
+use crate::world::Setup;
+
+const SEEDS: [u64; 2] = [12, 100];
+
+pub fn scenarios() -> Vec<Scenario> {
+    let retain = |storage| with_claims("Retain", "Retain", storage);
+    let mut all = vec![
+        Case::running(retain("1Gi"))
+            .then([Patch(demo(), json!({"spec": retain("2Gi").0})), scale(3)])
+            .check(count(Kind::Pod, 6))
+            .named("scaling_after_unvalidated_claim_template_change"),
+    ];
+    for when_deleted in ["Retain", "Delete"] {
+        for when_scaled in ["Retain", "Delete"] {
+            all.extend(retention(when_deleted, when_scaled));
+        }
+    }
+    for (name, case) in variants() {
+        all.extend([reapplied(name, case.clone()), restored(name, case)]);
+    }
+    all
+}
+
+fn with_claims(when_deleted: &str, when_scaled: &str, storage: &str) -> LwsSpec {
+    let spec =
+        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": storage}}});
+    let policy = json!({"whenDeleted": when_deleted, "whenScaled": when_scaled});
+    LwsSpec::new(2, 2).template(json!({
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": spec}],
+        "persistentVolumeClaimRetentionPolicy": policy,
+    }))
+}
+
+fn retention(when_deleted: &str, when_scaled: &str) -> [Scenario; 3] {
+    let name = |prefix| format!("{prefix}_{when_deleted}_{when_scaled}").to_lowercase();
+    let running = Case::running(with_claims(when_deleted, when_scaled, "1Gi"));
+    let after_scaling = if when_scaled == "Delete" { 2 } else { 4 };
+    let after_deletion = if when_deleted == "Delete" {
+        0
+    } else {
+        after_scaling
+    };
+    // A group fails while its StatefulSet, as an earlier controller left it, owns a claim.
+    let inherited =
+        json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}});
+    let claim = key(Kind::PersistentVolumeClaim, "data-demo-0-1");
+    let takeover = running
+        .clone()
+        .then([
+            FailRequests(30),
+            Patch(key(Kind::StatefulSet, "demo-0"), inherited),
+            Patch(claim, json!({"metadata": {"ownerReferences": null}})),
+        ])
+        .then([Wait(5), delete_pod("demo-0-1"), Settle, image("v2"), Settle])
+        .then([scale(1), Settle, delete(demo())])
+        .check(first_claims_remain(after_deletion));
+    [
+        running
+            .clone()
+            .then([delete_pod("demo-0-1"), Settle, scale(1)])
+            .check(first_claims_remain(after_scaling))
+            .named(&name("scale_down")),
+        Scenario::random(&name("takeover"), SEEDS, move |_| takeover.clone()),
+        Scenario::random(&name("faults"), SEEDS, move |rng| {
+            running.clone().faults(Faults::some(rng), 800)
+        }),
+    ]
+}
+
+fn first_claims_remain(count: usize) -> impl Check {
+    move |world: &World| {
+        let all = ["0", "0-1", "1", "1-1"].map(|pod| format!("data-demo-{pod}"));
+        let claims = world.store.list(Kind::PersistentVolumeClaim);
+        let names: Vec<_> = claims.map(|(key, _)| &*key.name).collect();
+        equal("claims", names, &all[..count])
+    }
+}
+
+/// Returns one case for each combination of kinds of children. Each has four pods.
+fn variants() -> [(&'static str, Case); 8] {
+    let base = || LwsSpec::new(2, 2);
+    let unique = || base().with(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
+    let gang = json!({"schedulingPolicy": {"gang": {}}});
+    let scheduled = |value: Value| Case::running(base().with(json!({"scheduling": value})));
+    let mut ds = DsSpec::uniform(&[1, 3], (1, 0));
+    ds.roles[0].external = true;
+    ds.roles[1].sub_roles = vec![("x", 1), ("y", 2)];
+    let ds = Case::ds(ds.manifest()).with_ds(|ds| ds.children = ChildMode::Real);
+    [
+        (
+            "claims",
+            Case::running(with_claims("Delete", "Delete", "1Gi")),
+        ),
+        ("subdomains", Case::running(unique().max_restarts(0))),
+        ("hash", Case::running(base().hash())),
+        ("hash_subdomains", Case::running(unique().hash())),
+        ("gang_per_group", scheduled(json!({}))),
+        (
+            "worker_gang",
+            scheduled(json!({"replica": {"worker": gang}})),
+        ),
+        ("single_gang", scheduled(gang)),
+        ("ds", ds.then([Settle])),
+    ]
+}
+
+fn root(setup: &Setup) -> Key {
+    setup.ds.map_or_else(demo, |_| ds_user::key())
+}
+
+/// Deletes the resource with orphaning and applies it again, which must delete no other object.
+fn reapplied(name: &str, case: Case) -> Scenario {
+    let (root, create) = (root(&case.setup), case.setup.user_actions[0].clone());
+    let case = case
+        .then([
+            Delete(root.clone(), Cascade::Orphan, None),
+            Wait(60),
+            create,
+        ])
+        .check(|world| converged(world, "v1"))
+        .check(move |world| {
+            world
+                .store
+                .log()
+                .iter()
+                .filter(|commit| commit.change == Change::Deleted)
+                .try_for_each(|commit| equal("deleted object", &commit.key, &root))
+        });
+    Scenario::random(&format!("reapply_{name}"), SEEDS, move |_| case.clone())
+}
+
+/// Deletes everything, restores it without owner references, and rolls out a new image.
+fn restored(name: &str, case: Case) -> Scenario {
+    Scenario::random(&format!("restore_{name}"), SEEDS, move |rng| {
+        let mut backup = World::new(case.setup.clone());
+        backup.run().expect("the original converges");
+        let update = case.setup.ds.map_or(image("v2"), |_| images("v2"));
+        case.clone()
+            .then([delete(root(&case.setup)), Settle])
+            .then(restore(&backup, rng))
+            .then([Settle, update])
+            .check(|world| converged(world, "v2"))
+    })
+}
+
+/// Checks that four pods are ready with `image`, and that only the root has no controller.
+fn converged(world: &World, image: &str) -> Result<(), String> {
+    for (key, object) in world
+        .store
+        .all()
+        .filter(|(key, _)| &*key.namespace == "default")
+    {
+        // Kubernetes never removes the history of a StatefulSet that does not exist.
+        let is_history = object.pointer("/data/spec/template").is_some();
+        if controller(object).is_none() && *key != root(world.setup()) && !is_history {
+            return Err(format!("{key} has no controller"));
+        }
+        let serves = is_ready(object) && object["spec"]["containers"][0]["image"] == image;
+        if key.kind == Kind::Pod && !serves {
+            return Err(format!("{key} is not ready with {image}"));
+        }
+    }
+    count(Kind::Pod, 4)(world)
+}
+
+/// Returns the actions that recreate the objects of `backup`, in a random order of kinds.
+fn restore(backup: &World, random: &mut Random) -> Vec<UserAction> {
+    let namespaced = backup
+        .store
+        .all()
+        .filter(|(key, _)| &*key.namespace == "default");
+    let mut kinds = Vec::from_iter(namespaced.map(|(key, _)| key.kind).collect::<BTreeSet<_>>());
+    kinds.sort_by_cached_key(|_| random.draw());
+    let keeps_nodes = backup.setup().gangs.is_none() && random.chance(500);
+    let mut user_actions = Vec::new();
+    for kind in kinds {
+        for (key, object) in backup.store.list(kind) {
+            let mut object = (**object).clone();
+            let metadata = json!({"uid": null, "ownerReferences": null, "managedFields": null});
+            json_patch::merge(&mut object, &json!({"metadata": metadata, "status": null}));
+            if kind == Kind::Pod && !keeps_nodes {
+                json_patch::merge(&mut object, &json!({"spec": {"nodeName": null}}));
+            }
+            user_actions.push(Create(key.clone(), object));
+        }
+        user_actions.push(Wait(random.below(3)));
+    }
+    user_actions
+}

@@ -1,0 +1,160 @@
+//! Edits of a random LeaderWorkerSet that may have one permanently broken group.
+//!
+//! The checks read only the spec and the pods, and share no code with the controller.
+
+use std::collections::BTreeMap;
+
+use super::prelude::*;
+use crate::apiserver::Store;
+use crate::invariants::updated::{
+    IMAGE, RESTARTED_AT, awaits_restart, matches_spec, serves, whole_groups,
+};
+
+const SEEDS: [u64; 2] = [19, 375];
+
+pub fn scenarios() -> Vec<Scenario> {
+    vec![
+        scenario("image", |case, _, _| case.then([image("v2")])),
+        scenario("image_and_scale", |case, spec, _| {
+            let replicas = number(&spec.0, "/replicas") + 2;
+            case.then([Edit(spec.image("v2").with(json!({"replicas": replicas})).0)])
+        }),
+        scenario("smaller_groups_on_a_full_cluster", |mut case, spec, rng| {
+            let pods = 2 * number(&spec.0, "/replicas");
+            // `maxUnavailable: 0` needs room for one new group.
+            let limit = pods as usize + usize::from(max_unavailable(&spec) == 0);
+            case.setup.capacity = rng.choose(&[Capacity::Quota(limit), Capacity::Nodes(limit)]);
+            case.then([Edit(
+                json!({"replicas": pods, "leaderWorkerTemplate": {"size": 1}}),
+            )])
+        }),
+        scenario("two_images", |case, _, rng| {
+            case.then([image("v2"), Wait(rng.below(7)), image("v3")])
+        }),
+        scenario("broken_image", |case, _, _| {
+            case.then([image(BROKEN), Wait(600), image("v2")])
+        }),
+        scenario("invalid_template", |case, _, _| {
+            case.then([image(""), Wait(600), image("v2")])
+        }),
+        scenario("restart", |case, _, _| restart(case, AdmittedPatch)),
+        // Without the webhook, Kubernetes deletes the first leaders before the controller can act,
+        // so only the default budget of a healthy LeaderWorkerSet can be kept.
+        Scenario::random("restart_without_webhook", SEEDS, |rng| {
+            restart(start(random_spec(rng), rng), Patch)
+        }),
+    ]
+}
+
+fn random_spec(rng: &mut Random) -> LwsSpec {
+    let spec = LwsSpec::new(rng.between(1, 4), 2);
+    if rng.chance(300) { spec.hash() } else { spec }
+}
+
+fn max_unavailable(spec: &LwsSpec) -> i64 {
+    number(
+        &spec.0,
+        "/rolloutStrategy/rollingUpdateConfiguration/maxUnavailable",
+    )
+}
+
+fn start(spec: LwsSpec, rng: &mut Random) -> Case {
+    let min_available = number(&spec.0, "/replicas") - max_unavailable(&spec);
+    Case::lws(spec)
+        .with(|setup| setup.max_unavailable_gate = rng.chance(500))
+        .termination_seconds(2)
+        .then([Wait(600)])
+        .check(move |world| kept_budget(&world.store, min_available))
+        .check(finished)
+}
+
+/// Draws a budget and a broken group. In half of the runs, requests fail and the manager crashes.
+fn scenario(name: &str, edit: fn(Case, LwsSpec, &mut Random) -> Case) -> Scenario {
+    Scenario::random(name, SEEDS, move |rng| {
+        let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0), (2, 1)]);
+        let mut spec = random_spec(rng).budget(surge, unavailable);
+        let group = rng.between(0, number(&spec.0, "/replicas") - 1) as usize;
+        let broken = match rng.choose(&[0, 1, 2, 3]) {
+            pod @ (0 | 1) => Some(Group(group, pod, PodFault::StayUnready)),
+            2 => {
+                spec = spec.max_restarts(0);
+                Some(Group(group, 1, PodFault::Delete))
+            }
+            _ => None,
+        };
+        let faults = Faults {
+            crash: 2,
+            error: 20,
+            lost_response: 15,
+            coalesce: 300,
+            ..Faults::default()
+        };
+        let case = start(spec.clone(), rng)
+            .faults(faults, rng.choose(&[0, 3000]))
+            .then(broken)
+            .then([Wait(600)]);
+        edit(case, spec, rng)
+    })
+}
+
+/// Runs `kubectl rollout restart` on the leader workload.
+fn restart(case: Case, patch: fn(Key, Value) -> UserAction) -> Case {
+    let kind = if case.setup.hash {
+        Kind::Deployment
+    } else {
+        Kind::StatefulSet
+    };
+    let body = json!({"spec": {"template": {"metadata": {"annotations": {RESTARTED_AT: "1"}}}}});
+    case.then([patch(key(kind, "demo"), body)])
+}
+
+/// Checks that every group was replaced and that the rollout's annotation was removed.
+fn finished(world: &World) -> Result<(), String> {
+    let store = &world.store;
+    let lws = store.get(&demo()).ok_or("the LeaderWorkerSet is missing")?;
+    let updated = whole_groups(objects(world, Kind::Pod), |pod| {
+        serves(pod) && matches_spec(pod, lws) && !awaits_restart(store, pod)
+    });
+    equal("updated groups", updated, number(lws, "/spec/replicas"))?;
+    store
+        .all()
+        .filter(|(_, object)| label(object, labels::ROLE) == "leader")
+        .map(|(_, object)| annotation(object, annotations::ROLLOUT_BASELINE))
+        .try_for_each(|baseline| equal("rollout baseline", baseline, ""))
+}
+
+/// Checks that from the first edit on, as many groups serve as the budget requires, or as did
+/// at that time.
+fn kept_budget(store: &Store, min_available: i64) -> Result<(), String> {
+    let mut pods = BTreeMap::new();
+    let mut floor = None;
+    let mut is_invalid = false;
+    for commit in store.log() {
+        match (commit.key.kind, commit.change) {
+            (Kind::Pod, Change::Deleted) => pods.remove(&commit.key),
+            (Kind::Pod, _) => pods.insert(&commit.key, &*commit.object),
+            _ => None,
+        };
+        if commit.key.kind == Kind::LeaderWorkerSet {
+            let template = &commit.object["spec"]["leaderWorkerTemplate"]["workerTemplate"];
+            is_invalid = text(template, IMAGE) == Some("");
+        }
+        if is_invalid && commit.key.kind == Kind::Pod && is_terminating(&commit.object) {
+            return Err(format!(
+                "{} was deleted for an invalid template",
+                commit.key
+            ));
+        }
+        let serving = whole_groups(pods.values().copied(), serves);
+        if commit.by == "user" && commit.key.kind != Kind::Pod && commit.before.is_some() {
+            floor.get_or_insert(serving.min(min_available));
+        }
+        if let Some(floor) = floor.filter(|floor| serving < *floor) {
+            let (by, key, version) = (commit.by, &commit.key, commit.version);
+            return Err(format!(
+                "{serving} groups serve instead of {floor} after {by} wrote {key} at {version}"
+            ));
+        }
+    }
+    floor.map(drop).ok_or_else(|| "no edit was made".to_owned())
+}

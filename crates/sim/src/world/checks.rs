@@ -1,0 +1,185 @@
+//! Commits are shown to the judge, and what the judge needs to know beyond them is worked out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use lws_core::model::ObjectKey;
+
+use super::{World, at};
+use crate::actors::{label, uid};
+use crate::apiserver::{Change, Commit, Key, Kind, is_terminating};
+use crate::invariants::{
+    Invariant, Violation, WriteContext, check_commit, check_converged, violated,
+};
+use crate::invariants::{ds, gang};
+use crate::replica::ManagerState;
+
+impl World {
+    /// Judges all commits that were not judged yet.
+    pub(super) fn check_commits(&mut self, context: &WriteContext) -> Result<(), Violation> {
+        while let Some(commit) = self.store.log().get(self.judged).cloned() {
+            self.judged += 1;
+            if commit.key.kind != Kind::Lease {
+                self.last_write = self.now;
+            }
+            if self.setup.standalone {
+                continue;
+            }
+            if let Some(ds) = self.ds() {
+                self.check_ds_commit(&ds, &commit, context)?;
+                continue;
+            }
+            let before = match commit.key.kind {
+                Kind::Pod => self.history.incidents.clone(),
+                _ => BTreeMap::new(),
+            };
+            check_commit(&self.store, &mut self.history, &commit, context)?;
+            self.check_gang_commit(&commit, context)?;
+            let ends = commit.change == Change::Deleted || is_terminating(&commit.object);
+            if commit.key.kind == Kind::StatefulSet && ends {
+                let leader = crate::actors::controller(&commit.object);
+                self.history
+                    .owed
+                    .remove(leader.and_then(|o| o["uid"].as_str()).unwrap_or_default());
+            }
+            if commit.key.kind == Kind::Pod && self.history.incidents != before {
+                self.owe(&commit, &before);
+            }
+        }
+        match self
+            .history
+            .failed_creates
+            .iter()
+            .find(|(_, at)| at.len() > 10)
+        {
+            Some((name, _)) => Err(violated(
+                Invariant::NoNameConflicts,
+                format!("pod {name} could not be created more than 10 times in a minute"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Judges what has come to rest.
+    ///
+    /// # Errors
+    /// What does not hold.
+    pub fn check_converged(&self) -> Result<(), Violation> {
+        let mut namespaces = self.store.list(Kind::Namespace);
+        if let Some((key, _)) = namespaces.find(|(_, namespace)| is_terminating(namespace)) {
+            return Err(violated(
+                Invariant::DeletionCompletes,
+                format!("{key} is still terminating"),
+            ));
+        }
+        if let Some(ds) = &self.setup.ds {
+            return ds::check_converged(&self.store, &self.ds_history, ds.may_stall);
+        }
+        let processes = self.processes.iter().enumerate();
+        let leading = processes.filter(|(_, memory)| memory.as_ref().is_some_and(|m| m.leads));
+        let leading = leading.map(|(index, _)| index).collect();
+        if self.setup.gangs.is_some() {
+            return gang::check_converged(&self.store, &self.gang_history, &self.history, &leading);
+        }
+        check_converged(&self.store, &self.history, &leading)
+    }
+
+    /// L-3: synced replicas knew the pod as a member of its group when it failed, and its set wants groups recreated.
+    fn owe(&mut self, commit: &crate::apiserver::Commit, before: &BTreeMap<String, u32>) {
+        let pod = ObjectKey::new(&commit.key.namespace, &commit.key.name);
+        // FAIL-36: without the StatefulSet of the pod there is no chain to the leader.
+        let owner = crate::actors::controller(&commit.object).and_then(|o| o["uid"].as_str());
+        let knows = |memory: &ManagerState| {
+            let known = memory.cache.pod(&pod);
+            memory.is_synced()
+                && known.is_some_and(|known| {
+                    known.meta.uid.as_str() == uid(&commit.object)
+                        && owner.is_some_and(|owner| known.meta.is_controlled_by(&owner.into()))
+                })
+        };
+        let processes = self.processes.iter().enumerate();
+        let knew = processes.filter(|(_, memory)| memory.as_ref().is_some_and(knows));
+        let knew: BTreeSet<usize> = knew.map(|(index, _)| index).collect();
+        let set = label(&commit.object, lws_api::names::label::NAME);
+        let lws = self
+            .store
+            .get(&Key::new(Kind::LeaderWorkerSet, &commit.key.namespace, set));
+        let recreates = lws.is_some_and(|lws| {
+            lws["spec"]["leaderWorkerTemplate"]["restartPolicy"] == "RecreateGroupOnPodRestart"
+                && !is_terminating(lws)
+        });
+        let mut sets = self
+            .store
+            .all()
+            .filter(|(key, _)| matches!(key.kind, Kind::StatefulSet | Kind::ReplicaSet));
+        let has_set = sets.any(|(_, set)| Some(uid(set)) == owner && !is_terminating(set));
+        if knew.is_empty() || !recreates || !has_set || commit.by == "garbage-collector" {
+            return;
+        }
+        let new = self
+            .history
+            .incidents
+            .iter()
+            .filter(|(leader, count)| before.get(*leader) != Some(count))
+            .map(|(leader, _)| leader.clone());
+        // FAIL-35: a leftover of another revision is no worker of this leader.
+        let revision = label(&commit.object, lws_api::names::label::REVISION);
+        let is_same = |leader: &String| {
+            self.store.list(Kind::Pod).any(|(_, pod)| {
+                uid(pod) == leader && label(pod, lws_api::names::label::REVISION) == revision
+            })
+        };
+        let new: Vec<String> = new.filter(is_same).collect();
+        for leader in new {
+            self.history.owed.entry(leader).or_default().extend(&knew);
+        }
+    }
+
+    /// Pods that ended, whoever ended them.
+    pub fn pod_deletions(&self) -> u64 {
+        self.history
+            .pod_deletions
+            .values()
+            .map(|n| u64::from(*n))
+            .sum()
+    }
+
+    /// Groups that ended, by their leaders.
+    pub fn group_deletions(&self) -> u64 {
+        if self.setup.hash {
+            return self.deleted_leaders().len().try_into().unwrap_or(u64::MAX);
+        }
+        let is_leader = |name: &str| name.matches('-').count() == 1;
+        let ends = self.history.pod_deletions.iter();
+        ends.filter(|(name, _)| is_leader(name))
+            .map(|(_, n)| u64::from(*n))
+            .sum()
+    }
+
+    /// The last commits but renewals of the Lease, for a report.
+    pub fn last_commits(&self, number: usize) -> String {
+        let renews = |c: &&Commit| c.key.kind == Kind::Lease && c.change == Change::Modified;
+        let told: Vec<_> = self.store.log().iter().filter(|c| !renews(c)).collect();
+        let lines = told
+            .iter()
+            .skip(told.len().saturating_sub(number))
+            .map(|c| {
+                let what = match c.change {
+                    Change::Added => "+",
+                    Change::Modified if is_terminating(&c.object) => "x",
+                    Change::Modified => "~",
+                    Change::Deleted => "-",
+                };
+                let why = self.whys.get(&c.version).map_or("", String::as_str);
+                format!(
+                    "{:>6} {:>10.3}s {what} {:<24} {:<40} {} {why}\n",
+                    c.version,
+                    c.at.duration_since(at(Duration::ZERO)).as_secs_f64(),
+                    c.by,
+                    c.key.to_string(),
+                    uid(&c.object)
+                )
+            });
+        lines.collect()
+    }
+}

@@ -1,0 +1,127 @@
+//! DisaggregatedSets in the cluster: what is below their children, what people do to them, and their judge.
+
+use std::sync::Arc;
+
+use super::{Action, ChildMode, DsConfig, World};
+use crate::actors::{child_lws, ds_user};
+use crate::apiserver::{Cascade, Commit, Key, Kind};
+use crate::invariants::ds;
+use crate::invariants::{Violation, WriteContext};
+use crate::replica::Decision;
+
+impl World {
+    pub(super) fn ds(&self) -> Option<DsConfig> {
+        self.setup.ds
+    }
+
+    /// What the cluster would do below the children, with the number of the actor.
+    pub(super) fn enabled_with_ds(&self, ds: &DsConfig) -> Vec<(Action, u64)> {
+        let mut actions = Vec::new();
+        match ds.children {
+            ChildMode::Modeled => {
+                for (key, child) in self.store.list(Kind::LeaderWorkerSet) {
+                    let moves = child_lws::moves(&self.store, key, child);
+                    actions.extend(
+                        moves
+                            .into_iter()
+                            .map(|step| (Action::Child(key.clone(), step), 3)),
+                    );
+                }
+            }
+            ChildMode::Real => {
+                actions.extend(self.moves_of_stateful_sets());
+                actions.extend(self.moves_of_leaders());
+            }
+        }
+        let has_room = self.setup.capacity.binds(&self.store);
+        for (key, pod) in self.store.list(Kind::Pod) {
+            match child_lws::kubelet(key, pod, has_room) {
+                Ok(Some(event)) => actions.push((Action::Kubelet(key.clone(), event), 5)),
+                Ok(None) => {}
+                Err(step) => actions.push((Action::Child(key.clone(), step), 3)),
+            }
+        }
+        actions.extend(self.moves_of_collector());
+        actions
+    }
+
+    /// One that looks only when everybody else is at rest.
+    pub(super) fn be_patient(&self, actions: &mut Vec<(Arc<Action>, u64)>) {
+        let is_look = |action: &Action| matches!(action, Action::Take(..));
+        let is_patient = self.setup.ds.is_some_and(|ds| ds.lockstep);
+        if is_patient && actions.iter().any(|(action, _)| !is_look(action)) {
+            actions.retain(|(action, _)| !is_look(action));
+        }
+    }
+
+    /// Judges a decision about a DisaggregatedSet, and notes the look at it.
+    pub(super) fn check_ds_decision(
+        history: &mut ds::History,
+        decision: &Decision<'_>,
+    ) -> Result<(), Violation> {
+        let Decision::Roles(seen, steps, at) = decision else {
+            return Ok(());
+        };
+        history.look(seen);
+        ds::check_decision(seen, steps, *at)
+    }
+
+    pub(super) fn check_ds_commit(
+        &mut self,
+        ds: &DsConfig,
+        commit: &Commit,
+        context: &WriteContext,
+    ) -> Result<(), Violation> {
+        if commit.by.starts_with("lws") && commit.key.kind != Kind::Lease {
+            self.history.writes += 1;
+        }
+        ds::check_commit(
+            &self.store,
+            &mut self.ds_history,
+            commit,
+            context,
+            ds.strict_budgets,
+        )
+    }
+
+    pub(super) fn change(&mut self, change: &ds_user::DsEdit) {
+        if let Some((key, patch)) = change.patch(&self.store) {
+            // What the API server refuses, the user learns; nothing follows.
+            let _ = crate::apiserver::api::patch(&mut self.store, "user", &key, &patch);
+        }
+    }
+
+    /// FM-15.
+    pub(super) fn disturb_ds_children(&mut self) {
+        if self.random.chance(300) {
+            if let Some((key, patch)) = ds_user::tamper(&self.store, &mut self.random) {
+                // Gone, or another by now: nothing to change.
+                let _ = self.store.patch("monkey", &key, false, &patch);
+            }
+            return;
+        }
+        let targets: Vec<Key> = self
+            .store
+            .all()
+            .filter(|(key, object)| {
+                let kinds = [
+                    Kind::LeaderWorkerSet,
+                    Kind::StatefulSet,
+                    Kind::Pod,
+                    Kind::RoleScaler,
+                ];
+                kinds.contains(&key.kind) && child_lws::is_below(object)
+            })
+            .map(|(key, _)| key.clone())
+            .collect();
+        let Some(key) = self.random.pick(&targets).cloned() else {
+            return;
+        };
+        let cascade = match (key.kind, self.random.below(4)) {
+            (Kind::LeaderWorkerSet, 0) => Cascade::Orphan,
+            (_, 1) => Cascade::Foreground,
+            (_, _) => Cascade::Background,
+        };
+        self.delete("monkey", &key, None, cascade, None);
+    }
+}

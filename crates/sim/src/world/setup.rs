@@ -1,0 +1,256 @@
+//! The configuration of one simulator run.
+
+use std::time::Duration;
+
+use lws_core::admission::{Environment, SchedulerProvider, ServedKinds};
+
+use super::Faults;
+use crate::actors::capacity::Capacity;
+use crate::actors::user::{NodeCapacity, UserAction};
+use crate::apiserver::Kind;
+use crate::mutants::Mutation;
+use crate::replica::{Controller, EnabledControllers};
+
+/// Everything that determines a run.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    /// Seed of the interleaving and the faults.
+    pub seed: u64,
+    /// The script.
+    pub user_actions: Vec<UserAction>,
+    /// Rates of random faults.
+    pub faults: Faults,
+    /// Number of initial steps during which faults are injected.
+    pub fault_steps: u64,
+    /// Number of manager replicas, at most two.
+    pub processes: usize,
+    /// Enables the `MaxUnavailableStatefulSet` feature gate.
+    pub max_unavailable_gate: bool,
+    /// A manager crash at an exact point.
+    pub crash: Option<Crash>,
+    /// An injected bug.
+    pub mutation: Mutation,
+    /// Prints every step.
+    pub trace: bool,
+    /// Time that containers take to exit.
+    pub termination_seconds: u64,
+    /// First group index whose pods get a third-party scheduling gate.
+    pub gated_from: Option<i64>,
+    /// Limit on the number of pods.
+    pub capacity: Capacity,
+    /// Runs the real leader election instead of appointing a leader.
+    pub election: bool,
+    /// Runs and checks the DisaggregatedSet controller.
+    pub ds: Option<DsConfig>,
+    /// Runs the Deployment and ReplicaSet controllers, which Hash identity needs.
+    pub hash: bool,
+    /// Watches PersistentVolumeClaims.
+    pub claims: bool,
+    /// Enables gang scheduling.
+    pub gangs: Option<GangConfig>,
+    /// Makes the scheduler respect node selectors and affinity. Each node is its own rack.
+    pub racks: bool,
+    /// Runs all controllers and checks no invariants, as [`crate::Cluster`] does.
+    pub standalone: bool,
+}
+
+impl Default for Setup {
+    fn default() -> Self {
+        Self {
+            seed: 1,
+            user_actions: Vec::new(),
+            faults: Faults::default(),
+            fault_steps: 0,
+            processes: 1,
+            max_unavailable_gate: true,
+            crash: None,
+            mutation: Mutation::default(),
+            trace: false,
+            termination_seconds: 0,
+            gated_from: None,
+            capacity: Capacity::Unlimited,
+            election: false,
+            ds: None,
+            hash: false,
+            claims: false,
+            gangs: None,
+            racks: false,
+            standalone: false,
+        }
+    }
+}
+
+impl Setup {
+    /// Returns the controllers and watches that the run needs. Unused watches would waste steps.
+    pub fn controllers(&self) -> EnabledControllers {
+        use Kind::*;
+        let all = &[
+            Controller::DisaggregatedSets,
+            Controller::Sets,
+            Controller::Groups,
+        ];
+        match self.ds.map(|ds| ds.children) {
+            _ if self.standalone => EnabledControllers {
+                controllers: all,
+                watched: &[
+                    DisaggregatedSet,
+                    RoleScaler,
+                    LeaderWorkerSet,
+                    StatefulSet,
+                    Deployment,
+                    ReplicaSet,
+                    ControllerRevision,
+                    Service,
+                    Pod,
+                    Node,
+                    Namespace,
+                    PersistentVolumeClaim,
+                    Workload,
+                    PodGroup,
+                ],
+            },
+            Some(ChildMode::Real) => EnabledControllers {
+                controllers: all,
+                watched: &[
+                    DisaggregatedSet,
+                    RoleScaler,
+                    LeaderWorkerSet,
+                    StatefulSet,
+                    Deployment,
+                    ReplicaSet,
+                    ControllerRevision,
+                    Service,
+                    Pod,
+                    Node,
+                    Namespace,
+                ],
+            },
+            Some(ChildMode::Modeled) => EnabledControllers {
+                controllers: &[Controller::DisaggregatedSets],
+                watched: &[
+                    DisaggregatedSet,
+                    RoleScaler,
+                    LeaderWorkerSet,
+                    StatefulSet,
+                    Pod,
+                ],
+            },
+            None if self.gangs.is_some() => EnabledControllers {
+                watched: &[
+                    LeaderWorkerSet,
+                    StatefulSet,
+                    ControllerRevision,
+                    Service,
+                    Pod,
+                    Node,
+                    Namespace,
+                    Workload,
+                    PodGroup,
+                ],
+                ..EnabledControllers::SETS
+            },
+            None if self.hash => EnabledControllers::HASH_SETS,
+            None if self.claims => EnabledControllers::SETS_WITH_CLAIMS,
+            None => EnabledControllers::SETS,
+        }
+    }
+
+    /// Returns the number of actors that can be starved or paused.
+    pub(super) fn actors(&self) -> u64 {
+        if self.hash { 8 } else { 6 }
+    }
+
+    /// Returns the time without writes after which the cluster counts as converged.
+    pub(super) fn quiet(&self) -> Duration {
+        // A blocked DisaggregatedSet rollout is requeued every second, so waiting is expensive.
+        Duration::from_secs(if self.ds.is_some() { 150 } else { 1500 })
+    }
+}
+
+/// The stage of a request at which the manager crashes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CrashPoint {
+    /// Before the request is sent.
+    Unsent,
+    /// Before the API server commits it.
+    Sent,
+    /// Before the response arrives.
+    Committed,
+    /// After the response arrives.
+    Answered,
+}
+
+/// A manager crash during one request.
+#[derive(Clone, Copy, Debug)]
+pub struct Crash {
+    /// Index of the request, starting at 0.
+    pub request: u64,
+    /// Stage of the request.
+    pub point: CrashPoint,
+    /// Number of versions by which the next manager's initial LISTs are stale.
+    pub behind: u64,
+}
+
+/// The implementation of a DisaggregatedSet's child LeaderWorkerSets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ChildMode {
+    /// The fast model in [`crate::actors::child_lws`].
+    #[default]
+    Modeled,
+    /// The real LeaderWorkerSet and group controllers.
+    Real,
+}
+
+/// Options for runs with a DisaggregatedSet.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DsConfig {
+    /// The implementation of the children.
+    pub children: ChildMode,
+    /// The cluster may be too small for the budgets, so a rollout need not finish.
+    pub may_stall: bool,
+    /// Reconciles only when all other actors are idle, which makes rollout steps predictable.
+    pub lockstep: bool,
+    /// Only the controller removes ready groups, so the budgets must hold after every write.
+    pub strict_budgets: bool,
+}
+
+/// Options for runs with gang scheduling.
+#[derive(Clone, Copy, Debug)]
+pub struct GangConfig {
+    /// Initial capacity of the nodes.
+    pub capacity: NodeCapacity,
+    /// Capacity once fault injection ends, if it differs.
+    pub final_capacity: Option<NodeCapacity>,
+    /// Changes the capacity at random during fault injection.
+    pub capacity_changes: bool,
+    /// Edits Workloads and PodGroups at random during fault injection.
+    pub external_edits: bool,
+}
+
+impl Default for GangConfig {
+    fn default() -> Self {
+        Self {
+            capacity: Self::AMPLE,
+            final_capacity: None,
+            capacity_changes: false,
+            external_edits: false,
+        }
+    }
+}
+
+impl GangConfig {
+    /// More capacity than any scenario needs.
+    pub const AMPLE: NodeCapacity = [24; 3];
+
+    /// Returns the manager configuration that enables native gang scheduling.
+    pub fn environment() -> Environment {
+        Environment {
+            workload_aware_scheduling: true,
+            scheduler_provider: Some(SchedulerProvider::Kubernetes),
+            served: ServedKinds {
+                workload: true,
+                pod_group: true,
+            },
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Every interleaving in small clusters, up to a depth that depends on the test level.
+
+use lws_sim::actors::user::UserAction::{Apply, Delete};
+use lws_sim::actors::user::*;
+use lws_sim::apiserver::Cascade;
+use lws_sim::exhaustive::{Bound, explore};
+use lws_sim::level::Level;
+use lws_sim::world::Setup;
+use serde_json::json;
+
+fn check(running: Option<LwsSpec>, actions: &[UserAction], crashes: u8, [standard, full]: [u8; 2]) {
+    let setup = Setup {
+        user_actions: running.into_iter().map(Apply).collect(),
+        ..Setup::default()
+    };
+    let depth = match Level::current() {
+        Level::Quick => standard - 2,
+        Level::Standard => standard,
+        Level::Full => full,
+    };
+    match explore(&setup, actions, Bound { depth, crashes }) {
+        Ok(explored) => println!("depth {depth}, {crashes} crashes: {explored}"),
+        Err(found) => panic!("{:?} after {:#?}", found.violation, found.way),
+    }
+}
+
+fn one_group() -> LwsSpec {
+    LwsSpec::new(1, 2)
+}
+
+#[test]
+fn creation() {
+    check(None, &[Apply(one_group())], 0, [9, 14]);
+    check(None, &[Apply(one_group())], 1, [7, 11]);
+}
+
+#[test]
+fn rollout() {
+    check(Some(LwsSpec::new(2, 1)), &[image("v2")], 0, [9, 14]);
+    let surging = LwsSpec::new(1, 1).budget(1, 0);
+    check(Some(surging), &[image("v2")], 1, [7, 11]);
+    check(Some(one_group()), &[image("v2"), image("v1")], 0, [8, 13]);
+}
+
+#[test]
+fn group_recreation() {
+    check(
+        Some(one_group()),
+        &[force_delete_pod("demo-0-1")],
+        1,
+        [7, 11],
+    );
+    check(Some(one_group()), &[delete_pod("demo-0")], 0, [9, 13]);
+    let leader_first = one_group().with(json!({"startupPolicy": "LeaderReady"}));
+    check(Some(leader_first), &[delete_pod("demo-0")], 0, [9, 13]);
+}
+
+#[test]
+fn scaling() {
+    check(Some(one_group()), &[scale(2), scale(1)], 0, [8, 12]);
+}
+
+#[test]
+fn deletion() {
+    let delete = Delete(demo(), Cascade::Foreground, None);
+    check(Some(one_group()), &[delete], 1, [7, 11]);
+}

@@ -1,0 +1,103 @@
+//! Shows that every invariant can fail.
+
+use std::collections::BTreeSet;
+
+use lws_sim::invariants::Invariant::{self, *};
+use lws_sim::mutants::Mutant::{self, *};
+use lws_sim::mutants::Mutation;
+use lws_sim::{runner, scenarios};
+use strum::IntoEnumIterator;
+
+/// Each mutant, the invariant that it violates, and a scenario in which it does.
+#[rustfmt::skip]
+const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
+    (AdoptsForeignObjects, Ownership, "ordinal/foreign_leader_statefulset"),
+    (DeletesWithoutUid, Preconditions, "ordinal/failing_pods"),
+    (PatchesWithoutVersion, Preconditions, "ds/random_rollout"),
+    (WritesSpec, SpecUnchanged, "ordinal/rollout"),
+    (StealsLease, SingleWriter, "managers/only_the_lease_holder_writes"),
+    (IgnoresTermination, NoCreateWhileTerminating, "ordinal/terminating_lws_gets_no_children"),
+    (IgnoresTermination, NoCreateWhileTerminating, "ds/terminating_ds_gets_no_children"),
+    (AlwaysAvailable, AccurateStatus, "ordinal/rollout"),
+    (AlwaysAvailable, AccurateStatus, "ds/rollout_without_surge"),
+    (InflatesUpdatedReplicas, UpdatedReplicas, "ordinal/rollout"),
+    (SkipsService, Converges, "ordinal/rollout"),
+    (SkipsService, Converges, "hash/rollout_in_place"),
+    (KeepsDrainedRevisions, Converges, "ds/rollout_without_surge"),
+    (KeepsControllerRevisions, NoExtraObjects, "ordinal/rollout"),
+    (IgnoresNamespaceDeletion, DeletionCompletes, "ordinal/namespace_deletion_with_exhausted_group"),
+    (DeletesClaimsWithWorkers, ClaimRetention, "ownership/scale_down_retain_retain"),
+    (ExtraWorker, GroupShape, "ordinal/rollout"),
+    (OmitsRevisionLabel, PodContract, "ordinal/rollout"),
+    (IgnoresLeaderReadiness, WorkerStartup, "ordinal/failing_pods"),
+    (OmitsNodeSelector, WorkerStartup, "ordinal/exclusive_placement"),
+    (IgnoresPredecessors, NoNameConflicts, "ordinal/terminating_pods_hold_their_names"),
+    (AlwaysGroupReady, GroupReadiness, "hash/scale_down_removes_the_broken_group"),
+    (IgnoresTerminatingGroups, ReplacementGate, "hash/replacement_waits_for_termination"),
+    (NeverRecreates, FailedGroupRecreated, "ordinal/worker_force_deleted"),
+    (BlamesNewLeader, RecreateOnlyAfterFailure, "ordinal/leader_deleted"),
+    (DeletesRunningLeader, JustifiedPodDeletion, "ordinal/worker_force_deleted"),
+    (IgnoresPendingPods, PendingGroupKept, "ordinal/failing_pods"),
+    (SkipsRestartCount, RestartBudget, "ordinal/restart_budget"),
+    (SkipsCountHandover, RestartBudget, "hash/replacement_inherits_restart_count"),
+    (SkipsBackoff, RestartBackoff, "ordinal/restart_backoff"),
+    (WrongWorkerRevision, RevisionConsistency, "ordinal/rollout"),
+    (RaisesPartition, PartitionNeverRises, "ordinal/rollout"),
+    (ZeroPartition, MaxUnavailable, "ordinal/rollout"),
+    (ExtraGroup, MaxSurge, "ordinal/rollout"),
+    (ExtraGroup, MaxSurge, "hash/rollout_in_place"),
+    (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
+    (WorkersLeaveGang, GangMembership, "gang/second_group_waits_for_capacity"),
+    (KeepsMinCount, SchedulingObjects, "gang/min_count_follows_size"),
+    (KeepsPodGroups, PodGroupLifetime, "gang/pod_groups_follow_scaling"),
+    (StartsNonEmpty, ChildCreation, "ds/rollout_without_surge"),
+    (EditsChildTemplate, ChildTemplateUnchanged, "ds/rollout_without_surge"),
+    (GrowsInOneStep, RoleBudgets, "ds/rollout_without_surge"),
+    (AssumesGroupsReady, RoleBudgets, "ds/broken_role_is_repaired"),
+    (GrowsOldRevision, RolesAdvanceTogether, "ds/rollout_without_surge"),
+    (DrainsOneRole, WholeRevisions, "ds/no_role_is_left_alone"),
+    (DeletesUndrained, DrainBeforeDelete, "ds/rollout_without_surge"),
+    (IgnoresScalers, RoleReplicas, "ds/switching_scaling_mode_keeps_replicas"),
+    (RemovesLiveSlice, SliceIsolation, "ds/rollout_without_surge"),
+    (RewritesInitialReplicas, InitialReplicas, "ds/rollout_without_surge"),
+    (DeletesInForeground, LeaderStopsFirst, "ds/removal_stops_the_leader_first"),
+    (IgnoresPredecessors, ReplacementGate, "gang/recreated_group_gets_a_new_pod_group"),
+];
+
+#[test]
+fn every_mutant_and_invariant_is_listed() {
+    for mutant in Mutant::iter() {
+        assert!(DETECTIONS.iter().any(|row| row.0 == mutant), "{mutant:?}");
+    }
+    for invariant in Invariant::iter() {
+        assert!(
+            DETECTIONS.iter().any(|row| row.1 == invariant),
+            "{invariant:?}"
+        );
+    }
+}
+
+#[test]
+fn every_mutant_violates_its_invariant() {
+    let mut survivors = Vec::new();
+    for (mutant, invariant, name) in DETECTIONS {
+        let scenario = scenarios::find(name);
+        let mut others = BTreeSet::new();
+        let seed = (0..scenario.full_seeds.min(200)).find(|seed| {
+            let original = scenario.case(*seed).setup;
+            let mut mutated = original.clone();
+            mutated.mutation = Mutation(Some(*mutant));
+            let Err(violation) = runner::simulate(&mutated).1 else {
+                return false;
+            };
+            others.insert(format!("{violation:?}"));
+            // A run that also fails without the mutant proves nothing.
+            violation.invariant == *invariant && runner::simulate(&original).1.is_ok()
+        });
+        match seed {
+            Some(seed) => println!("{mutant:?} violates {invariant:?} in {name}:{seed}"),
+            None => survivors.push(format!("{mutant:?} in {name} caused only {others:?}")),
+        }
+    }
+    assert!(survivors.is_empty(), "{survivors:#?}");
+}
