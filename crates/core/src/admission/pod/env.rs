@@ -1,56 +1,118 @@
-//! The variables of every container of an LWS pod (pods.md section 6).
+//! Injects environment variables into the containers of a group pod.
 
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
 use lws_api::names::{annotation, ds_env, ds_label, env, label};
 
 use super::Denial;
-use super::draft::{Draft, Entry, Role};
+use super::object::{Pod, Role, list_at};
+
+/// JSON pointers to the container lists of a pod.
+pub(super) const CONTAINER_LISTS: [&str; 2] = ["/spec/containers", "/spec/initContainers"];
+
+/// Bytes counted per variable in addition to its value, for its name and its patch operation.
+const VARIABLE_OVERHEAD: usize = 256;
+
+/// The name and value of an environment variable.
+pub(super) type Variable = (&'static str, String);
+
+/// Variables to append to the container at `index` of one of the [`CONTAINER_LISTS`].
+#[derive(Debug)]
+pub(super) struct Addition {
+    pub(super) list: &'static str,
+    pub(super) index: usize,
+    pub(super) entries: Vec<Variable>,
+}
+
+/// Prepends the group's variables to every container, and appends `additions`.
+pub(super) fn inject(pod: &mut Pod<'_>, additions: &[Addition]) -> Result<(), Denial> {
+    let common = group_variables(pod)?;
+
+    // Every container gets a copy, so check the total before making any.
+    let containers = CONTAINER_LISTS.iter().map(|list| list_at(&pod.json, list).len());
+    let appended = additions.iter().map(|addition| size(&addition.entries));
+    let total = size(&common).saturating_mul(containers.sum()).saturating_add(appended.sum());
+    pod.check_size(total, "group metadata and environment variables")?;
+
+    for list in CONTAINER_LISTS {
+        let containers = pod.json.pointer_mut(list).and_then(Value::as_array_mut);
+        for container in containers.into_iter().flatten() {
+            extend(container, &common, &[]);
+        }
+    }
+    for Addition { list, index, entries } in additions {
+        if let Some(container) = pod.json.pointer_mut(&format!("{list}/{index}")) {
+            extend(container, &[], entries);
+        }
+    }
+    Ok(())
+}
+
+fn size(variables: &[Variable]) -> usize {
+    variables.iter().map(|(_, value)| json!(value).to_string().len() + VARIABLE_OVERHEAD).sum()
+}
+
+/// Adds variables around those of a container. Of variables with the same name, the first is kept.
+fn extend(container: &mut Value, before: &[Variable], after: &[Variable]) {
+    let Some(container) = container.as_object_mut() else {
+        return;
+    };
+    let current = match container.remove("env") {
+        Some(Value::Array(current)) => current,
+        _ => Vec::new(),
+    };
+    let to_json = |(name, value): &Variable| json!({"name": name, "value": value});
+    let mut names = BTreeSet::new();
+    let all = before.iter().map(to_json).chain(current).chain(after.iter().map(to_json));
+    let unique = all.filter(|variable| {
+        let name = variable.get("name").and_then(Value::as_str);
+        name.is_none_or(|name| names.insert(name.to_owned()))
+    });
+    container.insert("env".to_owned(), unique.collect());
+}
 
 /// Returns the variables that precede the user's: those of the group, then one for each
 /// DisaggregatedSet label that the pod has.
-pub(super) fn group_variables(draft: &Draft<'_>) -> Result<Vec<Entry>, Denial> {
-    let size = draft
+fn group_variables(pod: &Pod<'_>) -> Result<Vec<Variable>, Denial> {
+    let size = pod
         .annotation(annotation::SIZE)
         .unwrap_or_default()
         .to_owned();
-    let index = draft
+    let index = pod
         .label(label::WORKER_INDEX)
         .unwrap_or_default()
         .to_owned();
     let mut variables = vec![
-        (env::LEADER_ADDRESS, leader_address(draft)?),
+        (env::LEADER_ADDRESS, leader_address(pod)?),
         (env::GROUP_SIZE, size),
         (env::WORKER_INDEX, index),
     ];
     for (name, key) in ds_env::ALL.into_iter().zip(ds_label::INJECTED) {
-        variables.extend(draft.label(key).map(|value| (name, value.to_owned())));
+        variables.extend(pod.label(key).map(|value| (name, value.to_owned())));
     }
     Ok(variables)
 }
 
-/// ENV-2: the controllers write the address on workers. A leader knows its own; an Ordinal worker without it can still
-/// derive it, a Hash worker cannot.
-fn leader_address(draft: &Draft<'_>) -> Result<String, Denial> {
-    let missing = |kind, key| Denial::Missing {
-        kind,
-        key,
-        pod: draft.name().to_owned(),
-    };
-    if let Some(address) = draft
+/// Returns the leader's DNS name. The controller annotates workers with it. Leaders and Ordinal
+/// workers can derive it without the annotation, but Hash workers cannot.
+fn leader_address(pod: &Pod<'_>) -> Result<String, Denial> {
+    if let Some(address) = pod
         .annotation(annotation::LEADER_ADDRESS)
         .filter(|address| !address.is_empty())
     {
         return Ok(address.to_owned());
     }
-    let (subdomain, namespace) = (draft.subdomain(), draft.namespace());
-    if draft.role() == Role::Leader && !draft.hostname().is_empty() {
-        return Ok(format!("{}.{subdomain}.{namespace}", draft.hostname()));
+    let (subdomain, namespace) = (pod.subdomain(), pod.namespace);
+    if pod.role == Role::Leader && !pod.hostname().is_empty() {
+        return Ok(format!("{}.{subdomain}.{namespace}", pod.hostname()));
     }
-    if draft.is_hash() {
-        return Err(missing("annotation", annotation::LEADER_ADDRESS));
+    if pod.is_hash() {
+        return Err(pod.missing("annotation", annotation::LEADER_ADDRESS));
     }
-    let set = draft.label(label::NAME).unwrap_or_default();
-    let group = draft
+    let set = pod.label(label::NAME).unwrap_or_default();
+    let group = pod
         .label(label::GROUP_INDEX)
-        .ok_or_else(|| missing("label", label::GROUP_INDEX))?;
+        .ok_or_else(|| pod.missing("label", label::GROUP_INDEX))?;
     Ok(format!("{set}-{group}.{subdomain}.{namespace}"))
 }

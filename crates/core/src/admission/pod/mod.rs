@@ -1,41 +1,43 @@
-//! What is added to a pod of a LeaderWorkerSet when it is created (pods.md section 3), from that pod alone.
+//! Mutates a new pod of a LeaderWorkerSet, using only the pod itself.
 //!
-//! The pod itself is never copied: decisions are collected in a [`Draft`] over it and turned into a patch of exactly the
-//! paths that change. Once admitted, a pod is never changed here again (PA-8).
+//! Admission edits a copy of the pod and returns the difference as a JSON patch.
 
-mod draft;
 mod env;
 mod gang;
-mod patch;
-mod place;
+mod object;
+mod placement;
 mod tpu;
 
 use json_patch::Patch;
-use lws_api::names::{annotation, label};
-use serde_json::Value;
+use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use serde_json::{Value, json};
 use thiserror::Error;
 
 use super::Environment;
 use crate::identity::{
     group_key, hash_group_key, parse_ordinal, short_key, subgroup_index, subgroup_key,
 };
-use draft::{Draft, Level, Role};
+use object::{Pod, Role, list_at, str_at};
+use placement::{Level, add_exclusive_terms};
 
-/// The part of a CREATE request for a pod that is decided on.
+/// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
+const MAX_ADDED_BYTES: usize = 1 << 20;
+
+/// The relevant fields of a request to create a pod.
 #[derive(Debug, Clone, Copy)]
 pub struct Request<'a> {
-    /// The pod as sent.
+    /// The submitted pod.
     pub pod: &'a Value,
     /// Namespace of the request.
     pub namespace: &'a str,
-    /// Fresh random number: keys and names of new incarnations are drawn from it (GK-3, NAT-35).
+    /// A random number, from which Hash group keys and PodGroup names are derived.
     pub random: u128,
 }
 
-/// Why a pod is refused (PW-4).
+/// The reason why a pod is denied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Denial {
-    /// The object has no `spec`, so it is no pod.
+    /// The object has no `spec`.
     #[error("the pod has no spec")]
     NoSpec,
     /// A value that the controllers always write is missing.
@@ -48,7 +50,7 @@ pub enum Denial {
         /// Name of the pod.
         pod: String,
     },
-    /// A value that must be a number is none, or is one that leads nowhere.
+    /// A value is not an integer or is out of range.
     #[error("{kind} {key} of pod {pod:?} must be a usable integer, is {value:?}")]
     NotANumber {
         /// `label` or `annotation`.
@@ -57,10 +59,10 @@ pub enum Denial {
         key: &'static str,
         /// Name of the pod.
         pod: String,
-        /// The value found.
+        /// The invalid value.
         value: String,
     },
-    /// The name of the pod does not say which member of which group it is.
+    /// The pod's name has no ordinal suffix.
     #[error("name {pod:?} of a {role} pod does not end in a dash and an ordinal")]
     NoOrdinal {
         /// `leader` or `worker`.
@@ -68,140 +70,169 @@ pub enum Denial {
         /// Name of the pod.
         pod: String,
     },
-    /// The lists of TPU members would exceed what a pod can hold.
-    #[error("the TPU slice of pod {pod:?} has too many members: {members}")]
-    TooManyMembers {
+    /// The mutation would add more than 1 MiB to the pod.
+    #[error("pod {pod:?} is too large: its {content} would add more than 1 MiB")]
+    TooLarge {
         /// Name of the pod.
         pod: String,
-        /// Entries that each list would have.
-        members: i64,
+        /// The additions that exceed the limit.
+        content: &'static str,
     },
-    /// NAT-29.
+    /// The workload-aware scheduling annotation has an unknown value.
     #[error(
         "unsupported workload-aware scheduling mode {0:?}: supported are lws, replica, role and true"
     )]
     SchedulingMode(String),
-    /// NAT-30.
+    /// The pod requests gang scheduling, but the manager has no provider.
     #[error(
         "pod {0:?} asks for workload-aware scheduling, but no scheduler provider is configured"
     )]
     NoSchedulerProvider(String),
 }
 
-/// PA-1 … PA-8: the patch for a new pod, or `None` when it stays as it is.
+/// Returns the patch for a new pod, or `None` if nothing changes.
+///
+/// # Errors
+/// Denies a pod whose group metadata is missing or invalid, or that would grow too large.
 pub fn mutate(request: &Request<'_>, environment: &Environment) -> Result<Option<Patch>, Denial> {
-    let Some(mut draft) = Draft::of(request) else {
+    let Some(mut pod) = Pod::new(request) else {
         return Ok(None);
     };
-    if !draft.has_spec() {
+    if !pod.json.get("spec").is_some_and(Value::is_object) {
         return Err(Denial::NoSpec);
     }
-    let size = draft.annotation_number(annotation::SIZE)?;
-    match draft.role() {
-        Role::Leader => identify_leader(&mut draft, request.random)?,
-        Role::Worker => identify_worker(&mut draft, size)?,
+    let size = pod.annotation_number(annotation::SIZE)?;
+    match pod.role {
+        Role::Leader => identify_leader(&mut pod, request.random)?,
+        Role::Worker => identify_worker(&mut pod, size)?,
     }
-    gang::join(&mut draft, environment, request.random)?;
-    let tpu = tpu::variables(&draft, size)?;
-    let front = env::group_variables(&draft)?;
-    let patch = patch::build(&draft, &front, &tpu);
+    gang::join(&mut pod, environment, request.random)?;
+    let tpu = tpu::variables(&pod, size)?;
+    env::inject(&mut pod, &tpu)?;
+    let patch = json_patch::diff(request.pod, &pod.json);
     Ok(Some(patch).filter(|patch| !patch.is_empty()))
 }
 
-/// PA-3: group, host name, subdomain, exclusive placement and subgroup of a leader.
-fn identify_leader(draft: &mut Draft<'_>, random: u128) -> Result<(), Denial> {
-    draft.gate();
-    let key = if draft.is_hash() {
-        name_hash_leader(draft, random)
+/// Sets the group, hostname, subdomain, exclusive placement and subgroup of a leader.
+fn identify_leader(pod: &mut Pod<'_>, random: u128) -> Result<(), Denial> {
+    add_gate(pod);
+    let key = if pod.is_hash() {
+        name_hash_leader(pod, random)
     } else {
-        name_ordinal_leader(draft)?
+        name_ordinal_leader(pod)?
     };
-    if draft.annotation(annotation::SUBDOMAIN_POLICY) == Some("UniquePerReplica") {
-        let own = if draft.is_hash() {
-            draft.hostname()
+    if pod.annotation(annotation::SUBDOMAIN_POLICY) == Some("UniquePerReplica") {
+        let own = if pod.is_hash() {
+            pod.hostname()
         } else {
-            draft.name()
+            pod.name
         };
-        draft.set_subdomain(own.to_owned());
+        pod.set(&["spec", "subdomain"], own.into());
     }
-    draft.place(Level::Group, &key);
-    if draft.wants_subgroup() && !draft.excludes_leader() {
-        let group = if draft.is_hash() {
+    add_exclusive_terms(pod, Level::Group, &key);
+    if needs_subgroup(pod) && !pod.excludes_leader() {
+        let group = if pod.is_hash() {
             key
         } else {
-            draft.name().to_owned()
+            pod.name.to_owned()
         };
-        join_subgroup(draft, &group, 0);
+        join_subgroup(pod, &group, 0);
     }
     Ok(())
 }
 
-/// The index and the key of an Ordinal group follow from the leader's name.
-fn name_ordinal_leader(draft: &mut Draft<'_>) -> Result<String, Denial> {
-    let name = draft.name();
+/// Derives the index and key of an Ordinal group from the leader's name. Returns the key.
+fn name_ordinal_leader(pod: &mut Pod<'_>) -> Result<String, Denial> {
+    let name = pod.name;
     let Some((_, ordinal)) = parse_ordinal(name) else {
         return Err(Denial::NoOrdinal {
             role: "leader",
             pod: name.to_owned(),
         });
     };
-    let key = draft
-        .restored_key()
-        .unwrap_or_else(|| group_key(draft.namespace(), name));
-    draft.set_label(label::GROUP_INDEX, ordinal.to_string());
-    draft.set_label(label::GROUP_KEY, key.clone());
+    let key = restored_key(pod)
+        .unwrap_or_else(|| group_key(pod.namespace, name));
+    pod.set_label(label::GROUP_INDEX, ordinal.to_string());
+    pod.set_label(label::GROUP_KEY, key.clone());
     Ok(key)
 }
 
-/// The key of a Hash group is drawn anew for every leader; its host name follows from it.
-fn name_hash_leader(draft: &mut Draft<'_>, random: u128) -> String {
-    let key = draft
-        .restored_key()
-        .unwrap_or_else(|| hash_group_key(draft.namespace(), random));
-    draft.set_label(label::GROUP_INDEX, key.clone());
-    draft.set_label(label::GROUP_KEY, key.clone());
-    if draft.hostname().is_empty() {
-        let set = draft.label(label::NAME).unwrap_or_default();
-        draft.set_hostname(format!("{set}-{}", short_key(&key)));
+/// Generates the key of a Hash group and derives the leader's hostname from it. Returns the key.
+fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
+    let key = restored_key(pod)
+        .unwrap_or_else(|| hash_group_key(pod.namespace, random));
+    pod.set_label(label::GROUP_INDEX, key.clone());
+    pod.set_label(label::GROUP_KEY, key.clone());
+    if pod.hostname().is_empty() {
+        let set = pod.label(label::NAME).unwrap_or_default();
+        pod.set(&["spec", "hostname"], format!("{set}-{}", short_key(&key)).into());
     }
-    if draft.is_gated() && draft.annotation(annotation::POD_DELETION_COST).is_none() {
-        draft.set_annotation(annotation::POD_DELETION_COST, "-100".to_owned());
+    if can_be_gated(pod) && pod.annotation(annotation::POD_DELETION_COST).is_none() {
+        pod.set_annotation(annotation::POD_DELETION_COST, "-100".to_owned());
     }
     key
 }
 
-/// PA-4: position and subgroup of a worker. Workers never get the affinity of the group: they follow the leader.
-fn identify_worker(draft: &mut Draft<'_>, size: i64) -> Result<(), Denial> {
-    let name = draft.name();
+/// Sets the index and subgroup of a worker. It needs no group affinity, because a node selector
+/// ties it to the leader's topology domain.
+fn identify_worker(pod: &mut Pod<'_>, size: i64) -> Result<(), Denial> {
+    let name = pod.name;
     let Some((parent, ordinal)) = parse_ordinal(name) else {
         return Err(Denial::NoOrdinal {
             role: "worker",
             pod: name.to_owned(),
         });
     };
-    draft.set_label(label::WORKER_INDEX, ordinal.to_string());
-    if draft.wants_subgroup() {
-        let subgroup_size = draft.annotation_number(annotation::SUBGROUP_SIZE)?;
+    pod.set_label(label::WORKER_INDEX, ordinal.to_string());
+    if needs_subgroup(pod) {
+        let subgroup_size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
         let index = subgroup_index(size, subgroup_size, ordinal.into())
-            .ok_or_else(|| draft.not_a_number("annotation", annotation::SUBGROUP_SIZE))?;
-        let group = if draft.is_hash() {
-            draft.label(label::GROUP_KEY).unwrap_or_default()
+            .ok_or_else(|| pod.not_a_number("annotation", annotation::SUBGROUP_SIZE))?;
+        let group = if pod.is_hash() {
+            pod.label(label::GROUP_KEY).unwrap_or_default()
         } else {
-            draft.annotation(annotation::LEADER_NAME).unwrap_or(parent)
+            pod.annotation(annotation::LEADER_NAME).unwrap_or(parent)
         };
         let group = group.to_owned();
-        join_subgroup(draft, &group, index);
+        join_subgroup(pod, &group, index);
     }
     Ok(())
 }
 
-/// SG-4, and exclusive placement of the subgroup.
-fn join_subgroup(draft: &mut Draft<'_>, group: &str, index: i64) {
+/// Sets the subgroup labels and the subgroup's exclusive placement.
+fn join_subgroup(pod: &mut Pod<'_>, group: &str, index: i64) {
     let index = index.to_string();
     let key = subgroup_key(group, &index);
-    draft.set_label(label::SUBGROUP_INDEX, index);
-    draft.set_label(label::SUBGROUP_KEY, key.clone());
-    draft.place(Level::Subgroup, &key);
+    pod.set_label(label::SUBGROUP_INDEX, index);
+    pod.set_label(label::SUBGROUP_KEY, key.clone());
+    add_exclusive_terms(pod, Level::Subgroup, &key);
+}
+
+/// Keeps the pod from being scheduled until the group controller removes the gate.
+fn add_gate(pod: &mut Pod<'_>) {
+    let mut gates = list_at(&pod.json, "/spec/schedulingGates").iter();
+    if can_be_gated(pod) && !gates.any(|gate| str_at(gate, "/name") == REPLACEMENT_GATE) {
+        pod.push(&["spec", "schedulingGates"], json!({"name": REPLACEMENT_GATE}));
+    }
+}
+
+/// Returns whether the pod has no node. The API server rejects a gated pod that has one.
+fn can_be_gated(pod: &Pod<'_>) -> bool {
+    str_at(&pod.json, "/spec/nodeName").is_empty()
+}
+
+/// Returns whether the group has subgroups and the pod is not assigned to one yet.
+fn needs_subgroup(pod: &Pod<'_>) -> bool {
+    pod.annotation(annotation::SUBGROUP_SIZE).is_some() && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
+}
+
+/// Returns the group key of a leader that is restored from a backup, which has no owner and a
+/// hostname that matches its group index. Its affinity and its workers refer to that key.
+fn restored_key(pod: &Pod<'_>) -> Option<String> {
+    let (lws, index) = (pod.label(label::NAME)?, pod.label(label::GROUP_INDEX)?);
+    let is_restored = list_at(&pod.json, "/metadata/ownerReferences").is_empty()
+        && pod.hostname() == format!("{lws}-{}", short_key(index));
+    pod.label(label::GROUP_KEY).filter(|_| is_restored).map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -1,38 +1,27 @@
-//! Variables by which the TPU containers of a group find each other (pods.md section 7).
+//! Environment variables that let the TPU containers of a group find each other.
 
 use lws_api::names::{TPU_RESOURCE, annotation, env, label};
+use serde_json::Value;
 
 use super::Denial;
-use super::draft::{Draft, Entry, Role};
-use super::patch::ContainerList;
-use crate::admission::json::Json;
+use super::env::{Addition, CONTAINER_LISTS};
+use super::object::{Pod, Role, list_at, str_at};
 use crate::identity::parse_ordinal;
 use crate::model::is_positive;
 
-/// Port of the first TPU container that names none.
+/// Default port of the first TPU container.
 const FIRST_PORT: i64 = 8476;
-/// Entries that a list of members may have. Real slices have at most some thousand hosts; a hostile size must not make
-/// us build a list that no API server would store.
-const MAX_MEMBERS: i64 = 20_000;
-
-/// Variables to append to one container.
-#[derive(Debug)]
-pub(super) struct Addition {
-    pub(super) list: ContainerList,
-    pub(super) index: usize,
-    pub(super) entries: Vec<Entry>,
-}
 
 /// A container that requests TPUs, with the port it listens on.
 struct TpuContainer<'a> {
-    list: ContainerList,
+    list: &'static str,
     index: usize,
-    env: Json<'a>,
+    env: &'a [Value],
     port: String,
-    names_port: bool,
+    has_explicit_port: bool,
 }
 
-/// Members `first ..= last` of a slice whose member 0 is called `base`.
+/// The hosts `first..=last` of a TPU slice whose host 0 is named `base`.
 struct Slice<'d> {
     base: &'d str,
     domain: &'d str,
@@ -40,84 +29,79 @@ struct Slice<'d> {
     last: i64,
 }
 
-/// PA-6: what the TPU containers of the pod get; nothing if the user named the members already (TPU-4).
-pub(super) fn variables(draft: &Draft<'_>, size: i64) -> Result<Vec<Addition>, Denial> {
-    let in_subgroup = draft.annotation(annotation::SUBGROUP_SIZE).is_some();
+/// Returns the variables for the pod's TPU containers, or none if the user already set the hosts.
+pub(super) fn variables(pod: &Pod<'_>, size: i64) -> Result<Vec<Addition>, Denial> {
+    let in_subgroup = pod.annotation(annotation::SUBGROUP_SIZE).is_some();
     let port_step = if in_subgroup { 0 } else { 1 };
-    let containers: Vec<_> = tpu_containers(draft.pod(), port_step).collect();
+    let containers: Vec<_> = tpu_containers(&pod.json, port_step).collect();
     let Some(first) = containers.first() else {
         return Ok(Vec::new());
     };
     let named = [env::TPU_WORKER_HOSTNAMES, env::TPU_WORKER_ID]
         .iter()
-        .any(|name| variable(first.env, name).is_present());
+        .any(|name| variable(first.env, name).is_some());
     // An excluded leader is in no subgroup, so it is a member of no TPU slice.
-    if named || (in_subgroup && draft.role() == Role::Leader && draft.excludes_leader()) {
+    if named || (in_subgroup && pod.role == Role::Leader && pod.excludes_leader()) {
         Ok(Vec::new())
     } else if in_subgroup {
-        Ok(vec![subgroup_variables(draft, first)?])
+        Ok(vec![subgroup_variables(pod, first)?])
     } else {
-        group_variables(draft, size, &containers)
+        group_variables(pod, size, &containers)
     }
 }
 
-/// TPU-1, TPU-5: `containers`, then `initContainers`; each without a port of its own listens `port_step` above the last.
-fn tpu_containers(pod: Json<'_>, port_step: i64) -> impl Iterator<Item = TpuContainer<'_>> {
-    let lists = [ContainerList::Main, ContainerList::Init];
-    let all = lists.into_iter().flat_map(move |list| {
-        pod.at("spec")
-            .at(list.member())
-            .items()
+/// Lists the TPU containers, init containers last. Their default ports are `port_step` apart.
+fn tpu_containers(pod: &Value, port_step: i64) -> impl Iterator<Item = TpuContainer<'_>> {
+    let all = CONTAINER_LISTS.into_iter().flat_map(move |list| {
+list_at(pod, list).iter()
             .enumerate()
             .map(move |(index, container)| (list, index, container))
     });
-    let with_tpu = all.filter(|(_, _, container)| requests_tpus(*container));
+    let with_tpu = all.filter(|(_, _, container)| requests_tpus(container));
     (0..)
         .zip(with_tpu)
         .map(move |(position, (list, index, container))| {
-            let env = container.at("env");
+            let env = list_at(container, "/env");
             let own_port = variable(env, env::TPU_PROCESS_PORT);
-            let names_port = own_port.is_present();
+            let has_explicit_port = own_port.is_some();
             let default_port = || (FIRST_PORT + position * port_step).to_string();
-            let port = if names_port {
-                own_port.at("value").text().to_owned()
-            } else {
-                default_port()
-            };
+            let port = own_port.map_or_else(default_port, |port| str_at(port, "/value").to_owned());
             TpuContainer {
                 list,
                 index,
                 env,
                 port,
-                names_port,
+                has_explicit_port,
             }
         })
 }
 
-fn requests_tpus(container: Json<'_>) -> bool {
+fn requests_tpus(container: &Value) -> bool {
     ["limits", "requests"]
         .iter()
-        .any(|kind| is_positive(&container.at("resources").at(kind).at(TPU_RESOURCE).scalar()))
+.filter_map(|kind| container.get("resources")?.get(kind)?.get(TPU_RESOURCE))
+.any(|quantity| match quantity {
+Value::String(quantity) => is_positive(quantity),
+number => number.as_f64().is_some_and(|number| number > 0.0),
+})
 }
 
-fn variable<'a>(env: Json<'a>, name: &str) -> Json<'a> {
-    env.items()
-        .find(|entry| entry.at("name").text() == name)
-        .unwrap_or_default()
+fn variable<'a>(env: &'a [Value], name: &str) -> Option<&'a Value> {
+    env.iter().find(|entry| str_at(entry, "/name") == name)
 }
 
-/// TPU-7 … TPU-9: every TPU container of the pod is a member of its own.
+/// Builds the variables for a slice that spans the group. Each TPU container is a TPU worker.
 fn group_variables(
-    draft: &Draft<'_>,
+    pod: &Pod<'_>,
     size: i64,
     containers: &[TpuContainer<'_>],
 ) -> Result<Vec<Addition>, Denial> {
-    let leads = draft.role() == Role::Leader;
-    let with_leader = leads || leader_requests_tpus(draft);
-    let index = if leads {
+    let is_leader = pod.role == Role::Leader;
+    let with_leader = is_leader || leader_requests_tpus(pod);
+    let index = if is_leader {
         0
     } else {
-        draft.label_number(label::WORKER_INDEX)?
+        pod.label_number(label::WORKER_INDEX)?
     };
     let position = if with_leader {
         index
@@ -125,12 +109,12 @@ fn group_variables(
         index.saturating_sub(1)
     };
     let slice = slice(
-        draft,
+        pod,
         if with_leader { 0 } else { 1 },
         size.saturating_sub(1),
     )?;
     let per_pod = i64::try_from(containers.len()).unwrap_or(i64::MAX);
-    slice.check(draft, per_pod)?;
+    slice.check_size(pod, containers)?;
 
     let hosts = slice.list(|host| vec![host; containers.len()].join(","));
     let addresses = slice.list(|host| {
@@ -147,21 +131,21 @@ fn group_variables(
     Ok(additions.collect())
 }
 
-/// TPU-10, TPU-11: only the first TPU container of the pod is a member, of its subgroup's slice.
-fn subgroup_variables(draft: &Draft<'_>, container: &TpuContainer<'_>) -> Result<Addition, Denial> {
-    let size = draft.annotation_number(annotation::SUBGROUP_SIZE)?;
-    let subgroup = draft.label_number(label::SUBGROUP_INDEX)?;
-    let worker = draft.label_number(label::WORKER_INDEX)?;
+/// Builds the variables for a slice that spans a subgroup. Only one container per pod takes part.
+fn subgroup_variables(pod: &Pod<'_>, container: &TpuContainer<'_>) -> Result<Addition, Denial> {
+    let size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
+    let subgroup = pod.label_number(label::SUBGROUP_INDEX)?;
+    let worker = pod.label_number(label::WORKER_INDEX)?;
     let with_leader =
-        draft.role() == Role::Leader || (leader_requests_tpus(draft) && !draft.excludes_leader());
+        pod.role == Role::Leader || (leader_requests_tpus(pod) && !pod.excludes_leader());
     let position = if with_leader {
         worker
     } else {
         worker.saturating_sub(1)
     };
-    let unusable = || draft.not_a_number("annotation", annotation::SUBGROUP_SIZE);
+    let unusable = || pod.not_a_number("annotation", annotation::SUBGROUP_SIZE);
     let id = position.checked_rem(size).ok_or_else(unusable)?;
-    let first = match draft.role() {
+    let first = match pod.role {
         Role::Leader => Some(0),
         Role::Worker if with_leader => size.checked_mul(subgroup),
         Role::Worker => position
@@ -173,55 +157,55 @@ fn subgroup_variables(draft: &Draft<'_>, container: &TpuContainer<'_>) -> Result
         .checked_add(size)
         .and_then(|end| end.checked_sub(1))
         .ok_or_else(unusable)?;
-    let slice = slice(draft, first, last)?;
-    slice.check(draft, 1)?;
+    let slice = slice(pod, first, last)?;
+    slice.check_size(pod, std::slice::from_ref(container))?;
 
     let hosts = slice.list(|host| host);
     let addresses = slice.list(|host| format!("{host}:{}", container.port));
     Ok(container.addition(hosts, id, slice.base, addresses))
 }
 
-/// TPU-2.
-fn leader_requests_tpus(draft: &Draft<'_>) -> bool {
-    draft.annotation(annotation::LEADER_REQUESTS_TPUS) == Some("true")
+/// Returns whether the group's leader is a TPU host.
+fn leader_requests_tpus(pod: &Pod<'_>) -> bool {
+    pod.annotation(annotation::LEADER_REQUESTS_TPUS) == Some("true")
 }
 
-/// TPU-3: what the hosts of the slice are called.
-fn slice<'d>(draft: &'d Draft<'_>, first: i64, last: i64) -> Result<Slice<'d>, Denial> {
-    let base = match draft.role() {
-        Role::Leader if draft.is_hash() => draft.hostname(),
-        Role::Leader => draft.name(),
+/// Derives the hostnames of a slice from the pod's name.
+fn slice<'d>(pod: &'d Pod<'_>, first: i64, last: i64) -> Result<Slice<'d>, Denial> {
+    let base = match pod.role {
+        Role::Leader if pod.is_hash() => pod.hostname(),
+        Role::Leader => pod.name,
         Role::Worker => {
             let no_ordinal = || Denial::NoOrdinal {
                 role: "worker",
-                pod: draft.name().to_owned(),
+                pod: pod.name.to_owned(),
             };
-            parse_ordinal(draft.name()).ok_or_else(no_ordinal)?.0
+            parse_ordinal(pod.name).ok_or_else(no_ordinal)?.0
         }
     };
     Ok(Slice {
         base,
-        domain: draft.subdomain(),
+        domain: pod.subdomain(),
         first,
         last,
     })
 }
 
 impl Slice<'_> {
-    /// Refuses lists that no pod could hold, before they are built.
-    fn check(&self, draft: &Draft<'_>, per_member: i64) -> Result<(), Denial> {
-        let members = self
-            .last
-            .saturating_sub(self.first)
-            .saturating_add(1)
-            .saturating_mul(per_member);
-        if members > MAX_MEMBERS {
-            return Err(Denial::TooManyMembers {
-                pod: draft.name().to_owned(),
-                members,
-            });
-        }
-        Ok(())
+    /// Checks the size of the host and address lists before they are built.
+    ///
+    /// Both lists have an entry per host and container, and every container gets both lists.
+    fn check_size(&self, pod: &Pod<'_>, containers: &[TpuContainer<'_>]) -> Result<(), Denial> {
+        // Count at least one host, because `base` is copied even if the lists are empty.
+        let hosts = self.last.saturating_sub(self.first).saturating_add(1).max(1);
+        let entries = 2 * self.host(self.last).len() + ",:,".len();
+        let bytes = containers
+            .iter()
+            .map(|container| entries + container.port.len())
+            .fold(0, usize::saturating_add)
+            .saturating_mul(usize::try_from(hosts).unwrap_or(usize::MAX))
+            .saturating_mul(containers.len());
+        pod.check_size(bytes, "TPU_WORKER_HOSTNAMES and TPU_PROCESS_ADDRESSES")
     }
 
     fn list(&self, each: impl Fn(String) -> String) -> String {
@@ -242,7 +226,7 @@ impl Slice<'_> {
 }
 
 impl TpuContainer<'_> {
-    /// TPU-6: in this order; the port only where the user named none.
+    /// Builds the container's variables, including the port unless the user set it.
     fn addition(&self, hosts: String, id: i64, slice: &str, addresses: String) -> Addition {
         let mut entries = vec![
             (env::TPU_WORKER_HOSTNAMES, hosts),
@@ -250,7 +234,7 @@ impl TpuContainer<'_> {
             (env::TPU_NAME, slice.to_owned()),
             (env::TPU_PROCESS_ADDRESSES, addresses),
         ];
-        if !self.names_port {
+        if !self.has_explicit_port {
             entries.push((env::TPU_PROCESS_PORT, self.port.clone()));
         }
         Addition {

@@ -3,6 +3,7 @@
 mod denials;
 mod gang;
 mod groups;
+mod limits;
 mod placement;
 mod robust;
 mod tpu;

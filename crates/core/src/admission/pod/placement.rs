@@ -1,0 +1,44 @@
+//! Affinity terms for exclusive placement.
+
+use lws_api::names::{annotation, label};
+use serde_json::json;
+
+use super::object::{Pod, list_at, str_at};
+
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+const AFFINITIES: [&str; 2] = ["podAffinity", "podAntiAffinity"];
+
+/// The unit that gets a topology domain to itself.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Level {
+    Group,
+    Subgroup,
+}
+
+/// Requires the pod to share a topology domain with the pods whose group or subgroup key is
+/// `value`, and with no other group or subgroup in its namespace.
+///
+/// Does nothing if no topology is requested, or if the pod already has both kinds of terms for it.
+pub(super) fn add_exclusive_terms(pod: &mut Pod<'_>, level: Level, value: &str) {
+    let (source, key) = match level {
+        Level::Group => (annotation::EXCLUSIVE_TOPOLOGY, label::GROUP_KEY),
+        Level::Subgroup => (annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, label::SUBGROUP_KEY),
+    };
+    let topology = pod.annotation(source).unwrap_or_default().to_owned();
+    let has_term = |affinity| {
+        let terms = list_at(&pod.json, &format!("/spec/affinity/{affinity}/{REQUIRED}"));
+        terms.iter().any(|term| str_at(term, "/topologyKey") == topology)
+    };
+    if topology.is_empty() || AFFINITIES.iter().all(has_term) {
+        return;
+    }
+    let same = json!([{"key": key, "operator": "In", "values": [value]}]);
+    let others = json!([
+        {"key": key, "operator": "Exists"},
+        {"key": key, "operator": "NotIn", "values": [value]},
+    ]);
+    for (affinity, expressions) in AFFINITIES.into_iter().zip([same, others]) {
+        let term = json!({"topologyKey": topology, "labelSelector": {"matchExpressions": expressions}});
+        pod.push(&["spec", "affinity", affinity, REQUIRED], term);
+    }
+}
