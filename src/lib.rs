@@ -2,7 +2,6 @@
 //!
 //! Nothing here decides what a set or a group needs. This library is for the binary `lws-manager` and its tests.
 
-pub mod certificates;
 pub mod client;
 pub mod config;
 pub mod controller;
@@ -22,7 +21,6 @@ pub mod scheduling;
 pub mod signals;
 pub mod start;
 pub mod store;
-pub mod tls;
 pub mod version;
 pub mod watches;
 pub mod webhooks;

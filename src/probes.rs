@@ -14,6 +14,7 @@ use crate::config;
 
 /// HLT-4: the heartbeat must not be older.
 const BEAT_LIMIT: Duration = Duration::from_secs(30);
+const MAX_CONNECTIONS: usize = 128;
 const BEAT_EVERY: Duration = Duration::from_secs(5);
 
 /// What the probes report; the parts of the process that know set it.
@@ -99,20 +100,16 @@ fn millis(duration: Duration) -> u64 {
 type Check = (&'static str, bool);
 
 /// Answers probes on `listener` until the process ends.
-///
-/// # Errors
-/// The operating system's.
-pub async fn serve(
-    listener: TcpListener,
-    health: Arc<Health>,
-    names: &config::Health,
-) -> std::io::Result<()> {
+pub async fn serve(listener: TcpListener, health: Arc<Health>, names: &config::Health) {
     let probes = Arc::new(Probes {
         health,
         liveness: with_slash(&names.liveness_endpoint_name),
         readiness: with_slash(&names.readiness_endpoint_name),
     });
-    axum::serve(listener, Router::new().fallback(answer).with_state(probes)).await
+    let router = Router::new().fallback(answer).with_state(probes);
+    lws_webhook::Server::new(listener, router, MAX_CONNECTIONS)
+        .serve(std::future::pending())
+        .await;
 }
 
 /// CFG 1.3: a name without its slash is served all the same.

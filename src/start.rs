@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kube::Client;
 use lws_core::admission::Environment;
-use lws_webhook::Tls;
+use lws_webhook::{Tls, TlsError};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -25,9 +25,8 @@ use crate::probes::{self, Health};
 use crate::scheduling::{self, Discovery};
 use crate::signals::{self, Stop};
 use crate::store::{Controller, Store};
-use crate::tls::TlsError;
-use crate::webhooks::{Source, WebhookError, Webhooks};
-use crate::{listen, tls, version, watches};
+use crate::webhooks::{WebhookError, Webhooks, cert_source};
+use crate::{listen, version, watches};
 
 /// CON-1.
 const SYNC_LIMIT: Duration = Duration::from_secs(120);
@@ -183,7 +182,10 @@ impl Parts {
         let health = Arc::new(Health::default());
         start_probes(configuration, &health, &report).await?;
         let (close_metrics, metrics_closed) = oneshot::channel();
-        let tls = tls::options(&configuration.tls)?;
+        let tls = Tls::from_config(
+            &configuration.tls.min_version,
+            &configuration.tls.cipher_suites,
+        )?;
         let served = serve_metrics(configuration, &tls, clients, metrics, ended(metrics_closed));
         let metrics_server = served.await?;
 
@@ -352,9 +354,8 @@ async fn start_probes(
         .map_err(|source| failed(address.clone(), source))?;
     let (health, names) = (health.clone(), configuration.health.clone());
     spawn(report, async move {
-        probes::serve(listener, health, &names)
-            .await
-            .map_err(|source| failed(address, source))
+        probes::serve(listener, health, &names).await;
+        Ok(())
     });
     Ok(())
 }
@@ -404,7 +405,7 @@ fn webhooks(
         // Validated to be a port (CFG 1.2).
         listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
         tls,
-        source: Source::of(configuration),
+        source: cert_source(configuration),
         environment,
     }
 }

@@ -1,210 +1,152 @@
-//! Runs the admission server with its certificates, and keeps the readiness check `webhooks` up to date (HLT-4, CRT-7).
+//! Connects the admission server to the manager's configuration, readiness check and metrics.
 
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
 use lws_core::admission::Environment;
-use lws_webhook::{
-    Admission, CertFiles, CertStore, CertificateError, Probe, Server, ServerError, Tls,
+use lws_webhook::certs::{
+    CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
-use rustls::crypto::ring;
+use lws_webhook::{Admission, Probe, Server, ServerError, Tls};
 use tokio::sync::watch;
 
-use crate::certificates::{self, Keeper, KeeperError, Lifetimes, Settings};
 use crate::config::Configuration;
 use crate::identity;
 use crate::listen;
 use crate::metrics::Metrics;
 use crate::probes::Health;
 
-/// How often the server is asked for its certificate: often until it answers, then now and then.
-const UNTIL_READY: Duration = Duration::from_millis(200);
-const ONCE_READY: Duration = Duration::from_secs(10);
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+const PROBE_RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Consecutive failures that make the manager unready. A connection flood can evict one probe.
+const PROBE_FAILURE_THRESHOLD: u32 = 3;
 
-/// Why there is no admission server.
+/// An error that prevents the admission server from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum WebhookError {
-    /// `webhook.host` or `webhook.port`.
-    #[error("webhook.host {0:?} is no IP address")]
+    /// `webhook.host` is invalid.
+    #[error("webhook.host {0:?} is not an IP address")]
     Host(String),
-    /// It cannot listen.
+    /// The port could not be bound.
     #[error("failed to listen on {address}")]
     Listen {
-        /// Where.
+        /// The host and port.
         address: String,
-        /// The operating system's word.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// It cannot serve.
+    /// The TLS options are unusable.
     #[error(transparent)]
     Server(#[from] ServerError),
-    /// Its files are not there.
+    /// No certificate became available.
     #[error(transparent)]
-    Files(#[from] CertificateError),
-    /// Its Secret is not there, or not announced.
-    #[error(transparent)]
-    Secret(#[from] KeeperError),
+    Certificate(#[from] CertificateError),
 }
 
-/// Where certificates come from.
-#[derive(Clone, Debug)]
-pub enum Source {
-    /// A folder that somebody else fills (`internalCertManagement.enable: false`).
-    Folder(PathBuf),
-    /// A Secret that is kept here.
-    Secret(Settings),
-}
-
-impl Source {
-    /// As the configuration says.
-    pub fn of(configuration: &Configuration) -> Self {
-        let internal = &configuration.internal_cert_management;
-        let text = |text: &Option<String>| text.clone().unwrap_or_default();
-        if !internal.enable {
-            return Self::Folder(configuration.webhook.cert_dir.clone().into());
-        }
-        let namespace = identity::operator_namespace();
-        Self::Secret(Settings {
-            secret: text(&internal.webhook_secret_name),
-            server: format!("{}.{namespace}.svc", text(&internal.webhook_service_name)),
-            namespace,
-            lifetimes: Lifetimes::default(),
-        })
+/// Returns the certificate source that the configuration selects.
+pub fn cert_source(configuration: &Configuration) -> CertSource {
+    let internal = &configuration.internal_cert_management;
+    if !internal.enable {
+        return CertSource::Directory(configuration.webhook.cert_dir.clone().into());
     }
+    let namespace = identity::operator_namespace();
+    let service = internal.webhook_service_name.as_deref().unwrap_or_default();
+    CertSource::Secret(RotatorConfig {
+        secret: internal.webhook_secret_name.clone().unwrap_or_default(),
+        server: format!("{service}.{namespace}.svc"),
+        namespace,
+        lifetimes: Lifetimes::default(),
+    })
 }
 
-/// The admission server, before it serves.
+/// The settings of the admission server.
 pub struct Webhooks {
-    /// Where it listens, by host (empty: every address) and port.
+    /// The host and port to listen on. An empty host means all addresses.
     pub listen: (String, u16),
-    /// What it offers.
+    /// TLS versions and cipher suites.
     pub tls: Tls,
-    /// Where its certificates come from.
-    pub source: Source,
-    /// What it decides by.
+    /// The source of the serving certificate.
+    pub source: CertSource,
+    /// The feature gates and cluster capabilities that admission depends on.
     pub environment: watch::Receiver<Environment>,
 }
 
 impl Webhooks {
-    /// Serves until `shutdown` is over; ends early only with an error.
+    /// Serves until `shutdown` completes.
     ///
     /// # Errors
-    /// When it cannot listen, or has no certificate in time.
+    /// Fails if the port cannot be bound or no certificate becomes available.
     pub async fn serve(
-        mut self,
+        self,
         client: &Client,
         health: &Health,
         metrics: Arc<Metrics>,
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), WebhookError> {
-        let certificates = Arc::new(CertStore::new(&metrics.certificates));
-        let environment = *self.environment.borrow_and_update();
-        let admission = Arc::new(Admission::new(
-            environment,
-            &ring::default_provider(),
-            metrics.admission.clone(),
-        ));
-        let server = self.bind(&certificates, &admission).await?;
-        let checked = check(server.probe(), health);
-        tokio::select! {
-            () = server.serve(shutdown) => Ok(()),
-            () = checked => Ok(()),
-            () = follow(self.environment, &admission) => Ok(()),
-            kept = keep(self.source, client, metrics, certificates, health) => kept,
-        }
-    }
-
-    async fn bind(
-        &self,
-        certificates: &Arc<CertStore>,
-        admission: &Arc<Admission>,
-    ) -> Result<Server, WebhookError> {
-        let (host, port) = &self.listen;
+        let (host, port) = self.listen;
         let address = if host.is_empty() {
             format!(":{port}")
         } else {
-            let ip: IpAddr = host.parse().map_err(|_| WebhookError::Host(host.clone()))?;
-            SocketAddr::new(ip, *port).to_string()
+            let ip: IpAddr = host.parse().map_err(|_| WebhookError::Host(host))?;
+            SocketAddr::new(ip, port).to_string()
         };
-        let listener = listen::bind(&address)
+        let (bound, listener) = listen::bind(&address)
             .await
+            .and_then(|listener| Ok((listener.local_addr()?, listener)))
             .map_err(|source| WebhookError::Listen { address, source })?;
-        let router = admission.router();
-        Ok(Server::new(
-            listener,
-            certificates.clone(),
-            &self.tls,
-            router,
-        )?)
-    }
-}
 
-/// Decides by what is told last; never ends.
-async fn follow(mut environment: watch::Receiver<Environment>, admission: &Admission) {
-    while environment.changed().await.is_ok() {
-        admission.set_environment(*environment.borrow_and_update());
-    }
-    // Nothing changes any more.
-    std::future::pending().await
-}
-
-/// MET-7: when the certificate of the folder ends, which is read again from time to time (WHK-5).
-async fn show_expiry(certificates: &CertStore, metrics: &Metrics) -> Infallible {
-    loop {
-        let served = certificates.leaf();
-        if let Some(end) = served.and_then(|served| certificates::end(&served)) {
-            metrics.set_expiry("serving", end);
+        let certificates = Arc::new(CertStore::new(&metrics.certificates));
+        let router = Admission::new(self.environment, metrics.admission.clone()).into_router();
+        let server = Server::new(listener, router, Admission::MAX_CONNECTIONS)
+            .with_tls(certificates.clone(), &self.tls)?;
+        let probe = Probe::new(bound, certificates.clone());
+        let observer = Observer { health, metrics };
+        tokio::select! {
+            () = server.serve(shutdown) => Ok(()),
+            () = update_readiness(probe, health) => Ok(()),
+            result = self.source.run(client, certificates, &observer) => match result? {},
         }
-        tokio::time::sleep(ONCE_READY).await;
     }
 }
 
-async fn check(probe: Probe, health: &Health) {
+async fn update_readiness(probe: Probe, health: &Health) {
+    let mut failures = 0_u32;
     loop {
         let is_ready = probe.ready().await.is_ok();
-        health.webhooks_are_served(is_ready);
-        tokio::time::sleep(if is_ready { ONCE_READY } else { UNTIL_READY }).await;
+        failures = if is_ready {
+            0
+        } else {
+            failures.saturating_add(1)
+        };
+        if is_ready || failures >= PROBE_FAILURE_THRESHOLD {
+            health.webhooks_are_served(is_ready);
+        }
+        tokio::time::sleep(if is_ready {
+            PROBE_INTERVAL
+        } else {
+            PROBE_RETRY_DELAY
+        })
+        .await;
     }
 }
 
-/// Keeps the certificate up to date; ends with an error only.
-async fn keep(
-    source: Source,
-    client: &Client,
+struct Observer<'a> {
+    health: &'a Health,
     metrics: Arc<Metrics>,
-    certificates: Arc<CertStore>,
-    health: &Health,
-) -> Result<(), WebhookError> {
-    match source {
-        Source::Folder(folder) => {
-            // Who fills the folder also announces its authority.
-            health.authority_is_announced(true);
-            tracing::info!(target: "setup", folder = %folder.display(), "waiting for the cert generation to complete");
-            let mut files = CertFiles::new(folder, certificates.clone());
-            files.wait().await?;
-            tracing::info!(target: "setup", "certs ready");
-            tokio::select! {
-                never = files.follow() => match never {},
-                never = show_expiry(&certificates, &metrics) => match never {},
-            }
-        }
-        Source::Secret(settings) => {
-            let (announce, mut announced) = watch::channel(false);
-            let keeper = Keeper::new(client, settings, metrics, certificates, announce);
-            let told = async {
-                while announced.changed().await.is_ok() {
-                    health.authority_is_announced(*announced.borrow_and_update());
-                }
-                std::future::pending().await
-            };
-            tokio::select! {
-                kept = keeper.run() => match kept? {},
-                never = told => never,
-            }
-        }
+}
+
+impl CertObserver for Observer<'_> {
+    fn set_ca_injected(&self, is_injected: bool) {
+        self.health.authority_is_announced(is_injected);
+    }
+
+    fn set_expiry(&self, kind: &str, expiry: jiff::Timestamp) {
+        self.metrics.set_expiry(kind, expiry);
+    }
+
+    fn record_reconcile(&self, succeeded: bool) {
+        self.metrics.certificates_kept(succeeded);
     }
 }

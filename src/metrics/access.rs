@@ -12,6 +12,7 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::identity;
@@ -19,6 +20,10 @@ use crate::identity;
 const TOKEN_KEPT: Duration = Duration::from_secs(60);
 const ALLOWED_KEPT: Duration = Duration::from_secs(5 * 60);
 const DENIED_KEPT: Duration = Duration::from_secs(30);
+/// Maximum entries per cache. Unauthenticated clients choose the keys.
+const MAX_CACHE_ENTRIES: usize = 256;
+/// Keeps a flood of made-up tokens from using up the manager's share of the API server.
+const MAX_CONCURRENT_REVIEWS: usize = 2;
 const REVIEW_LIMIT: Duration = Duration::from_secs(10);
 /// Further tries after a review that failed, and the first wait before one, which grows.
 const TRIES: u32 = 5;
@@ -56,6 +61,7 @@ type Verdicts = HashMap<(String, String, String), (bool, Instant)>;
 
 /// Asks the API server, and remembers.
 pub struct Access {
+    reviews: Semaphore,
     tokens: Api<TokenReview>,
     permissions: Api<SubjectAccessReview>,
     /// Users by token; `None`: nobody's. With the time until which that is believed.
@@ -68,6 +74,7 @@ impl Access {
     /// Nothing is known yet.
     pub fn new(client: &Client) -> Self {
         Self {
+            reviews: Semaphore::new(MAX_CONCURRENT_REVIEWS),
             tokens: Api::all(client.clone()),
             permissions: Api::all(client.clone()),
             users: Mutex::default(),
@@ -108,6 +115,7 @@ impl Access {
             },
             ..TokenReview::default()
         };
+        let _permit = self.reviews.acquire().await;
         let review = reviewed(&self.tokens, &review)
             .await
             .ok_or(Refusal::AuthenticationFailed)?;
@@ -137,6 +145,7 @@ impl Access {
             },
             ..SubjectAccessReview::default()
         };
+        let _permit = self.reviews.acquire().await;
         let review = reviewed(&self.permissions, &review)
             .await
             .ok_or(Refusal::AuthorizationFailed(name))?;
@@ -174,7 +183,9 @@ fn keep<K: std::hash::Hash + Eq, V>(
     let now = Instant::now();
     let mut answers = lock(answers);
     answers.retain(|_, (_, until)| *until > now);
-    answers.insert(question, (answer, now + time));
+    if answers.len() < MAX_CACHE_ENTRIES {
+        answers.insert(question, (answer, now + time));
+    }
 }
 
 /// A review with the API server's answer; `None` if there is none after all tries.

@@ -53,7 +53,7 @@ pub struct Metrics {
     /// Of admission.
     pub admission: lws_webhook::Metrics,
     /// Of the certificates that are read.
-    pub certificates: lws_webhook::Reads,
+    pub certificates: lws_webhook::CertMetrics,
     /// Of sets and groups.
     pub progress: Progress,
 }
@@ -197,7 +197,7 @@ impl Metrics {
             )?,
             expiries,
             admission: lws_webhook::Metrics::register(&registry)?,
-            certificates: lws_webhook::Reads::register(&registry)?,
+            certificates: lws_webhook::CertMetrics::register(&registry)?,
             progress: Progress::register(&registry)?,
             registry,
         };

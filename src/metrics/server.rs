@@ -12,7 +12,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use lws_webhook::{CertFiles, CertStore, CertificateError, Server, ServerError, Tls};
+use lws_webhook::certs::{CertFiles, CertStore, CertificateError};
+use lws_webhook::{Server, ServerError, Tls};
 use rcgen::{CertificateParams, KeyPair};
 
 use super::{Access, Metrics};
@@ -20,6 +21,7 @@ use crate::listen;
 
 /// MET-2.
 const FOLDER: &str = "/tmp/k8s-metrics-server/serving-certs";
+const MAX_CONNECTIONS: usize = 64;
 const PATH: &str = "/metrics";
 
 /// Why metrics are not served.
@@ -98,7 +100,7 @@ impl MetricsServer {
         let answers = Arc::new(Answers { metrics, access });
         let router = Router::new().route(PATH, any(answer)).with_state(answers);
         Ok(Self {
-            server: Server::new(listener, certificates, tls, router)?,
+            server: Server::new(listener, router, MAX_CONNECTIONS).with_tls(certificates, tls)?,
             files,
         })
     }
@@ -107,7 +109,7 @@ impl MetricsServer {
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
         let follow = async {
             match self.files {
-                Some(files) => files.follow().await,
+                Some(files) => files.watch().await,
                 None => std::future::pending::<Infallible>().await,
             }
         };

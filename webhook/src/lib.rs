@@ -1,23 +1,25 @@
-//! The HTTPS server that answers the API server's admission reviews (operations.md sections 7 and 8).
+//! The HTTPS admission server and its certificates.
 //!
-//! What is answered is decided in `lws_core::admission`; this crate knows how to listen, to decode and encode reviews, and
-//! to exchange its certificate while it runs; the listener serves metrics as well. It reads no objects of the cluster and holds no state between requests.
+//! [`lws_core::admission`] makes the decisions. This crate decodes requests, limits the resources
+//! that each client and namespace can use, and rotates certificates. The manager also uses
+//! [`Server`] for its metrics and probe ports.
 
 #![deny(missing_docs)]
 
-mod certificates;
-mod files;
+mod body;
+mod budget;
+pub mod certs;
+mod handlers;
+mod json_size;
 mod metrics;
 mod probe;
-mod review;
 mod routes;
 mod server;
 mod tls;
+mod workers;
 
-pub use certificates::{CertStore, CertificateError};
-pub use files::CertFiles;
-pub use metrics::{Metrics, Reads};
+pub use metrics::{CertMetrics, Metrics};
 pub use probe::{AnyCertificate, NotReady, Probe};
 pub use routes::Admission;
 pub use server::{Server, ServerError};
-pub use tls::Tls;
+pub use tls::{Tls, TlsError};

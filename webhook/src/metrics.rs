@@ -1,14 +1,13 @@
-//! What is counted of admission (MET-4, MET-7).
+//! Prometheus metrics for admission and certificates, named as in controller-runtime.
 
 use std::time::Instant;
 
+use hyper::StatusCode;
 use prometheus::{
     HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry,
 };
 
-use crate::review::Verdict;
-
-/// Admission's part of the metrics, shared by all paths of the server.
+/// Admission metrics, shared by all endpoints.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     requests: IntCounterVec,
@@ -20,10 +19,10 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Metrics that `registry` shows.
+    /// Creates the metrics in `registry`.
     ///
     /// # Errors
-    /// Something is registered under one of these names already.
+    /// Fails if a name is already registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let name = "controller_runtime_webhook";
         let metrics = Self {
@@ -37,21 +36,21 @@ impl Metrics {
             in_flight: IntGaugeVec::new(
                 Opts::new(
                     format!("{name}_requests_in_flight"),
-                    "Admission requests that are being answered",
+                    "Admission requests in flight",
                 ),
                 &["webhook"],
             )?,
             latency: HistogramVec::new(
                 HistogramOpts::new(
                     format!("{name}_latency_seconds"),
-                    "Time it took to answer admission requests",
+                    "Latency of admission requests",
                 )
                 .buckets(powers_of_ten()),
                 &["webhook"],
             )?,
             panics: IntCounter::new(
                 format!("{name}_panics_total"),
-                "Panics while answering admission requests",
+                "Panics in admission handlers",
             )?,
             conversion_panics: IntCounter::new(
                 "controller_runtime_conversion_webhook_panics_total",
@@ -60,7 +59,7 @@ impl Metrics {
             denied: IntCounterVec::new(
                 Opts::new(
                     "lws_admission_denied_total",
-                    "Refused admission requests by kind and the member that was found wrong first",
+                    "Denied admission requests by kind and first invalid field",
                 ),
                 &["kind", "field"],
             )?,
@@ -74,8 +73,8 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// Makes the series of a path, so that they are there before the first request.
-    pub(crate) fn announce(&self, path: &str) {
+    /// Creates the series of an endpoint, so that they exist before its first request.
+    pub(crate) fn init_series(&self, path: &str) {
         for code in ["200", "500"] {
             self.requests.with_label_values(&[path, code]);
         }
@@ -83,45 +82,43 @@ impl Metrics {
         self.latency.with_label_values(&[path]);
     }
 
-    /// A request begins.
-    pub(crate) fn begin(&self, path: &'static str) -> Running<'_> {
+    /// Records the start of a request.
+    pub(crate) fn start_request(&self, path: &'static str) -> InFlight<'_> {
         self.in_flight.with_label_values(&[path]).inc();
-        Running {
+        InFlight {
             metrics: self,
             path,
-            began: Instant::now(),
-            code: "500",
+            started: Instant::now(),
+            code: StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
 
-    pub(crate) fn panicked(&self) {
+    pub(crate) fn record_panic(&self) {
         self.panics.inc();
     }
 
-    /// What was answered for an object of `kind`.
-    pub(crate) fn judged(&self, kind: &str, verdict: &Verdict) {
-        if let Verdict::Denied { field, .. } = verdict {
-            self.denied.with_label_values(&[kind, field.as_str()]).inc();
-        }
+    /// Counts a denial. For a request that was not validated, `field` is the status reason.
+    pub(crate) fn record_denial(&self, kind: &str, field: &str) {
+        self.denied.with_label_values(&[kind, field]).inc();
     }
 }
 
-/// A request that is being answered. One whose client went away counts as failed.
-pub(crate) struct Running<'a> {
+/// A request in flight. It counts as a 500 if the client disconnects before the response.
+pub(crate) struct InFlight<'a> {
     metrics: &'a Metrics,
     path: &'static str,
-    began: Instant,
-    code: &'static str,
+    started: Instant,
+    code: StatusCode,
 }
 
-impl Running<'_> {
-    /// The answer is there; a refusal is one, too.
-    pub(crate) fn answered(mut self) {
-        self.code = "200";
+impl InFlight<'_> {
+    /// Records the HTTP status of the response, which is 200 for a denial too.
+    pub(crate) fn finish(mut self, code: StatusCode) {
+        self.code = code;
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
         let Metrics {
             requests,
@@ -130,47 +127,46 @@ impl Drop for Running<'_> {
             ..
         } = self.metrics;
         in_flight.with_label_values(&[self.path]).dec();
-        requests.with_label_values(&[self.path, self.code]).inc();
+        requests
+            .with_label_values(&[self.path, self.code.as_str()])
+            .inc();
         latency
             .with_label_values(&[self.path])
-            .observe(self.began.elapsed().as_secs_f64());
+            .observe(self.started.elapsed().as_secs_f64());
     }
 }
 
-/// MET-4: from 1e-8 to 1e3.
+/// Returns histogram buckets from 1e-8 to 1e3 seconds.
 fn powers_of_ten() -> Vec<f64> {
     (-8..=3).map(|exponent| 10_f64.powi(exponent)).collect()
 }
 
-/// Certificates that were read, and that could not be used.
+/// Counters of certificate reads.
 #[derive(Clone, Debug)]
-pub struct Reads {
+pub struct CertMetrics {
     read: IntCounter,
     failed: IntCounter,
 }
 
-impl Reads {
-    /// Counters that `registry` shows.
+impl CertMetrics {
+    /// Creates the counters in `registry`.
     ///
     /// # Errors
-    /// Something is registered under one of these names already.
+    /// Fails if a name is already registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let reads = Self {
-            read: IntCounter::new(
-                "certwatcher_read_certificate_total",
-                "Certificates that were read",
-            )?,
+        let metrics = Self {
+            read: IntCounter::new("certwatcher_read_certificate_total", "Certificate reads")?,
             failed: IntCounter::new(
                 "certwatcher_read_certificate_errors_total",
-                "Certificates that could not be used",
+                "Failed certificate reads",
             )?,
         };
-        registry.register(Box::new(reads.read.clone()))?;
-        registry.register(Box::new(reads.failed.clone()))?;
-        Ok(reads)
+        registry.register(Box::new(metrics.read.clone()))?;
+        registry.register(Box::new(metrics.failed.clone()))?;
+        Ok(metrics)
     }
 
-    pub(crate) fn count(&self, is_usable: bool) {
+    pub(crate) fn record_read(&self, is_usable: bool) {
         self.read.inc();
         if !is_usable {
             self.failed.inc();

@@ -1,4 +1,4 @@
-//! Whether the server really answers (HLT-3): a handshake with ourselves that must show the current certificate.
+//! Checks readiness with a TLS handshake against the process's own webhook server.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -13,45 +13,45 @@ use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::certificates::CertStore;
+use crate::certs::CertStore;
 
-/// Probes are asked every few seconds; one that hangs is a failed one.
-const LIMIT: Duration = Duration::from_secs(1);
+/// Long enough for a TCP retransmission, in case a connection flood overflows the accept queue.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why the server does not count as ready.
+/// The reason why the server is not ready.
 #[derive(Debug, Error)]
 pub enum NotReady {
-    /// There is nothing to serve yet.
+    /// No certificate is loaded yet.
     #[error("no certificate is loaded")]
     NoCertificate,
-    /// Nobody answers.
+    /// The connection or the handshake failed.
     #[error("failed to connect to the webhook server")]
     Connect(#[source] io::Error),
-    /// Nobody answers in time.
-    #[error("the webhook server does not answer in time")]
+    /// The handshake timed out.
+    #[error("TLS handshake with the webhook server timed out")]
     Timeout,
-    /// Somebody else answers, or an older certificate is served.
-    #[error("the webhook server shows another certificate than the current one")]
-    OtherCertificate,
-    /// The check itself cannot be made.
+    /// Another process owns the port, or the certificate is outdated.
+    #[error("the webhook server presented an unexpected certificate")]
+    UnexpectedCertificate,
+    /// The TLS client could not be configured.
     #[error("failed to configure TLS")]
     Tls(#[source] rustls::Error),
 }
 
-/// The readiness check `webhooks` of a server.
+/// The readiness check of a webhook server.
 #[derive(Debug, Clone)]
 pub struct Probe {
-    /// The first one that can be reached counts.
+    /// Addresses to try, in order.
     addresses: Vec<SocketAddr>,
     certificates: Arc<CertStore>,
 }
 
 impl Probe {
-    /// Of the server that listens there with these certificates.
+    /// Creates a probe for the server that listens on `listening` and uses `certificates`.
     pub fn new(listening: SocketAddr, certificates: Arc<CertStore>) -> Self {
         let ips: Vec<IpAddr> = match listening.ip() {
             IpAddr::V4(ip) if ip.is_unspecified() => vec![Ipv4Addr::LOCALHOST.into()],
-            // A pod may have no address of IPv6, not even this one, and yet be listened in.
+            // A pod can listen on `[::]` without having an IPv6 loopback address.
             IpAddr::V6(ip) if ip.is_unspecified() => {
                 vec![Ipv6Addr::LOCALHOST.into(), Ipv4Addr::LOCALHOST.into()]
             }
@@ -64,26 +64,26 @@ impl Probe {
         }
     }
 
-    /// Whether the listener accepts and serves the certificate that is current.
+    /// Checks that the server accepts connections and presents the current certificate.
     ///
     /// # Errors
-    /// It does not; the error says why.
+    /// Returns the reason why it does not.
     pub async fn ready(&self) -> Result<(), NotReady> {
         if self.certificates.leaf().is_none() {
             return Err(NotReady::NoCertificate);
         }
-        let shown = tokio::time::timeout(LIMIT, self.shown())
+        let presented = tokio::time::timeout(TIMEOUT, self.handshake())
             .await
             .map_err(|_| NotReady::Timeout)??;
-        if shown.is_some() && shown == self.certificates.leaf() {
+        if presented.is_some() && presented == self.certificates.leaf() {
             Ok(())
         } else {
-            Err(NotReady::OtherCertificate)
+            Err(NotReady::UnexpectedCertificate)
         }
     }
 
-    /// The certificate that the server proves to have the key of.
-    async fn shown(&self) -> Result<Option<CertificateDer<'static>>, NotReady> {
+    /// Connects and returns the server's certificate.
+    async fn handshake(&self) -> Result<Option<CertificateDer<'static>>, NotReady> {
         let provider = Arc::clone(self.certificates.provider());
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
@@ -109,12 +109,13 @@ impl Probe {
     }
 }
 
-/// Accepts whatever certificate is shown, but not without its key: the caller compares it with the one it knows.
+/// A verifier that accepts any certificate whose key the server holds. The caller must compare the
+/// certificate with the expected one.
 #[derive(Debug)]
 pub struct AnyCertificate(Arc<CryptoProvider>);
 
 impl AnyCertificate {
-    /// With the algorithms of this provider.
+    /// Creates a verifier that uses the signature algorithms of `provider`.
     pub fn new(provider: Arc<CryptoProvider>) -> Self {
         Self(provider)
     }

@@ -1,180 +1,211 @@
-//! The listener: TLS, HTTP/1.1 connections, and their orderly end (WHK-1, MET-1, SHD-1).
+//! An HTTP/1.1 server for untrusted clients, with optional TLS and graceful shutdown.
 
-use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use rustls::ServerConfig;
 use thiserror::Error;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt as _;
 use tracing::{debug, info, warn};
 
-use crate::certificates::CertStore;
-use crate::probe::Probe;
+use crate::budget::{Budget, Owner, Reservation};
+use crate::certs::CertStore;
 use crate::tls::Tls;
 
-/// Connections that are served at a time; more wait in the kernel. The API server keeps few idle ones.
-const MAX_CONNECTIONS: usize = 1024;
-const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
-/// How long a connection may be silent between requests, like the API server's own limit for idle connections.
-const IDLE_LIMIT: Duration = Duration::from_secs(90);
-/// How long open requests may take to end after the shutdown (SHD-2).
-const DRAIN_LIMIT: Duration = Duration::from_secs(5);
-/// Pause after a failed accept, usually for want of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum wait for the next request's headers. The API server keeps idle connections this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
+/// Maximum time between requests. hyper has no timeout for a client that stops reading.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long requests in flight may continue after shutdown begins.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay after a failed accept, which usually means that file descriptors are exhausted.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Size limit of a connection's I/O buffers, and therefore of request headers.
+const IO_BUFFER_BYTES: usize = 16 << 10;
 
-/// Why the server cannot start.
+/// An error that prevents a server from starting.
 #[derive(Debug, Error)]
-pub enum ServerError {
-    /// The listener is not usable.
-    #[error("failed to listen")]
-    Listen(#[source] io::Error),
-    /// No TLS version is usable.
-    #[error("failed to configure TLS")]
-    Tls(#[source] rustls::Error),
+#[error("failed to configure TLS")]
+pub struct ServerError(#[from] rustls::Error);
+
+/// The client of a request, available as a request extension.
+#[derive(Clone, Debug)]
+pub(crate) struct Peer {
+    pub(crate) address: IpAddr,
+    /// Closes the connection when cancelled.
+    pub(crate) disconnect: CancellationToken,
 }
 
-/// A server on a bound listener. Connections queue up from the beginning and are answered from [`Server::serve`] on.
+/// A server on a bound listener.
 pub struct Server {
     listener: TcpListener,
-    address: SocketAddr,
-    certificates: Arc<CertStore>,
-    acceptor: TlsAcceptor,
+    acceptor: Option<TlsAcceptor>,
     router: Router,
+    slots: Arc<Budget>,
 }
 
 impl Server {
-    /// A server on `listener` with whatever certificate `certificates` holds at each handshake, for requests to `router`.
+    /// Creates a plain HTTP server.
+    ///
+    /// Beyond `max_connections`, a new connection evicts the least recently used connection of the
+    /// IP address that has the most.
+    pub fn new(listener: TcpListener, router: Router, max_connections: usize) -> Self {
+        Self {
+            listener,
+            acceptor: None,
+            router,
+            slots: Budget::new(max_connections),
+        }
+    }
+
+    /// Enables TLS. Each handshake uses the current certificate of `certificates`.
     ///
     /// # Errors
-    /// The listener has no address, or no TLS version is usable.
-    pub fn new(
-        listener: TcpListener,
+    /// Fails if `tls` leaves no usable protocol version.
+    pub fn with_tls(
+        mut self,
         certificates: Arc<CertStore>,
         tls: &Tls,
-        router: Router,
     ) -> Result<Self, ServerError> {
-        Ok(Self {
-            address: listener.local_addr().map_err(ServerError::Listen)?,
-            listener,
-            acceptor: acceptor(&certificates, tls).map_err(ServerError::Tls)?,
-            certificates,
-            router,
-        })
+        let mut config = ServerConfig::builder_with_provider(Arc::new(tls.provider()))
+            .with_protocol_versions(tls.versions())?
+            .with_no_client_auth()
+            .with_cert_resolver(certificates);
+        // Without HTTP/2, the connection limit also limits concurrent requests.
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        self.acceptor = Some(Arc::new(config).into());
+        Ok(self)
     }
 
-    /// Where it listens, with the port that the system chose if none was given.
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// The readiness check of this server.
-    pub fn probe(&self) -> Probe {
-        Probe::new(self.address, Arc::clone(&self.certificates))
-    }
-
-    /// Answers until `shutdown` is over, then ends idle connections at once and the others after their current request.
+    /// Serves until `shutdown` completes, then waits up to 5 seconds for requests in flight.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
-        let (closing, _) = watch::channel(());
-        let mut connections = JoinSet::new();
-        let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        let mut shutdown = pin!(shutdown);
-        info!(address = %self.address, "serving over HTTPS");
-        loop {
-            let accepted = tokio::select! {
-                accepted = self.accept(&slots) => accepted,
-                Some(_) = connections.join_next() => continue,
-                () = &mut shutdown => break,
-            };
-            match accepted {
-                Ok((stream, slot)) => {
-                    let connection = Connection {
-                        acceptor: self.acceptor.clone(),
-                        router: self.router.clone(),
-                    };
-                    connections.spawn(connection.serve(stream, closing.subscribe(), slot));
+        let draining = CancellationToken::new();
+        let mut tasks = JoinSet::new();
+        if let Ok(address) = self.listener.local_addr() {
+            info!(%address, tls = self.acceptor.is_some(), "serving");
+        }
+        let accept = async {
+            loop {
+                match self.listener.accept().await {
+                    Ok((stream, address)) => {
+                        if let Some(connection) = self.admit(address, &draining).await {
+                            tasks.spawn(connection.run(stream, self.acceptor.clone()));
+                        }
+                    }
+                    Err(error) => {
+                        warn!(%error, "failed to accept a connection");
+                        sleep(ACCEPT_RETRY_DELAY).await;
+                    }
                 }
-                Err(error) => {
-                    warn!(%error, "failed to accept a connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
+                while tasks.try_join_next().is_some() {}
             }
+        };
+        tokio::select! {
+            () = accept => {}
+            () = shutdown => {}
         }
         drop(self.listener);
-        closing.send_replace(());
-        let drained = async { while connections.join_next().await.is_some() {} };
-        if tokio::time::timeout(DRAIN_LIMIT, drained).await.is_err() {
-            warn!("connections were dropped that did not end in time");
+        draining.cancel();
+        let drained = async { while tasks.join_next().await.is_some() {} };
+        if timeout(DRAIN_TIMEOUT, drained).await.is_err() {
+            warn!("closing connections that did not finish before the shutdown deadline");
         }
     }
 
-    async fn accept(
-        &self,
-        slots: &Arc<Semaphore>,
-    ) -> io::Result<(TcpStream, OwnedSemaphorePermit)> {
-        let slot = Arc::clone(slots)
-            .acquire_owned()
-            .await
-            .map_err(io::Error::other)?;
-        let (stream, _) = self.listener.accept().await?;
-        Ok((stream, slot))
+    async fn admit(&self, address: SocketAddr, draining: &CancellationToken) -> Option<Connection> {
+        let (address, disconnect) = (address.ip(), CancellationToken::new());
+        let owner = Owner {
+            address,
+            namespace: String::new(),
+        };
+        Some(Connection {
+            slot: self.slots.reserve(owner, 1, &disconnect).await?,
+            peer: Peer {
+                address,
+                disconnect,
+            },
+            router: self.router.clone(),
+            draining: draining.clone(),
+            requests: Notify::new(),
+        })
     }
 }
 
-/// WHK-1: HTTP/2 is not offered.
-fn acceptor(certificates: &Arc<CertStore>, tls: &Tls) -> Result<TlsAcceptor, rustls::Error> {
-    let resolver: Arc<CertStore> = Arc::clone(certificates);
-    let mut config = ServerConfig::builder_with_provider(Arc::new(tls.provider()))
-        .with_protocol_versions(tls.versions())?
-        .with_no_client_auth()
-        .with_cert_resolver(resolver);
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(TlsAcceptor::from(Arc::new(config)))
-}
-
-/// What one connection needs of the server.
 struct Connection {
-    acceptor: TlsAcceptor,
+    slot: Reservation,
+    peer: Peer,
     router: Router,
+    draining: CancellationToken,
+    /// Notified at the start of each request.
+    requests: Notify,
 }
 
 impl Connection {
-    async fn serve(
-        self,
-        stream: TcpStream,
-        mut closing: watch::Receiver<()>,
-        _slot: OwnedSemaphorePermit,
-    ) {
-        let stream = match tokio::time::timeout(HANDSHAKE_LIMIT, self.acceptor.accept(stream)).await
-        {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => return debug!(%error, "TLS handshake failed"),
-            Err(_) => return debug!("TLS handshake took too long"),
+    async fn run(self, stream: TcpStream, acceptor: Option<TlsAcceptor>) {
+        let served = async {
+            stream.set_nodelay(true)?;
+            let Some(acceptor) = acceptor else {
+                return self.serve_http(stream).await;
+            };
+            let mut stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
+            stream.get_mut().1.set_buffer_limit(Some(IO_BUFFER_BYTES));
+            self.serve_http(stream).await
         };
-        let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new())
-            .header_read_timeout(IDLE_LIMIT);
-        let service = TowerToHyperService::new(self.router);
-        let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
-        let ended = tokio::select! {
-            ended = connection.as_mut() => ended,
-            _ = closing.changed() => {
+        let stalled = async {
+            while timeout(STALL_TIMEOUT, self.requests.notified())
+                .await
+                .is_ok()
+            {}
+        };
+        let client = self.peer.address;
+        tokio::select! {
+            result = served => if let Err(error) = result {
+                debug!(%client, %error, "connection failed");
+            },
+            () = stalled => debug!(%client, "closing a stalled connection"),
+            () = self.peer.disconnect.cancelled() => debug!(%client, "evicting a connection"),
+        }
+    }
+
+    async fn serve_http(&self, stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
+        let service = service_fn(|mut request: Request<Incoming>| {
+            self.slot.touch();
+            self.requests.notify_one();
+            request.extensions_mut().insert(self.peer.clone());
+            self.router.clone().oneshot(request)
+        });
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(IDLE_TIMEOUT)
+            .max_buf_size(IO_BUFFER_BYTES)
+            // Otherwise hyper may copy a response into a buffer that no budget covers.
+            .writev(true)
+            .serve_connection(TokioIo::new(stream), service);
+        let mut connection = pin!(connection);
+        let result = tokio::select! {
+            result = connection.as_mut() => result,
+            () = self.draining.cancelled() => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
         };
-        if let Err(error) = ended {
-            debug!(%error, "connection ended early");
-        }
+        result.map_err(io::Error::other)
     }
 }

@@ -1,22 +1,74 @@
-//! Which TLS versions and cipher suites a server offers (TLS-1, TLS-2).
+//! TLS versions and cipher suites, configured with the names that Go uses.
 
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ProtocolVersion, SupportedCipherSuite, SupportedProtocolVersion};
 
-const BOTH: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
-const NEWEST: &[&SupportedProtocolVersion] = &[&TLS13];
+const ALL_VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
+const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
 
-/// What a server offers; by default what the library takes for safe.
+/// Supported TLS 1.2 cipher suites.
+const TLS12_SUITES: [&str; 6] = [
+    "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+    "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
+    "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
+    "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+    "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
+    "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
+];
+/// TLS 1.3 cipher suites, which are always enabled.
+const TLS13_SUITES: [&str; 3] = [
+    "TLS_AES_128_GCM_SHA256",
+    "TLS_AES_256_GCM_SHA384",
+    "TLS_CHACHA20_POLY1305_SHA256",
+];
+/// Cipher suites that Go supports and rustls does not.
+const UNSUPPORTED_SUITES: [&str; 16] = [
+    "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA",
+    "TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA",
+    "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256",
+    "TLS_ECDHE_ECDSA_WITH_RC4_128_SHA",
+    "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA",
+    "TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA",
+    "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
+    "TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA",
+    "TLS_ECDHE_RSA_WITH_RC4_128_SHA",
+    "TLS_RSA_WITH_AES_128_CBC_SHA",
+    "TLS_RSA_WITH_AES_256_CBC_SHA",
+    "TLS_RSA_WITH_AES_128_CBC_SHA256",
+    "TLS_RSA_WITH_AES_128_GCM_SHA256",
+    "TLS_RSA_WITH_AES_256_GCM_SHA384",
+    "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
+    "TLS_RSA_WITH_RC4_128_SHA",
+];
+
+/// An invalid `tls` section in the configuration.
+#[derive(Debug, thiserror::Error)]
+#[error("unable to parse TLS options from configuration: {0}")]
+pub struct TlsError(String);
+
+/// The TLS options of a server. The default is that of rustls.
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
     is_1_3_only: bool,
-    /// Suites of TLS 1.2; empty: all.
+    /// Enabled TLS 1.2 cipher suites. Empty means all.
     suites: Vec<SupportedCipherSuite>,
 }
 
 impl Tls {
-    /// Nothing below TLS 1.3, whose suites cannot be chosen.
+    /// Parses `tls.minVersion` and `tls.cipherSuites`, and logs a warning for each ignored suite.
+    ///
+    /// # Errors
+    /// Fails on unknown or conflicting values, or if no supported suite remains.
+    pub fn from_config(min_version: &str, cipher_suites: &[String]) -> Result<Self, TlsError> {
+        let Parsed { tls, warnings } = parse(min_version, cipher_suites).map_err(TlsError)?;
+        for warning in warnings {
+            tracing::warn!(target: "setup", "{warning}");
+        }
+        Ok(tls)
+    }
+
+    /// Enables only TLS 1.3, whose cipher suites are not configurable.
     pub fn only_1_3() -> Self {
         Self {
             is_1_3_only: true,
@@ -24,7 +76,7 @@ impl Tls {
         }
     }
 
-    /// TLS 1.3, and TLS 1.2 with these suites (all if there are none).
+    /// Enables TLS 1.3, and TLS 1.2 with `suites`, or with all suites if that is empty.
     pub fn from_1_2(suites: Vec<SupportedCipherSuite>) -> Self {
         Self {
             is_1_3_only: false,
@@ -32,7 +84,7 @@ impl Tls {
         }
     }
 
-    /// The suites of TLS 1.2 that there are to choose from.
+    /// Returns the supported TLS 1.2 cipher suites.
     pub fn known_suites() -> impl Iterator<Item = SupportedCipherSuite> {
         ring::ALL_CIPHER_SUITES
             .iter()
@@ -41,7 +93,11 @@ impl Tls {
     }
 
     pub(crate) fn versions(&self) -> &'static [&'static SupportedProtocolVersion] {
-        if self.is_1_3_only { NEWEST } else { BOTH }
+        if self.is_1_3_only {
+            TLS13_ONLY
+        } else {
+            ALL_VERSIONS
+        }
     }
 
     pub(crate) fn provider(&self) -> CryptoProvider {
@@ -52,5 +108,179 @@ impl Tls {
             });
         }
         provider
+    }
+}
+
+/// Parsed options and the warnings about them.
+#[derive(Debug, Default)]
+struct Parsed {
+    tls: Tls,
+    warnings: Vec<String>,
+}
+
+fn parse(version: &str, cipher_suites: &[String]) -> Result<Parsed, String> {
+    let is_1_3_only = min_version(version);
+    let suites = suites(cipher_suites);
+    let (is_1_3_only, (suites, mut warnings)) = match (is_1_3_only, suites) {
+        (Ok(version), Ok(suites)) => (version, suites),
+        (version, suites) => {
+            let errors = [version.err(), suites.err()];
+            return Err(errors.into_iter().flatten().collect::<Vec<_>>().join(", "));
+        }
+    };
+    if cipher_suites.is_empty() {
+        let tls = if is_1_3_only {
+            Tls::only_1_3()
+        } else {
+            Tls::default()
+        };
+        return Ok(Parsed { tls, warnings });
+    }
+    if is_1_3_only {
+        return Err(
+            "cipher suites may not be specified when minVersion is 'VersionTLS13'".to_owned(),
+        );
+    }
+    if suites.is_empty() {
+        return Err(
+            "no supported TLS 1.2 cipher suite is configured; set minVersion to VersionTLS13"
+                .to_owned(),
+        );
+    }
+    if !suites.iter().any(|suite| name(*suite).contains("_ECDSA_")) {
+        warnings
+            .push("generated certificates need TLS 1.3 or an ECDHE_ECDSA cipher suite".to_owned());
+    }
+    Ok(Parsed {
+        tls: Tls::from_1_2(suites),
+        warnings,
+    })
+}
+
+/// Returns whether the minimum version is TLS 1.3.
+fn min_version(value: &str) -> Result<bool, String> {
+    match value {
+        "" | "VersionTLS12" => Ok(false),
+        "VersionTLS13" => Ok(true),
+        other => Err(format!(
+            "invalid minVersion {other:?}: use VersionTLS12 or VersionTLS13"
+        )),
+    }
+}
+
+/// Returns the named TLS 1.2 suites, and a warning for each unsupported one.
+fn suites(names: &[String]) -> Result<(Vec<SupportedCipherSuite>, Vec<String>), String> {
+    let (mut suites, mut warnings, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+    for given in names {
+        let known = alias(given);
+        if let Some(suite) = Tls::known_suites().find(|suite| name(*suite) == known) {
+            suites.push(suite);
+        } else if UNSUPPORTED_SUITES.contains(&known) {
+            warnings.push(format!(
+                "cipher suite {given} is not supported and is ignored"
+            ));
+        } else if !TLS13_SUITES.contains(&known) {
+            unknown.push(given.as_str());
+        }
+    }
+    if unknown.is_empty() {
+        return Ok((suites, warnings));
+    }
+    let supported = [TLS13_SUITES.as_slice(), TLS12_SUITES.as_slice()].concat();
+    Err(format!(
+        "invalid cipher suites: {}; supported values: {}",
+        unknown.join(", "),
+        supported.join(", ")
+    ))
+}
+
+fn alias(name: &str) -> &str {
+    match name {
+        "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305" => "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
+        "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305" => "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
+        other => other,
+    }
+}
+
+fn name(suite: SupportedCipherSuite) -> &'static str {
+    suite.suite().as_str().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(min_version: &str, suites: &[&str]) -> Result<Parsed, String> {
+        let suites: Vec<_> = suites.iter().map(|&name| name.to_owned()).collect();
+        parse(min_version, &suites)
+    }
+
+    fn parse_error(min_version: &str, suites: &[&str]) -> String {
+        parsed(min_version, suites).expect_err("parse_error")
+    }
+
+    #[test]
+    fn accepts_only_tls_1_2_and_1_3() {
+        for version in ["", "VersionTLS12", "VersionTLS13"] {
+            assert!(parsed(version, &[]).expect(version).warnings.is_empty());
+        }
+        for version in ["VersionTLS10", "VersionTLS11", "InvalidVersion", "TLS99"] {
+            let error = parse_error(version, &[]);
+            assert!(error.contains("invalid minVersion"), "{error}");
+            assert!(error.contains("VersionTLS12 or VersionTLS13"), "{error}");
+            let whole = Tls::from_config(version, &[])
+                .expect_err("parse_error")
+                .to_string();
+            let start = "unable to parse TLS options from configuration: ";
+            assert!(whole.starts_with(start), "{whole}");
+        }
+    }
+
+    #[test]
+    fn parses_go_cipher_suite_names() {
+        for name in TLS12_SUITES {
+            assert_eq!(suites(&[name.to_owned()]).expect(name).0.len(), 1, "{name}");
+        }
+        for name in ["RSA", "ECDSA"] {
+            let alias = format!("TLS_ECDHE_{name}_WITH_CHACHA20_POLY1305");
+            assert_eq!(suites(&[alias]).expect(name).0.len(), 1, "{name}");
+        }
+        let error = parse_error("", &["TLS_INVALID_CIPHER", TLS12_SUITES[0]]);
+        assert!(
+            error.starts_with("invalid cipher suites: TLS_INVALID_CIPHER"),
+            "{error}"
+        );
+        assert!(
+            TLS12_SUITES.iter().all(|name| error.contains(name)),
+            "{error}"
+        );
+        assert_eq!(
+            parse_error("VersionTLS13", &[TLS12_SUITES[0]]),
+            "cipher suites may not be specified when minVersion is 'VersionTLS13'"
+        );
+        let both = parse_error("TLS99", &["TLS_INVALID_CIPHER"]);
+        assert!(both.contains("invalid minVersion") && both.contains("invalid cipher suites"));
+    }
+
+    #[test]
+    fn warns_about_unsupported_cipher_suites() {
+        for name in UNSUPPORTED_SUITES {
+            let options = parsed("", &[name, TLS12_SUITES[0]]).expect(name);
+            assert_eq!(options.warnings.len(), 1, "{name}");
+            assert!(options.warnings[0].contains(name));
+        }
+        let error = parse_error(
+            "VersionTLS12",
+            &["TLS_RSA_WITH_AES_128_CBC_SHA", TLS13_SUITES[0]],
+        );
+        assert!(error.contains("VersionTLS13"), "{error}");
+        let rsa = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
+        assert!(parsed("", &[rsa]).expect(rsa).warnings[0].contains("ECDSA"));
+        assert!(
+            parsed("", &[rsa, TLS12_SUITES[0]])
+                .expect(rsa)
+                .warnings
+                .is_empty()
+        );
     }
 }

@@ -11,13 +11,13 @@ use k8s_openapi::api::admissionregistration::v1::{
 };
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, Patch, PatchParams};
-use lws::certificates::{Lifetimes, Material, Settings, carries};
 use lws::metrics::Metrics;
 use lws::probes::Health;
-use lws::webhooks::{Source, Webhooks};
+use lws::webhooks::Webhooks;
 use lws_core::admission::Environment;
 use lws_e2e::{LwsBuilder, TestContext, on_new_installation, served_certificate, wait_for};
 use lws_webhook::Tls;
+use lws_webhook::certs::{CertBundle, CertSource, Lifetimes, RotatorConfig, contains_certificate};
 use serde_json::{Value, json};
 
 const NAMESPACE: &str = "lws-system";
@@ -26,9 +26,9 @@ const SERVER: &str = "lws-webhook-service.lws-system.svc";
 const STANDBY: &str = "standby";
 const MUTATING: &str = "lws-mutating-webhook-configuration";
 
-async fn stored(ctx: &TestContext) -> Result<Material> {
+async fn stored(ctx: &TestContext) -> Result<CertBundle> {
     let secrets: Api<Secret> = Api::namespaced(ctx.client(), NAMESPACE);
-    Ok(Material::of(&secrets.get(SECRET).await?))
+    Ok(CertBundle::from_secret(&secrets.get(SECRET).await?))
 }
 
 async fn store(ctx: &TestContext, data: Value) -> Result<()> {
@@ -58,17 +58,17 @@ async fn bundles(ctx: &TestContext) -> Result<Vec<Vec<u8>>> {
         .collect())
 }
 
-/// Whether a server shows the certificate of the Secret, and all configurations announce its authority.
+/// Whether a server shows the certificate of the Secret, and all configurations announce its ca.
 async fn is_current(ctx: &TestContext, port: u16) -> Result<bool> {
-    let material = stored(ctx).await?;
-    let Ok(shown) = served_certificate(port, SERVER, &material.authority).await else {
+    let certs = stored(ctx).await?;
+    let Ok(shown) = served_certificate(port, SERVER, &certs.ca).await else {
         return Ok(false);
     };
     let announced = bundles(ctx).await?;
-    Ok(carries(&material.server, &pem_of(&shown)?)
+    Ok(contains_certificate(&certs.server, &pem_of(&shown)?)
         && announced
             .iter()
-            .all(|bundle| carries(bundle, &material.authority)))
+            .all(|bundle| contains_certificate(bundle, &certs.ca)))
 }
 
 fn pem_of(der: &[u8]) -> Result<Vec<u8>> {
@@ -82,7 +82,7 @@ async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announ
 {
     on_new_installation("certificates", async |ctx| {
         let env = ctx.env();
-        assert_eq!(stored(ctx).await?, Material::default());
+        assert_eq!(stored(ctx).await?, CertBundle::default());
         let other_port = free_port()?;
         env.start_manager()?;
         ctx.dry_run_create(LwsBuilder::new("first", 1, 2)).await?;
@@ -100,25 +100,21 @@ async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announ
                 .map(drop)
         };
         let first = stored(ctx).await?;
-        assert_eq!(bundles(ctx).await?, vec![first.authority.clone(); 5]);
+        assert_eq!(bundles(ctx).await?, vec![first.ca.clone(); 5]);
         all_current("both serve").await?;
 
         for (what, data, authority_stays) in [
             ("tls.key damaged", json!({"tls.key": "eA=="}), true),
             ("server certificate gone", json!({"tls.crt": null}), true),
-            ("authority damaged", json!({"ca.crt": "eA=="}), false),
-            (
-                "key of the authority damaged",
-                json!({"ca.key": "eA=="}),
-                false,
-            ),
+            ("ca damaged", json!({"ca.crt": "eA=="}), false),
+            ("key of the ca damaged", json!({"ca.key": "eA=="}), false),
         ] {
             let before = stored(ctx).await?;
             store(ctx, data).await?;
             wait_for(what, async || {
                 let after = stored(ctx).await?;
                 let is_new = after.server != before.server && !after.server.is_empty();
-                Ok(is_new && (after.authority == before.authority) == authority_stays)
+                Ok(is_new && (after.ca == before.ca) == authority_stays)
             })
             .await?;
             all_current(what).await?;
@@ -131,7 +127,7 @@ async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announ
             let announced = bundles(ctx).await?;
             Ok(announced
                 .iter()
-                .all(|bundle| carries(bundle, &before.authority)))
+                .all(|bundle| contains_certificate(bundle, &before.ca)))
         })
         .await?;
         all_current("drift is repaired").await?;
@@ -141,7 +137,7 @@ async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announ
         let ours = redirect(ctx, json!({"service": service})).await?;
         wait_for("another installation is told of", async || {
             let log = env.manager_log();
-            Ok(log.contains("send to another installation") && !standby.is_ready())
+            Ok(log.contains("point to another installation") && !standby.is_ready())
         })
         .await?;
         redirect(ctx, ours).await?;
@@ -188,16 +184,16 @@ async fn ops_13_certificates_of_upstream_are_kept_and_missing_secret_ends_the_st
         let env = ctx.env();
         let folder = concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../src/certificates/tests/upstream"
+            "/../webhook/src/certs/tests/upstream"
         );
         let read = |name: &str| std::fs::read(format!("{folder}/{name}"));
-        let upstream = Material {
-            authority: read("ca.crt")?,
-            authority_key: read("ca.key")?,
+        let upstream = CertBundle {
+            ca: read("ca.crt")?,
+            ca_key: read("ca.key")?,
             server: read("tls.crt")?,
             server_key: read("tls.key")?,
         };
-        let data = upstream.put_into(Secret::default()).data;
+        let data = upstream.write_to(Secret::default()).data;
         store(ctx, serde_json::to_value(data)?).await?;
         env.start_manager()?;
         assert!(is_current(ctx, env.installation().webhook_port()).await?);
@@ -228,18 +224,18 @@ fn metrics() -> Result<Arc<Metrics>> {
 fn fast(port: u16) -> Webhooks {
     let seconds = Duration::from_secs;
     let lifetimes = Lifetimes {
-        authority: seconds(55),
+        ca: seconds(55),
         server: seconds(45),
         backdated: seconds(5),
         renew_before: seconds(35),
-        check_every: seconds(1),
+        check_interval: seconds(1),
         overlap: seconds(15),
-        settle: seconds(2),
+        propagation_delay: seconds(2),
     };
     Webhooks {
         listen: ("127.0.0.1".to_owned(), port),
         tls: Tls::default(),
-        source: Source::Secret(Settings {
+        source: CertSource::Secret(RotatorConfig {
             namespace: NAMESPACE.to_owned(),
             secret: SECRET.to_owned(),
             server: SERVER.to_owned(),
@@ -291,11 +287,9 @@ async fn under_load(ctx: &TestContext) -> Result<()> {
     let rotations = async {
         let (mut authorities, mut servers) = (Vec::new(), Vec::new());
         while authorities.len() < 3 || servers.len() < 4 {
-            let Material {
-                authority, server, ..
-            } = stored(ctx).await?;
-            if authorities.last() != Some(&authority) {
-                authorities.push(authority);
+            let CertBundle { ca, server, .. } = stored(ctx).await?;
+            if authorities.last() != Some(&ca) {
+                authorities.push(ca);
             }
             if servers.last() != Some(&server) {
                 servers.push(server);

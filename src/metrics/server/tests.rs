@@ -179,3 +179,14 @@ async fn ops_met_2_own_certificate_unless_both_files_are_there() {
     assert!(matches!(bind().await, Ok(true)));
     std::fs::remove_dir_all(&folder).expect("removed");
 }
+
+#[tokio::test(start_paused = true)]
+async fn token_cache_is_bounded() {
+    let reviews = Reviews::default();
+    let router = router(&reviews);
+    for token in (0..300).chain([0, 299]) {
+        get(&router, &token.to_string(), "").await;
+    }
+    assert_eq!(reviews.count(), 301, "the last token was not cached");
+    assert_eq!(get(&router, "bound", "").await.0, 200);
+}

@@ -1,26 +1,31 @@
-//! A certificate authority of our own, a server on loopback, and a client that trusts that authority only.
+//! A test CA, a server on loopback, and a client that trusts only that CA.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use axum::body::Body;
+use futures::{StreamExt as _, stream};
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
 use lws_core::admission::Environment;
-use lws_webhook::{Admission, CertStore, Metrics, Probe, Reads, Server, Tls};
+use lws_webhook::certs::CertStore;
+use lws_webhook::{Admission, CertMetrics, Metrics, Probe, Server, Tls};
 use prometheus::Registry;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 use rustls_pki_types::ServerName;
 use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+pub const MAX_CONNECTIONS: usize = 32;
 pub const NAME: &str = "lws-webhook-service.lws-system.svc";
 
-/// Issues certificates for [`NAME`].
-pub struct Authority {
+/// A CA that issues certificates for [`NAME`].
+pub struct Ca {
     issuer: Issuer<'static, KeyPair>,
     root: rcgen::Certificate,
 }
@@ -31,7 +36,7 @@ pub struct Pem {
     pub key: String,
 }
 
-impl Authority {
+impl Ca {
     pub fn new() -> Self {
         let mut params = CertificateParams::new(vec!["lws-ca".to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -54,51 +59,44 @@ impl Authority {
     }
 }
 
-/// A store without a certificate.
+/// Creates an empty certificate store.
 pub fn store(registry: &Registry) -> CertStore {
-    CertStore::new(&Reads::register(registry).unwrap())
+    CertStore::new(&CertMetrics::register(registry).unwrap())
 }
 
 /// A running server.
-pub struct Running {
+pub struct TestServer {
     pub address: SocketAddr,
     pub certificates: Arc<CertStore>,
     pub registry: Registry,
     pub probe: Probe,
-    authority: Authority,
+    ca: Ca,
     stop: oneshot::Sender<()>,
     served: JoinHandle<()>,
 }
 
-impl Running {
+impl TestServer {
     pub async fn start() -> Self {
         Self::start_with(Tls::default()).await
     }
 
     pub async fn start_with(tls: Tls) -> Self {
-        let authority = Authority::new();
+        let ca = Ca::new();
         let registry = Registry::new();
         let certificates = Arc::new(store(&registry));
-        let pem = authority.issue();
+        let pem = ca.issue();
         certificates
             .set_pem(pem.chain.as_bytes(), pem.key.as_bytes())
             .unwrap();
-        let provider = rustls::crypto::ring::default_provider();
-        let admission = Arc::new(Admission::new(
-            Environment::default(),
-            &provider,
-            Metrics::register(&registry).unwrap(),
-        ));
+        let (_, environment) = tokio::sync::watch::channel(Environment::default());
+        let admission = Admission::new(environment, Metrics::register(&registry).unwrap());
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = tokio::net::TcpListener::bind(loopback).await.unwrap();
-        let server = Server::new(
-            listener,
-            Arc::clone(&certificates),
-            &tls,
-            admission.router(),
-        )
-        .unwrap();
-        let (address, probe) = (server.address(), server.probe());
+        let address = listener.local_addr().unwrap();
+        let server = Server::new(listener, admission.into_router(), MAX_CONNECTIONS)
+            .with_tls(certificates.clone(), &tls)
+            .unwrap();
+        let probe = Probe::new(address, certificates.clone());
         let (stop, stopped) = oneshot::channel::<()>();
         let served = tokio::spawn(server.serve(async {
             let _ = stopped.await;
@@ -108,40 +106,36 @@ impl Running {
             certificates,
             registry,
             probe,
-            authority,
+            ca,
             stop,
             served,
         }
     }
 
-    /// Exchanges the certificate for a new one of the same authority.
+    /// Replaces the certificate with a new one from the same CA.
     pub fn renew(&self) {
-        let pem = self.authority.issue();
+        let pem = self.ca.issue();
         self.certificates
             .set_pem(pem.chain.as_bytes(), pem.key.as_bytes())
             .unwrap();
     }
 
     pub fn client(&self) -> Client {
-        self.client_of(&self.authority)
+        self.client_trusting(&self.ca)
     }
 
-    pub fn client_of(&self, authority: &Authority) -> Client {
-        self.client_with(authority, rustls::DEFAULT_VERSIONS)
+    pub fn client_trusting(&self, ca: &Ca) -> Client {
+        self.client_with(ca, rustls::DEFAULT_VERSIONS)
     }
 
-    /// A client that speaks these versions only.
-    pub fn client_of_versions(&self, versions: &[&'static SupportedProtocolVersion]) -> Client {
-        self.client_with(&self.authority, versions)
+    /// Returns a client that supports only these TLS versions.
+    pub fn client_with_versions(&self, versions: &[&'static SupportedProtocolVersion]) -> Client {
+        self.client_with(&self.ca, versions)
     }
 
-    fn client_with(
-        &self,
-        authority: &Authority,
-        versions: &[&'static SupportedProtocolVersion],
-    ) -> Client {
+    fn client_with(&self, ca: &Ca, versions: &[&'static SupportedProtocolVersion]) -> Client {
         let mut roots = RootCertStore::empty();
-        roots.add(authority.root.der().clone()).unwrap();
+        roots.add(ca.root.der().clone()).unwrap();
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
@@ -155,7 +149,7 @@ impl Running {
         }
     }
 
-    /// Starts the shutdown; the handle ends with the server.
+    /// Starts the shutdown and returns the server's task.
     pub fn stop(self) -> JoinHandle<()> {
         self.stop.send(()).unwrap();
         self.served
@@ -168,31 +162,37 @@ pub struct Client {
     connector: TlsConnector,
 }
 
-/// Status code and body.
-pub struct Answer {
+/// An HTTP status code and body.
+pub struct Response {
     pub status: u16,
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap()
     }
 }
 
 impl Client {
-    pub async fn connect(&self) -> std::io::Result<Connection> {
+    pub async fn connect(&self) -> std::io::Result<TlsStream<TcpStream>> {
         let stream = TcpStream::connect(self.address).await?;
-        let stream = self
-            .connector
+        stream.set_nodelay(true)?;
+        self.connector
             .connect(ServerName::try_from(NAME).unwrap(), stream)
-            .await?;
-        Ok(Connection { stream })
+            .await
     }
 
-    /// One POST of JSON on a connection of its own.
-    pub async fn post(&self, path: &str, body: &[u8]) -> std::io::Result<Answer> {
-        self.send("POST", path, "application/json", body).await
+    pub async fn http(&self) -> Connection {
+        let stream = TokioIo::new(self.connect().await.unwrap());
+        let (sender, connection) = handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        Connection(sender)
+    }
+
+    /// Posts JSON on a new connection.
+    pub async fn post(&self, path: &str, body: &[u8]) -> hyper::Result<Response> {
+        self.http().await.post(path, body.to_vec().into()).await
     }
 
     pub async fn send(
@@ -201,50 +201,70 @@ impl Client {
         path: &str,
         content_type: &str,
         body: &[u8],
-    ) -> std::io::Result<Answer> {
-        let mut connection = self.connect().await?;
-        connection
-            .write(head(method, path, content_type, body.len()).as_bytes())
-            .await?;
-        connection.write(body).await?;
-        connection.answer().await
+    ) -> hyper::Result<Response> {
+        self.http()
+            .await
+            .send(method, path, content_type, body.to_vec().into())
+            .await
     }
 }
 
-pub fn head(method: &str, path: &str, content_type: &str, length: usize) -> String {
-    format!(
-        "{method} {path} HTTP/1.1\r\nhost: x\r\ncontent-type: {content_type}\r\ncontent-length: {length}\r\n\r\n"
-    )
-}
-
-pub struct Connection {
-    pub stream: TlsStream<TcpStream>,
-}
+/// A reusable HTTP connection.
+pub struct Connection(SendRequest<Body>);
 
 impl Connection {
-    pub async fn write(&mut self, bytes: &[u8]) -> std::io::Result<()> {
-        self.stream.write_all(bytes).await?;
-        self.stream.flush().await
+    pub async fn post(&mut self, path: &str, body: Body) -> hyper::Result<Response> {
+        self.send("POST", path, "application/json", body).await
     }
 
-    /// Reads one answer by its content length.
-    pub async fn answer(&mut self) -> std::io::Result<Answer> {
-        let mut bytes = Vec::new();
-        let end = loop {
-            if let Some(end) = bytes.windows(4).position(|window| window == b"\r\n\r\n") {
-                break end + 4;
-            }
-            bytes.push(self.stream.read_u8().await?);
-        };
-        let head = String::from_utf8(bytes[..end].to_vec())
-            .unwrap()
-            .to_lowercase();
-        let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-        let length = head
-            .lines()
-            .find_map(|line| line.strip_prefix("content-length: "));
-        let mut body = vec![0; length.map_or(0, |length| length.trim().parse().unwrap())];
-        self.stream.read_exact(&mut body).await?;
-        Ok(Answer { status, body })
+    async fn send(
+        &mut self,
+        method: &str,
+        path: &str,
+        content_type: &str,
+        body: Body,
+    ) -> hyper::Result<Response> {
+        let request = hyper::Request::builder()
+            .method(method)
+            .uri(path)
+            .header("content-type", content_type);
+        self.0.ready().await?;
+        let (head, body) = self
+            .0
+            .send_request(request.body(body).unwrap())
+            .await?
+            .into_parts();
+        let body = http_body_util::BodyExt::collect(body).await?.to_bytes();
+        Ok(Response {
+            status: head.status.as_u16(),
+            body: body.into(),
+        })
+    }
+}
+
+/// A request that stops after its first bytes until [`Self::finish`] is called.
+pub struct PausedRequest {
+    resume: oneshot::Sender<()>,
+    response: JoinHandle<hyper::Result<Response>>,
+}
+
+impl PausedRequest {
+    /// Sends all of `json`, but keeps the chunked body open.
+    pub async fn start(client: &Client, path: &'static str, json: &[u8]) -> Self {
+        let (resume, resumed) = oneshot::channel();
+        let padded = [json, &[b' '; 4096]].concat();
+        let end = async { resumed.await.map(|()| vec![b' ']) };
+        let body = Body::from_stream(stream::iter([Ok(padded)]).chain(stream::once(end)));
+        let mut connection = client.http().await;
+        let response = tokio::spawn(async move { connection.post(path, body).await });
+        // A complete exchange on another connection lets the server read the first chunk.
+        client.post("/", b"").await.unwrap();
+        Self { resume, response }
+    }
+
+    /// Completes the body and returns the AdmissionResponse.
+    pub async fn finish(self) -> Value {
+        self.resume.send(()).unwrap();
+        self.response.await.unwrap().unwrap().json()["response"].take()
     }
 }

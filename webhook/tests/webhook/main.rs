@@ -1,11 +1,12 @@
-//! The server over real TLS on loopback.
+//! Tests of the server over TLS on loopback.
 
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
-    reason = "clippy sees test code only in functions that are tests themselves"
+    reason = "clippy does not recognize helper functions as test code"
 )]
 
 mod client;
+mod limits;
 mod reviews;
 mod serving;

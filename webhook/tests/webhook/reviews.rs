@@ -1,30 +1,23 @@
-//! Requests and their answers over real TLS (WHK-1, WHK-2, WHK-4, ADM-2, ADM-3).
+//! Admission requests and responses over TLS.
 
-use crate::client::Running;
+use crate::client::TestServer;
 use serde_json::{Value, json};
 
 const MUTATE_LWS: &str = "/mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset";
-const VALIDATE_LWS: &str = "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset";
+pub const VALIDATE_LWS: &str = "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset";
 const VALIDATE_DS: &str = "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset";
-const MUTATE_POD: &str = "/mutate--v1-pod";
+pub const MUTATE_POD: &str = "/mutate--v1-pod";
 const VALIDATE_POD: &str = "/validate--v1-pod";
 
-fn review(operation: &str, object: &Value, old: &Value) -> Value {
-    json!({
-        "apiVersion": "admission.k8s.io/v1",
-        "kind": "AdmissionReview",
-        "request": {
-            "uid": "u-1",
-            "kind": {"group": "", "version": "v1", "kind": "X"},
-            "operation": operation,
-            "namespace": "t1",
-            "name": "demo",
-            "userInfo": {"username": "someone"},
-            "object": object,
-            "oldObject": old,
-            "dryRun": false,
-        },
-    })
+/// Builds an AdmissionReview with the field order that the API server uses.
+pub fn review(operation: &str, object: &Value, old: &Value) -> String {
+    format!(
+        r#"{{"kind":"AdmissionReview","apiVersion":"admission.k8s.io/v1","request":{{
+            "uid":"u-1","kind":{{"group":"","version":"v1","kind":"X"}},
+            "resource":{{"group":"","version":"v1","resource":"xs"}},
+            "name":"demo","namespace":"t1","operation":"{operation}","userInfo":{{"uid":"user"}},
+            "object":{object},"oldObject":{old},"dryRun":false}}}}"#
+    )
 }
 
 fn lws(spec: Value) -> Value {
@@ -36,7 +29,7 @@ fn lws(spec: Value) -> Value {
     object
 }
 
-fn leader() -> Value {
+pub fn leader() -> Value {
     json!({
         "metadata": {
             "name": "demo-0",
@@ -47,14 +40,10 @@ fn leader() -> Value {
     })
 }
 
-async fn ask(server: &Running, path: &str, review: &Value) -> Value {
-    let answer = server
-        .client()
-        .post(path, review.to_string().as_bytes())
-        .await
-        .unwrap();
-    assert_eq!(answer.status, 200);
-    let body = answer.json();
+pub async fn admit(server: &TestServer, path: &str, review: &str) -> Value {
+    let reply = server.client().post(path, review.as_bytes()).await.unwrap();
+    assert_eq!(reply.status, 200);
+    let body = reply.json();
     assert_eq!(body["apiVersion"], "admission.k8s.io/v1");
     assert_eq!(body["kind"], "AdmissionReview");
     body["response"].clone()
@@ -70,8 +59,8 @@ fn patched(response: &Value, object: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn adm_adm_3_ops_whk_2_verdicts_by_path_and_operation() {
-    let server = Running::start().await;
+async fn allows_or_denies_by_path_and_operation() {
+    let server = TestServer::start().await;
     let (good, bad) = (lws(json!({})), lws(json!({"replicas": -1})));
     let mut deleting = bad.clone();
     deleting["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
@@ -114,21 +103,21 @@ async fn adm_adm_3_ops_whk_2_verdicts_by_path_and_operation() {
             Some("annotation leaderworkerset.sigs.k8s.io/size is missing"),
         ),
     ] {
-        let response = ask(&server, path, &review(operation, object, old)).await;
+        let response = admit(&server, path, &review(operation, object, old)).await;
         assert_eq!(response["uid"], "u-1");
         assert_eq!(
             response["allowed"],
             denied.is_none(),
             "{path} {operation}: {response}"
         );
-        if let Some(text) = denied {
+        if let Some(expected) = denied {
             assert_eq!(response["status"]["code"], 403);
             assert_eq!(response["status"]["reason"], "Forbidden");
             assert!(
                 response["status"]["message"]
                     .as_str()
                     .unwrap()
-                    .contains(text),
+                    .contains(expected),
                 "{response}"
             );
         }
@@ -137,8 +126,8 @@ async fn adm_adm_3_ops_whk_2_verdicts_by_path_and_operation() {
 }
 
 #[tokio::test]
-async fn adm_reg_6_pw_2_pw_3_pod_pa_8_pods_are_judged_at_creation_only() {
-    let server = Running::start().await;
+async fn pods_are_checked_only_at_creation() {
+    let server = TestServer::start().await;
     let mut no_size = leader();
     no_size["metadata"]["annotations"] = json!({});
     for (path, operation, allowed) in [
@@ -152,7 +141,7 @@ async fn adm_reg_6_pw_2_pw_3_pod_pa_8_pods_are_judged_at_creation_only() {
         } else {
             &Value::Null
         };
-        let response = ask(&server, path, &review(operation, &no_size, old)).await;
+        let response = admit(&server, path, &review(operation, &no_size, old)).await;
         assert_eq!(
             response["allowed"], allowed,
             "{path} {operation}: {response}"
@@ -162,14 +151,19 @@ async fn adm_reg_6_pw_2_pw_3_pod_pa_8_pods_are_judged_at_creation_only() {
 }
 
 #[tokio::test]
-async fn adm_adm_2_mutations_are_json_patches() {
-    let server = Running::start().await;
-    let set = lws(json!({}));
+async fn mutations_are_json_patches() {
+    let server = TestServer::start().await;
+    let object = lws(json!({}));
     for operation in ["CREATE", "UPDATE"] {
-        let response = ask(&server, MUTATE_LWS, &review(operation, &set, &Value::Null)).await;
-        let stored = patched(&response, &set);
+        let response = admit(
+            &server,
+            MUTATE_LWS,
+            &review(operation, &object, &Value::Null),
+        )
+        .await;
+        let stored = patched(&response, &object);
         assert_eq!(stored["spec"]["networkConfig"]["subdomainPolicy"], "Shared");
-        let again = ask(
+        let again = admit(
             &server,
             MUTATE_LWS,
             &review(operation, &stored, &Value::Null),
@@ -178,11 +172,11 @@ async fn adm_adm_2_mutations_are_json_patches() {
         assert_eq!(
             (&again["allowed"], again.get("patch")),
             (&json!(true), None),
-            "nothing left to do"
+            "defaulting is idempotent"
         );
     }
     let pod = leader();
-    let response = ask(&server, MUTATE_POD, &review("CREATE", &pod, &Value::Null)).await;
+    let response = admit(&server, MUTATE_POD, &review("CREATE", &pod, &Value::Null)).await;
     let env = &patched(&response, &pod)["spec"]["containers"][0]["env"];
     assert_eq!(
         env[0],
@@ -192,22 +186,27 @@ async fn adm_adm_2_mutations_are_json_patches() {
 }
 
 #[tokio::test]
-async fn adm_adm_8_warnings_reach_the_client() {
-    let server = Running::start().await;
-    let mut set = lws(json!({}));
-    set["metadata"]["name"] = "n".repeat(53).into();
-    let response = ask(&server, VALIDATE_LWS, &review("CREATE", &set, &Value::Null)).await;
+async fn warnings_reach_the_client() {
+    let server = TestServer::start().await;
+    let mut object = lws(json!({}));
+    object["metadata"]["name"] = "n".repeat(53).into();
+    let response = admit(
+        &server,
+        VALIDATE_LWS,
+        &review("CREATE", &object, &Value::Null),
+    )
+    .await;
     assert_eq!(response["allowed"], true);
     assert_eq!(response["warnings"].as_array().unwrap().len(), 1);
 }
 
 #[tokio::test]
-async fn ops_whk_1_unreadable_requests_are_answered_as_reviews() {
-    let server = Running::start().await;
+async fn malformed_requests_are_denied() {
+    let server = TestServer::start().await;
     let client = server.client();
-    let good = review("CREATE", &lws(json!({})), &Value::Null).to_string();
+    let good = review("CREATE", &lws(json!({})), &Value::Null);
     let other_version = good.replace("admission.k8s.io/v1", "admission.k8s.io/v1beta1");
-    let no_object = review("CREATE", &Value::Null, &Value::Null).to_string();
+    let no_object = review("CREATE", &Value::Null, &Value::Null);
     let padded = |length: usize| good.clone() + &" ".repeat(length - good.len());
     let limit = 7 * 1024 * 1024;
     for (content_type, body, code) in [
@@ -226,12 +225,12 @@ async fn ops_whk_1_unreadable_requests_are_answered_as_reviews() {
         ("application/json", padded(limit + 3_000_000), Some(413)),
         ("application/json", padded(limit - 1), None),
     ] {
-        let answer = client
+        let reply = client
             .send("POST", VALIDATE_LWS, content_type, body.as_bytes())
             .await
             .unwrap();
-        let response = answer.json()["response"].clone();
-        assert_eq!(answer.status, 200);
+        let response = reply.json()["response"].clone();
+        assert_eq!(reply.status, 200);
         assert_eq!(
             response["allowed"],
             code.is_none(),
@@ -257,23 +256,38 @@ async fn ops_whk_1_unreadable_requests_are_answered_as_reviews() {
 }
 
 #[tokio::test]
-async fn ops_whk_4_conversion_returns_what_it_got() {
-    let server = Running::start().await;
+async fn conversion_returns_objects_unchanged() {
+    let server = TestServer::start().await;
     let objects = json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "spec": {"x": 1}}]);
     let review = json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "ConversionReview",
         "request": {"uid": "c-1", "desiredAPIVersion": "leaderworkerset.x-k8s.io/v1", "objects": objects},
     });
-    let answer = server
+    let reply = server
         .client()
         .post("/convert", review.to_string().as_bytes())
         .await
         .unwrap()
         .json();
-    assert_eq!(answer["response"]["uid"], "c-1");
-    assert_eq!(answer["response"]["convertedObjects"], objects);
-    assert_eq!(answer["response"]["result"]["status"], "Success");
-    let answer = server.client().post("/convert", b"{").await.unwrap();
-    assert_eq!(answer.status, 400);
+    assert_eq!(reply["response"]["uid"], "c-1");
+    assert_eq!(reply["response"]["convertedObjects"], objects);
+    assert_eq!(reply["response"]["result"]["status"], "Success");
+    let reply = server.client().post("/convert", b"{").await.unwrap();
+    assert_eq!(reply.status, 400);
+}
+
+#[tokio::test]
+async fn tolerates_timestamps_that_kube_cannot_decode() {
+    let server = TestServer::start().await;
+    for (path, mut object) in [
+        (MUTATE_POD, leader()),
+        (MUTATE_LWS, lws(json!({}))),
+        (VALIDATE_LWS, lws(json!({}))),
+    ] {
+        object["metadata"]["creationTimestamp"] = json!("9999-12-31T23:59:59Z");
+        object["metadata"]["managedFields"] = json!([{"time": "9999-12-31T23:59:59Z"}]);
+        let response = admit(&server, path, &review("CREATE", &object, &Value::Null)).await;
+        assert_eq!(response["allowed"], true, "{path}: {response}");
+    }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
 use lws_api::names::{annotation, ds_env, ds_label, env, label};
+use serde_json::{Value, json};
 
 use super::Denial;
 use super::object::{Pod, Role, list_at};
@@ -30,9 +30,13 @@ pub(super) fn inject(pod: &mut Pod<'_>, additions: &[Addition]) -> Result<(), De
     let common = group_variables(pod)?;
 
     // Every container gets a copy, so check the total before making any.
-    let containers = CONTAINER_LISTS.iter().map(|list| list_at(&pod.json, list).len());
+    let containers = CONTAINER_LISTS
+        .iter()
+        .map(|list| list_at(&pod.json, list).len());
     let appended = additions.iter().map(|addition| size(&addition.entries));
-    let total = size(&common).saturating_mul(containers.sum()).saturating_add(appended.sum());
+    let total = size(&common)
+        .saturating_mul(containers.sum())
+        .saturating_add(appended.sum());
     pod.check_size(total, "group metadata and environment variables")?;
 
     for list in CONTAINER_LISTS {
@@ -41,7 +45,12 @@ pub(super) fn inject(pod: &mut Pod<'_>, additions: &[Addition]) -> Result<(), De
             extend(container, &common, &[]);
         }
     }
-    for Addition { list, index, entries } in additions {
+    for Addition {
+        list,
+        index,
+        entries,
+    } in additions
+    {
         if let Some(container) = pod.json.pointer_mut(&format!("{list}/{index}")) {
             extend(container, &[], entries);
         }
@@ -50,7 +59,10 @@ pub(super) fn inject(pod: &mut Pod<'_>, additions: &[Addition]) -> Result<(), De
 }
 
 fn size(variables: &[Variable]) -> usize {
-    variables.iter().map(|(_, value)| json!(value).to_string().len() + VARIABLE_OVERHEAD).sum()
+    variables
+        .iter()
+        .map(|(_, value)| json!(value).to_string().len() + VARIABLE_OVERHEAD)
+        .sum()
 }
 
 /// Adds variables around those of a container. Of variables with the same name, the first is kept.
@@ -64,7 +76,11 @@ fn extend(container: &mut Value, before: &[Variable], after: &[Variable]) {
     };
     let to_json = |(name, value): &Variable| json!({"name": name, "value": value});
     let mut names = BTreeSet::new();
-    let all = before.iter().map(to_json).chain(current).chain(after.iter().map(to_json));
+    let all = before
+        .iter()
+        .map(to_json)
+        .chain(current)
+        .chain(after.iter().map(to_json));
     let unique = all.filter(|variable| {
         let name = variable.get("name").and_then(Value::as_str);
         name.is_none_or(|name| names.insert(name.to_owned()))

@@ -150,8 +150,7 @@ fn name_ordinal_leader(pod: &mut Pod<'_>) -> Result<String, Denial> {
             pod: name.to_owned(),
         });
     };
-    let key = restored_key(pod)
-        .unwrap_or_else(|| group_key(pod.namespace, name));
+    let key = restored_key(pod).unwrap_or_else(|| group_key(pod.namespace, name));
     pod.set_label(label::GROUP_INDEX, ordinal.to_string());
     pod.set_label(label::GROUP_KEY, key.clone());
     Ok(key)
@@ -159,13 +158,15 @@ fn name_ordinal_leader(pod: &mut Pod<'_>) -> Result<String, Denial> {
 
 /// Generates the key of a Hash group and derives the leader's hostname from it. Returns the key.
 fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
-    let key = restored_key(pod)
-        .unwrap_or_else(|| hash_group_key(pod.namespace, random));
+    let key = restored_key(pod).unwrap_or_else(|| hash_group_key(pod.namespace, random));
     pod.set_label(label::GROUP_INDEX, key.clone());
     pod.set_label(label::GROUP_KEY, key.clone());
     if pod.hostname().is_empty() {
         let set = pod.label(label::NAME).unwrap_or_default();
-        pod.set(&["spec", "hostname"], format!("{set}-{}", short_key(&key)).into());
+        pod.set(
+            &["spec", "hostname"],
+            format!("{set}-{}", short_key(&key)).into(),
+        );
     }
     if can_be_gated(pod) && pod.annotation(annotation::POD_DELETION_COST).is_none() {
         pod.set_annotation(annotation::POD_DELETION_COST, "-100".to_owned());
@@ -212,7 +213,10 @@ fn join_subgroup(pod: &mut Pod<'_>, group: &str, index: i64) {
 fn add_gate(pod: &mut Pod<'_>) {
     let mut gates = list_at(&pod.json, "/spec/schedulingGates").iter();
     if can_be_gated(pod) && !gates.any(|gate| str_at(gate, "/name") == REPLACEMENT_GATE) {
-        pod.push(&["spec", "schedulingGates"], json!({"name": REPLACEMENT_GATE}));
+        pod.push(
+            &["spec", "schedulingGates"],
+            json!({"name": REPLACEMENT_GATE}),
+        );
     }
 }
 
@@ -223,7 +227,8 @@ fn can_be_gated(pod: &Pod<'_>) -> bool {
 
 /// Returns whether the group has subgroups and the pod is not assigned to one yet.
 fn needs_subgroup(pod: &Pod<'_>) -> bool {
-    pod.annotation(annotation::SUBGROUP_SIZE).is_some() && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
+    pod.annotation(annotation::SUBGROUP_SIZE).is_some()
+        && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
 }
 
 /// Returns the group key of a leader that is restored from a backup, which has no owner and a
@@ -232,7 +237,9 @@ fn restored_key(pod: &Pod<'_>) -> Option<String> {
     let (lws, index) = (pod.label(label::NAME)?, pod.label(label::GROUP_INDEX)?);
     let is_restored = list_at(&pod.json, "/metadata/ownerReferences").is_empty()
         && pod.hostname() == format!("{lws}-{}", short_key(index));
-    pod.label(label::GROUP_KEY).filter(|_| is_restored).map(str::to_owned)
+    pod.label(label::GROUP_KEY)
+        .filter(|_| is_restored)
+        .map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -49,7 +49,11 @@ impl<'a> Pod<'a> {
     }
 
     pub(super) fn annotation(&self, key: &str) -> Option<&str> {
-        self.json.get("metadata")?.get("annotations")?.get(key)?.as_str()
+        self.json
+            .get("metadata")?
+            .get("annotations")?
+            .get(key)?
+            .as_str()
     }
 
     pub(super) fn hostname(&self) -> &str {
@@ -70,8 +74,12 @@ impl<'a> Pod<'a> {
     }
 
     pub(super) fn annotation_number(&self, key: &'static str) -> Result<i64, Denial> {
-        let value = self.annotation(key).ok_or_else(|| self.missing("annotation", key))?;
-        value.parse().map_err(|_| self.not_a_number("annotation", key))
+        let value = self
+            .annotation(key)
+            .ok_or_else(|| self.missing("annotation", key))?;
+        value
+            .parse()
+            .map_err(|_| self.not_a_number("annotation", key))
     }
 
     pub(super) fn label_number(&self, key: &'static str) -> Result<i64, Denial> {
@@ -80,18 +88,34 @@ impl<'a> Pod<'a> {
     }
 
     pub(super) fn missing(&self, kind: &'static str, key: &'static str) -> Denial {
-        Denial::Missing { kind, key, pod: self.name.to_owned() }
+        Denial::Missing {
+            kind,
+            key,
+            pod: self.name.to_owned(),
+        }
     }
 
     pub(super) fn not_a_number(&self, kind: &'static str, key: &'static str) -> Denial {
-        let value = if kind == "label" { self.label(key) } else { self.annotation(key) };
-        Denial::NotANumber { kind, key, pod: self.name.to_owned(), value: value.unwrap_or_default().to_owned() }
+        let value = if kind == "label" {
+            self.label(key)
+        } else {
+            self.annotation(key)
+        };
+        Denial::NotANumber {
+            kind,
+            key,
+            pod: self.name.to_owned(),
+            value: value.unwrap_or_default().to_owned(),
+        }
     }
 
     /// Checks that `bytes` more, for the named `content`, stay within [`MAX_ADDED_BYTES`].
     pub(super) fn check_size(&self, bytes: usize, content: &'static str) -> Result<(), Denial> {
         if self.added_bytes.saturating_add(bytes) > MAX_ADDED_BYTES {
-            return Err(Denial::TooLarge { pod: self.name.to_owned(), content });
+            return Err(Denial::TooLarge {
+                pod: self.name.to_owned(),
+                content,
+            });
         }
         Ok(())
     }
@@ -134,10 +158,16 @@ impl<'a> Pod<'a> {
 
 /// Returns the string at a JSON pointer, or an empty string.
 pub(super) fn str_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
-    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+    value
+        .pointer(pointer)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }
 
 /// Returns the list at a JSON pointer, or an empty list.
 pub(super) fn list_at<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
-    value.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+    value
+        .pointer(pointer)
+        .and_then(Value::as_array)
+        .map_or(&[], Vec::as_slice)
 }

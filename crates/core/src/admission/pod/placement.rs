@@ -27,7 +27,9 @@ pub(super) fn add_exclusive_terms(pod: &mut Pod<'_>, level: Level, value: &str) 
     let topology = pod.annotation(source).unwrap_or_default().to_owned();
     let has_term = |affinity| {
         let terms = list_at(&pod.json, &format!("/spec/affinity/{affinity}/{REQUIRED}"));
-        terms.iter().any(|term| str_at(term, "/topologyKey") == topology)
+        terms
+            .iter()
+            .any(|term| str_at(term, "/topologyKey") == topology)
     };
     if topology.is_empty() || AFFINITIES.iter().all(has_term) {
         return;
@@ -38,7 +40,8 @@ pub(super) fn add_exclusive_terms(pod: &mut Pod<'_>, level: Level, value: &str) 
         {"key": key, "operator": "NotIn", "values": [value]},
     ]);
     for (affinity, expressions) in AFFINITIES.into_iter().zip([same, others]) {
-        let term = json!({"topologyKey": topology, "labelSelector": {"matchExpressions": expressions}});
+        let term =
+            json!({"topologyKey": topology, "labelSelector": {"matchExpressions": expressions}});
         pod.push(&["spec", "affinity", affinity, REQUIRED], term);
     }
 }

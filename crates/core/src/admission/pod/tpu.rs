@@ -53,7 +53,8 @@ pub(super) fn variables(pod: &Pod<'_>, size: i64) -> Result<Vec<Addition>, Denia
 /// Lists the TPU containers, init containers last. Their default ports are `port_step` apart.
 fn tpu_containers(pod: &Value, port_step: i64) -> impl Iterator<Item = TpuContainer<'_>> {
     let all = CONTAINER_LISTS.into_iter().flat_map(move |list| {
-list_at(pod, list).iter()
+        list_at(pod, list)
+            .iter()
             .enumerate()
             .map(move |(index, container)| (list, index, container))
     });
@@ -79,11 +80,11 @@ list_at(pod, list).iter()
 fn requests_tpus(container: &Value) -> bool {
     ["limits", "requests"]
         .iter()
-.filter_map(|kind| container.get("resources")?.get(kind)?.get(TPU_RESOURCE))
-.any(|quantity| match quantity {
-Value::String(quantity) => is_positive(quantity),
-number => number.as_f64().is_some_and(|number| number > 0.0),
-})
+        .filter_map(|kind| container.get("resources")?.get(kind)?.get(TPU_RESOURCE))
+        .any(|quantity| match quantity {
+            Value::String(quantity) => is_positive(quantity),
+            number => number.as_f64().is_some_and(|number| number > 0.0),
+        })
 }
 
 fn variable<'a>(env: &'a [Value], name: &str) -> Option<&'a Value> {
@@ -108,11 +109,7 @@ fn group_variables(
     } else {
         index.saturating_sub(1)
     };
-    let slice = slice(
-        pod,
-        if with_leader { 0 } else { 1 },
-        size.saturating_sub(1),
-    )?;
+    let slice = slice(pod, if with_leader { 0 } else { 1 }, size.saturating_sub(1))?;
     let per_pod = i64::try_from(containers.len()).unwrap_or(i64::MAX);
     slice.check_size(pod, containers)?;
 
@@ -197,7 +194,11 @@ impl Slice<'_> {
     /// Both lists have an entry per host and container, and every container gets both lists.
     fn check_size(&self, pod: &Pod<'_>, containers: &[TpuContainer<'_>]) -> Result<(), Denial> {
         // Count at least one host, because `base` is copied even if the lists are empty.
-        let hosts = self.last.saturating_sub(self.first).saturating_add(1).max(1);
+        let hosts = self
+            .last
+            .saturating_sub(self.first)
+            .saturating_add(1)
+            .max(1);
         let entries = 2 * self.host(self.last).len() + ",:,".len();
         let bytes = containers
             .iter()

@@ -18,16 +18,34 @@ fn denies_pods_whose_patch_would_be_too_large() {
     let plain = |count| leader(2).containers(vec![json!({"name": "c"}); count].into());
     for (case, pod) in [
         ("long port", tpu(20_000, 1, long.as_str())),
-        ("subgroup", tpu(20_000, 1, &long).annotation("subgroup-size", "10000")),
+        (
+            "subgroup",
+            tpu(20_000, 1, &long).annotation("subgroup-size", "10000"),
+        ),
         ("long subdomain", tpu(20_000, 1, "1").subdomain(&long)),
         ("many TPU containers", tpu(1, 5_000, "1")),
         ("many containers", plain(5_000)),
-        ("long address", plain(100).annotation("leader-address", &long)),
-        ("escaped address", plain(2).annotation("leader-address", &"\u{1}".repeat(100_000))),
-        ("padded size", plain(100).annotation("size", &format!("{}2", "0".repeat(100_000)))),
-        ("long topology", plain(1).annotation("exclusive-topology", &long.repeat(6))),
+        (
+            "long address",
+            plain(100).annotation("leader-address", &long),
+        ),
+        (
+            "escaped address",
+            plain(2).annotation("leader-address", &"\u{1}".repeat(100_000)),
+        ),
+        (
+            "padded size",
+            plain(100).annotation("size", &format!("{}2", "0".repeat(100_000))),
+        ),
+        (
+            "long topology",
+            plain(1).annotation("exclusive-topology", &long.repeat(6)),
+        ),
     ] {
-        assert!(matches!(pod.admit(), Err(Denial::TooLarge { .. })), "{case}");
+        assert!(
+            matches!(pod.admit(), Err(Denial::TooLarge { .. })),
+            "{case}"
+        );
     }
 }
 
@@ -42,8 +60,14 @@ fn admits_a_tpu_slice_of_thousands_of_hosts() {
 
 #[test]
 fn deduplicates_a_long_environment_in_order() {
-    let env: Value = (0..20_000).map(|i| json!({"name": format!("V{}", i % 19_000)})).collect();
+    let env: Value = (0..20_000)
+        .map(|i| json!({"name": format!("V{}", i % 19_000)}))
+        .collect();
     let pod = Pod::leader("demo-0", 2).containers(json!([{"env": env}]));
     let env = pod.admit().unwrap().env("containers/0");
-    assert!(env.into_iter().skip(3).eq((0..19_000).map(|i| format!("V{i}=-"))));
+    assert!(
+        env.into_iter()
+            .skip(3)
+            .eq((0..19_000).map(|i| format!("V{i}=-")))
+    );
 }

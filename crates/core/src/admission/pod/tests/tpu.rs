@@ -490,8 +490,5 @@ fn pod_tpu_10_unusable_subgroup_numbers_are_denied() {
 #[test]
 fn pod_tpu_8_absurd_size_is_denied_before_a_list_is_built() {
     let pod = tpu(Pod::leader("demo-0", 2)).annotation("size", "9223372036854775807");
-    assert!(matches!(
-        pod.admit().unwrap_err(),
-        Denial::TooLarge { .. }
-    ));
+    assert!(matches!(pod.admit().unwrap_err(), Denial::TooLarge { .. }));
 }

@@ -1,13 +1,13 @@
-//! The two webhook configurations, of which only `caBundle` is read and written; whatever else they have is kept.
+//! Reads and writes `caBundle` in the webhook configurations, preserving all other fields.
 
 use k8s_openapi::ByteString;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use serde_json::Value;
 
-use super::carries;
+use super::contains_certificate;
 
-/// CRT-5: kind and name of what announces the authority.
+/// Kinds and names of the webhook configurations.
 pub(super) const CONFIGURATIONS: [(&str, &str); 2] = [
     (
         "ValidatingWebhookConfiguration",
@@ -27,28 +27,28 @@ pub(super) fn resource(kind: &str) -> ApiResource {
     ))
 }
 
-/// Whether all entries announce this authority. One that is being deleted needs not.
-pub(super) fn is_announced(configuration: &DynamicObject, authority: &[u8]) -> bool {
-    is_going(configuration)
-        || entries(configuration).all(|entry| carries(&announced(entry), authority))
+/// Returns whether every webhook trusts `ca`. A terminating configuration is ignored.
+pub(super) fn is_injected(configuration: &DynamicObject, ca: &[u8]) -> bool {
+    is_terminating(configuration)
+        || entries(configuration).all(|entry| contains_certificate(&current_bundle(entry), ca))
 }
 
-/// WHK-2 allows one installation in a cluster: the DNS name of a Service other than `server` that entries send to, which is
-/// that of another installation. Entries with a URL are of a development cluster.
+/// Returns the DNS name of a Service other than `server` that a webhook calls, which indicates a
+/// second installation. Webhooks with a URL are used in development and do not count.
 pub(super) fn other_server(configuration: &DynamicObject, server: &str) -> Option<String> {
     entries(configuration)
         .filter_map(destination)
         .find(|destination| destination != server)
 }
 
-/// The configuration with `bundle` of what each entry announces now; `None` if that is what they announce. What sends to
-/// another Service than `server` stays as it is.
+/// Maps the `caBundle` of each webhook through `bundle`, except for webhooks that call another
+/// Service. Returns `None` if nothing changes.
 pub(super) fn with_bundle(
     configuration: &DynamicObject,
     server: &str,
     bundle: impl Fn(&[u8]) -> Vec<u8>,
 ) -> Option<DynamicObject> {
-    if is_going(configuration) {
+    if is_terminating(configuration) {
         return None;
     }
     let mut changed = configuration.clone();
@@ -57,7 +57,7 @@ pub(super) fn with_bundle(
         if destination(entry).is_some_and(|destination| destination != server) {
             continue;
         }
-        let bundle = bundle(&announced(entry));
+        let bundle = bundle(&current_bundle(entry));
         let client = entry
             .get_mut("clientConfig")
             .and_then(Value::as_object_mut)?;
@@ -69,7 +69,7 @@ pub(super) fn with_bundle(
     (changed.data != configuration.data).then_some(changed)
 }
 
-fn is_going(configuration: &DynamicObject) -> bool {
+fn is_terminating(configuration: &DynamicObject) -> bool {
     configuration.metadata.deletion_timestamp.is_some()
 }
 
@@ -82,14 +82,14 @@ fn entries(configuration: &DynamicObject) -> impl Iterator<Item = &Value> {
         .flatten()
 }
 
-/// DNS name of the Service that an entry sends to.
+/// Returns the DNS name of the Service that a webhook calls.
 fn destination(entry: &Value) -> Option<String> {
     let service = entry.pointer("/clientConfig/service")?;
-    let text = |member| service.get(member).and_then(Value::as_str);
-    Some(format!("{}.{}.svc", text("name")?, text("namespace")?))
+    let field = |name| service.get(name).and_then(Value::as_str);
+    Some(format!("{}.{}.svc", field("name")?, field("namespace")?))
 }
 
-fn announced(entry: &Value) -> Vec<u8> {
+fn current_bundle(entry: &Value) -> Vec<u8> {
     let bundle = entry.pointer("/clientConfig/caBundle").cloned();
     bundle
         .and_then(|bundle| serde_json::from_value::<ByteString>(bundle).ok())

@@ -1,4 +1,4 @@
-//! The certificate that new connections get. It can be exchanged at any time; open connections keep theirs.
+//! Holds the serving certificate. Replacing it does not affect open connections.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 
-use crate::metrics::Reads;
+use crate::metrics::CertMetrics;
 
-/// Why there is no new certificate. The one in use stays.
+/// An error while obtaining a serving certificate.
 #[derive(Debug, Error)]
 pub enum CertificateError {
     /// A file cannot be read.
@@ -21,50 +21,55 @@ pub enum CertificateError {
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// No certificate, or an unreadable one.
+    /// The certificate is missing or malformed.
     #[error("failed to decode the certificate")]
     Certificate(#[source] rustls_pki_types::pem::Error),
-    /// No private key, or an unreadable one.
+    /// The private key is missing or malformed.
     #[error("failed to decode the private key")]
     Key(#[source] rustls_pki_types::pem::Error),
-    /// The two do not belong together, or are of a kind that TLS does not know.
+    /// The key does not match the certificate, or its type is unsupported.
     #[error("failed to use the certificate with the private key")]
     Pair(#[source] rustls::Error),
-    /// The files did not come in time (CRT-7).
+    /// The files did not appear before the startup deadline.
     #[error("could not mount certs")]
     NotMounted(#[source] Box<CertificateError>),
+    /// The Secret, which the manifests create empty, does not exist.
+    #[error("acquiring secret to update certificates: Secret {0} not found")]
+    NoSecret(String),
+    /// The CA was not injected into the webhook configurations before the startup deadline.
+    #[error("could not inject certs to webhooks")]
+    NotInjected,
 }
 
-/// Holder of the current certificate. Without one, handshakes fail.
+/// The current serving certificate. Handshakes fail until one is set.
 #[derive(Debug)]
 pub struct CertStore {
     provider: Arc<CryptoProvider>,
     current: ArcSwapOption<CertifiedKey>,
-    reads: Reads,
+    metrics: CertMetrics,
 }
 
 impl CertStore {
-    /// A store without a certificate, which counts the ones that it is given.
-    pub fn new(reads: &Reads) -> Self {
+    /// Creates an empty store.
+    pub fn new(metrics: &CertMetrics) -> Self {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         Self {
             provider,
             current: ArcSwapOption::empty(),
-            reads: reads.clone(),
+            metrics: metrics.clone(),
         }
     }
 
-    /// Serves this certificate (with its chain) from now on.
+    /// Serves a PEM certificate chain and private key from now on.
     ///
     /// # Errors
-    /// The pair is unreadable or does not match; then the current one stays. A pair of files that is being replaced may
-    /// look so for a moment.
+    /// Fails, keeping the current certificate, if the pair is malformed or mismatched.
     pub fn set_pem(&self, chain: &[u8], key: &[u8]) -> Result<(), CertificateError> {
         let pair = self.pair(chain, key);
-        self.reads.count(pair.is_ok());
+        self.metrics.record_read(pair.is_ok());
         self.current.store(Some(Arc::new(pair?)));
         Ok(())
     }
@@ -81,7 +86,7 @@ impl CertStore {
         CertifiedKey::from_der(chain, key, &self.provider).map_err(CertificateError::Pair)
     }
 
-    /// The certificate that is served, without its chain.
+    /// Returns the served certificate without its chain.
     pub fn leaf(&self) -> Option<CertificateDer<'static>> {
         self.current
             .load()

@@ -1,0 +1,188 @@
+//! A fixed amount of a resource, shared by clients that do not trust each other.
+//!
+//! With a plain semaphore, whichever client fills it first blocks all others. A [`Budget`] makes
+//! room by evicting reservations of the client that uses the most.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::sync::CancellationToken;
+
+/// The client that a reservation is charged to.
+#[derive(Clone, Debug)]
+pub(crate) struct Owner {
+    pub(crate) address: IpAddr,
+    /// Distinguishes tenants, whose requests all come from the API server. Empty if unknown.
+    pub(crate) namespace: String,
+}
+
+/// A shared number of connections or bytes.
+#[derive(Debug)]
+pub(crate) struct Budget {
+    capacity: usize,
+    /// Enforces the capacity while evicted holders are still releasing their resources.
+    permits: Arc<Semaphore>,
+    ledger: Mutex<Ledger>,
+}
+
+#[derive(Debug, Default)]
+struct Ledger {
+    /// A counter that provides IDs and the order of use.
+    clock: u64,
+    entries: BTreeMap<u64, Entry>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    owner: Owner,
+    amount: usize,
+    last_used: u64,
+    evicted: CancellationToken,
+}
+
+/// A share of a [`Budget`], released on drop.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    budget: Arc<Budget>,
+    id: u64,
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Budget {
+    pub(crate) fn new(capacity: usize) -> Arc<Self> {
+        Arc::new(Self {
+            capacity,
+            permits: Arc::new(Semaphore::new(capacity)),
+            ledger: Mutex::default(),
+        })
+    }
+
+    /// Reserves `amount`, evicting others if necessary. Returns `None` if it is evicted first.
+    ///
+    /// The caller must drop the reservation promptly once `evicted` is cancelled.
+    pub(crate) async fn reserve(
+        self: &Arc<Self>,
+        owner: Owner,
+        amount: usize,
+        evicted: &CancellationToken,
+    ) -> Option<Reservation> {
+        let permits = u32::try_from(amount)
+            .ok()
+            .filter(|_| amount <= self.capacity)?;
+        let id = {
+            let mut ledger = self.ledger.lock();
+            let id = ledger.tick();
+            let entry = Entry {
+                owner,
+                amount,
+                last_used: id,
+                evicted: evicted.clone(),
+            };
+            ledger.entries.insert(id, entry);
+            while ledger.used() > self.capacity {
+                let victim = ledger.victim()?;
+                ledger.entries.remove(&victim)?.evicted.cancel();
+            }
+            id
+        };
+        // Created before waiting, so that the entry is removed if this future is dropped.
+        let mut reservation = Reservation {
+            budget: self.clone(),
+            id,
+            permit: None,
+        };
+        let permit = self.permits.clone().acquire_many_owned(permits);
+        reservation.permit = evicted.run_until_cancelled(permit).await?.ok();
+        Some(reservation)
+    }
+}
+
+impl Ledger {
+    fn tick(&mut self) -> u64 {
+        self.clock += 1;
+        self.clock
+    }
+
+    fn used(&self) -> usize {
+        self.entries.values().map(|entry| entry.amount).sum()
+    }
+
+    /// Selects the least recently used entry of the largest namespace of the largest address.
+    ///
+    /// The address comes first because a direct client can claim any namespace.
+    fn victim(&self) -> Option<u64> {
+        let mut usage = BTreeMap::<_, usize>::new();
+        for Entry { owner, amount, .. } in self.entries.values() {
+            for namespace in [None, Some(&owner.namespace)] {
+                *usage.entry((owner.address, namespace)).or_default() += amount;
+            }
+        }
+        let (id, _) = self.entries.iter().max_by_key(|&(_, entry)| {
+            let used = |namespace| usage.get(&(entry.owner.address, namespace)).copied();
+            (
+                used(None),
+                used(Some(&entry.owner.namespace)),
+                self.clock - entry.last_used,
+            )
+        })?;
+        Some(*id)
+    }
+}
+
+impl Reservation {
+    /// Marks the reservation as recently used.
+    pub(crate) fn touch(&self) {
+        let mut ledger = self.budget.ledger.lock();
+        let now = ledger.tick();
+        if let Some(entry) = ledger.entries.get_mut(&self.id) {
+            entry.last_used = now;
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.budget.ledger.lock().entries.remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    fn owner(host: u8, namespace: &str) -> Owner {
+        Owner {
+            address: [127, 0, 0, host].into(),
+            namespace: namespace.to_owned(),
+        }
+    }
+
+    #[tokio::test]
+    async fn evicts_from_the_largest_client_and_waits_for_the_release() {
+        for (holders, touched, victim) in [
+            ([(1, "a"), (1, "a"), (1, "a")], 0, 1),
+            ([(1, "a"), (1, "b"), (1, "b")], 1, 2),
+            ([(1, "a"), (2, "b"), (2, "c")], 2, 1),
+        ] {
+            let budget = Budget::new(3);
+            let mut held = Vec::new();
+            for (host, namespace) in holders {
+                let token = CancellationToken::new();
+                let reservation = budget.reserve(owner(host, namespace), 1, &token).await;
+                held.push((reservation.unwrap(), token));
+            }
+            held[touched].0.touch();
+            let token = CancellationToken::new();
+            let mut next = Box::pin(budget.reserve(owner(3, "a"), 1, &token));
+            assert!(next.as_mut().now_or_never().is_none());
+            assert!(held.remove(victim).1.is_cancelled(), "{holders:?}");
+            assert!(held.iter().all(|(_, token)| !token.is_cancelled()));
+            assert!(next.await.is_some());
+        }
+    }
+}

@@ -1,0 +1,351 @@
+//! Decodes AdmissionReviews, calls [`lws_core::admission`], and encodes the responses.
+
+use std::borrow::Cow;
+
+use k8s_openapi::ByteString;
+use kube::core::admission::{
+    AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
+};
+use kube::core::{ApiResource, DynamicResourceScope, ObjectMeta, Resource, Status};
+use lws_core::admission::{Environment, disaggregatedset, leader_set, lws, pod};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
+use tracing::{debug, info};
+
+use crate::json_size::JsonSize;
+use crate::metrics::Metrics;
+
+/// Maximum estimated memory of one parsed object.
+const MAX_OBJECT_BYTES: usize = 12 << 20;
+const MAX_REVIEW_BYTES: usize = 2 * MAX_OBJECT_BYTES + (1 << 20);
+/// Messages quote user input, so they are truncated before they are logged or returned.
+const MAX_MESSAGE_CHARS: usize = 16 << 10;
+const MAX_WARNINGS: usize = 64;
+
+/// An endpoint of the admission server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
+pub(crate) enum Webhook {
+    #[strum(serialize = "/mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset")]
+    MutateLws,
+    #[strum(serialize = "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset")]
+    ValidateLws,
+    #[strum(serialize = "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset")]
+    ValidateDs,
+    #[strum(serialize = "/mutate-apps-v1-statefulset")]
+    MutateStatefulSet,
+    #[strum(serialize = "/mutate--v1-pod")]
+    MutatePod,
+    /// Allows everything. Webhook configurations of older releases still call it.
+    #[strum(serialize = "/validate--v1-pod")]
+    ValidatePod,
+    /// Returns objects unchanged. CRDs of older releases still call it.
+    #[strum(serialize = "/convert")]
+    Convert,
+}
+
+impl Webhook {
+    pub(crate) fn path(self) -> &'static str {
+        self.into()
+    }
+
+    /// Returns the value of the metrics label `kind`.
+    pub(crate) fn kind(self) -> &'static str {
+        match self {
+            Self::MutateLws | Self::ValidateLws | Self::Convert => "leaderworkerset",
+            Self::ValidateDs => "disaggregatedset",
+            Self::MutateStatefulSet => "statefulset",
+            Self::MutatePod | Self::ValidatePod => "pod",
+        }
+    }
+
+    /// Returns the response body for a request body. This is CPU-bound.
+    pub(crate) fn handle(
+        self,
+        body: &[u8],
+        environment: &Environment,
+        metrics: &Metrics,
+    ) -> Result<Vec<u8>, Box<Status>> {
+        let size = JsonSize::estimate(body);
+        if size.largest_object > MAX_OBJECT_BYTES || size.total > MAX_REVIEW_BYTES {
+            return allow_if_terminating(body).map(encode).ok_or_else(|| {
+                too_large(
+                    "parsing it would take more than 12 MiB; use fewer containers, environment \
+                     variables or other list entries",
+                )
+            });
+        }
+        if self == Self::Convert {
+            return Ok(convert(&decode(body)?));
+        }
+        let request: AdmissionRequest<RawObject> = decode::<AdmissionReview<RawObject>>(body)?
+            .try_into()
+            .map_err(|_| bad_request("the AdmissionReview has no request"))?;
+        if request.types.api_version != META_API_VERSION_V1 || request.types.kind != META_KIND {
+            return Err(bad_request(
+                "expected an AdmissionReview of admission.k8s.io/v1",
+            ));
+        }
+        let response = self.admit(&request, environment, metrics)?;
+        self.log(&request, &response);
+        Ok(encode(response))
+    }
+
+    fn admit(
+        self,
+        request: &AdmissionRequest<RawObject>,
+        environment: &Environment,
+        metrics: &Metrics,
+    ) -> Result<AdmissionResponse, Box<Status>> {
+        let mut response = AdmissionResponse::from(request);
+        let old = match request.operation {
+            Operation::Create => None,
+            Operation::Update => Some(
+                request
+                    .old_object
+                    .as_ref()
+                    .map_or(&Value::Null, |old| &old.json),
+            ),
+            Operation::Delete | Operation::Connect => return Ok(response),
+        };
+        let object = request
+            .object
+            .as_ref()
+            .map(|object| &object.json)
+            .filter(|object| object.is_object());
+        let object = object.ok_or_else(|| bad_request("the request has no object"))?;
+        let deny = |response: AdmissionResponse, path: &str, message: String| {
+            metrics.record_denial(self.kind(), top_level_field(path));
+            let mut response = response.deny("");
+            // Without a code, the API server reports every denial as a bad request.
+            response.result = *failure(403, "Forbidden", &message);
+            response
+        };
+        let patch = match self {
+            Self::MutateLws => lws::mutate(object),
+            Self::MutateStatefulSet => old.and_then(|old| leader_set::mutate(object, old)),
+            Self::MutatePod if old.is_none() => {
+                let request = pod::Request {
+                    pod: object,
+                    namespace: request.namespace.as_deref().unwrap_or_default(),
+                    random: random()?,
+                };
+                match pod::mutate(&request, environment) {
+                    Ok(patch) => patch,
+                    Err(denial) => return Ok(deny(response, "metadata", denial.to_string())),
+                }
+            }
+            Self::ValidateLws | Self::ValidateDs => {
+                let errors = if self == Self::ValidateLws {
+                    lws::validate(object, old, environment)
+                } else {
+                    disaggregatedset::validate(object, old, environment)
+                };
+                for warning in errors.warnings().iter().take(MAX_WARNINGS) {
+                    response
+                        .warnings
+                        .get_or_insert_default()
+                        .push(truncate(warning));
+                }
+                if let Some(first) = errors.iter().next() {
+                    return Ok(deny(response, &first.path, errors.to_string()));
+                }
+                None
+            }
+            Self::MutatePod | Self::ValidatePod | Self::Convert => None,
+        };
+        match patch {
+            Some(patch) => response
+                .with_patch(patch)
+                .map_err(|error| internal_error(&error.to_string())),
+            None => Ok(response),
+        }
+    }
+
+    fn log(self, request: &AdmissionRequest<RawObject>, response: &AdmissionResponse) {
+        let (webhook, operation) = (self.path(), &request.operation);
+        let namespace = truncate(request.namespace.as_deref().unwrap_or_default());
+        let (uid, name) = (truncate(&request.uid), truncate(&request.name));
+        if response.allowed {
+            debug!(webhook, uid, ?operation, namespace, name, "allowed");
+        } else {
+            let reason = &response.result.message;
+            info!(webhook, uid, ?operation, namespace, name, reason, "denied");
+        }
+    }
+}
+
+/// An object as raw JSON.
+///
+/// [`kube::core::DynamicObject`] fails on metadata that the API server accepts, such as a timestamp
+/// at the end of the year 9999. Such an object could then never be updated.
+#[derive(Deserialize)]
+#[serde(from = "Value")]
+struct RawObject {
+    /// Only the name and the namespace.
+    meta: ObjectMeta,
+    json: Value,
+}
+
+impl From<Value> for RawObject {
+    fn from(json: Value) -> Self {
+        let field = |pointer| json.pointer(pointer)?.as_str().map(str::to_owned);
+        let meta = ObjectMeta {
+            name: field("/metadata/name"),
+            namespace: field("/metadata/namespace"),
+            ..ObjectMeta::default()
+        };
+        Self { meta, json }
+    }
+}
+
+impl Resource for RawObject {
+    type DynamicType = ApiResource;
+    type Scope = DynamicResourceScope;
+
+    fn kind(resource: &ApiResource) -> Cow<'_, str> {
+        Cow::from(&resource.kind)
+    }
+
+    fn group(resource: &ApiResource) -> Cow<'_, str> {
+        Cow::from(&resource.group)
+    }
+
+    fn version(resource: &ApiResource) -> Cow<'_, str> {
+        Cow::from(&resource.version)
+    }
+
+    fn plural(resource: &ApiResource) -> Cow<'_, str> {
+        Cow::from(&resource.plural)
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        &self.meta
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.meta
+    }
+}
+
+/// Allows an update of a terminating object without parsing it, so that the finalizers of an
+/// oversized object can still be removed.
+fn allow_if_terminating(body: &[u8]) -> Option<AdmissionResponse> {
+    #[derive(Deserialize)]
+    struct Review {
+        request: Request,
+    }
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Request {
+        uid: String,
+        old_object: Object,
+    }
+    #[derive(Deserialize)]
+    struct Object {
+        metadata: Metadata,
+    }
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Metadata {
+        deletion_timestamp: Option<IgnoredAny>,
+    }
+
+    let Review { request } = decode(body).ok()?;
+    let is_terminating = request.old_object.metadata.deletion_timestamp.is_some();
+    is_terminating.then(|| status_response(request.uid, Status::success()))
+}
+
+fn convert(review: &Value) -> Vec<u8> {
+    let response = json!({
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "ConversionReview",
+        "response": {
+            "uid": review.pointer("/request/uid"),
+            "convertedObjects": review.pointer("/request/objects"),
+            "result": Status::success(),
+        },
+    });
+    response.to_string().into_bytes()
+}
+
+fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Box<Status>> {
+    serde_json::from_slice(body)
+        .map_err(|error| bad_request(&format!("failed to decode the request: {error}")))
+}
+
+/// Serializes a response as an AdmissionReview.
+pub(crate) fn encode(mut response: AdmissionResponse) -> Vec<u8> {
+    // kube writes the patch as an array of numbers, which is about three times as long as base64.
+    let patch = response.patch.take().map(ByteString);
+    let mut review = json!(response.into_review());
+    if let (Some(patch), Some(Value::Object(response))) = (patch, review.get_mut("response")) {
+        response.insert("patch".to_owned(), json!(patch));
+    }
+    review.to_string().into_bytes()
+}
+
+/// Builds the response to a request that was not decoded. The API server shows the status to the
+/// user only if `uid` matches the request.
+pub(crate) fn status_response(uid: String, status: Status) -> AdmissionResponse {
+    let mut response = AdmissionResponse::invalid("");
+    response.uid = uid;
+    response.allowed = status.is_success();
+    response.result = status;
+    response
+}
+
+/// Returns the first field of a path below `spec` or `metadata`, which bounds metric cardinality.
+fn top_level_field(path: &str) -> &str {
+    let path = path
+        .strip_prefix("spec.")
+        .or_else(|| path.strip_prefix("metadata."))
+        .unwrap_or(path);
+    path.split(['.', '[']).next().unwrap_or_default()
+}
+
+fn random() -> Result<u128, Box<Status>> {
+    let mut bytes = [0; 16];
+    let source = rustls::crypto::ring::default_provider().secure_random;
+    source
+        .fill(&mut bytes)
+        .map_err(|_| internal_error("failed to generate a random number"))?;
+    Ok(u128::from_ne_bytes(bytes))
+}
+
+fn truncate(message: &str) -> String {
+    let mut chars = message.chars();
+    let mut truncated: String = chars.by_ref().take(MAX_MESSAGE_CHARS).collect();
+    truncated.extend(chars.next().map(|_| " [truncated]"));
+    truncated
+}
+
+fn failure(code: u16, reason: &str, message: &str) -> Box<Status> {
+    Status::failure(&truncate(message), reason)
+        .with_code(code)
+        .boxed()
+}
+
+pub(crate) fn bad_request(message: &str) -> Box<Status> {
+    failure(400, "BadRequest", message)
+}
+
+pub(crate) fn too_large(detail: &str) -> Box<Status> {
+    failure(
+        413,
+        "RequestEntityTooLarge",
+        &format!("the object is too large: {detail}"),
+    )
+}
+
+pub(crate) fn overloaded() -> Box<Status> {
+    failure(
+        429,
+        "TooManyRequests",
+        "the webhook is overloaded by concurrent requests; try again later",
+    )
+}
+
+pub(crate) fn internal_error(message: &str) -> Box<Status> {
+    failure(500, "InternalError", message)
+}

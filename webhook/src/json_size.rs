@@ -1,0 +1,86 @@
+//! Estimates the memory of parsed JSON without parsing it.
+//!
+//! A limit on the body is not enough: the 8 bytes of `{"a":1},` take about 700 as a
+//! [`serde_json::Value`].
+
+/// One B-tree node, which every non-empty object allocates.
+const OBJECT_BYTES: usize = 640;
+/// The first allocation of an array.
+const ARRAY_BYTES: usize = 128;
+/// Each further element or field, including spare capacity.
+const ELEMENT_BYTES: usize = 128;
+/// Copies of each input byte: in the parsed value, the patch and the response.
+const COPIES: usize = 3;
+/// Nesting depth of `request.object` and `request.oldObject` in an AdmissionReview.
+const OBJECT_DEPTH: usize = 3;
+
+/// The estimated memory of a parsed AdmissionReview, in bytes.
+#[derive(Debug, Default)]
+pub(crate) struct JsonSize {
+    pub(crate) total: usize,
+    /// The largest field of the request, which is normally the new or the old object.
+    pub(crate) largest_object: usize,
+}
+
+impl JsonSize {
+    /// Scans `json`, which need not be valid, in linear time and constant memory.
+    pub(crate) fn estimate(json: &[u8]) -> Self {
+        let mut size = Self::default();
+        let (mut depth, mut object_start) = (0_usize, 0);
+        let mut in_string = false;
+        let mut rest = json;
+        while let [byte, tail @ ..] = rest {
+            rest = tail;
+            size.total += COPIES;
+            match byte {
+                b'"' => in_string = !in_string,
+                b'\\' => {
+                    rest = rest.get(1..).unwrap_or_default();
+                    size.total += COPIES;
+                }
+                _ if in_string => {}
+                b',' => size.total += ELEMENT_BYTES,
+                b'{' | b'[' => {
+                    depth += 1;
+                    if depth == OBJECT_DEPTH {
+                        object_start = size.total;
+                    }
+                    size.total += match (byte, rest) {
+                        (_, [b'}' | b']', ..]) => 0,
+                        (b'{', _) => OBJECT_BYTES,
+                        _ => ARRAY_BYTES,
+                    };
+                }
+                b'}' | b']' => {
+                    if depth == OBJECT_DEPTH {
+                        size.largest_object = size.largest_object.max(size.total - object_start);
+                    }
+                    depth = depth.saturating_sub(1);
+                }
+                _ => {}
+            }
+        }
+        size
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_structure_only_outside_strings() {
+        for (json, structure) in [
+            ("{}", 0),
+            ("]]}", 0),
+            (r#""{[,\"{[,""#, 0),
+            (
+                r#"["\\",{"a":1}]"#,
+                ARRAY_BYTES + ELEMENT_BYTES + OBJECT_BYTES,
+            ),
+        ] {
+            let size = JsonSize::estimate(json.as_bytes());
+            assert_eq!(size.total, json.len() * COPIES + structure, "{json}");
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Limits how many admission handlers run concurrently, fairly across namespaces.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::json_size::JsonSize;
+
+const SMALL_WORKERS: usize = 6;
+const LARGE_WORKERS: usize = 1;
+const WORKERS_PER_NAMESPACE: usize = 2;
+/// Maximum body size of a small request. Scanning this much does not stall an async thread.
+const MAX_SMALL_BODY_BYTES: usize = 256 << 10;
+const MAX_SMALL_PARSED_BYTES: usize = 1 << 20;
+
+/// Permits to run a handler. They also bound the memory of parsed requests.
+///
+/// Large requests have their own queue, so ordinary requests of other namespaces never wait for
+/// them.
+#[derive(Debug)]
+pub(crate) struct Workers {
+    small: Arc<Semaphore>,
+    large: Arc<Semaphore>,
+    namespaces: Mutex<HashMap<String, Weak<Semaphore>>>,
+}
+
+impl Workers {
+    pub(crate) fn new() -> Self {
+        Self {
+            small: Arc::new(Semaphore::new(SMALL_WORKERS)),
+            large: Arc::new(Semaphore::new(LARGE_WORKERS)),
+            namespaces: Mutex::default(),
+        }
+    }
+
+    /// Waits until a request with this body may be handled.
+    pub(crate) async fn acquire(
+        &self,
+        namespace: &str,
+        body: &[u8],
+    ) -> Option<[OwnedSemaphorePermit; 2]> {
+        // A backlog waits here. The shared queues are FIFO, so namespaces take turns in them.
+        let turn = self.semaphore(namespace).acquire_owned().await.ok()?;
+        let is_small = body.len() <= MAX_SMALL_BODY_BYTES
+            && JsonSize::estimate(body).total <= MAX_SMALL_PARSED_BYTES;
+        let queue = if is_small { &self.small } else { &self.large };
+        Some([turn, queue.clone().acquire_owned().await.ok()?])
+    }
+
+    fn semaphore(&self, namespace: &str) -> Arc<Semaphore> {
+        let mut namespaces = self.namespaces.lock();
+        namespaces
+            .get(namespace)
+            .and_then(Weak::upgrade)
+            .unwrap_or_else(|| {
+                namespaces.retain(|_, semaphore| semaphore.strong_count() > 0);
+                let semaphore = Arc::new(Semaphore::new(WORKERS_PER_NAMESPACE));
+                namespaces.insert(namespace.to_owned(), Arc::downgrade(&semaphore));
+                semaphore
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn backlog_of_one_namespace_does_not_block_another() {
+        let dense = br#"{"a":1},"#.repeat(5_000);
+        for (body, expected) in [
+            (b"{}".as_slice(), WORKERS_PER_NAMESPACE),
+            (&dense, LARGE_WORKERS),
+        ] {
+            let workers = Workers::new();
+            let mut backlog: Vec<_> = (0..20)
+                .map(|_| Box::pin(workers.acquire("busy", body)))
+                .collect();
+            let running: Vec<_> = backlog
+                .iter_mut()
+                .filter_map(|request| request.now_or_never())
+                .collect();
+            assert_eq!(running.len(), expected);
+            assert!(workers.acquire("other", b"{}").now_or_never().is_some());
+        }
+    }
+}
