@@ -13,7 +13,7 @@ const METADATA: &str =
     "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1, application/json";
 
 /// The HTTP request for `request`; the client adds the server's address.
-pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, http::Error> {
+pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower::BoxError> {
     let manager = match request {
         Request::Patch { target, .. } if target.kind == Kind::StatefulSet => PATCH_FIELD_MANAGER,
         _ => FIELD_MANAGER,
@@ -32,10 +32,10 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, http::
             JSON,
             bytes(body),
         ),
-        Request::Read { target } => (Method::GET, object(target), JSON, Vec::new()),
+        Request::Read { target } => (Method::GET, object(target)?, JSON, Vec::new()),
         Request::Apply { target, body } => (
             Method::PATCH,
-            format!("{}?{by}&force=true", object(target)),
+            format!("{}?{by}&force=true", object(target)?),
             "application/apply-patch+yaml",
             bytes(body),
         ),
@@ -50,14 +50,14 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, http::
             };
             (
                 Method::PATCH,
-                format!("{}{part}?{by}", object(target)),
+                format!("{}{part}?{by}", object(target)?),
                 "application/merge-patch+json",
                 bytes(body),
             )
         }
         Request::MergeStatus { target, body } => (
             Method::PATCH,
-            format!("{}/status?{by}", object(target)),
+            format!("{}/status?{by}", object(target)?),
             "application/strategic-merge-patch+json",
             bytes(body),
         ),
@@ -81,7 +81,7 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, http::
                 "preconditions": preconditions,
                 "propagationPolicy": policy,
             });
-            (Method::DELETE, object(target), JSON, bytes(&options))
+            (Method::DELETE, object(target)?, JSON, bytes(&options))
         }
     };
     let accepted = if request.reads_metadata_only() {
@@ -95,6 +95,7 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, http::
         .header(ACCEPT, accepted)
         .header(CONTENT_TYPE, media_type)
         .body(body)
+        .map_err(Into::into)
 }
 
 fn bytes(body: &Value) -> Vec<u8> {
@@ -113,6 +114,37 @@ fn collection(target: &Target) -> String {
     )
 }
 
-fn object(target: &Target) -> String {
-    format!("{}/{}", collection(target), target.key.name)
+/// Returns the path of an object. Some names come from tenants' annotations, so a name must not be
+/// able to select another resource or add query parameters.
+fn object(target: &Target) -> Result<String, String> {
+    let name = &*target.key.name;
+    if matches!(name, "" | "." | "..") || name.contains(['/', '%', '?', '#']) {
+        return Err(format!("invalid {} name {name:?}", target.kind.name()));
+    }
+    Ok(format!("{}/{name}", collection(target)))
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_core::model::ObjectKey;
+
+    use super::*;
+
+    #[test]
+    fn names_cannot_change_the_request_path() {
+        for name in [
+            "",
+            "..",
+            "../../other/pods/x",
+            "x%2Fstatus",
+            "x?watch=1",
+            "x#",
+        ] {
+            let target = Target {
+                kind: Kind::Pod,
+                key: ObjectKey::new("ns", name),
+            };
+            assert!(encode(&Request::Read { target }).is_err(), "{name}");
+        }
+    }
 }

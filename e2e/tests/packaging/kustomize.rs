@@ -153,7 +153,7 @@ fn ops_dep_2_deployment() {
         ),
         (
             "/spec/template/spec/containers/0/resources",
-            json!({"requests": {"cpu": "100m", "memory": "256Mi"}}),
+            json!({"limits": {"memory": "1Gi"}, "requests": {"cpu": "100m", "memory": "256Mi"}}),
         ),
         (
             "/spec/template/spec/containers/0/securityContext",
@@ -253,7 +253,7 @@ fn permissions(role: &Value) -> BTreeSet<String> {
     all
 }
 
-const MANAGER: [Row; 22] = [
+const MANAGER: [Row; 21] = [
     ("core", "namespaces", "LW"),
     ("core", "nodes", "GLW"),
     ("core", "pods", "CDGLPUW"),
@@ -270,11 +270,6 @@ const MANAGER: [Row; 22] = [
     ("apps", "statefulsets controllerrevisions", "CDGLPUW"),
     ("apps", "deployments", "CDGLPUW"),
     ("apps", "replicasets", "GLW"),
-    (
-        "apps",
-        "statefulsets/status controllerrevisions/status",
-        "GPU",
-    ),
     (
         "apps",
         "statefulsets/finalizers controllerrevisions/finalizers",
@@ -337,7 +332,7 @@ fn ops_rbac_2_rbac_3_rbac_4_other_roles_and_bindings() {
         &json!([{"nonResourceURLs": ["/metrics"], "verbs": ["get"]}])
     );
     let election = [
-        ("coordination.k8s.io", "leases", "CDGLPUW"),
+        ("coordination.k8s.io", "leases", "CGLUW"),
         ("core events.k8s.io", "events", "CP"),
     ];
     assert_eq!(
@@ -642,4 +637,21 @@ fn ops_kus_5_the_single_file_needs_no_other_project() {
         "admissionregistration.k8s.io/v1",
     ];
     assert_eq!(groups, BTreeSet::from(known));
+}
+
+#[test]
+fn optional_components_add_a_priority_class_and_a_network_policy() {
+    let documents = switched(|text| enabled(text, "# components:"));
+    let pod = documents.pod();
+    assert_eq!(pod["spec"]["priorityClassName"], "system-cluster-critical");
+    let chart = crate::documents::with(
+        r#"networkPolicy={"enabled":true,"webhookFrom":[{"ipBlock":{"cidr":"API_SERVER_CIDR"}}]}"#,
+    );
+    let [policy, from_chart] =
+        [&documents, &chart].map(|all| &all.get("NetworkPolicy", "lws-controller-manager")["spec"]);
+    assert_eq!(
+        policy["podSelector"]["matchLabels"],
+        pod["metadata"]["labels"]
+    );
+    assert_eq!(policy, from_chart);
 }
