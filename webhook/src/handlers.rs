@@ -1,15 +1,14 @@
 //! Decodes AdmissionReviews, calls [`lws_core::admission`], and encodes the responses.
 
-use std::borrow::Cow;
-
 use k8s_openapi::ByteString;
 use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
 };
-use kube::core::{ApiResource, DynamicResourceScope, ObjectMeta, Resource, Status};
+use kube::core::{DynamicObject, Status};
 use lws_core::admission::{Environment, disaggregatedset, leader_set, lws, pod};
+use lws_core::model::decode;
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tracing::{debug, info};
 
@@ -75,45 +74,51 @@ impl Webhook {
                 )
             });
         }
+        let mut review =
+            decode::parse(str::from_utf8(body).map_err(malformed)?).map_err(malformed)?;
         if self == Self::Convert {
-            return Ok(convert(&decode(body)?));
+            return Ok(convert(&review));
         }
-        let request: AdmissionRequest<RawObject> = decode::<AdmissionReview<RawObject>>(body)?
-            .try_into()
-            .map_err(|_| bad_request("the AdmissionReview has no request"))?;
+        // The objects stay raw JSON. `DynamicObject` fails on metadata that the API server accepts,
+        // such as a timestamp at the end of the year 9999.
+        let [object, old] = ["/request/object", "/request/oldObject"].map(|pointer| {
+            review
+                .pointer_mut(pointer)
+                .map(Value::take)
+                .unwrap_or_default()
+        });
+        let request: AdmissionRequest<DynamicObject> =
+            AdmissionReview::<DynamicObject>::deserialize(review)
+                .map_err(malformed)?
+                .try_into()
+                .map_err(|_| bad_request("the AdmissionReview has no request"))?;
         if request.types.api_version != META_API_VERSION_V1 || request.types.kind != META_KIND {
             return Err(bad_request(
                 "expected an AdmissionReview of admission.k8s.io/v1",
             ));
         }
-        let response = self.admit(&request, environment, metrics)?;
+        let response = self.admit(&request, &object, &old, environment, metrics)?;
         self.log(&request, &response);
         Ok(encode(response))
     }
 
     fn admit(
         self,
-        request: &AdmissionRequest<RawObject>,
+        request: &AdmissionRequest<DynamicObject>,
+        object: &Value,
+        old: &Value,
         environment: &Environment,
         metrics: &Metrics,
     ) -> Result<AdmissionResponse, Box<Status>> {
         let mut response = AdmissionResponse::from(request);
         let old = match request.operation {
             Operation::Create => None,
-            Operation::Update => Some(
-                request
-                    .old_object
-                    .as_ref()
-                    .map_or(&Value::Null, |old| &old.json),
-            ),
+            Operation::Update => Some(old),
             Operation::Delete | Operation::Connect => return Ok(response),
         };
-        let object = request
-            .object
-            .as_ref()
-            .map(|object| &object.json)
-            .filter(|object| object.is_object());
-        let object = object.ok_or_else(|| bad_request("the request has no object"))?;
+        if !object.is_object() {
+            return Err(bad_request("the request has no object"));
+        }
         let deny = |response: AdmissionResponse, path: &str, message: String| {
             metrics.record_denial(self.kind(), top_level_field(path));
             let mut response = response.deny("");
@@ -162,7 +167,7 @@ impl Webhook {
         }
     }
 
-    fn log(self, request: &AdmissionRequest<RawObject>, response: &AdmissionResponse) {
+    fn log(self, request: &AdmissionRequest<DynamicObject>, response: &AdmissionResponse) {
         let (webhook, operation) = (self.path(), &request.operation);
         let namespace = truncate(request.namespace.as_deref().unwrap_or_default());
         let (uid, name) = (truncate(&request.uid), truncate(&request.name));
@@ -172,59 +177,6 @@ impl Webhook {
             let reason = &response.result.message;
             info!(webhook, uid, ?operation, namespace, name, reason, "denied");
         }
-    }
-}
-
-/// An object as raw JSON.
-///
-/// [`kube::core::DynamicObject`] fails on metadata that the API server accepts, such as a timestamp
-/// at the end of the year 9999. Such an object could then never be updated.
-#[derive(Deserialize)]
-#[serde(from = "Value")]
-struct RawObject {
-    /// Only the name and the namespace.
-    meta: ObjectMeta,
-    json: Value,
-}
-
-impl From<Value> for RawObject {
-    fn from(json: Value) -> Self {
-        let field = |pointer| json.pointer(pointer)?.as_str().map(str::to_owned);
-        let meta = ObjectMeta {
-            name: field("/metadata/name"),
-            namespace: field("/metadata/namespace"),
-            ..ObjectMeta::default()
-        };
-        Self { meta, json }
-    }
-}
-
-impl Resource for RawObject {
-    type DynamicType = ApiResource;
-    type Scope = DynamicResourceScope;
-
-    fn kind(resource: &ApiResource) -> Cow<'_, str> {
-        Cow::from(&resource.kind)
-    }
-
-    fn group(resource: &ApiResource) -> Cow<'_, str> {
-        Cow::from(&resource.group)
-    }
-
-    fn version(resource: &ApiResource) -> Cow<'_, str> {
-        Cow::from(&resource.version)
-    }
-
-    fn plural(resource: &ApiResource) -> Cow<'_, str> {
-        Cow::from(&resource.plural)
-    }
-
-    fn meta(&self) -> &ObjectMeta {
-        &self.meta
-    }
-
-    fn meta_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.meta
     }
 }
 
@@ -251,7 +203,7 @@ fn allow_if_terminating(body: &[u8]) -> Option<AdmissionResponse> {
         deletion_timestamp: Option<IgnoredAny>,
     }
 
-    let Review { request } = decode(body).ok()?;
+    let Review { request } = serde_json::from_slice(body).ok()?;
     let is_terminating = request.old_object.metadata.deletion_timestamp.is_some();
     is_terminating.then(|| status_response(request.uid, Status::success()))
 }
@@ -269,9 +221,8 @@ fn convert(review: &Value) -> Vec<u8> {
     response.to_string().into_bytes()
 }
 
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Box<Status>> {
-    serde_json::from_slice(body)
-        .map_err(|error| bad_request(&format!("failed to decode the request: {error}")))
+fn malformed(error: impl std::error::Error) -> Box<Status> {
+    bad_request(&format!("failed to decode the request: {error}"))
 }
 
 /// Serializes a response as an AdmissionReview.

@@ -228,3 +228,45 @@ async fn manager_is_unready_until_it_may_list(ctx: &TestContext) -> Result<()> {
     allow(ctx, &rules).await?;
     wait_for("it is ready", async || Ok(manager.is_ready())).await
 }
+
+#[tokio::test]
+async fn manager_can_update_only_its_own_lease_and_webhook_configurations() -> Result<()> {
+    on_own_cluster("named-rbac", async |ctx| {
+        let admission = "admissionregistration.k8s.io";
+        let reviews: Api<SubjectAccessReview> = Api::all(ctx.client());
+        for (group, resource, namespace, own) in [
+            (
+                admission,
+                "mutatingwebhookconfigurations",
+                "",
+                "lws-mutating-webhook-configuration",
+            ),
+            (
+                admission,
+                "validatingwebhookconfigurations",
+                "",
+                "lws-validating-webhook-configuration",
+            ),
+            (
+                "coordination.k8s.io",
+                "leases",
+                "lws-system",
+                "b8b2488c.x-k8s.io",
+            ),
+        ] {
+            for name in [own, "other"] {
+                let review = json!({"spec": {"user": MANAGER_USER, "resourceAttributes": {
+                    "verb": "update", "group": group, "resource": resource,
+                    "namespace": namespace, "name": name,
+                }}});
+                let review = reviews
+                    .create(&PostParams::default(), &serde_json::from_value(review)?)
+                    .await?;
+                let status = review.status.context("the review has no status")?;
+                assert_eq!(status.allowed, name == own, "{resource}/{name}");
+            }
+        }
+        Ok(())
+    })
+    .await
+}

@@ -285,9 +285,9 @@ fn ops_helm_1_helm_7_values_of_the_deployment() {
             json!(9444),
         ),
         (
-            r#"resources={"limits":{"memory":"1Gi"}}"#,
+            r#"resources={"limits":{"memory":"2Gi"}}"#,
             "/spec/template/spec/containers/0/resources/limits",
-            json!({"memory": "1Gi"}),
+            json!({"memory": "2Gi"}),
         ),
         (
             r#"priorityClassName="high""#,
@@ -438,5 +438,22 @@ fn ops_helm_7_service_account_annotations_and_webhook_timeout() {
         for hook in hooks.flatten() {
             assert_eq!(hook["timeoutSeconds"], seconds, "{hook}");
         }
+    }
+}
+
+#[test]
+fn role_follows_a_renamed_lease() {
+    for value in [
+        r#"config={"leaderElection":{"resourceName":"custom"}}"#,
+        r#"extraArgs=["--leader-elect-resource-name=custom"]"#,
+        r#"extraArgs=["--leader-elect-resource-name","custom","--pod-concurrency=2"]"#,
+    ] {
+        let documents = with(value);
+        let role = documents.get("Role", "lws-leader-election-role");
+        assert_eq!(
+            role["rules"][1]["resourceNames"],
+            json!(["custom"]),
+            "{value}"
+        );
     }
 }

@@ -8,7 +8,7 @@ use crate::documents::{Documents, kustomize, root, template};
 
 /// The chart as the kustomize tree has it: two replicas, metrics, in the namespace that Helm is told to create.
 fn chart() -> Documents {
-    let mut documents = template("lws", &["--set=replicaCount=2,enablePrometheus=true"]);
+    let mut documents = template("lws", &["--set=enablePrometheus=true"]);
     // What only the Prometheus operator understands is a switch in the tree.
     documents.0.retain(|document| {
         let name = document["metadata"]["name"].as_str().unwrap_or_default();

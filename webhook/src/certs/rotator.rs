@@ -401,7 +401,7 @@ impl<'a> CertRotator<'a> {
     }
 
     /// Reports whether all webhooks trust the served certificate.
-    fn report_readiness(&self) {
+    fn report_readiness(&mut self) {
         let is_injected = self
             .served
             .as_ref()

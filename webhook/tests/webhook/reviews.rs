@@ -278,7 +278,7 @@ async fn conversion_returns_objects_unchanged() {
 }
 
 #[tokio::test]
-async fn tolerates_timestamps_that_kube_cannot_decode() {
+async fn tolerates_metadata_that_kube_cannot_decode() {
     let server = TestServer::start().await;
     for (path, mut object) in [
         (MUTATE_POD, leader()),
@@ -286,7 +286,11 @@ async fn tolerates_timestamps_that_kube_cannot_decode() {
         (VALIDATE_LWS, lws(json!({}))),
     ] {
         object["metadata"]["creationTimestamp"] = json!("9999-12-31T23:59:59Z");
-        object["metadata"]["managedFields"] = json!([{"time": "9999-12-31T23:59:59Z"}]);
+        let deep = (0..200).fold(json!({}), |inner, _| json!({"f:a": inner}));
+        object["metadata"]["managedFields"] = json!([
+            {"time": "9999-12-31T23:59:59Z", "fieldsV1": deep},
+            {"fieldsV1": {"$serde_json::private::RawValue": "{"}},
+        ]);
         let response = admit(&server, path, &review("CREATE", &object, &Value::Null)).await;
         assert_eq!(response["allowed"], true, "{path}: {response}");
     }
