@@ -7,7 +7,6 @@ mod gang;
 mod meta;
 mod node;
 mod pod;
-pub mod raw;
 mod revision;
 mod service;
 mod set;
