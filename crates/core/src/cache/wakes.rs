@@ -183,7 +183,10 @@ impl Cache {
             return;
         };
         let made = self
-            .leaders_of(&set)
+            .pods
+            .leaders
+            .at(&set)
+            .filter_map(|key| self.pod(key))
             .filter(|leader| leader.meta.is_controlled_by(&new.meta.uid));
         wakes.groups.extend(made.map(|leader| leader.key().clone()));
         wakes.sets.insert(set);

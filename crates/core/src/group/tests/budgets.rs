@@ -225,6 +225,7 @@ fn fail_72_pod_rst_5_marks_retains_and_deletes_in_this_order() {
         "x-0-2",
         json!({"metadata": {"ownerReferences": owner("StatefulSet", "other", "other")}}),
     );
+    world.edit(Kind::StatefulSet, "x-0", json!({"spec": {"replicas": 3}}));
     world.worker(0, 3, "r", 3);
     world.delete(Kind::Pod, "x-0-3");
     let done = world.run("x-0");

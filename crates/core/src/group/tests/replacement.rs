@@ -123,7 +123,7 @@ fn fail_91_not_for_an_exhausted_leader() {
 }
 
 fn gated() -> World {
-    let mut world = World::new(json!({}));
+    let mut world = World::new(json!({"replicas": 3}));
     world.group(0);
     world.leader(2, "r", 3);
     world.edit_pod("x-2", json!({"spec": {"nodeName": null, "schedulingGates": [{"name": "theirs"}, {"name": REPLACEMENT_GATE}]}}));
@@ -210,7 +210,7 @@ fn pod_gate_3_a_gated_leader_gets_its_service_and_no_workers() {
         json!({"spec": {"subdomain": "x-0", "schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
     );
     world.worker_set(0);
-    world.worker(0, 7, "r", 3);
+    world.worker(0, 7, "r", 8);
     world.second += 2;
     world.gone(Kind::StatefulSet, "x-0");
     assert_eq!(world.run("x-0").writes(), ["create Service x-0"]);
