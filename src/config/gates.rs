@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Problem, ProblemKind};
+use lws_core::model::{FieldError, FieldErrorType};
 
 /// Names of all gates, with their defaults, sorted. All are alpha.
 pub const GATES: &[(&str, bool)] = &[("WorkloadAwareScheduling", false)];
@@ -67,7 +67,7 @@ pub fn parse(text: &str) -> Result<BTreeMap<String, bool>, InvalidGates> {
 }
 
 /// FG-1, FG-4: gates that do not exist.
-pub(super) fn problems(given: &BTreeMap<String, bool>) -> Vec<Problem> {
+pub(super) fn field_errors(given: &BTreeMap<String, bool>) -> Vec<FieldError> {
     let known: Vec<&str> = [ALL_ALPHA, ALL_BETA]
         .into_iter()
         .chain(GATES.iter().map(|(name, _)| *name))
@@ -75,10 +75,12 @@ pub(super) fn problems(given: &BTreeMap<String, bool>) -> Vec<Problem> {
     given
         .keys()
         .filter(|name| !known.contains(&name.as_str()))
-        .map(|name| Problem {
-            path: format!("featureGates[{name}]"),
-            kind: ProblemKind::NotSupported,
-            detail: format!("\"{name}\": supported values: {}", known.join(", ")),
+        .map(|name| {
+            FieldError::new(
+                format!("featureGates[{name}]"),
+                FieldErrorType::Unsupported,
+                format!("\"{name}\": supported values: {}", known.join(", ")),
+            )
         })
         .collect()
 }

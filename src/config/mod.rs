@@ -10,12 +10,12 @@ mod validate;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use lws_core::model::FieldError;
 use serde::{Deserialize, Serialize};
 use validator::Validate;
 
 pub use duration::{GoDuration, InvalidDuration};
 pub use gates::{FeatureGates, GATES, InvalidGates, parse as gates_from_text};
-pub use validate::{Problem, ProblemKind};
 
 /// API group of the file.
 pub const GROUP: &str = "config.lws.x-k8s.io";
@@ -245,13 +245,13 @@ pub enum ConfigError {
     Decode(#[from] decode::DecodeError),
     /// The values are not usable (CFG 1.2).
     #[error("invalid configuration: {}", list(.0))]
-    Invalid(Vec<Problem>),
+    Invalid(Vec<FieldError>),
 }
 
-fn list(problems: &[Problem]) -> String {
-    problems
+fn list(field_errors: &[FieldError]) -> String {
+    field_errors
         .iter()
-        .map(Problem::to_string)
+        .map(FieldError::to_string)
         .collect::<Vec<_>>()
         .join(", ")
 }
@@ -302,11 +302,11 @@ pub fn parse(text: &str) -> Result<Loaded, ConfigError> {
 /// # Errors
 /// [`ConfigError::Invalid`] with everything that is wrong.
 pub fn check(configuration: &Configuration) -> Result<(), ConfigError> {
-    let problems = validate::problems(configuration);
-    if problems.is_empty() {
+    let field_errors = validate::field_errors(configuration);
+    if field_errors.is_empty() {
         Ok(())
     } else {
-        Err(ConfigError::Invalid(problems))
+        Err(ConfigError::Invalid(field_errors))
     }
 }
 

@@ -1,113 +1,76 @@
 //! Checks of the values of a configuration (CFG 1.2). All findings are reported together.
 
 use std::borrow::Cow;
-use std::fmt;
 
+use lws_core::model::{FieldError, FieldErrorType};
 use validator::{Validate, ValidationError, ValidationErrors};
 
 use super::{ClientConnection, Configuration, GangSchedulingManagement, gates};
 
-/// Kind of a finding, in the words of Kubernetes' field errors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProblemKind {
-    /// Must be set.
-    Required,
-    /// Not one of the known values.
-    NotSupported,
-    /// Not a possible value.
-    Invalid,
-}
-
-/// One finding.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
-    /// Dotted path of the field.
-    pub path: String,
-    /// Kind.
-    pub kind: ProblemKind,
-    /// Value and reason.
-    pub detail: String,
-}
-
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            ProblemKind::Required => "Required value",
-            ProblemKind::NotSupported => "Unsupported value",
-            ProblemKind::Invalid => "Invalid value",
-        };
-        write!(f, "{}: {kind}: {}", self.path, self.detail)
-    }
-}
-
 const PROVIDERS: [&str; 2] = ["kubernetes", "volcano"];
 
 /// Everything that is wrong with `configuration`.
-pub(super) fn problems(configuration: &Configuration) -> Vec<Problem> {
-    let mut problems = invalid("webhook", configuration.webhook.validate());
+pub(super) fn field_errors(configuration: &Configuration) -> Vec<FieldError> {
+    let mut field_errors = invalid("webhook", configuration.webhook.validate());
     let certificates = &configuration.internal_cert_management;
     if certificates.enable {
-        problems.extend(invalid("internalCertManagement", certificates.validate()));
+        field_errors.extend(invalid("internalCertManagement", certificates.validate()));
     }
-    problems.extend(
+    field_errors.extend(
         configuration
             .gang_scheduling_management
             .as_ref()
             .and_then(provider),
     );
-    problems.extend(gates::problems(&configuration.feature_gates));
-    problems.extend(rate(&configuration.client_connection));
-    problems
+    field_errors.extend(gates::field_errors(&configuration.feature_gates));
+    field_errors.extend(rate(&configuration.client_connection));
+    field_errors
 }
 
 /// A larger number than the field can hold is read as infinite, and would be logged as what nobody can read again.
-fn rate(client: &ClientConnection) -> Option<Problem> {
+fn rate(client: &ClientConnection) -> Option<FieldError> {
     let qps = client.qps;
-    (!qps.is_finite()).then(|| Problem {
-        path: "clientConnection.qps".to_owned(),
-        kind: ProblemKind::Invalid,
-        detail: format!("{qps}: must fit in 32 bits"),
+    (!qps.is_finite()).then(|| {
+        FieldError::new(
+            "clientConnection.qps",
+            FieldErrorType::Invalid,
+            format!("{qps}: must fit in 32 bits"),
+        )
     })
 }
 
 /// CFG-8; the path is upstream's.
-fn provider(gang: &GangSchedulingManagement) -> Option<Problem> {
+fn provider(gang: &GangSchedulingManagement) -> Option<FieldError> {
     let (kind, detail) = match gang.scheduler_provider.as_deref().unwrap_or_default() {
         "" => (
-            ProblemKind::Required,
+            FieldErrorType::Required,
             "must be set when gang scheduling is enabled".to_owned(),
         ),
         known if PROVIDERS.contains(&known) => return None,
         other => (
-            ProblemKind::NotSupported,
+            FieldErrorType::Unsupported,
             format!("\"{other}\": supported values: {}", PROVIDERS.join(", ")),
         ),
     };
-    Some(Problem {
-        path: "schedulerProvider".to_owned(),
-        kind,
-        detail,
-    })
+    Some(FieldError::new("schedulerProvider", kind, detail))
 }
 
-fn invalid(section: &str, result: Result<(), ValidationErrors>) -> Vec<Problem> {
+fn invalid(section: &str, result: Result<(), ValidationErrors>) -> Vec<FieldError> {
     let Err(errors) = result else {
         return Vec::new();
     };
-    let mut problems: Vec<Problem> = errors
+    let mut field_errors: Vec<FieldError> = errors
         .field_errors()
         .into_iter()
         .flat_map(|(field, errors)| {
             let path = format!("{section}.{}", camel_case(&field));
-            errors.iter().map(move |error| Problem {
-                path: path.clone(),
-                kind: ProblemKind::Invalid,
-                detail: detail(error),
+            errors.iter().map(move |error| {
+                FieldError::new(path.clone(), FieldErrorType::Invalid, detail(error))
             })
         })
         .collect();
-    problems.sort_by(|a, b| a.path.cmp(&b.path));
-    problems
+    field_errors.sort_by(|a, b| a.path.cmp(&b.path));
+    field_errors
 }
 
 fn detail(error: &ValidationError) -> String {

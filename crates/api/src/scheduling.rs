@@ -144,7 +144,7 @@ pub struct TopologyConstraint {
 }
 
 /// A resource claim that pods share; exactly one of the two references is set.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["name"]))]
 pub struct SharedResourceClaim {

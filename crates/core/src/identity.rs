@@ -80,19 +80,12 @@ pub fn is_safe_text(text: &str, length: usize) -> bool {
 }
 
 fn sha1_hex(text: &str) -> String {
-    hex(&Sha1::digest(text))
+    hex::encode(Sha1::digest(text))
 }
 
 /// Returns the SHA-256 digest of `text` in lower-case hex.
 pub(crate) fn sha256_hex(text: &str) -> String {
-    hex(&<sha2::Sha256 as sha2::Digest>::digest(text))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-    digits
-        .filter_map(|digit| char::from_digit(digit.into(), 16))
-        .collect()
+    hex::encode(<sha2::Sha256 as sha2::Digest>::digest(text))
 }
 
 #[cfg(test)]

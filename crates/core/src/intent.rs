@@ -355,7 +355,8 @@ impl Step {
 }
 
 /// Why a write is made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Why {
     /// The set has no revision yet, its revision is missing, or its template changed.
     RevisionMissing,
@@ -454,54 +455,7 @@ pub enum Why {
 impl Why {
     /// Label value and log field.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::RevisionMissing => "revision_missing",
-            Self::RevisionObsolete => "revision_obsolete",
-            Self::LeaderSetMissing => "leader_set_missing",
-            Self::LeaderSetDiffers => "leader_set_differs",
-            Self::LeaderSetOrphaned => "leader_set_orphaned",
-            Self::OwnerCheck => "owner_check",
-            Self::OrphanAdopted => "orphan_adopted",
-            Self::OrphanObsolete => "orphan_obsolete",
-            Self::WorkerSetDiffers => "worker_set_differs",
-            Self::ClaimDiffers => "claim_differs",
-            Self::ClaimScaledDown => "claim_scaled_down",
-            Self::TemplateReturned => "template_returned",
-            Self::TemplateChanged => "template_changed",
-            Self::ServiceMissing => "service_missing",
-            Self::ServiceDiffers => "service_differs",
-            Self::WorkerSetMissing => "worker_set_missing",
-            Self::WorkersRecorded => "workers_recorded",
-            Self::GroupFailed => "group_failed",
-            Self::LeaderOver => "leader_over",
-            Self::BudgetExhausted => "budget_exhausted",
-            Self::BackoffStarted => "backoff_started",
-            Self::ParallelTermination => "parallel_termination",
-            Self::GroupReleased => "group_released",
-            Self::CountsObsolete => "counts_obsolete",
-            Self::CountHandedOver => "count_handed_over",
-            Self::GateLifted => "gate_lifted",
-            Self::GroupReadyDiffers => "group_ready_differs",
-            Self::WorkersUnready => "workers_unready",
-            Self::StatusDiffers => "status_differs",
-            Self::ChildMissing => "child_missing",
-            Self::ChildDiffers => "child_differs",
-            Self::ChildRolled => "child_rolled",
-            Self::SliceRemoved => "slice_removed",
-            Self::RevisionDrained => "revision_drained",
-            Self::ChildAdopted => "child_adopted",
-            Self::SetUnmarked => "set_unmarked",
-            Self::ScalerMissing => "scaler_missing",
-            Self::ScalerObsolete => "scaler_obsolete",
-            Self::GroupReassigned => "group_reassigned",
-            Self::WorkloadMissing => "workload_missing",
-            Self::WorkloadDiffers => "workload_differs",
-            Self::PodGroupMissing => "pod_group_missing",
-            Self::PodGroupDiffers => "pod_group_differs",
-            Self::PodGroupObsolete => "pod_group_obsolete",
-            Self::GroupSplit => "group_split",
-            Self::GroupInTheWay => "group_in_the_way",
-        }
+        self.into()
     }
 }
 

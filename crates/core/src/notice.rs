@@ -9,7 +9,7 @@ use crate::model::{Lws, ObjectKey, Pod, Uid};
 pub const NOTE_LIMIT: usize = 1024;
 
 /// Event type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Severity {
     /// Something went as it should.
     Normal,
@@ -20,15 +20,12 @@ pub enum Severity {
 impl Severity {
     /// The API's word.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Normal => "Normal",
-            Self::Warning => "Warning",
-        }
+        self.into()
     }
 }
 
 /// Event action.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Action {
     /// Something was or was to be created.
     Create,
@@ -53,17 +50,7 @@ pub enum Action {
 impl Action {
     /// The API's word.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Create => "Create",
-            Self::Update => "Update",
-            Self::Delete => "Delete",
-            Self::Bootstrap => "Bootstrap",
-            Self::ReleaseCapacity => "ReleaseCapacity",
-            Self::Wait => "Wait",
-            Self::Recover => "Recover",
-            Self::Conflict => "Conflict",
-            Self::Ignore => "Ignore",
-        }
+        self.into()
     }
 }
 

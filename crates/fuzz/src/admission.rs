@@ -4,8 +4,9 @@ use anyhow::{Context, Result, ensure};
 use json_patch::Patch;
 use lws_api::names::label;
 use lws_core::admission::{
-    Environment, Finding, Findings, SchedulerProvider, ServedKinds, disaggregatedset, lws, pod,
+    Environment, SchedulerProvider, ServedKinds, disaggregatedset, lws, pod,
 };
+use lws_core::model::{ErrorList, FieldError};
 use serde_json::{Value, json};
 
 use crate::controllers::Cluster;
@@ -13,7 +14,7 @@ use crate::controllers::Cluster;
 /// Namespace of all requests.
 pub(crate) const NAMESPACE: &str = "default";
 
-type Rules = fn(&Value, Option<&Value>, &Environment) -> Findings;
+type Rules = fn(&Value, Option<&Value>, &Environment) -> ErrorList;
 
 /// Without a gang scheduler, and with each of them.
 pub(crate) fn environments() -> [Environment; 3] {
@@ -117,7 +118,7 @@ fn judge(set: &Value, old: Option<&Value>, rules: Rules) -> Result<()> {
     for environment in environments() {
         let findings = rules(set, old, &environment);
         let unchanged = rules(set, Some(set), &environment);
-        let is_of_metadata = |finding: &Finding| finding.path.starts_with("metadata");
+        let is_of_metadata = |finding: &FieldError| finding.path.starts_with("metadata");
         ensure!(
             unchanged.iter().all(is_of_metadata),
             "an update that changes nothing is refused: {unchanged}"

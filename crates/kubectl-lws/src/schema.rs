@@ -9,6 +9,8 @@ use std::sync::LazyLock;
 use anyhow::{Context, Result};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::crd::{self, PublishedCrd};
+use lws_core::model::FieldErrorType::{Duplicate, Invalid, Required, Unsupported};
+use lws_core::model::{ErrorList, FieldError};
 use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -34,9 +36,9 @@ fn schema_of(kind: impl std::fmt::Display) -> Result<&'static Value> {
 /// # Errors
 /// When this program has no schema of the kind.
 pub fn refusal(kind: Kind, object: &Value) -> Result<Option<String>> {
-    let mut faults = Faults::default();
-    faults.object("", schema_of(kind)?, &defaulted(kind, object)?);
-    Ok(faults.words())
+    let mut validator = Validator::default();
+    validator.object("", schema_of(kind)?, &defaulted(kind, object)?);
+    Ok(validator.into_message())
 }
 
 /// Returns what the CRD of `kind` would drop from a stored spec, and what it would reject.
@@ -44,27 +46,27 @@ pub fn incompatibilities(kind: &str, spec: &Value) -> Result<Vec<String>> {
     let schema = schema_of(kind)?;
     let mut object = json!({"spec": spec});
     apply_defaults(schema, &mut object);
-    let mut faults = Faults::default();
-    faults.object("", schema, &object);
-    if faults.refused.is_empty() {
-        rules::check("", schema, &object, None, &mut faults.refused)?;
+    let mut validator = Validator::default();
+    validator.object("", schema, &object);
+    if validator.errors.is_empty() {
+        rules::check("", schema, &object, None, &mut validator.errors)?;
     }
-    let dropped = faults
+    let dropped = validator
         .unknown
         .iter()
         .map(|path| format!("would drop {path}"));
-    let rejected = faults
-        .refused
+    let rejected = validator
+        .errors
         .iter()
-        .map(|fault| format!("would reject {fault}"));
+        .map(|error| format!("would reject {error}"));
     Ok(dropped.chain(rejected).collect())
 }
 
 /// Returns the CEL rules that a defaulted object violates; with `old`, as an update.
 pub fn violated_rules(kind: Kind, object: &Value, old: Option<&Value>) -> Result<Option<String>> {
-    let mut faults = Faults::default();
-    rules::check("", schema_of(kind)?, object, old, &mut faults.refused)?;
-    Ok(faults.words())
+    let mut validator = Validator::default();
+    rules::check("", schema_of(kind)?, object, old, &mut validator.errors)?;
+    Ok(validator.into_message())
 }
 
 /// Returns the object with the defaults of its CRD and without known fields that are null.
@@ -95,30 +97,29 @@ fn apply_defaults(schema: &Value, value: &mut Value) {
 }
 
 #[derive(Default)]
-struct Faults {
+struct Validator {
     unknown: Vec<String>,
-    refused: Vec<String>,
+    errors: Vec<FieldError>,
 }
 
-impl Faults {
+impl Validator {
     /// Unknown members are found while the object is read, so that nothing else is looked at.
-    fn words(self) -> Option<String> {
+    fn into_message(self) -> Option<String> {
         let unknown: Vec<String> = self
             .unknown
             .iter()
             .map(|path| format!("unknown field \"{path}\""))
             .collect();
-        match (unknown.as_slice(), self.refused.as_slice()) {
+        match (unknown.as_slice(), self.errors.as_slice()) {
             ([], []) => None,
-            ([], [single]) => Some(single.clone()),
-            ([], several) => Some(format!("[{}]", several.join(", "))),
+            ([], _) => Some(ErrorList::from_iter(self.errors).to_string()),
             (unknown, _) => Some(format!("strict decoding error: {}", unknown.join(", "))),
         }
     }
 
     fn value(&mut self, path: &str, schema: &Value, value: &Value) {
-        if let Some(fault) = fault(path, schema, value) {
-            self.refused.push(format!("{path}: {fault}"));
+        if let Some(error) = check_value(path, schema, value) {
+            self.errors.push(error);
             return;
         }
         match value {
@@ -129,7 +130,8 @@ impl Faults {
                     let path = format!("{path}[{index}]");
                     self.value(&path, &schema["items"], entry);
                     if let Some(key) = list_key(schema, entry).and_then(|key| keys.replace(key)) {
-                        self.refused.push(format!("{path}: Duplicate value: {key}"));
+                        self.errors
+                            .push(FieldError::new(path, Duplicate, "").with_value(key));
                     }
                 }
             }
@@ -144,9 +146,9 @@ impl Faults {
                 ("metadata", _) => self.metadata(field),
                 // The status is decoded strictly, but then dropped.
                 ("status", Some(schema)) => {
-                    let before = self.refused.len();
+                    let before = self.errors.len();
                     self.value(&path, schema, field);
-                    self.refused.truncate(before);
+                    self.errors.truncate(before);
                 }
                 (_, Some(schema)) => self.value(&path, schema, field),
                 (_, None) if schema["x-kubernetes-preserve-unknown-fields"] == true => {}
@@ -155,8 +157,8 @@ impl Faults {
         }
         for name in entries(&schema["required"]).filter_map(Value::as_str) {
             if member(value, name).is_null() {
-                self.refused
-                    .push(format!("{}: Required value", child_path(path, name)));
+                self.errors
+                    .push(FieldError::new(child_path(path, name), Required, ""));
             }
         }
     }
@@ -171,7 +173,9 @@ impl Faults {
             }
             match ObjectMeta::deserialize(json!({name: field})) {
                 Ok(decoded) => self.dropped(path, &field, json!(decoded).get(name)),
-                Err(error) => self.refused.push(format!("{path}: Invalid value: {error}")),
+                Err(error) => self
+                    .errors
+                    .push(FieldError::new(path, Invalid, error.to_string())),
             }
         }
     }
@@ -233,8 +237,8 @@ fn present(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
         .map(|(name, value)| (name.as_str(), value))
 }
 
-/// What is wrong with the value itself.
-fn fault(path: &str, schema: &Value, value: &Value) -> Option<String> {
+/// Validates a value without its nested fields.
+fn check_value(path: &str, schema: &Value, value: &Value) -> Option<FieldError> {
     let kind = kind(value);
     let wanted = match &schema["x-kubernetes-int-or-string"] {
         Value::Bool(true) if kind == "string" => kind,
@@ -242,26 +246,22 @@ fn fault(path: &str, schema: &Value, value: &Value) -> Option<String> {
         _ => schema["type"].as_str().unwrap_or(kind),
     };
     if wanted != kind && (wanted, kind) != ("number", "integer") {
-        return Some(format!(
-            "Invalid value: \"{kind}\": {path} in body must be of type {wanted}: \"{kind}\""
-        ));
+        let detail = format!("{path} in body must be of type {wanted}: \"{kind}\"");
+        return Some(FieldError::new(path, Invalid, detail).with_value(kind));
     }
     if let Some(known) = schema["enum"].as_array()
         && !known.contains(value)
     {
         let known: Vec<String> = known.iter().map(Value::to_string).collect();
-        let known = known.join(", ");
-        return Some(format!(
-            "Unsupported value: {value}: supported values: {known}"
-        ));
+        let detail = format!("supported values: {}", known.join(", "));
+        return Some(FieldError::new(path, Unsupported, detail).with_value(value));
     }
-    let expected = unmet_constraint(schema, value)?;
-    let shown = value
-        .as_array()
-        .map_or_else(|| value.to_string(), |items| items.len().to_string());
-    Some(format!(
-        "Invalid value: {shown}: {path} in body should {expected}"
-    ))
+    let detail = format!("{path} in body should {}", unmet_constraint(schema, value)?);
+    let error = FieldError::new(path, Invalid, detail);
+    Some(match value {
+        Value::Array(items) => error.with_value(items.len()),
+        _ => error.with_value(value),
+    })
 }
 
 /// Describes the bound, pattern or format that `value` does not meet.

@@ -1,13 +1,13 @@
-//! What the tests of all kinds need.
+//! Fixtures for admission tests.
 
-use super::{Environment, Findings, SchedulerProvider, ServedKinds};
+use super::{Environment, SchedulerProvider, ServedKinds};
+use crate::model::ErrorList;
 
-/// `path: Type` of every finding.
-pub(super) fn heads(findings: &Findings) -> Vec<String> {
-    let head = |text: String| text.splitn(3, ": ").take(2).collect::<Vec<_>>().join(": ");
-    findings
+/// Returns `<path>: <type>` for each error.
+pub(super) fn summaries(errors: &ErrorList) -> Vec<String> {
+    errors
         .iter()
-        .map(|finding| head(finding.to_string()))
+        .map(|error| format!("{}: {}", error.path, error.type_))
         .collect()
 }
 

@@ -1,83 +1,71 @@
-//! Pod affinity that keeps slices of DisaggregatedSets apart (reconcile-disaggregatedset section 13).
+//! The pod affinity that colocates each slice of a DisaggregatedSet and separates it from others.
 
+use k8s_openapi::api::core::v1::PodAffinityTerm;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
 use lws_api::names::ds_label;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+
+use super::to_json;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
-/// A slice of a set, and how it is placed.
+/// The placement of one slice.
 #[derive(Clone, Copy, Debug)]
-pub struct Placement<'a> {
-    /// Name of the DisaggregatedSet.
-    pub set: &'a str,
-    /// Index of the slice.
-    pub slice: u32,
-    /// Kind of placement.
-    pub kind: PlacementType,
-    /// Node label whose values are the domains; empty: no placement.
-    pub topology: &'a str,
+pub(super) struct Placement<'a> {
+    ds: &'a str,
+    slice: u32,
+    kind: PlacementType,
+    /// The topology key. Placement is disabled if it is empty.
+    topology: &'a str,
 }
 
 impl<'a> Placement<'a> {
-    /// The placement that the set `name` wants of a slice.
-    pub fn of(name: &'a str, spec: &'a DisaggregatedSetSpec, slice: u32) -> Self {
+    pub fn new(ds: &'a str, spec: &'a DisaggregatedSetSpec, slice: u32) -> Self {
         Self {
-            set: name,
+            ds,
             slice,
             kind: spec.placement_type(),
             topology: spec.placement_topology(),
         }
     }
 
-    /// AFF-1: adds the terms behind those of the user.
+    /// Appends the affinity terms to those of the user.
     pub fn add_to(&self, template: &mut Value) {
-        let (together, apart) = self.terms();
-        for (kind, terms) in [("podAffinity", together), ("podAntiAffinity", apart)] {
-            if terms.is_empty() {
-                continue;
-            }
-            let affinity =
-                ["spec", "affinity", kind]
-                    .iter()
-                    .try_fold(&mut *template, |place, name| {
-                        let members = place.as_object_mut()?;
-                        let member = members.entry(*name).or_insert_with(|| json!({}));
-                        if member.is_null() {
-                            *member = json!({});
-                        }
-                        Some(member)
-                    });
-            let Some(affinity) = affinity.and_then(Value::as_object_mut) else {
-                continue;
-            };
-            let list = affinity.entry(REQUIRED).or_insert_with(|| json!([]));
-            if list.is_null() {
-                *list = json!([]);
-            }
-            if let Some(list) = list.as_array_mut() {
-                list.extend(terms);
-            }
+        if self.topology.is_empty() || self.kind == PlacementType::None {
+            return;
         }
-    }
-
-    fn terms(&self) -> (Vec<Value>, Vec<Value>) {
-        if self.topology.is_empty() {
-            return (Vec::new(), Vec::new());
-        }
-        let term = |expressions| term(self.topology, expressions);
-        let together = vec![term(together(self.set, self.slice))];
-        let own = term(other_slices(self.set, self.slice));
-        match self.kind {
-            PlacementType::None => (Vec::new(), Vec::new()),
-            PlacementType::ExclusiveSlice => (together, vec![own]),
-            PlacementType::ExclusiveTopology => (together, vec![own, term(other_sets(self.set))]),
+        let mut add = |kind, expressions| {
+            if let Some(terms) = required_terms(template, kind) {
+                terms.push(term(self.topology, expressions));
+            }
+        };
+        add("podAffinity", same_slice(self.ds, self.slice));
+        add("podAntiAffinity", other_slices(self.ds, self.slice));
+        if self.kind == PlacementType::ExclusiveTopology {
+            add("podAntiAffinity", other_sets(self.ds));
         }
     }
 }
 
-/// AFF-1, the other way round: takes terms away that were added for this slice under whatever policy, and what is empty then.
-pub fn remove_from(template: &mut Value, set: &str, slice: u32) {
+/// Returns the list of required terms, creating it if needed, or `None` if a field is malformed.
+fn required_terms<'a>(template: &'a mut Value, kind: &str) -> Option<&'a mut Vec<Value>> {
+    let mut field = template;
+    for name in ["spec", "affinity", kind, REQUIRED] {
+        field = field.as_object_mut()?.entry(name).or_insert(Value::Null);
+        if field.is_null() {
+            *field = if name == REQUIRED {
+                json!([])
+            } else {
+                json!({})
+            };
+        }
+    }
+    field.as_array_mut()
+}
+
+/// Removes the terms that any placement policy adds for this slice, and the fields left empty.
+pub fn remove_from(template: &mut Value, ds: &str, slice: u32) {
     let Some(spec) = template.get_mut("spec").and_then(Value::as_object_mut) else {
         return;
     };
@@ -87,7 +75,7 @@ pub fn remove_from(template: &mut Value, set: &str, slice: u32) {
     for kind in ["podAffinity", "podAntiAffinity"] {
         if let Some(Value::Object(terms)) = affinity.get_mut(kind) {
             if let Some(Value::Array(list)) = terms.get_mut(REQUIRED) {
-                list.retain(|term| !is_ours(term, set, slice));
+                list.retain(|term| !is_generated(term, ds, slice));
             }
             terms.retain(|_, list| list.as_array().is_none_or(|list| !list.is_empty()));
         }
@@ -98,35 +86,43 @@ pub fn remove_from(template: &mut Value, set: &str, slice: u32) {
     }
 }
 
-fn is_ours(candidate: &Value, set: &str, slice: u32) -> bool {
+fn is_generated(candidate: &Value, ds: &str, slice: u32) -> bool {
     let topology = candidate
         .get("topologyKey")
         .and_then(Value::as_str)
         .unwrap_or_default();
     [
-        together(set, slice),
-        other_slices(set, slice),
-        other_sets(set),
+        same_slice(ds, slice),
+        other_slices(ds, slice),
+        other_sets(ds),
     ]
     .into_iter()
     .any(|expressions| *candidate == term(topology, expressions))
 }
 
-fn term(topology: &str, expressions: Vec<Value>) -> Value {
-    json!({"topologyKey": topology, "labelSelector": {"matchExpressions": expressions}})
+fn term(topology: &str, expressions: Vec<LabelSelectorRequirement>) -> Value {
+    to_json(PodAffinityTerm {
+        topology_key: topology.to_owned(),
+        label_selector: Some(LabelSelector {
+            match_expressions: Some(expressions),
+            match_labels: None,
+        }),
+        ..Default::default()
+    })
 }
 
-/// Pods of this slice.
-fn together(set: &str, slice: u32) -> Vec<Value> {
+/// Selects the pods of this slice.
+fn same_slice(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
     vec![
-        expression(ds_label::NAME, "In", Some(set)),
+        expression(ds_label::NAME, "In", Some(ds)),
         expression(ds_label::SLICE, "In", Some(&slice.to_string())),
     ]
 }
 
-/// Pods of other slices of this set. AFF-2: slice 0 would meet pods without a slice as well, unless it asks for the label.
-fn other_slices(set: &str, slice: u32) -> Vec<Value> {
-    let own = expression(ds_label::NAME, "In", Some(set));
+/// Selects the pods of the other slices. `NotIn` also matches pods without a slice label, which
+/// slice 0 must not avoid.
+fn other_slices(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
+    let own = expression(ds_label::NAME, "In", Some(ds));
     let other = expression(ds_label::SLICE, "NotIn", Some(&slice.to_string()));
     if slice == 0 {
         vec![own, expression(ds_label::SLICE, "Exists", None), other]
@@ -135,22 +131,21 @@ fn other_slices(set: &str, slice: u32) -> Vec<Value> {
     }
 }
 
-/// Pods of slices of other sets.
-fn other_sets(set: &str) -> Vec<Value> {
+/// Selects the pods of other DisaggregatedSets.
+fn other_sets(ds: &str) -> Vec<LabelSelectorRequirement> {
     vec![
         expression(ds_label::NAME, "Exists", None),
-        expression(ds_label::NAME, "NotIn", Some(set)),
+        expression(ds_label::NAME, "NotIn", Some(ds)),
         expression(ds_label::SLICE, "Exists", None),
     ]
 }
 
-fn expression(key: &str, operator: &str, value: Option<&str>) -> Value {
-    let mut members = Map::from_iter([
-        ("key".to_owned(), json!(key)),
-        ("operator".to_owned(), json!(operator)),
-    ]);
-    members.extend(value.map(|value| ("values".to_owned(), json!([value]))));
-    Value::Object(members)
+fn expression(key: &str, operator: &str, value: Option<&str>) -> LabelSelectorRequirement {
+    LabelSelectorRequirement {
+        key: key.to_owned(),
+        operator: operator.to_owned(),
+        values: value.map(|value| vec![value.to_owned()]),
+    }
 }
 
 #[cfg(test)]
@@ -165,14 +160,14 @@ mod tests {
 
     fn placement(kind: PlacementType, slice: u32, topology: &str) -> Placement<'_> {
         Placement {
-            set: "pd",
+            ds: "pd",
             slice,
             kind,
             topology,
         }
     }
 
-    /// Expressions of each term: affinity, anti-affinity.
+    /// Counts the expressions in each affinity term and each anti-affinity term.
     fn shape(placement: Placement<'_>) -> (Vec<usize>, Vec<usize>) {
         let mut template = json!({"spec": {"containers": []}});
         placement.add_to(&mut template);
@@ -192,9 +187,9 @@ mod tests {
     }
 
     #[test]
-    fn dsr_aff_2_aff_6_terms_by_policy() {
+    fn terms_depend_on_the_policy() {
         let none = (vec![], vec![]);
-        for (kind, slice, topology, wanted) in [
+        for (kind, slice, topology, expected) in [
             (PlacementType::None, 0, "rack", none.clone()),
             (PlacementType::ExclusiveSlice, 0, "", none),
             (PlacementType::ExclusiveSlice, 1, "rack", (vec![2], vec![2])),
@@ -208,14 +203,14 @@ mod tests {
         ] {
             assert_eq!(
                 shape(placement(kind, slice, topology)),
-                wanted,
+                expected,
                 "{kind:?} {slice}"
             );
         }
     }
 
     #[test]
-    fn dsr_aff_1_terms_as_written() {
+    fn builds_exclusive_topology_terms() {
         let mut template = json!({"spec": {}});
         placement(PlacementType::ExclusiveTopology, 0, "rack").add_to(&mut template);
         let yaml = serde_saphyr::to_string(&template).unwrap();
@@ -223,33 +218,33 @@ mod tests {
     }
 
     #[test]
-    fn dsr_aff_1_terms_of_the_user_stay_and_ours_can_be_taken_off_again() {
-        let theirs = json!({"spec": {"affinity": {
+    fn removal_preserves_the_users_terms() {
+        let custom = json!({"spec": {"affinity": {
             "nodeAffinity": {"x": []},
             "podAffinity": {REQUIRED: [{"topologyKey": "zone"}]},
         }}});
         for kind in ALL {
             for slice in [0, 3] {
                 for start in [
-                    &theirs,
+                    &custom,
                     &json!({"spec": {}}),
                     &json!({"spec": {"affinity": null}}),
                 ] {
                     let mut template = start.clone();
                     placement(kind, slice, "rack").add_to(&mut template);
-                    if kind != PlacementType::None && *start == theirs {
+                    if kind != PlacementType::None && *start == custom {
                         let first =
                             template.pointer(&format!("/spec/affinity/podAffinity/{REQUIRED}/0"));
                         assert_eq!(first, Some(&json!({"topologyKey": "zone"})));
                     }
                     remove_from(&mut template, "pd", slice);
                     if start["spec"]["affinity"].is_object() || kind != PlacementType::None {
-                        let wanted = if *start == theirs {
+                        let expected = if *start == custom {
                             start.clone()
                         } else {
                             json!({"spec": {}})
                         };
-                        assert_eq!(template, wanted, "{kind:?} {slice}");
+                        assert_eq!(template, expected, "{kind:?} {slice}");
                     }
                 }
             }

@@ -1,170 +1,164 @@
-//! Child LeaderWorkerSets of a DisaggregatedSet (reconcile-disaggregatedset section 4.1).
+//! The child LeaderWorkerSets of a DisaggregatedSet: one per slice, revision and role.
 
-use std::collections::BTreeMap;
-
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::Role;
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RollingUpdateConfiguration, RolloutStrategy};
 use lws_api::names::{ds_annotation, ds_env, ds_label};
-use serde_json::{Map, Value, json};
+use lws_api::template::PodTemplate;
+use serde_json::{Value, json};
 
 use super::affinity::Placement;
-use super::over;
+use super::{StringMap, custom_resource, int32, non_default_fields, owned_metadata, string_map};
 use crate::intent::Kind;
 use crate::model::Ds;
 
-/// A child that is to be created.
+/// The label that selects one role of one slice across revisions, unless the user sets it.
+pub const APP_LABEL: &str = "app";
+
+/// The inputs of a child LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
 pub struct ChildSet<'a> {
     /// The DisaggregatedSet.
     pub set: &'a Ds,
-    /// The role, as it stands in the spec.
+    /// The role from its spec.
     pub role: &'a Role,
-    /// Index of the slice.
+    /// The index of the slice.
     pub slice: u32,
-    /// Revision that the child is named after.
+    /// The revision in the child's name and labels.
     pub revision: &'a str,
-    /// Revision value of the roles as they are (REV-1).
+    /// The hash of the current roles. It differs from `revision` if that revision was adopted.
     pub content_hash: &'a str,
-    /// CHL-3: groups to start with.
+    /// The number of groups at creation.
     pub replicas: u32,
-    /// CHL-3: groups in the end.
+    /// The number of groups after the rollout, for the `initial-replicas` annotation.
     pub initial_replicas: u32,
-    /// API-4: groups that a rollout of the child may add and take away.
+    /// `maxSurge` and `maxUnavailable` in groups.
     pub budget: (u32, u32),
 }
 
-impl ChildSet<'_> {
-    fn app(&self) -> String {
-        default_app(&self.set.key().name, self.slice, &self.role.name)
-    }
-}
-
-/// Label that selects one role of one slice across revisions, unless the user sets it.
-pub const APP_LABEL: &str = "app";
-
 /// Returns the default value of [`APP_LABEL`].
-pub fn default_app(set: &str, slice: u32, role: &str) -> String {
-    format!("{set}-{slice}-{role}")
+pub fn default_app(ds: &str, slice: u32, role: &str) -> String {
+    format!("{ds}-{slice}-{role}")
 }
 
-/// API 9: name of a child.
-pub fn name(set: &str, slice: u32, revision: &str, role: &str) -> String {
-    format!("{set}-{slice}-{revision}-{role}")
+/// Returns the name of a child.
+pub fn name(ds: &str, slice: u32, revision: &str, role: &str) -> String {
+    format!("{ds}-{slice}-{revision}-{role}")
 }
 
-/// CHL-1, CHL-2.
+/// Builds a child LeaderWorkerSet.
 pub fn child_set(child: &ChildSet<'_>) -> Value {
-    let set = child.set;
-    let key = set.key();
-    json!({
-        "apiVersion": Kind::LeaderWorkerSet.api_version(),
-        "kind": Kind::LeaderWorkerSet.name(),
-        "metadata": {
-            "name": name(&key.name, child.slice, child.revision, &child.role.name),
-            "namespace": &*key.namespace,
-            "labels": labels(child),
-            "annotations": annotations(child),
-            // OWN-1: unlike other references of ours, this one does not hold up the deletion of the owner.
-            "ownerReferences": [{
-                "apiVersion": Kind::DisaggregatedSet.api_version(),
-                "kind": Kind::DisaggregatedSet.name(),
-                "name": &*key.name,
-                "uid": set.meta.uid.as_str(),
-                "controller": true,
-            }],
-        },
-        "spec": spec(child),
-    })
-}
-
-/// LBL-2.
-fn labels(child: &ChildSet<'_>) -> Map<String, Value> {
-    let theirs = child
-        .role
-        .metadata
-        .as_ref()
-        .and_then(|metadata| metadata.labels.as_ref());
-    let ours = injected(child);
-    let ours: Vec<(&str, &str)> = ours
-        .iter()
-        .map(|(key, value)| (*key, value.as_str()))
-        .collect();
-    let mut labels = over(pairs(theirs), &ours);
-    labels.entry(APP_LABEL).or_insert(child.app().into());
-    labels
-}
-
-fn annotations(child: &ChildSet<'_>) -> Map<String, Value> {
-    let theirs = child
-        .role
-        .metadata
-        .as_ref()
-        .and_then(|metadata| metadata.annotations.as_ref());
-    let initial = child.initial_replicas.to_string();
-    over(
-        pairs(theirs),
-        &[
-            (ds_annotation::INITIAL_REPLICAS, &initial),
-            (ds_annotation::CONTENT_HASH, child.content_hash),
-        ],
+    let mut spec = child.spec().unwrap_or_default();
+    spec.replicas = Some(int32(child.replicas));
+    // A role without a spec yields no template, so the API server rejects its child.
+    custom_resource(
+        Kind::LeaderWorkerSet,
+        child.metadata(),
+        non_default_fields(&spec),
     )
 }
 
-fn pairs(map: Option<&BTreeMap<String, String>>) -> impl Iterator<Item = (&str, &str)> {
-    map.into_iter()
-        .flatten()
-        .map(|(key, value)| (key.as_str(), value.as_str()))
-}
-
-/// API 7.1.
-fn injected(child: &ChildSet<'_>) -> [(&'static str, String); 4] {
-    [
-        (ds_label::NAME, child.set.key().name.to_string()),
-        (ds_label::ROLE, child.role.name.clone()),
-        (ds_label::SLICE, child.slice.to_string()),
-        (ds_label::REVISION, child.revision.to_owned()),
-    ]
-}
-
-fn spec(child: &ChildSet<'_>) -> Value {
-    // Plain data with text keys: it has no way not to be serialised.
-    let mut spec = serde_json::to_value(&child.role.spec).unwrap_or_default();
-    json_patch::merge(&mut spec, &json!({"replicas": child.replicas}));
-    if let Some(configuration) = spec.pointer_mut("/rolloutStrategy/rollingUpdateConfiguration") {
-        json_patch::merge(configuration, &rollout_budget(child.budget));
-    }
-    for template in ["leaderTemplate", "workerTemplate"] {
-        let template = spec.pointer_mut(&format!("/leaderWorkerTemplate/{template}"));
-        if let Some(template) = template.filter(|template| template.is_object()) {
-            complete(template, child);
+impl ChildSet<'_> {
+    fn metadata(&self) -> ObjectMeta {
+        let role = self.role.metadata.clone().unwrap_or_default();
+        let mut labels = role.labels.unwrap_or_default();
+        labels.extend(self.labels(labels.contains_key(APP_LABEL)));
+        let mut annotations = role.annotations.unwrap_or_default();
+        annotations.extend(string_map([
+            (ds_annotation::CONTENT_HASH, self.content_hash),
+            (
+                ds_annotation::INITIAL_REPLICAS,
+                &self.initial_replicas.to_string(),
+            ),
+        ]));
+        let name = name(
+            &self.set.key().name,
+            self.slice,
+            self.revision,
+            &self.role.name,
+        );
+        let mut metadata = owned_metadata(&name, labels, Kind::DisaggregatedSet, &self.set.meta);
+        metadata.annotations = Some(annotations);
+        // Children do not block the foreground deletion of their DisaggregatedSet.
+        for owner in metadata.owner_references.iter_mut().flatten() {
+            owner.block_owner_deletion = None;
         }
+        metadata
     }
-    spec
+
+    /// Returns the labels that the controller adds to the child and its pod templates.
+    fn labels(&self, has_app_label: bool) -> StringMap {
+        let (ds, role) = (&*self.set.key().name, self.role.name.as_str());
+        let mut labels = string_map([
+            (ds_label::NAME, ds),
+            (ds_label::ROLE, role),
+            (ds_label::SLICE, &self.slice.to_string()),
+            (ds_label::REVISION, self.revision),
+        ]);
+        if !has_app_label {
+            labels.insert(APP_LABEL.to_owned(), default_app(ds, self.slice, role));
+        }
+        labels
+    }
+
+    fn spec(&self) -> Option<LeaderWorkerSetSpec> {
+        let mut spec = self.role.spec.clone()?;
+        if let Some(strategy) = &mut spec.rollout_strategy
+            && let Some(configuration) = &mut strategy.rolling_update_configuration
+        {
+            *configuration = rolling_update(self.budget, configuration.partition);
+        }
+        let group = &mut spec.leader_worker_template;
+        for template in group
+            .leader_template
+            .iter_mut()
+            .chain([&mut group.worker_template])
+        {
+            if template.as_value().is_object() {
+                *template = self.pod_template(template);
+            }
+        }
+        Some(spec)
+    }
+
+    fn pod_template(&self, template: &PodTemplate) -> PodTemplate {
+        let mut template = template.as_value().clone();
+        let labels = self.labels(template.pointer("/metadata/labels/app").is_some());
+        json_patch::merge(&mut template, &json!({"metadata": {"labels": labels}}));
+        Placement::new(&self.set.key().name, &self.set.spec, self.slice).add_to(&mut template);
+        PodTemplate::new(template)
+    }
 }
 
-/// SCP-2: a child never sees percentages.
-pub fn rollout_budget((surge, unavailable): (u32, u32)) -> Value {
-    json!({"maxSurge": surge, "maxUnavailable": unavailable})
+/// Builds the merge patch that sets a child's `maxSurge` and `maxUnavailable`, in that order.
+pub fn budget_patch(budget: (u32, u32)) -> Value {
+    let spec = LeaderWorkerSetSpec {
+        rollout_strategy: Some(RolloutStrategy {
+            type_: None,
+            rolling_update_configuration: Some(rolling_update(budget, None)),
+        }),
+        ..Default::default()
+    };
+    json!({"spec": non_default_fields(&spec)})
 }
 
-fn complete(template: &mut Value, child: &ChildSet<'_>) {
-    let mut labels: Map<String, Value> = injected(child)
-        .into_iter()
-        .map(|(key, value)| (key.to_owned(), value.into()))
-        .collect();
-    if template.pointer("/metadata/labels/app").is_none() {
-        labels.insert(APP_LABEL.to_owned(), child.app().into());
+/// Converts a budget to integers. A percentage could round to 0 while the child is being scaled.
+fn rolling_update(
+    (surge, unavailable): (u32, u32),
+    partition: Option<i32>,
+) -> RollingUpdateConfiguration {
+    RollingUpdateConfiguration {
+        partition,
+        max_surge: Some(IntOrString::Int(int32(surge))),
+        max_unavailable: Some(IntOrString::Int(int32(unavailable))),
     }
-    json_patch::merge(template, &json!({"metadata": {"labels": labels}}));
-    Placement::of(&child.set.key().name, &child.set.spec, child.slice).add_to(template);
 }
 
 /// Returns whether the pod webhook sets this variable. Release 0.1.0 wrote them into templates.
 pub fn is_injected(variable: &Value) -> bool {
-    let name = variable
-        .get("name")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
-    ds_env::ALL.contains(&name)
+    let name = variable.get("name").and_then(Value::as_str);
+    name.is_some_and(|name| ds_env::ALL.contains(&name))
 }
 
 #[cfg(test)]
@@ -196,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_chl_1_ds_lbl_4_a_child_as_it_is_created() {
+    fn builds_child_lws() {
         let metadata =
             json!({"labels": {"queue": "q", ds_label::ROLE: "mine"}, "annotations": {"a": "b"}});
         let leader = json!({"metadata": {"labels": {"l": "1"}}, "spec": {
@@ -224,14 +218,14 @@ mod tests {
             let child = built(patch);
             let template = &child["spec"]["leaderWorkerTemplate"]["workerTemplate"];
             assert_eq!(
-                [&child, template].map(|of| of["metadata"]["labels"]["app"].clone()),
+                [&child, template].map(|object| object["metadata"]["labels"]["app"].clone()),
                 expected
             );
         }
     }
 
     #[test]
-    fn dsr_chl_2_without_a_rollout_strategy_none_is_made() {
+    fn does_not_add_a_rollout_strategy() {
         assert_eq!(built(json!({}))["spec"].get("rolloutStrategy"), None);
         let odd = built(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": null}}}));
         assert_eq!(odd["spec"]["replicas"], 0);

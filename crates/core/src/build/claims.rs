@@ -1,39 +1,47 @@
 //! Volume claim templates of leader and worker StatefulSets.
 
+use k8s_openapi::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy as RetentionPolicy;
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::without_nulls;
+use super::{set_spec_field, to_json};
+use crate::revision::{normalize, without_nulls};
 
-/// Adds the claim templates of the set, if it has any, to the spec of a StatefulSet.
-pub(super) fn add_claims(
-    spec: &mut Map<String, Value>,
-    template: &LeaderWorkerTemplate,
-    namespace: &str,
-) {
+/// Adds the user's claim templates, if there are any, to a serialized StatefulSet.
+pub(super) fn add_claims(sts: &mut Value, template: &LeaderWorkerTemplate, namespace: &str) {
     let claims = template.claim_templates();
     if !claims.is_empty() {
         let claims = claims
             .iter()
             .map(|claim| claim_template(claim.as_value(), namespace));
-        spec.insert("volumeClaimTemplates".into(), claims.collect());
-        spec.insert(
-            "persistentVolumeClaimRetentionPolicy".into(),
-            retain_always(),
-        );
+        set_spec_field(sts, "volumeClaimTemplates", claims.collect());
+        set_spec_field(sts, "persistentVolumeClaimRetentionPolicy", retain_always());
     }
 }
 
 /// Returns the retention policy of every StatefulSet.
 ///
 /// A worker StatefulSet is deleted whenever its group is recreated, so it must not own claims.
-/// The set controller enforces the user's policy instead.
+/// The LeaderWorkerSet controller enforces the user's policy instead.
 pub(crate) fn retain_always() -> Value {
-    json!({"whenDeleted": "Retain", "whenScaled": "Retain"})
+    to_json(RetentionPolicy {
+        when_deleted: Some("Retain".to_owned()),
+        when_scaled: Some("Retain".to_owned()),
+    })
 }
 
-/// Converts a claim template of a set into that of a StatefulSet.
-pub(crate) fn claim_template(claim: &Value, namespace: &str) -> Value {
+/// Returns a form of claim templates that ignores spelling and API server defaults.
+pub(crate) fn normalized<'a>(templates: impl IntoIterator<Item = &'a Value>) -> Value {
+    let defaulted = templates.into_iter().map(|template| {
+        let mut claim = json!({"spec": {"volumeMode": "Filesystem"}});
+        json_patch::merge(&mut claim, &claim_template(template, ""));
+        claim
+    });
+    normalize(&json!({"volumeClaimTemplates": defaulted.collect::<Vec<_>>()}))
+}
+
+/// Converts a claim template of a LeaderWorkerSet into that of a StatefulSet.
+fn claim_template(claim: &Value, namespace: &str) -> Value {
     without_nulls(&json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -53,9 +61,9 @@ mod tests {
     use super::*;
 
     fn added(template: Value) -> Value {
-        let mut spec = Map::new();
-        add_claims(&mut spec, &serde_json::from_value(template).unwrap(), "ns");
-        Value::Object(spec)
+        let mut sts = json!({"spec": {}});
+        add_claims(&mut sts, &serde_json::from_value(template).unwrap(), "ns");
+        sts["spec"].take()
     }
 
     #[test]

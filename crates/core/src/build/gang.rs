@@ -1,169 +1,161 @@
-//! Workloads and PodGroups (gang-scheduling.md D.1).
+//! The Workloads and PodGroups of native gang scheduling (`scheduling.k8s.io`).
 
+use k8s_openapi::api::scheduling::v1beta1 as api;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use serde_json::{Map, Value, json};
+use lws_api::names::GROUP;
+use serde_json::{Value, json};
 
-use super::owner_reference;
+use super::{int32, lws_labels, owned_metadata, string_map, to_json};
 use crate::gang::Template;
 use crate::intent::Kind;
-use crate::model::{
-    Claim, Disruption, Lws, Meta, ObjectKey, Policy, StoredTemplate, Terms, Workload,
-};
-use lws_api::names::{GROUP, label};
+use crate::model::{Disruption, Lws, Meta, ObjectKey, Policy, StoredTemplate, Terms, Workload};
+use crate::ownership::controller_reference;
 
-/// A PodGroup as it is created.
+/// The inputs of a PodGroup.
 #[derive(Clone, Copy, Debug)]
 pub struct PodGroupBody<'a> {
-    /// The set.
+    /// The LeaderWorkerSet that controls the PodGroup.
     pub lws: &'a Lws,
-    /// Its name.
+    /// The name of the PodGroup.
     pub name: &'a str,
-    /// Its labels.
+    /// The labels of the PodGroup.
     pub labels: &'a [(&'static str, String)],
-    /// The Workload, unless it is an ancestor's (NAT-56).
+    /// The Workload as an additional owner. `None` if scheduling is delegated to a parent.
     pub workload: Option<&'a Meta>,
-    /// Names of Workload and template.
+    /// The Workload name and template name in `spec.workloadRef`.
     pub made_from: (&'a str, &'a str),
-    /// The terms.
+    /// The scheduling settings.
     pub terms: &'a Terms,
 }
 
-/// The set's own Workload.
+/// Builds the Workload of a LeaderWorkerSet.
 pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Value {
-    let templates: Vec<_> = templates
+    let templates = templates
         .iter()
-        .map(|template| named(template.name, members(&template.terms)))
-        .collect();
-    json!({
-        "apiVersion": Kind::Workload.api_version(),
-        "kind": Kind::Workload.name(),
-        "metadata": {
-            "name": &*key.name,
-            "namespace": &*key.namespace,
-            "labels": {label::NAME: &*lws.key().name},
-            "ownerReferences": owner_reference(Kind::LeaderWorkerSet, &lws.meta),
-        },
-        "spec": {
-            "controllerRef": {"apiGroup": GROUP, "kind": Kind::LeaderWorkerSet.name(), "name": &*lws.key().name},
-            "podGroupTemplates": templates,
+        .map(|template| pod_group_template(template.name, &template.terms));
+    to_json(api::Workload {
+        metadata: owned_metadata(
+            &key.name,
+            lws_labels(lws, &[]),
+            Kind::LeaderWorkerSet,
+            &lws.meta,
+        ),
+        spec: api::WorkloadSpec {
+            controller_ref: Some(api::TypedLocalObjectReference {
+                api_group: Some(GROUP.to_owned()),
+                kind: Kind::LeaderWorkerSet.name().to_owned(),
+                name: lws.key().name.to_string(),
+            }),
+            pod_group_templates: Some(templates.collect()),
+            ..Default::default()
         },
     })
 }
 
-/// The templates of a stored Workload with other policies; a merge patch replaces the list as a whole.
-pub fn templates(stored: &Workload, policy: impl Fn(&StoredTemplate) -> Policy) -> Value {
-    let template = |template: &StoredTemplate| {
-        let terms = Terms {
-            policy: policy(template),
-            ..template.terms.clone()
-        };
-        let mut members = members(&terms);
-        if let Some(priority) = template.priority {
-            members.insert("priority".to_owned(), json!(priority));
-        }
-        if let Some(policy) = &template.preemption_policy {
-            members.insert("preemptionPolicy".to_owned(), json!(policy));
-        }
-        named(&template.name, members)
+/// Builds the merge patch that changes the policies of a Workload's templates. It repeats their
+/// other fields, because a merge patch replaces the whole list.
+pub fn workload_policy_patch(
+    stored: &Workload,
+    policy: impl Fn(&StoredTemplate) -> Policy,
+) -> Value {
+    let templates = stored
+        .templates
+        .iter()
+        .map(|template| api::PodGroupTemplate {
+            scheduling_policy: scheduling_policy(policy(template)),
+            priority: template.priority,
+            preemption_policy: template.preemption_policy.as_deref().map(str::to_owned),
+            ..pod_group_template(&template.name, &template.terms)
+        });
+    let spec = api::WorkloadSpec {
+        pod_group_templates: Some(templates.collect()),
+        ..Default::default()
     };
-    stored.templates.iter().map(template).collect()
+    json!({"spec": spec})
 }
 
-/// A PodGroup.
-pub fn pod_group(group: &PodGroupBody<'_>) -> Value {
-    let lws = group.lws;
-    let labels: Map<String, Value> = group
-        .labels
-        .iter()
-        .map(|(key, value)| ((*key).to_owned(), json!(value)))
-        .collect();
-    let mut owners = owner_reference(Kind::LeaderWorkerSet, &lws.meta);
-    if let (Some(workload), Some(owners)) = (group.workload, owners.as_array_mut()) {
-        owners.push(json!(workload_reference(workload)));
-    }
-    let mut spec = members(group.terms);
-    let (workload, template) = group.made_from;
-    spec.insert(
-        "workloadRef".to_owned(),
-        json!({"workloadName": workload, "templateName": template}),
-    );
-    json!({
-        "apiVersion": Kind::PodGroup.api_version(),
-        "kind": Kind::PodGroup.name(),
-        "metadata": {
-            "name": group.name,
-            "namespace": &*lws.key().namespace,
-            "labels": labels,
-            "ownerReferences": owners,
+/// Builds a PodGroup.
+pub fn pod_group(input: &PodGroupBody<'_>) -> Value {
+    let labels = string_map(input.labels.iter().cloned());
+    let mut metadata = owned_metadata(input.name, labels, Kind::LeaderWorkerSet, &input.lws.meta);
+    let owners = metadata.owner_references.get_or_insert_default();
+    owners.extend(input.workload.map(workload_reference));
+    let (workload_name, template_name) = input.made_from;
+    let template = pod_group_template(template_name, input.terms);
+    to_json(api::PodGroup {
+        metadata,
+        spec: api::PodGroupSpec {
+            workload_ref: Some(api::WorkloadReference {
+                workload_name: workload_name.to_owned(),
+                template_name: template.name,
+            }),
+            scheduling_policy: template.scheduling_policy,
+            scheduling_constraints: template.scheduling_constraints,
+            disruption_mode: template.disruption_mode,
+            resource_claims: template.resource_claims,
+            priority_class_name: template.priority_class_name,
+            ..Default::default()
         },
-        "spec": spec,
+        status: None,
     })
 }
 
-/// D.1: the Workload as a second owner, which does not control.
+/// Builds the merge patch that changes the policy of a PodGroup.
+pub fn pod_group_policy_patch(policy: Policy) -> Value {
+    let spec = api::PodGroupSpec {
+        scheduling_policy: scheduling_policy(policy),
+        ..Default::default()
+    };
+    json!({"spec": spec})
+}
+
+/// Returns a non-controlling owner reference to a Workload.
 pub fn workload_reference(workload: &Meta) -> OwnerReference {
     OwnerReference {
-        api_version: Kind::Workload.api_version().to_owned(),
-        kind: Kind::Workload.name().to_owned(),
-        name: workload.key.name.to_string(),
-        uid: workload.uid.to_string(),
-        ..OwnerReference::default()
+        controller: None,
+        block_owner_deletion: None,
+        ..controller_reference(Kind::Workload, workload)
     }
 }
 
-fn named(name: &str, mut members: Map<String, Value>) -> Value {
-    members.insert("name".to_owned(), json!(name));
-    Value::Object(members)
-}
-
-/// The members that a template and a PodGroup have in common.
-fn members(terms: &Terms) -> Map<String, Value> {
-    let Terms {
-        policy,
-        topology,
-        disruption,
-        claims,
-        priority_class,
-    } = terms;
-    let policy = match policy {
-        Policy::Basic => json!({"basic": {}}),
-        Policy::Gang { min_count } => json!({"gang": {"minCount": min_count}}),
+fn pod_group_template(name: &str, terms: &Terms) -> api::PodGroupTemplate {
+    let topology = terms
+        .topology
+        .iter()
+        .map(|key| api::TopologyConstraint { key: key.clone() });
+    let constraints = api::PodGroupSchedulingConstraints {
+        topology: Some(topology.collect()),
     };
-    let mut members = Map::from_iter([("schedulingPolicy".to_owned(), policy)]);
-    if !topology.is_empty() {
-        let keys: Vec<_> = topology.iter().map(|key| json!({"key": key})).collect();
-        members.insert(
-            "schedulingConstraints".to_owned(),
-            json!({"topology": keys}),
-        );
+    let claims = terms.claims.iter().map(|claim| api::PodGroupResourceClaim {
+        name: claim.name.clone(),
+        resource_claim_name: claim.claim.clone(),
+        resource_claim_template_name: claim.template.clone(),
+    });
+    api::PodGroupTemplate {
+        name: name.to_owned(),
+        scheduling_policy: scheduling_policy(terms.policy),
+        scheduling_constraints: (!terms.topology.is_empty()).then_some(constraints),
+        disruption_mode: terms.disruption.map(|mode| api::DisruptionMode {
+            single: (mode == Disruption::Single).then(|| api::SingleDisruptionMode(json!({}))),
+            all: (mode == Disruption::All).then(|| api::AllDisruptionMode(json!({}))),
+        }),
+        resource_claims: (!terms.claims.is_empty()).then(|| claims.collect()),
+        priority_class_name: Some(terms.priority_class.clone()).filter(|name| !name.is_empty()),
+        ..Default::default()
     }
-    if let Some(mode) = disruption {
-        let mode = match mode {
-            Disruption::Single => json!({"single": {}}),
-            Disruption::All => json!({"all": {}}),
-        };
-        members.insert("disruptionMode".to_owned(), mode);
-    }
-    if !claims.is_empty() {
-        members.insert(
-            "resourceClaims".to_owned(),
-            claims.iter().map(claim).collect(),
-        );
-    }
-    if !priority_class.is_empty() {
-        members.insert("priorityClassName".to_owned(), json!(priority_class));
-    }
-    members
 }
 
-fn claim(claim: &Claim) -> Value {
-    let sources = [
-        ("resourceClaimName", &claim.claim),
-        ("resourceClaimTemplateName", &claim.template),
-    ];
-    let mut members = Map::from_iter([("name".to_owned(), json!(claim.name))]);
-    for (key, source) in sources {
-        members.extend(source.as_ref().map(|name| (key.to_owned(), json!(name))));
+fn scheduling_policy(policy: Policy) -> api::PodGroupSchedulingPolicy {
+    match policy {
+        Policy::Basic => api::PodGroupSchedulingPolicy {
+            basic: Some(api::BasicSchedulingPolicy(json!({}))),
+            gang: None,
+        },
+        Policy::Gang { min_count } => api::PodGroupSchedulingPolicy {
+            basic: None,
+            gang: Some(api::GangSchedulingPolicy {
+                min_count: int32(min_count),
+            }),
+        },
     }
-    Value::Object(members)
 }

@@ -1,122 +1,112 @@
-//! The leader Deployment of a Hash set (HASH-17, HASH-18, PT-8).
+//! The leader Deployment of a LeaderWorkerSet with Hash identity.
 
+use k8s_openapi::api::apps::v1::{
+    Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,
+};
+use k8s_openapi::api::core::v1::PodReadinessGate;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::{GROUP_READY, annotation};
-use serde_json::{Map, Value, json};
+use lws_api::template::PodTemplate;
+use serde_json::Value;
 
-use super::leader_template::{LeaderTemplate, additions, metadata};
-use super::{annotations_over, completed, group_size, without_nulls};
+use super::leader_template::{LeaderTemplate, metadata};
+use super::{group_size, int32, match_labels, set_spec_field, to_json};
 use crate::gang::Membership;
-use crate::intent::Kind;
-use crate::model::Lws;
+use crate::model::{IntOrPercent, Lws};
 use crate::ownership::leader_selector;
+use crate::revision::without_nulls;
 
 /// Annotations with this prefix belong to the Deployment controller.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 
-/// What is decided about the leader Deployment apart from the spec of its set.
+/// The inputs of the leader Deployment.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderDeployment<'a> {
-    /// The live set.
+    /// The current LeaderWorkerSet.
     pub lws: &'a Lws,
-    /// Key of the current revision.
+    /// The value of the revision label.
     pub revision_key: &'a str,
-    /// Wanted groups.
+    /// The desired number of groups.
     pub replicas: u32,
-    /// FAIL-94: leaders carry the hint that groups end in parallel.
+    /// Whether leaders are annotated with the `Parallel` termination policy.
     pub parallel_hint: bool,
-    /// PT-9: the gang that the leaders belong to.
+    /// The gang of the leaders, if gang scheduling is enabled.
     pub membership: Option<&'a Membership>,
 }
 
-/// The full configuration, for a create and for an apply alike.
-pub fn leader_deployment(deployment: &LeaderDeployment<'_>) -> Value {
-    let LeaderDeployment {
-        lws,
-        revision_key,
-        replicas,
-        parallel_hint,
-        membership,
-    } = *deployment;
-    let template = template(&LeaderTemplate {
-        lws,
-        revision_key,
-        parallel_hint,
-        membership,
-    });
-    json!({
-        "apiVersion": Kind::Deployment.api_version(),
-        "kind": Kind::Deployment.name(),
-        "metadata": metadata(lws, revision_key, annotations(lws, replicas)),
-        "spec": {
-            "replicas": replicas,
-            "selector": {"matchLabels": leader_selector(lws.key())},
-            "strategy": strategy(lws),
-            "template": template,
+/// Builds the Deployment for a create or a server-side apply.
+pub fn leader_deployment(input: &LeaderDeployment<'_>) -> Value {
+    let lws = input.lws;
+    let mut metadata = metadata(lws, input.revision_key, input.replicas);
+    if let Some(annotations) = &mut metadata.annotations {
+        annotations.retain(|key, _| !key.starts_with(DEPLOYMENT_PREFIX));
+    }
+    let mut deployment = to_json(Deployment {
+        metadata,
+        spec: DeploymentSpec {
+            replicas: Some(int32(input.replicas)),
+            selector: match_labels(leader_selector(lws.key())),
+            strategy: Some(strategy(lws)),
+            ..Default::default()
         },
-    })
-}
-
-fn annotations(lws: &Lws, replicas: u32) -> Map<String, Value> {
-    let mut annotations = annotations_over(lws, &[(annotation::REPLICAS, &replicas.to_string())]);
-    annotations.retain(|key, _| !key.starts_with(DEPLOYMENT_PREFIX));
-    annotations
-}
-
-/// HASH-18: as the user wrote it. The API refuses two literal zeros, which can be stored while no group is wanted (ORD-59).
-fn strategy(lws: &Lws) -> Value {
-    let (unavailable, surge) = (lws.spec.max_unavailable(), lws.spec.max_surge());
-    let unavailable = if is_zero(&unavailable) && is_zero(&surge) {
-        IntOrString::Int(1)
-    } else {
-        unavailable
+        status: None,
+    });
+    let leaders = LeaderTemplate {
+        lws,
+        revision_key: input.revision_key,
+        parallel_hint: input.parallel_hint,
+        membership: input.membership,
     };
-    json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": unavailable, "maxSurge": surge}})
+    set_spec_field(&mut deployment, "template", template(&leaders));
+    deployment
 }
 
-fn is_zero(value: &IntOrString) -> bool {
-    match value {
-        IntOrString::Int(number) => *number == 0,
-        IntOrString::String(text) => text
-            .strip_suffix('%')
-            .is_some_and(|percent| percent.parse() == Ok(0)),
+fn strategy(lws: &Lws) -> DeploymentStrategy {
+    let (mut unavailable, surge) = (lws.spec.max_unavailable(), lws.spec.max_surge());
+    // A LeaderWorkerSet with 0 replicas may set both limits to 0, but a Deployment may not.
+    let is_zero =
+        |limit: &IntOrString| IntOrPercent::parse(limit).is_some_and(IntOrPercent::is_zero);
+    if is_zero(&unavailable) && is_zero(&surge) {
+        unavailable = IntOrString::Int(1);
+    }
+    DeploymentStrategy {
+        type_: Some("RollingUpdate".to_owned()),
+        rolling_update: Some(RollingUpdateDeployment {
+            max_unavailable: Some(unavailable),
+            max_surge: Some(surge),
+        }),
     }
 }
 
-/// PT-8: pod template of the leaders.
+/// Builds the pod template of the Deployment.
 pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     let lws = leaders.lws;
-    let mut additions = additions(leaders);
-    let identity = json!({
-        "metadata": {"annotations": {annotation::GROUP_IDENTITY: "Hash"}},
-        "spec": {"subdomain": &*lws.key().name},
-    });
-    json_patch::merge(&mut additions, &identity);
-    let user = lws.spec.leader_worker_template.leader_template();
-    if group_size(&lws.spec) > 1 {
-        let gates = json!({"spec": {"readinessGates": readiness_gates(user.as_value())}});
-        json_patch::merge(&mut additions, &gates);
-    }
-    completed(user, &additions)
+    let template = lws.spec.leader_worker_template.leader_template();
+    let mut patch = leaders.patch();
+    patch.annotate(annotation::GROUP_IDENTITY, "Hash");
+    patch.spec.subdomain = Some(lws.key().name.to_string());
+    patch.spec.readiness_gates = (group_size(&lws.spec) > 1).then(|| readiness_gates(template));
+    patch.apply(template)
 }
 
-/// PT-8: the user's gates, then ours.
-fn readiness_gates(user: &Value) -> Vec<Value> {
-    let gate = json!({"conditionType": GROUP_READY});
-    let theirs = user
-        .pointer("/spec/readinessGates")
+/// Returns the user's gates, followed by the one that makes the Deployment wait for the workers.
+fn readiness_gates(template: &PodTemplate) -> Vec<Value> {
+    let group_ready = to_json(PodReadinessGate {
+        condition_type: GROUP_READY.to_owned(),
+    });
+    let existing = template
+        .spec_field("readinessGates")
         .and_then(Value::as_array);
-    theirs
-        .into_iter()
-        .flatten()
-        .map(without_nulls)
-        .filter(|theirs| *theirs != gate)
-        .chain([gate.clone()])
-        .collect()
+    let mut gates: Vec<_> = existing.into_iter().flatten().map(without_nulls).collect();
+    gates.retain(|gate| *gate != group_ready);
+    gates.push(group_ready);
+    gates
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::build::tests::{demo, lws};
 
@@ -137,22 +127,22 @@ mod tests {
     }
 
     #[test]
-    fn hash_17_leader_deployment() {
+    fn builds_leader_deployment() {
         insta::assert_yaml_snapshot!(built(json!({})));
     }
 
     #[test]
-    fn hash_17_annotations_of_the_deployment_controller_stay_behind() {
-        let theirs =
+    fn does_not_copy_deployment_controller_annotations() {
+        let custom =
             json!({"metadata": {"annotations": {"deployment.kubernetes.io/revision": "7"}}});
         assert_eq!(
-            built(theirs)["metadata"]["annotations"],
+            built(custom)["metadata"]["annotations"],
             json!({"note": "a", annotation::REPLICAS: "2"})
         );
     }
 
     #[test]
-    fn pod_pt_8_the_users_readiness_gates_come_first() {
+    fn appends_the_group_readiness_gate() {
         let gates = |size: u32, user: Value| {
             let template =
                 json!({"leaderTemplate": {"spec": {"readinessGates": user}}, "size": size});
@@ -160,26 +150,26 @@ mod tests {
                 .get("readinessGates")
                 .cloned()
         };
-        let (ours, theirs) = (
+        let (generated, custom) = (
             json!({"conditionType": GROUP_READY}),
             json!({"conditionType": "x"}),
         );
-        assert_eq!(gates(2, json!([theirs])), Some(json!([theirs, ours])));
-        assert_eq!(gates(2, json!([ours])), Some(json!([ours])));
-        assert_eq!(gates(2, json!("absurd")), Some(json!([ours])));
+        assert_eq!(gates(2, json!([custom])), Some(json!([custom, generated])));
+        assert_eq!(gates(2, json!([generated])), Some(json!([generated])));
+        assert_eq!(gates(2, json!("malformed")), Some(json!([generated])));
         assert_eq!(gates(1, Value::Null), None, "a group of one is its leader");
-        assert_eq!(gates(1, json!([theirs])), Some(json!([theirs])));
+        assert_eq!(gates(1, json!([custom])), Some(json!([custom])));
     }
 
     #[test]
-    fn pod_pt_8_the_subdomain_is_the_set() {
-        let template = json!({"leaderTemplate": {"spec": {"subdomain": "theirs"}}});
+    fn subdomain_is_the_lws_name() {
+        let template = json!({"leaderTemplate": {"spec": {"subdomain": "custom"}}});
         let built = built(json!({"spec": {"leaderWorkerTemplate": template}}));
         assert_eq!(built["spec"]["template"]["spec"]["subdomain"], "demo");
     }
 
     #[test]
-    fn hash_18_rollout_numbers_are_copied() {
+    fn copies_rollout_limits_unless_both_are_zero() {
         for (unavailable, surge, written) in [
             (json!(1), json!(0), json!(1)),
             (json!("25%"), json!("25%"), json!("25%")),

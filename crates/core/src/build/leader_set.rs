@@ -1,85 +1,77 @@
-//! The leader StatefulSet (ORD-60 … ORD-65).
+//! The leader StatefulSet of a LeaderWorkerSet with Ordinal identity.
 
-use lws_api::names::annotation;
-use serde_json::{Map, Value, json};
+use k8s_openapi::api::apps::v1::{
+    RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetSpec, StatefulSetUpdateStrategy,
+};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use serde_json::Value;
 
 use super::claims::add_claims;
-use super::leader_template::{LeaderTemplate, additions, metadata};
-use super::{annotations_over, completed};
+use super::leader_template::{LeaderTemplate, metadata};
+use super::{int32, match_labels, set_spec_field, to_json};
 use crate::gang::Membership;
-use crate::intent::Kind;
 use crate::model::Lws;
 use crate::ownership::leader_selector;
 
-/// What is decided about the leader set apart from the spec of its set.
+/// The inputs of the leader StatefulSet.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderSet<'a> {
-    /// The live set: leaders are built from it, not from a stored revision.
+    /// The current LeaderWorkerSet.
     pub lws: &'a Lws,
-    /// Key of the current revision.
+    /// The value of the revision label.
     pub revision_key: &'a str,
-    /// Wanted groups, `spec.replicas`.
+    /// `spec.replicas` of the LeaderWorkerSet.
     pub desired_replicas: u32,
-    /// Groups to run now, surge included.
+    /// The number of groups to run now, including surge groups.
     pub replicas: u32,
-    /// Lowest group index that is updated.
+    /// The lowest group index that is updated.
     pub partition: u32,
-    /// ORD-63: groups that the StatefulSet controller may replace at a time.
+    /// The number of leaders that the StatefulSet controller may replace concurrently.
     pub max_unavailable: u32,
-    /// FAIL-94: leaders carry the hint that groups end in parallel.
+    /// Whether leaders are annotated with the `Parallel` termination policy.
     pub parallel_hint: bool,
-    /// PT-9: the gang that the leaders belong to.
+    /// The gang of the leaders, if gang scheduling is enabled.
     pub membership: Option<&'a Membership>,
 }
 
-/// The full configuration, for a create and for an apply alike.
-pub fn leader_set(set: &LeaderSet<'_>) -> Value {
-    let LeaderSet {
-        lws,
-        revision_key,
-        desired_replicas,
-        replicas,
-        partition,
-        max_unavailable,
-        parallel_hint,
-        membership,
-    } = *set;
-    let key = lws.key();
-    let annotations = annotations_over(
-        lws,
-        &[(annotation::REPLICAS, &desired_replicas.to_string())],
-    );
-    let template = template(&LeaderTemplate {
-        lws,
-        revision_key,
-        parallel_hint,
-        membership,
+/// Builds the StatefulSet for a create or a server-side apply.
+pub fn leader_set(input: &LeaderSet<'_>) -> Value {
+    let lws = input.lws;
+    let mut sts = to_json(StatefulSet {
+        metadata: metadata(lws, input.revision_key, input.desired_replicas),
+        spec: StatefulSetSpec {
+            service_name: Some(lws.key().name.to_string()),
+            replicas: Some(int32(input.replicas)),
+            pod_management_policy: Some("Parallel".to_owned()),
+            selector: match_labels(leader_selector(lws.key())),
+            update_strategy: Some(StatefulSetUpdateStrategy {
+                type_: Some("RollingUpdate".to_owned()),
+                rolling_update: Some(RollingUpdateStatefulSetStrategy {
+                    max_unavailable: Some(IntOrString::Int(int32(input.max_unavailable))),
+                    partition: Some(int32(input.partition)),
+                }),
+            }),
+            ..Default::default()
+        },
+        status: None,
     });
-    let mut spec = Map::from_iter([
-        ("serviceName".to_owned(), json!(&*key.name)),
-        ("replicas".to_owned(), json!(replicas)),
-        ("podManagementPolicy".to_owned(), json!("Parallel")),
-        (
-            "selector".to_owned(),
-            json!({"matchLabels": leader_selector(key)}),
-        ),
-        (
-            "updateStrategy".to_owned(),
-            json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": max_unavailable, "partition": partition}}),
-        ),
-        ("template".to_owned(), template),
-    ]);
-    add_claims(&mut spec, &lws.spec.leader_worker_template, &key.namespace);
-    json!({
-        "apiVersion": Kind::StatefulSet.api_version(),
-        "kind": Kind::StatefulSet.name(),
-        "metadata": metadata(lws, revision_key, annotations),
-        "spec": spec,
-    })
+    let leaders = LeaderTemplate {
+        lws,
+        revision_key: input.revision_key,
+        parallel_hint: input.parallel_hint,
+        membership: input.membership,
+    };
+    set_spec_field(&mut sts, "template", template(&leaders));
+    add_claims(
+        &mut sts,
+        &lws.spec.leader_worker_template,
+        &lws.key().namespace,
+    );
+    sts
 }
 
-/// ORD-62: pod template of the leaders.
+/// Builds the pod template of the StatefulSet.
 pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
-    let user = leaders.lws.spec.leader_worker_template.leader_template();
-    completed(user, &additions(leaders))
+    let template = leaders.lws.spec.leader_worker_template.leader_template();
+    leaders.patch().apply(template)
 }

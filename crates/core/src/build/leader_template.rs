@@ -1,77 +1,58 @@
-//! What leader workloads have in common: their own metadata, and what is added to the pod template of leaders (ORD-62, PT-1 … PT-7).
+//! The metadata and pod template that the leader StatefulSet and the leader Deployment share.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::SubdomainPolicy;
 use lws_api::names::{annotation, label, role};
-use serde_json::{Map, Value, json};
 
-use super::{
-    exclusive_topology, gang_annotations, group_size, labels_over, members, name_label,
-    owner_reference, subgroup_annotations,
-};
+use super::pod_template::TemplatePatch;
+use super::{inherit, lws_labels, owned_metadata, string_map};
 use crate::gang::Membership;
 use crate::intent::Kind;
 use crate::model::Lws;
 
-/// What leaders are made from.
+/// The inputs of the leader pod template.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderTemplate<'a> {
-    /// The live set: leaders are built from it, not from a stored revision.
+    /// The current LeaderWorkerSet. Leaders are never built from a stored revision.
     pub lws: &'a Lws,
-    /// Key of the current revision.
+    /// The value of the revision label.
     pub revision_key: &'a str,
-    /// FAIL-94: leaders carry the hint that groups end in parallel.
+    /// Whether leaders are annotated with the `Parallel` termination policy.
     pub parallel_hint: bool,
-    /// PT-9: the gang that the leaders belong to.
+    /// The gang of the leaders, if gang scheduling is enabled.
     pub membership: Option<&'a Membership>,
 }
 
-/// Metadata of the workload that runs the leaders.
-pub(super) fn metadata(lws: &Lws, revision_key: &str, annotations: Map<String, Value>) -> Value {
-    let key = lws.key();
-    let labels = labels_over(
-        lws,
-        &[
-            name_label(lws),
-            (label::REVISION, revision_key),
-            (label::ROLE, role::LEADER),
-        ],
-    );
-    json!({
-        "name": &*key.name,
-        "namespace": &*key.namespace,
-        "labels": labels,
-        "annotations": annotations,
-        "ownerReferences": owner_reference(Kind::LeaderWorkerSet, &lws.meta),
-    })
+/// Builds the metadata of the leader StatefulSet or Deployment.
+pub(super) fn metadata(lws: &Lws, revision_key: &str, desired_replicas: u32) -> ObjectMeta {
+    let labels = [(label::REVISION, revision_key), (label::ROLE, role::LEADER)];
+    let labels = inherit(&lws.meta.labels, lws_labels(lws, &labels));
+    let annotations = string_map([(annotation::REPLICAS, desired_replicas)]);
+    ObjectMeta {
+        annotations: Some(inherit(&lws.meta.annotations, annotations)),
+        ..owned_metadata(&lws.key().name, labels, Kind::LeaderWorkerSet, &lws.meta)
+    }
 }
 
-/// Labels and annotations, as a merge patch of the user's template.
-pub(super) fn additions(template: &LeaderTemplate<'_>) -> Value {
-    let LeaderTemplate {
-        lws,
-        revision_key,
-        parallel_hint,
-        membership,
-    } = *template;
-    let spec = &lws.spec;
-    let labels = json!({label::NAME: &*lws.key().name, label::WORKER_INDEX: "0", label::REVISION: revision_key});
-    let kind = spec
-        .leader_worker_template
-        .sub_group_policy
-        .as_ref()
-        .map(|policy| policy.policy_type());
-    let mut annotations = vec![(annotation::SIZE, group_size(spec).to_string())];
-    annotations.extend(exclusive_topology(spec));
-    annotations.extend(subgroup_annotations(spec, kind));
-    match spec.subdomain_policy() {
-        SubdomainPolicy::Shared => {}
-        SubdomainPolicy::UniquePerReplica => {
-            annotations.push((annotation::SUBDOMAIN_POLICY, "UniquePerReplica".to_owned()))
+impl LeaderTemplate<'_> {
+    /// Returns the labels and annotations of leader pods.
+    pub(super) fn patch(&self) -> TemplatePatch {
+        let spec = &self.lws.spec;
+        let labels = [
+            (label::WORKER_INDEX, "0"),
+            (label::REVISION, self.revision_key),
+        ];
+        let mut patch = TemplatePatch::new(lws_labels(self.lws, &labels), spec, self.membership);
+        // Unlike workers, leaders also get the default type. Omitting it would restart them.
+        if let Some(policy) = &spec.leader_worker_template.sub_group_policy {
+            patch.annotate_subgroup_type(policy.policy_type());
         }
+        if spec.subdomain_policy() == SubdomainPolicy::UniquePerReplica {
+            patch.annotate(annotation::SUBDOMAIN_POLICY, "UniquePerReplica");
+        }
+        if self.parallel_hint {
+            patch.annotate(annotation::POD_TERMINATION_POLICY, "Parallel");
+        }
+        patch
     }
-    if parallel_hint {
-        annotations.push((annotation::POD_TERMINATION_POLICY, "Parallel".to_owned()));
-    }
-    annotations.extend(membership.into_iter().flat_map(gang_annotations));
-    json!({"metadata": {"labels": labels, "annotations": members(annotations)}})
 }

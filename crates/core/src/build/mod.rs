@@ -1,7 +1,8 @@
-//! Objects as the controllers write them, built from what was validated before.
+//! Builders for the objects that the controllers create and apply.
 //!
-//! Every builder is a pure function to the JSON of one object and never fails on what a user wrote: a template of an absurd shape becomes an object
-//! that the API server refuses, with its own words. Nothing here decides whether an object is wanted.
+//! Objects are built from typed structs and returned as JSON, because the user's pod and claim
+//! templates stay raw to preserve fields that are newer than `k8s-openapi`. Builders never fail: a
+//! malformed template yields an object that the API server rejects with its own error.
 
 pub mod affinity;
 pub mod child_set;
@@ -10,137 +11,117 @@ pub mod gang;
 pub mod leader_deployment;
 pub mod leader_set;
 pub mod leader_template;
-pub mod requests;
+mod pod_template;
+mod requests;
 pub mod revision;
 pub mod role_scaler;
 pub mod service;
+pub(crate) mod status;
 pub mod volcano;
 pub mod worker_set;
 
-use lws_api::leaderworkerset::{LeaderWorkerSetSpec, SubGroupPolicyType};
-use lws_api::names::{annotation, label};
-use lws_api::template::PodTemplate;
-use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
-use crate::gang::Membership;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::label;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
 use crate::intent::Kind;
-use crate::model::{Lws, Meta};
+use crate::model::{Lws, Meta, Pairs};
 use crate::ownership::{controller_reference, is_tool_key};
 
-/// ORD-22: pods per group, leader included, never below one.
+/// Labels, annotations or an equality selector.
+type StringMap = BTreeMap<String, String>;
+
+/// Returns the number of pods per group, including the leader. It is at least 1.
 pub fn group_size(spec: &LeaderWorkerSetSpec) -> u32 {
     u32::try_from(spec.size()).unwrap_or_default().max(1)
 }
 
-/// ORD-3: the reference of a child to its controller.
-fn owner_reference(kind: Kind, owner: &Meta) -> Value {
-    json!([controller_reference(kind, owner)])
+/// Serializes the top-level fields that differ from `T::default()`, for use in a patch.
+pub(crate) fn non_default_fields<T: Serialize + Default>(value: &T) -> Map<String, Value> {
+    let Value::Object(mut fields) = to_json(value) else {
+        return Map::new();
+    };
+    let defaults = to_json(T::default());
+    fields.retain(|name, field| defaults.get(name) != Some(field));
+    fields
 }
 
-/// Merges the controller's labels over those of the set, except those of deployment tools.
-fn labels_over(lws: &Lws, ours: &[(&str, &str)]) -> Map<String, Value> {
-    over(
-        lws.meta.labels.iter().filter(|(key, _)| !is_tool_key(key)),
-        ours,
-    )
+/// Serializes an API type. This cannot fail, because all of their map keys are strings.
+fn to_json(value: impl Serialize) -> Value {
+    serde_json::to_value(value).unwrap_or_default()
 }
 
-/// Merges the controller's annotations over those of the set, except those of deployment tools.
-fn annotations_over(lws: &Lws, ours: &[(&str, &str)]) -> Map<String, Value> {
-    over(
-        lws.meta
-            .annotations
-            .iter()
-            .filter(|(key, _)| !is_tool_key(key)),
-        ours,
-    )
+/// Builds a custom resource from its metadata and spec.
+fn custom_resource(kind: Kind, metadata: ObjectMeta, spec: impl Serialize) -> Value {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Object<S> {
+        api_version: &'static str,
+        kind: &'static str,
+        metadata: ObjectMeta,
+        spec: S,
+    }
+    to_json(Object {
+        api_version: kind.api_version(),
+        kind: kind.name(),
+        metadata,
+        spec,
+    })
 }
 
-fn over<'a>(
-    theirs: impl Iterator<Item = (&'a str, &'a str)>,
-    ours: &[(&'a str, &'a str)],
-) -> Map<String, Value> {
-    theirs
-        .chain(ours.iter().copied())
-        .map(|(key, value)| (key.to_owned(), value.into()))
-        .collect()
-}
-
-/// A pod template with the controller's labels, annotations and node selector on top of the user's.
-fn completed(template: &PodTemplate, additions: &Value) -> Value {
-    let mut template = without_nulls(template.as_value());
-    json_patch::merge(&mut template, additions);
-    template
-}
-
-/// A null in an apply would be owned as such (KRS-30); in a template it means the same as leaving the member out.
-pub(crate) fn without_nulls(value: &Value) -> Value {
-    match value {
-        Value::Object(members) => members
-            .iter()
-            .filter(|(_, member)| !member.is_null())
-            .map(|(key, member)| (key.clone(), without_nulls(member)))
-            .collect(),
-        Value::Array(items) => items.iter().map(without_nulls).collect(),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
+/// Inserts raw JSON into the spec of a serialized object.
+fn set_spec_field(object: &mut Value, name: &str, value: Value) {
+    if let Some(Value::Object(spec)) = object.get_mut("spec") {
+        spec.insert(name.to_owned(), value);
     }
 }
 
-/// Returns the pod annotation for exclusive placement of the group.
-fn exclusive_topology(spec: &LeaderWorkerSetSpec) -> Option<(&'static str, String)> {
-    not_empty(annotation::EXCLUSIVE_TOPOLOGY, spec.group_topology()?)
+/// Builds the metadata of an object that `owner` controls, in the owner's namespace.
+fn owned_metadata(name: &str, labels: StringMap, owner_kind: Kind, owner: &Meta) -> ObjectMeta {
+    ObjectMeta {
+        name: Some(name.to_owned()),
+        namespace: Some(owner.key.namespace.to_string()),
+        labels: Some(labels),
+        owner_references: Some(vec![controller_reference(owner_kind, owner)]),
+        ..Default::default()
+    }
 }
 
-/// PT-4, PT-5: what pods need to know of their subgroups; the type only when the caller has one.
-fn subgroup_annotations(
-    spec: &LeaderWorkerSetSpec,
-    kind: Option<SubGroupPolicyType>,
-) -> Vec<(&'static str, String)> {
-    let Some(policy) = &spec.leader_worker_template.sub_group_policy else {
-        return Vec::new();
-    };
-    let kind = kind.map(|kind| match kind {
-        SubGroupPolicyType::LeaderWorker => "LeaderWorker",
-        SubGroupPolicyType::LeaderExcluded => "LeaderExcluded",
-    });
-    let topology = spec.subgroup_topology().unwrap_or_default();
-    kind.map(|kind| (annotation::SUBGROUP_POLICY_TYPE, kind.to_owned()))
-        .into_iter()
-        .chain(
-            policy
-                .sub_group_size
-                .map(|size| (annotation::SUBGROUP_SIZE, size.to_string())),
-        )
-        .chain(not_empty(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, topology))
-        .collect()
+/// Copies labels or annotations of a LeaderWorkerSet and applies `overrides`. Keys of deployment
+/// tools are skipped, because those tools would treat the copy as theirs and prune it.
+fn inherit(source: &Pairs, overrides: StringMap) -> StringMap {
+    let mut map = string_map(source.iter().filter(|(key, _)| !is_tool_key(key)));
+    map.extend(overrides);
+    map
 }
 
-/// NAT-28: what pods need to know of their gang.
-fn gang_annotations(membership: &Membership) -> [(&'static str, String); 2] {
-    let Membership { level, workload } = membership;
-    [
-        (
-            annotation::WORKLOAD_AWARE_SCHEDULING,
-            level.as_str().to_owned(),
-        ),
-        (annotation::WORKLOAD_NAME, workload.clone()),
-    ]
+/// Returns the label that names the LeaderWorkerSet, together with `others`.
+fn lws_labels(lws: &Lws, others: &[(&str, &str)]) -> StringMap {
+    let name = (label::NAME, &*lws.key().name);
+    string_map(others.iter().copied().chain([name]))
 }
 
-fn not_empty(key: &'static str, value: &str) -> Option<(&'static str, String)> {
-    (!value.is_empty()).then(|| (key, value.to_owned()))
-}
-
-fn members(pairs: Vec<(&'static str, String)>) -> Map<String, Value> {
+fn string_map(pairs: impl IntoIterator<Item = (impl ToString, impl ToString)>) -> StringMap {
     pairs
         .into_iter()
-        .map(|(key, value)| (key.to_owned(), value.into()))
+        .map(|(key, value)| (key.to_string(), value.to_string()))
         .collect()
 }
 
-/// Label that says which set an object belongs to.
-fn name_label(lws: &Lws) -> (&'static str, &str) {
-    (label::NAME, &lws.key().name)
+fn match_labels(labels: StringMap) -> LabelSelector {
+    LabelSelector {
+        match_labels: Some(labels),
+        match_expressions: None,
+    }
+}
+
+/// Converts a count to the API's `int32`, saturating on overflow.
+fn int32(count: u32) -> i32 {
+    i32::try_from(count).unwrap_or(i32::MAX)
 }
 
 #[cfg(test)]

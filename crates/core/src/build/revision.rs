@@ -1,46 +1,48 @@
-//! ControllerRevisions (ORD-30 … ORD-32).
+//! The ControllerRevisions of a LeaderWorkerSet.
+//!
+//! The data and its hash use upstream's format. Changing either would restart pods on upgrade.
 
-use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate, SubdomainPolicy};
+use k8s_openapi::api::apps::v1::ControllerRevision;
+use k8s_openapi::apimachinery::pkg::runtime::RawExtension;
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig};
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
-use super::owner_reference;
+use super::{lws_labels, owned_metadata, string_map, to_json};
+use crate::identity::safe_digits;
 use crate::intent::Kind;
 use crate::model::Lws;
+use crate::revision::fnv::fnv_1;
 
-/// Member that tells a strategic-merge patch to replace an object instead of merging it.
-const PATCH_DIRECTIVE: &str = "$patch";
+/// Leaves room for the hash and the revision number in a 253-character name.
+const MAX_PREFIX_LENGTH: usize = 220;
 
-/// ORD-30: what a revision stores of a spec. A pure function of the members that are part of a revision.
+/// Returns a strategic merge patch with the fields of `spec` whose change starts a rollout.
 pub fn revision_data(spec: &LeaderWorkerSetSpec) -> Value {
-    let stored = LeaderWorkerTemplate {
-        max_group_restarts: None,
-        restart_backoff: None,
-        ..spec.leader_worker_template.clone()
-    };
-    // Plain data with text keys: it has no way not to be serialised.
-    let mut template = serde_json::to_value(stored).unwrap_or_default();
-    json_patch::merge(&mut template, &json!({PATCH_DIRECTIVE: "replace"}));
-    let policy = match spec.subdomain_policy() {
-        SubdomainPolicy::Shared => "Shared",
-        SubdomainPolicy::UniquePerReplica => "UniquePerReplica",
-    };
-    let network = json!({PATCH_DIRECTIVE: "replace", "subdomainPolicy": policy});
-    let mut data = json!({"spec": {"leaderWorkerTemplate": template, "networkConfig": network}});
-    if let Some(placement) = &spec.placement_policy {
-        for patch in [json!(placement), json!({PATCH_DIRECTIVE: "replace"})] {
-            json_patch::merge(&mut data, &json!({"spec": {"placementPolicy": patch}}));
-        }
+    let mut stored = to_json(LeaderWorkerSetSpec {
+        leader_worker_template: LeaderWorkerTemplate {
+            max_group_restarts: None,
+            restart_backoff: None,
+            ..spec.leader_worker_template.clone()
+        },
+        network_config: Some(NetworkConfig {
+            subdomain_policy: Some(spec.subdomain_policy()),
+        }),
+        placement_policy: spec.placement_policy.clone(),
+        ..Default::default()
+    });
+    for (_, field) in stored.as_object_mut().into_iter().flatten() {
+        json_patch::merge(field, &json!({"$patch": "replace"}));
     }
-    data.sort_all_objects();
-    data
+    stored.sort_all_objects();
+    Value::from_iter([("spec", stored)])
 }
 
-/// ORD-31: the canonical bytes of revision data.
+/// Serializes revision data like Go's `encoding/json`: with sorted keys and HTML escaping.
 pub fn canonical(data: &Value) -> String {
     let mut sorted = data.clone();
     sorted.sort_all_objects();
-    // These characters occur in JSON only inside of texts, so they can be escaped afterwards.
+    // These characters occur only inside JSON strings, so they can be escaped afterwards.
     sorted
         .to_string()
         .replace('<', "\\u003c")
@@ -50,50 +52,26 @@ pub fn canonical(data: &Value) -> String {
         .replace('\u{2029}', "\\u2029")
 }
 
-/// ORD-32: the hash of revision data as it stands in names and labels: 32 bit FNV-1 in decimal, without digits that could form words.
+/// Hashes the output of [`canonical`] to at most 10 characters for use in names and labels.
 pub fn revision_hash(canonical: &str) -> String {
-    let hash = canonical.bytes().fold(2_166_136_261_u32, |hash, byte| {
-        hash.wrapping_mul(16_777_619) ^ u32::from(byte)
-    });
-    hash.to_string().chars().map(letter).collect()
+    safe_digits(fnv_1(canonical.as_bytes()))
 }
 
-fn letter(digit: char) -> char {
-    match digit {
-        '0' => '4',
-        '1' => '5',
-        '2' => '6',
-        '3' => '7',
-        '4' => '8',
-        '5' => '9',
-        '6' => 'b',
-        '7' => 'c',
-        '8' => 'd',
-        '9' => 'f',
-        other => other,
-    }
-}
-
-/// ORD-32: name of a revision.
+/// Returns the name of a ControllerRevision.
 pub fn revision_name(lws: &str, hash: &str, number: i64) -> String {
-    let prefix = lws.get(..220).unwrap_or(lws);
+    let prefix = lws.get(..MAX_PREFIX_LENGTH).unwrap_or(lws);
     format!("{prefix}-{hash}-{number}")
 }
 
-/// ORD-32: the object.
+/// Builds a ControllerRevision that stores `data`.
 pub fn revision(lws: &Lws, name: &str, revision_key: &str, number: i64, data: &Value) -> Value {
-    json!({
-        "apiVersion": Kind::ControllerRevision.api_version(),
-        "kind": Kind::ControllerRevision.name(),
-        "metadata": {
-            "name": name,
-            "namespace": &*lws.key().namespace,
-            "labels": {label::NAME: &*lws.key().name, label::REVISION: revision_key},
-            "annotations": {annotation::PLACEMENT_RECORDED: "true"},
-            "ownerReferences": owner_reference(Kind::LeaderWorkerSet, &lws.meta),
-        },
-        "data": data,
-        "revision": number,
+    let labels = lws_labels(lws, &[(label::REVISION, revision_key)]);
+    let mut metadata = owned_metadata(name, labels, Kind::LeaderWorkerSet, &lws.meta);
+    metadata.annotations = Some(string_map([(annotation::PLACEMENT_RECORDED, true)]));
+    to_json(ControllerRevision {
+        metadata,
+        data: RawExtension(data.clone()),
+        revision: Some(number),
     })
 }
 
@@ -114,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_32_hash_table() {
+    fn hash_matches_known_values() {
         let size_2 = canonical(&revision_data(&nginx(2)));
         assert_eq!(
             size_2,
@@ -132,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_30_only_template_and_network_are_stored() {
+    fn stores_only_fields_that_start_a_rollout() {
         let plain = revision_data(&nginx(2));
         let mut other = nginx(2);
         other.replicas = Some(9);
@@ -148,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_31_members_sorted_and_html_characters_escaped() {
+    fn sorts_keys_and_escapes_html() {
         let data = json!({"b": "<&>", "a": {"z": 1, "$patch": 2}, "c": "\u{2028}\u{2029}ü"});
         assert_eq!(
             canonical(&data),
@@ -157,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_31_templates_enter_as_they_are_stored() {
+    fn stores_templates_verbatim() {
         let template = json!({"metadata": {"creationTimestamp": null}, "spec": {"ofTheFuture": [{"x": null}]}});
         let data = revision_data(&spec(
             json!({"leaderWorkerTemplate": {"workerTemplate": template}}),
@@ -169,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_32_name_is_cut_at_220_bytes() {
+    fn truncates_the_name_prefix() {
         assert_eq!(revision_name("demo", "59c4bf5ddd", 7), "demo-59c4bf5ddd-7");
         assert_eq!(
             revision_name(&"a".repeat(300), "x", 1),

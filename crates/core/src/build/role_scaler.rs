@@ -1,48 +1,44 @@
-//! Scalers of roles (api-disaggregatedset section 8).
+//! The DisaggregatedSetRoleScaler of an externally scaled role or sub-role.
 
 use lws_api::names::ds_label;
-use serde_json::{Map, Value, json};
+use lws_api::rolescaler::DisaggregatedSetRoleScalerSpec;
+use serde_json::Value;
 
-use super::owner_reference;
+use super::{custom_resource, int32, owned_metadata, string_map};
 use crate::intent::Kind;
 use crate::model::Ds;
 
-/// SCR-4: name of the scaler of a role, or of a sub-role.
-pub fn name(set: &str, role: &str, sub_role: Option<&str>) -> String {
+/// Returns the name of the scaler of a role or sub-role.
+pub fn name(ds: &str, role: &str, sub_role: Option<&str>) -> String {
     match sub_role {
-        None => format!("{set}-{role}"),
-        Some(sub_role) => format!("{set}-{role}-{sub_role}"),
+        None => format!("{ds}-{role}"),
+        Some(sub_role) => format!("{ds}-{role}-{sub_role}"),
     }
 }
 
-/// SCR-4, SCR-5: the scaler with `replicas` groups to begin with.
-pub fn role_scaler(set: &Ds, role: &str, sub_role: Option<&str>, replicas: u32) -> Value {
-    let key = set.key();
-    let mut labels = Map::from_iter([
-        (ds_label::NAME.to_owned(), json!(&*key.name)),
-        (ds_label::ROLE.to_owned(), json!(role)),
-    ]);
-    labels.extend(sub_role.map(|sub_role| (ds_label::SUBROLE.to_owned(), json!(sub_role))));
-    json!({
-        "apiVersion": Kind::RoleScaler.api_version(),
-        "kind": Kind::RoleScaler.name(),
-        "metadata": {
-            "name": name(&key.name, role, sub_role),
-            "namespace": &*key.namespace,
-            "labels": labels,
-            "ownerReferences": owner_reference(Kind::DisaggregatedSet, &set.meta),
+/// Builds a scaler with an initial number of replicas.
+pub fn role_scaler(ds: &Ds, role: &str, sub_role: Option<&str>, replicas: u32) -> Value {
+    let mut labels = string_map([(ds_label::NAME, &*ds.key().name), (ds_label::ROLE, role)]);
+    labels.extend(string_map(sub_role.map(|name| (ds_label::SUBROLE, name))));
+    let name = name(&ds.key().name, role, sub_role);
+    custom_resource(
+        Kind::RoleScaler,
+        owned_metadata(&name, labels, Kind::DisaggregatedSet, &ds.meta),
+        DisaggregatedSetRoleScalerSpec {
+            replicas: int32(replicas),
         },
-        "spec": {"replicas": replicas},
-    })
+    )
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::disaggregatedset::tests::fixture::ds;
 
     #[test]
-    fn ds_scr_4_scr_5_a_scaler_as_it_is_created() {
+    fn builds_role_scaler() {
         let set = ds("pd", json!({"roles": []}));
         let scaler = role_scaler(&set, "decode", Some("long"), 3);
         assert_eq!(

@@ -1,85 +1,69 @@
-//! Headless Services (ORD-70 … ORD-74).
+//! The headless Services that give pods their DNS names.
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1 as api;
 use lws_api::names::label;
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Value, json};
 
-use super::owner_reference;
+use super::{StringMap, lws_labels, owned_metadata, to_json};
 use crate::intent::Kind;
 use crate::model::{Lws, Meta, Pod, Service};
 
-/// ORD-70: selector of the Service that all groups share.
+/// Returns the selector of the Service that all groups share.
 pub fn shared_selector(lws: &Lws) -> BTreeMap<String, String> {
-    BTreeMap::from([(label::NAME.to_owned(), lws.key().name.to_string())])
+    lws_labels(lws, &[])
 }
 
-/// ORD-71: selector of the Service of one group.
+/// Returns the selector of the Service of one group.
 pub fn replica_selector(lws: &Lws, leader: &Pod) -> BTreeMap<String, String> {
-    let mut selector = shared_selector(lws);
-    selector.insert(
-        label::GROUP_INDEX.to_owned(),
-        leader.meta.label(label::GROUP_INDEX).to_owned(),
-    );
-    selector
+    let index = leader.meta.label(label::GROUP_INDEX);
+    lws_labels(lws, &[(label::GROUP_INDEX, index)])
 }
 
-/// ORD-70: the Service that all groups of a set share.
+/// Builds the Service that all groups share.
 pub fn shared_service(lws: &Lws) -> Value {
-    service(
-        lws,
-        &lws.key().name,
-        &shared_selector(lws),
-        Kind::LeaderWorkerSet,
-        &lws.meta,
-    )
+    let (name, selector) = (&lws.key().name, shared_selector(lws));
+    service(lws, name, selector, Kind::LeaderWorkerSet, &lws.meta)
 }
 
-/// ORD-71: the Service of one group, named after the leader's subdomain.
+/// Builds the Service of one group, which is named after the leader's subdomain.
 pub fn replica_service(lws: &Lws, leader: &Pod) -> Value {
-    service(
-        lws,
-        &leader.subdomain,
-        &replica_selector(lws, leader),
-        Kind::Pod,
-        &leader.meta,
-    )
+    let selector = replica_selector(lws, leader);
+    service(lws, &leader.subdomain, selector, Kind::Pod, &leader.meta)
 }
 
-/// ORD-72.
-fn service(
-    lws: &Lws,
-    name: &str,
-    selector: &BTreeMap<String, String>,
-    owner_kind: Kind,
-    owner: &Meta,
-) -> Value {
-    json!({
-        "apiVersion": Kind::Service.api_version(),
-        "kind": Kind::Service.name(),
-        "metadata": {
-            "name": name,
-            "namespace": &*lws.key().namespace,
-            "labels": {label::NAME: &*lws.key().name},
-            "ownerReferences": owner_reference(owner_kind, owner),
-        },
-        "spec": {"clusterIP": "None", "selector": selector, "publishNotReadyAddresses": true},
+fn service(lws: &Lws, name: &str, selector: StringMap, owner_kind: Kind, owner: &Meta) -> Value {
+    to_json(api::Service {
+        metadata: owned_metadata(name, lws_labels(lws, &[]), owner_kind, owner),
+        spec: Some(api::ServiceSpec {
+            cluster_ip: Some("None".to_owned()),
+            selector: Some(selector),
+            // The pods of a group must resolve each other before any of them can become ready.
+            publish_not_ready_addresses: Some(true),
+            ..Default::default()
+        }),
+        status: None,
     })
 }
 
-/// ORD-73: the merge patch that gives a Service of ours back what peers rely on, if it lost it. Other edits stay.
+/// Returns the merge patch that restores the selector and `publishNotReadyAddresses`, or `None` if
+/// both are intact. Other edits of the Service are preserved.
 pub fn repair(service: &Service, selector: &BTreeMap<String, String>) -> Option<Value> {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct SpecPatch<'a> {
+        selector: BTreeMap<&'a String, Option<&'a String>>,
+        publish_not_ready_addresses: bool,
+    }
     if service.selector == *selector && service.publishes_not_ready {
         return None;
     }
-    let foreign = service
-        .selector
-        .keys()
-        .filter(|key| !selector.contains_key(*key))
-        .map(|key| (key.clone(), Value::Null));
-    let wanted = selector
-        .iter()
-        .map(|(key, value)| (key.clone(), json!(value)));
-    let patch: Map<String, Value> = foreign.chain(wanted).collect();
-    Some(json!({"spec": {"selector": patch, "publishNotReadyAddresses": true}}))
+    let keys = service.selector.keys().chain(selector.keys());
+    let spec = SpecPatch {
+        selector: keys.map(|key| (key, selector.get(key))).collect(),
+        publish_not_ready_addresses: true,
+    };
+    Some(json!({"spec": spec}))
 }

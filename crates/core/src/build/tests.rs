@@ -1,4 +1,4 @@
-//! Built objects as YAML, among them the example of API-29.
+//! Golden objects, and properties that hold across builders.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::service::{repair, replica_selector, replica_service, shared_selector,
 use super::worker_set::{GroupTemplate, worker_set, worker_set_name};
 use crate::model::{Lws, Pod, Service, wire};
 
-/// The set of API-29: two groups of three, a leader template of its own.
+/// Returns a LeaderWorkerSet with 2 groups of 3 pods and a separate leader template.
 pub(crate) fn demo() -> Value {
     json!({
         "metadata": {
@@ -34,7 +34,7 @@ pub(crate) fn lws(value: Value) -> Lws {
         .into()
 }
 
-/// Members in the order of their names, whatever order the builder gave them.
+/// Sorts all keys for a stable snapshot.
 fn sorted(mut object: Value) -> Value {
     object.sort_all_objects();
     object
@@ -83,22 +83,22 @@ fn built_worker_set(lws: &Lws, leader: &Pod, topology: Option<(&str, &str)>) -> 
 }
 
 #[test]
-fn lws_api_29_ord_62_70_pod_pt_1_2_leader_set() {
+fn builds_leader_sts() {
     insta::assert_yaml_snapshot!(sorted(built_leader_set(&lws(demo()), false)));
 }
 
 #[test]
-fn lws_api_29_ord_1_90_91_92_pod_pt_10_11_worker_set() {
+fn builds_worker_sts() {
     insta::assert_yaml_snapshot!(sorted(built_worker_set(&lws(demo()), &leader(), None)));
 }
 
 #[test]
-fn lws_api_28_29_ord_70_72_shared_service() {
+fn builds_shared_service() {
     insta::assert_yaml_snapshot!(sorted(shared_service(&lws(demo()))));
 }
 
 #[test]
-fn ord_71_72_lws_api_28_replica_service() {
+fn builds_replica_service() {
     let leader = Pod {
         subdomain: "demo-1".into(),
         ..leader()
@@ -107,7 +107,7 @@ fn ord_71_72_lws_api_28_replica_service() {
 }
 
 #[test]
-fn ord_32_revision() {
+fn builds_controller_revision() {
     let set = lws(demo());
     let data = revision_data(&set.spec);
     let key = revision_hash(&canonical(&data));
@@ -121,7 +121,7 @@ fn ord_32_revision() {
 }
 
 #[test]
-fn ord_62_pod_pt_3_to_pt_7_lws_api_27_leader_annotations() {
+fn annotates_leader_pods() {
     let set = changed(json!({
         "metadata": {"annotations": {
             "leaderworkerset.sigs.k8s.io/exclusive-topology": "rack",
@@ -146,7 +146,7 @@ fn ord_62_pod_pt_3_to_pt_7_lws_api_27_leader_annotations() {
 }
 
 #[test]
-fn ord_91_pod_pt_12_pt_13_pt_15_worker_additions() {
+fn annotates_and_places_worker_pods() {
     let set = changed(json!({
         "metadata": {"annotations": {
             "leaderworkerset.sigs.k8s.io/exclusive-topology": "rack",
@@ -165,9 +165,9 @@ fn ord_91_pod_pt_12_pt_13_pt_15_worker_additions() {
     insta::assert_yaml_snapshot!(sorted(built["spec"]["template"].clone()));
 }
 
-/// Section 2 of pods.md: labels copied from a leader make no leaders of workers.
+/// A label copied from a leader must not turn workers into leaders.
 #[test]
-fn ord_91_workers_get_no_index_from_their_template() {
+fn removes_the_worker_index_from_the_template() {
     let labels = json!({"app": "w", "leaderworkerset.sigs.k8s.io/worker-index": "0"});
     let template = json!({"metadata": {"labels": labels}});
     let set = changed(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}));
@@ -176,7 +176,7 @@ fn ord_91_workers_get_no_index_from_their_template() {
 }
 
 #[test]
-fn pod_pt_5_subgroup_topology_needs_a_policy() {
+fn subgroup_topology_requires_a_subgroup_policy() {
     let set = changed(
         json!({"metadata": {"annotations": {"leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology": "block"}}}),
     );
@@ -194,7 +194,7 @@ fn pod_pt_5_subgroup_topology_needs_a_policy() {
 }
 
 #[test]
-fn ord_61_controller_keys_win_and_last_applied_stays_behind() {
+fn overrides_reserved_labels_and_omits_last_applied() {
     let set = changed(json!({"metadata": {"labels": {
         "leaderworkerset.sigs.k8s.io/name": "forged",
         "leaderworkerset.sigs.k8s.io/role": "forged",
@@ -232,7 +232,7 @@ fn ord_61_controller_keys_win_and_last_applied_stays_behind() {
 }
 
 #[test]
-fn ord_90_old_revision_gives_size_and_template() {
+fn workers_use_the_revision_of_their_leader() {
     let live = lws(demo());
     let old = changed(json!({"spec": {"leaderWorkerTemplate": {"size": 5}}}));
     let built = worker_set(&GroupTemplate {
@@ -250,7 +250,7 @@ fn ord_90_old_revision_gives_size_and_template() {
 }
 
 #[test]
-fn ord_4_worker_set_is_named_by_host_name_then_pod_name() {
+fn worker_sts_name_is_the_hostname_or_pod_name() {
     assert_eq!(
         worker_set_name(&Pod {
             hostname: "demo-c6da7bcc".into(),
@@ -268,7 +268,7 @@ fn ord_4_worker_set_is_named_by_host_name_then_pod_name() {
 }
 
 #[test]
-fn ord_64_lws_api_11_claims_go_to_both_sets() {
+fn adds_claim_templates_to_both_statefulsets() {
     let set = changed(
         json!({"spec": {"leaderWorkerTemplate": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}}),
     );
@@ -284,9 +284,9 @@ fn ord_64_lws_api_11_claims_go_to_both_sets() {
 }
 
 #[test]
-fn ord_73_repair_touches_selector_and_publishing_only() {
+fn repair_patches_only_selector_and_publishing() {
     let set = lws(demo());
-    let wanted = shared_selector(&set);
+    let expected = shared_selector(&set);
     let service = |selector: Value, publishes: bool| -> Service {
         let object = json!({"spec": {"selector": selector, "publishNotReadyAddresses": publishes}});
         serde_json::from_value::<core::Service>(object)
@@ -295,29 +295,29 @@ fn ord_73_repair_touches_selector_and_publishing_only() {
     };
     let patch =
         |selector: Value| json!({"spec": {"selector": selector, "publishNotReadyAddresses": true}});
-    assert_eq!(repair(&service(json!(wanted), true), &wanted), None);
+    assert_eq!(repair(&service(json!(expected), true), &expected), None);
     assert_eq!(
-        repair(&service(json!(wanted), false), &wanted),
-        Some(patch(json!(wanted)))
+        repair(&service(json!(expected), false), &expected),
+        Some(patch(json!(expected)))
     );
-    let mut with_removal = json!(wanted);
+    let mut with_removal = json!(expected);
     with_removal["app"] = Value::Null;
     assert_eq!(
-        repair(&service(json!({"app": "x"}), true), &wanted),
+        repair(&service(json!({"app": "x"}), true), &expected),
         Some(patch(with_removal))
     );
     assert_eq!(replica_selector(&set, &leader()).len(), 2);
 }
 
 #[test]
-fn ord_22_hostile_templates_are_built_all_the_same() {
-    let absurd = [
+fn malformed_templates_do_not_panic() {
+    let malformed = [
         json!("text"),
         json!([1]),
         json!({"metadata": 3, "spec": null}),
         json!({"spec": {"nodeSelector": "x", "containers": {}}}),
     ];
-    for template in absurd {
+    for template in malformed {
         for size in [i32::MIN, 0, 1, i32::MAX] {
             let set = changed(json!({"spec": {"leaderWorkerTemplate": null}}));
             let template = serde_json::from_value(template.clone()).unwrap();
@@ -337,7 +337,7 @@ fn ord_22_hostile_templates_are_built_all_the_same() {
 }
 
 #[test]
-fn krs_30_nulls_are_not_owned() {
+fn removes_nulls_from_templates() {
     let set = changed(
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": {"spec": {"volumes": [{"name": "v"}]}}}}}),
     );
@@ -356,23 +356,23 @@ fn krs_30_nulls_are_not_owned() {
     );
 }
 
-/// By these references the chains pod → set → LeaderWorkerSet and worker → worker set → leader are walked.
+/// Kueue follows these references from a pod to its LeaderWorkerSet.
 #[test]
-fn ord_3_kue_usr_7_chk_7_everything_has_one_controller_that_waits_for_it() {
+fn every_object_has_one_blocking_controller_reference() {
     let set = lws(demo());
-    let of_set = json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": "demo-uid",
+    let lws_owner = json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": "demo-uid",
         "controller": true, "blockOwnerDeletion": true}]);
-    let of_leader = json!([{"apiVersion": "v1", "kind": "Pod", "name": "demo-1", "uid": "leader-uid",
+    let leader_owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": "demo-1", "uid": "leader-uid",
         "controller": true, "blockOwnerDeletion": true}]);
     for (built, owner) in [
-        (built_leader_set(&set, false), &of_set),
-        (shared_service(&set), &of_set),
+        (built_leader_set(&set, false), &lws_owner),
+        (shared_service(&set), &lws_owner),
         (
             revision(&set, "demo-key-1", "key", 1, &revision_data(&set.spec)),
-            &of_set,
+            &lws_owner,
         ),
-        (built_worker_set(&set, &leader(), None), &of_leader),
-        (replica_service(&set, &leader()), &of_leader),
+        (built_worker_set(&set, &leader(), None), &leader_owner),
+        (replica_service(&set, &leader()), &leader_owner),
     ] {
         assert_eq!(
             built["metadata"]["ownerReferences"], *owner,
@@ -382,9 +382,9 @@ fn ord_3_kue_usr_7_chk_7_everything_has_one_controller_that_waits_for_it() {
     }
 }
 
-/// Kueue writes into the templates and reads from the sets.
+/// Kueue mutates the pod templates and reads the result from the StatefulSets.
 #[test]
-fn kue_kq_1_kq_6_templates_keep_what_others_put_into_them() {
+fn preserves_third_party_template_fields() {
     let metadata = json!({
         "labels": {"kueue.x-k8s.io/queue-name": "q", "example.com/role": "decode"},
         "annotations": {"kueue.x-k8s.io/pod-suspending-parent": "leaderworkerset.x-k8s.io/leaderworkerset", "example.com/x": "y"},
@@ -422,7 +422,7 @@ fn kue_kq_1_kq_6_templates_keep_what_others_put_into_them() {
 }
 
 #[test]
-fn ord_128_subgroups_are_annotations_and_nothing_else() {
+fn subgroups_change_only_annotations() {
     let with =
         changed(json!({"spec": {"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}}));
     let without = lws(demo());
@@ -444,9 +444,9 @@ fn ord_128_subgroups_are_annotations_and_nothing_else() {
     }
 }
 
-/// Peers look each other up before anybody is ready: the Service that pods name as their subdomain publishes all addresses.
+/// The pods of a group resolve each other during startup.
 #[test]
-fn kue_usr_2_chk_6_addresses_resolve_before_pods_are_ready() {
+fn addresses_resolve_before_pods_are_ready() {
     let set = lws(demo());
     let unique = Pod {
         subdomain: "demo-1".into(),

@@ -1,86 +1,69 @@
-//! PodGroups of Volcano (VOL-4 … VOL-7).
+//! The Volcano PodGroup of one group.
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, label};
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
-use super::owner_reference;
 use super::requests::Requests;
+use super::{custom_resource, lws_labels, owned_metadata, string_map};
 use crate::intent::Kind;
 use crate::model::{Lws, Meta};
 
-/// A PodGroup as it is created.
+/// The inputs of a Volcano PodGroup.
 #[derive(Clone, Copy, Debug)]
 pub struct VolcanoGroupBody<'a> {
-    /// The set.
+    /// The current LeaderWorkerSet.
     pub lws: &'a Lws,
-    /// Its spec as of the revision of the group.
+    /// The spec at the group's revision.
     pub spec: &'a LeaderWorkerSetSpec,
-    /// Name of the PodGroup.
+    /// The name of the PodGroup.
     pub name: &'a str,
-    /// Label `lws/group-index` of the pods.
+    /// The group index label of the pods.
     pub group: &'a str,
-    /// Label `lws/template-revision-hash` of the pods.
+    /// The revision label of the pods.
     pub revision: &'a str,
-    /// Pods that are placed together, or none is.
+    /// The number of pods that must be schedulable before any is scheduled.
     pub min_member: u32,
-    /// It is to keep room for the whole group.
+    /// Whether `minResources` reserves capacity for the whole group.
     pub reserves: bool,
-    /// Kind and metadata of the controller.
+    /// The kind and metadata of the controlling owner.
     pub owner: (Kind, &'a Meta),
 }
 
-/// A PodGroup.
-pub fn volcano_group(group: &VolcanoGroupBody<'_>) -> Value {
-    let VolcanoGroupBody {
-        lws,
-        spec,
-        name,
-        group,
-        revision,
-        min_member,
-        reserves,
-        owner: (kind, owner),
-    } = group;
-    let mut metadata = Map::from_iter([
-        ("name".to_owned(), json!(name)),
-        ("namespace".to_owned(), json!(&*lws.key().namespace)),
-        (
-            "labels".to_owned(),
-            json!({label::NAME: &*lws.key().name, label::GROUP_INDEX: group, label::REVISION: revision}),
-        ),
-        ("ownerReferences".to_owned(), owner_reference(*kind, owner)),
-    ]);
-    let inherited = inherited(lws);
-    if !inherited.is_empty() {
-        metadata.insert("annotations".to_owned(), Value::Object(inherited));
-    }
-    let mut members = Map::from_iter([("minMember".to_owned(), json!(min_member))]);
-    let requests = Requests::of_group(spec).as_json();
-    if *reserves {
-        members.insert("minResources".to_owned(), Value::Object(requests));
-    }
-    if let Some(queue) = lws.meta.annotations.get(annotation::VOLCANO_QUEUE_NAME) {
-        members.insert("queue".to_owned(), json!(queue));
-    }
-    json!({
-        "apiVersion": Kind::VolcanoPodGroup.api_version(),
-        "kind": Kind::VolcanoPodGroup.name(),
-        "metadata": metadata,
-        "spec": members,
-    })
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PodGroupSpec<'a> {
+    min_member: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_resources: Option<Requests>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    queue: Option<&'a str>,
 }
 
-/// VOL-6.
-fn inherited(lws: &Lws) -> Map<String, Value> {
-    let all = lws.meta.annotations.iter();
-    all.filter(|(key, _)| key.starts_with(annotation::VOLCANO_PREFIX))
-        .map(|(key, value)| (key.to_owned(), value.into()))
-        .collect()
+/// Builds the PodGroup. It inherits the queue and the Volcano annotations of the LeaderWorkerSet.
+pub fn volcano_group(input: &VolcanoGroupBody<'_>) -> Value {
+    let (lws, (owner_kind, owner)) = (input.lws, input.owner);
+    let labels = [
+        (label::GROUP_INDEX, input.group),
+        (label::REVISION, input.revision),
+    ];
+    let mut metadata = owned_metadata(input.name, lws_labels(lws, &labels), owner_kind, owner);
+    let annotations = lws.meta.annotations.iter();
+    let inherited = annotations.filter(|(key, _)| key.starts_with(annotation::VOLCANO_PREFIX));
+    metadata.annotations = Some(string_map(inherited)).filter(|map| !map.is_empty());
+    let spec = PodGroupSpec {
+        min_member: input.min_member,
+        min_resources: input.reserves.then(|| Requests::for_group(input.spec)),
+        queue: lws.meta.annotations.get(annotation::VOLCANO_QUEUE_NAME),
+    };
+    custom_resource(Kind::VolcanoPodGroup, metadata, spec)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::build::group_size;
     use crate::build::tests::lws;
@@ -120,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_vol_4_vol_5_vol_6_vol_7_the_whole_object() {
+    fn builds_pod_group() {
         assert_eq!(
             body(&set(3, Some("1"), "2")),
             json!({
@@ -141,21 +124,21 @@ mod tests {
     }
 
     #[test]
-    fn gang_vol_5_requests_of_the_whole_group() {
-        for (size, leader, worker, members, cpu) in [
+    fn min_resources_cover_the_whole_group() {
+        for (size, leader, worker, min_member, cpu) in [
             (3, Some("1"), "2", 3, "5"),
             (2, None, "2", 2, "4"),
             (1, Some("1"), "2", 1, "1"),
             (4, Some("500m"), "500m", 4, "2"),
         ] {
             let spec = body(&set(size, leader, worker))["spec"].clone();
-            assert_eq!(spec["minMember"], members);
+            assert_eq!(spec["minMember"], min_member);
             assert_eq!(spec["minResources"], json!({"cpu": cpu}));
         }
     }
 
     #[test]
-    fn gang_vol_6_what_is_not_there_is_left_out() {
+    fn omits_absent_annotations_and_queue() {
         let mut lws = set(2, None, "x");
         lws.meta.annotations = Default::default();
         let body = body(&lws);

@@ -1,34 +1,37 @@
-//! The worker StatefulSet of one group (ORD-90 … ORD-92, PT-10 … PT-15).
+//! The worker StatefulSet of one group.
 
+use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetOrdinals, StatefulSetSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, label, role};
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 use super::claims::add_claims;
+use super::pod_template::TemplatePatch;
 use super::{
-    annotations_over, completed, exclusive_topology, gang_annotations, group_size, labels_over,
-    members, name_label, owner_reference, subgroup_annotations,
+    StringMap, group_size, inherit, int32, lws_labels, match_labels, owned_metadata,
+    set_spec_field, string_map, to_json,
 };
 use crate::gang::Membership;
 use crate::intent::Kind;
 use crate::model::{Lws, Pod};
 
-/// The group whose workers are wanted. Its leader has a host name and a subdomain (PT-17) and its size is above one.
+/// The inputs of a worker StatefulSet.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupTemplate<'a> {
-    /// The live set: labels and annotations come from it.
+    /// The current LeaderWorkerSet, which provides labels and annotations.
     pub lws: &'a Lws,
-    /// Spec of the set as of the leader's revision (ORD-38).
+    /// The spec at the leader's revision. Its size must be greater than 1.
     pub spec: &'a LeaderWorkerSetSpec,
-    /// The leader pod.
+    /// The leader pod. It must have a hostname and a subdomain.
     pub leader: &'a Pod,
-    /// EX-6: node label and value that the workers must share with the leader.
+    /// The key and value of the node label that the workers must share with the leader.
     pub topology: Option<(&'a str, &'a str)>,
-    /// PT-16: the gang that the workers belong to.
+    /// The gang of the workers, if gang scheduling is enabled.
     pub membership: Option<&'a Membership>,
 }
 
-/// ORD-4: name of the worker set of a leader.
+/// Returns the name of a leader's worker StatefulSet.
 pub fn worker_set_name(leader: &Pod) -> &str {
     if leader.hostname.is_empty() {
         &leader.key().name
@@ -37,117 +40,58 @@ pub fn worker_set_name(leader: &Pod) -> &str {
     }
 }
 
-/// The StatefulSet as it is created; its pod template never changes afterwards (ORD-81).
+/// Builds the StatefulSet. Its pod template is never updated: a rollout replaces the whole group.
 pub fn worker_set(group: &GroupTemplate<'_>) -> Value {
-    let GroupTemplate {
-        lws,
-        spec: as_of_revision,
-        leader,
-        topology: _,
-        membership: _,
-    } = *group;
-    let revision = leader.meta.label(label::REVISION);
-    let selector = selector(group);
-    let labels = labels_over(
-        lws,
-        &[
-            name_label(lws),
-            (label::GROUP_INDEX, leader.meta.label(label::GROUP_INDEX)),
-            (label::GROUP_KEY, leader.meta.label(label::GROUP_KEY)),
-            (label::REVISION, revision),
-            (label::ROLE, role::WORKER),
-        ],
-    );
-    let mut spec = Map::from_iter([
-        ("serviceName".to_owned(), json!(leader.subdomain)),
-        (
-            "replicas".to_owned(),
-            json!(group_size(as_of_revision).saturating_sub(1)),
-        ),
-        ("podManagementPolicy".to_owned(), json!("Parallel")),
-        ("ordinals".to_owned(), json!({"start": 1})),
-        ("selector".to_owned(), json!({"matchLabels": selector})),
-        ("template".to_owned(), template(group)),
-    ]);
+    let (lws, leader) = (group.lws, group.leader);
+    let from_leader = |key| (key, leader.meta.label(key));
+    let selector = [label::GROUP_INDEX, label::GROUP_KEY].map(from_leader);
+    let mut pod_labels = lws_labels(lws, &selector);
+    pod_labels.extend(string_map([from_leader(label::REVISION)]));
+    let mut labels = inherit(&lws.meta.labels, pod_labels.clone());
+    labels.insert(label::ROLE.to_owned(), role::WORKER.to_owned());
+    let mut sts = to_json(StatefulSet {
+        metadata: ObjectMeta {
+            namespace: Some(lws.key().namespace.to_string()),
+            annotations: Some(inherit(&lws.meta.annotations, StringMap::new())),
+            ..owned_metadata(worker_set_name(leader), labels, Kind::Pod, &leader.meta)
+        },
+        spec: StatefulSetSpec {
+            service_name: Some(leader.subdomain.to_string()),
+            replicas: Some(int32(group_size(group.spec)) - 1),
+            pod_management_policy: Some("Parallel".to_owned()),
+            // Index 0 is the leader.
+            ordinals: Some(StatefulSetOrdinals { start: Some(1) }),
+            selector: match_labels(lws_labels(lws, &selector)),
+            ..Default::default()
+        },
+        status: None,
+    });
+    set_spec_field(&mut sts, "template", template(group, pod_labels));
     add_claims(
-        &mut spec,
-        &as_of_revision.leader_worker_template,
+        &mut sts,
+        &group.spec.leader_worker_template,
         &lws.key().namespace,
     );
-    json!({
-        "apiVersion": Kind::StatefulSet.api_version(),
-        "kind": Kind::StatefulSet.name(),
-        "metadata": {
-            "name": worker_set_name(leader),
-            "namespace": &*lws.key().namespace,
-            "labels": labels,
-            "annotations": annotations_over(lws, &[]),
-            "ownerReferences": owner_reference(Kind::Pod, &leader.meta),
-        },
-        "spec": spec,
-    })
+    sts
 }
 
-fn selector(group: &GroupTemplate<'_>) -> Value {
-    json!({
-        label::NAME: &*group.lws.key().name,
-        label::GROUP_INDEX: group.leader.meta.label(label::GROUP_INDEX),
-        label::GROUP_KEY: group.leader.meta.label(label::GROUP_KEY),
-    })
-}
-
-/// ORD-91: the workers' pod template.
-fn template(group: &GroupTemplate<'_>) -> Value {
-    let GroupTemplate {
-        lws,
-        spec,
-        leader,
-        topology,
-        membership,
-    } = *group;
-    let mut labels = selector(group);
-    json_patch::merge(
-        &mut labels,
-        &json!({label::REVISION: leader.meta.label(label::REVISION)}),
-    );
-    let address = format!(
-        "{}.{}.{}",
-        leader.hostname,
-        leader.subdomain,
-        lws.key().namespace
-    );
-    let kind = spec
-        .leader_worker_template
-        .sub_group_policy
-        .as_ref()
-        .and_then(|policy| policy.sub_group_policy_type);
-    let mut annotations = vec![
-        (annotation::SIZE, group_size(spec).to_string()),
-        (annotation::LEADER_NAME, leader.key().name.to_string()),
-        (annotation::LEADER_ADDRESS, address),
-    ];
-    annotations.extend(exclusive_topology(spec));
-    annotations.extend(subgroup_annotations(spec, kind));
+fn template(group: &GroupTemplate<'_>, labels: StringMap) -> Value {
+    let (leader, namespace) = (group.leader, &group.lws.key().namespace);
+    let address = format!("{}.{}.{namespace}", leader.hostname, leader.subdomain);
+    let mut patch = TemplatePatch::new(labels, group.spec, group.membership);
+    patch.annotate(annotation::LEADER_NAME, &leader.key().name);
+    patch.annotate(annotation::LEADER_ADDRESS, address);
     if leader.is_hash() {
-        annotations.push((annotation::GROUP_IDENTITY, "Hash".to_owned()));
+        patch.annotate(annotation::GROUP_IDENTITY, "Hash");
     }
-    annotations.extend(membership.into_iter().flat_map(gang_annotations));
     if leader.requests_tpus {
-        annotations.push((annotation::LEADER_REQUESTS_TPUS, "true".to_owned()));
+        patch.annotate(annotation::LEADER_REQUESTS_TPUS, true);
     }
-    let mut additions =
-        json!({"metadata": {"labels": labels, "annotations": members(annotations)}});
-    if let Some((key, value)) = topology {
-        json_patch::merge(
-            &mut additions,
-            &json!({"spec": {"nodeSelector": {key: value}}}),
-        );
+    patch.spec.node_selector = group.topology.map(|label| string_map([label]));
+    let mut template = patch.apply(&group.spec.leader_worker_template.worker_template);
+    // The pod webhook sets this label. A value copied from a leader would mark workers as leaders.
+    if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
+        labels.remove(label::WORKER_INDEX);
     }
-    let mut template = completed(&spec.leader_worker_template.worker_template, &additions);
-    // Admission numbers every pod. An index that a user copied from a leader would make leaders of all workers.
-    json_patch::merge(
-        &mut template,
-        &json!({"metadata": {"labels": {label::WORKER_INDEX: null}}}),
-    );
     template
 }

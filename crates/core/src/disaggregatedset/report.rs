@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use super::observe::Snapshot;
 use super::plan::{Basis, SetPlan};
 use super::status;
+use crate::build::status::{ds_status_patch, scaler_status_patch};
 use crate::conditions::{Cause, REPLICA_FAILURE, find_true};
 use crate::dry_run;
 use crate::intent::{IfFailed, Intent, Kind, Step, Subresource, Target, Why};
@@ -90,7 +91,7 @@ fn write_scalers<'a>(
             // Whoever scales meanwhile must not keep the autoscaler from its numbers.
             resource_version: None,
             subresource: Subresource::Status,
-            body: status::scaler_patch(&status),
+            body: scaler_status_patch(&status),
         };
         let mut step = Step::new(Why::StatusDiffers, intent).if_failed(IfFailed::Continue);
         step.on_success.extend(event);
@@ -129,7 +130,7 @@ fn write_set(
             version.map_or_else(|| set.meta.resource_version.clone(), Into::into),
         ),
         subresource: Subresource::Status,
-        body: status::patch(&status),
+        body: ds_status_patch(&status),
     };
     let mut step = Step::new(Why::StatusDiffers, intent);
     step.on_success.extend(event);

@@ -3,15 +3,14 @@
 //! Decides from the roles and from the children alone, for all slices at once. The value is a hash of what the roles want of their groups; children
 //! that were made under another value are taken over when they mean the same (REV-7).
 
-mod canonical;
-mod meaning;
-mod shape;
+mod adoption;
 
 use std::collections::BTreeMap;
 
 use super::children::{Child, Children, newest_first};
 use crate::conditions::{RECONCILING, STALLED, find_true};
 use crate::model::Ds;
+use crate::revision::ds_hash;
 use lws_api::names::ds_annotation;
 
 /// The revision that all slices are to have.
@@ -28,7 +27,7 @@ pub struct Target {
 impl Target {
     /// REV-7.
     pub fn of(set: &Ds, children: &Children) -> Self {
-        let hash = canonical::hash(&set.spec.roles);
+        let hash = ds_hash::hash(&set.spec.roles);
         if let Some(child) = standing_for(&hash, children) {
             return Self {
                 revision: child.revision().to_owned(),
@@ -118,7 +117,7 @@ fn distance(set: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
         }
         let distances = set.spec.roles.iter().map(|role| {
             let child = children.iter().find(|child| child.role() == role.name)?;
-            meaning::distance(set, role, child, is_edited)
+            adoption::distance(set, role, child, is_edited)
         });
         Some(distances.sum::<Option<usize>>()?.max(worst))
     })

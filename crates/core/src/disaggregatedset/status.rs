@@ -9,7 +9,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus, Role};
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
-use serde_json::{Value, json};
 
 use super::children::Child;
 use super::observe::Snapshot;
@@ -213,20 +212,6 @@ fn put(
     conditions::put(conditions, new);
 }
 
-/// API-19: merge patch that replaces the status; members that are zero or empty are removed.
-pub(super) fn patch(status: &DisaggregatedSetStatus) -> Value {
-    let DisaggregatedSetStatus {
-        observed_generation,
-        role_statuses,
-        conditions,
-    } = status;
-    json!({"status": {
-        "observedGeneration": (*observed_generation != 0).then_some(observed_generation),
-        "roleStatuses": (!role_statuses.is_empty()).then_some(role_statuses),
-        "conditions": (!conditions.is_empty()).then_some(conditions),
-    }})
-}
-
 /// SCL-10: the status of the scaler of a leaf; its number stays as it is while the groups cannot be seen.
 pub(super) fn of_scaler(
     snapshot: &Snapshot,
@@ -266,22 +251,6 @@ fn selector(set: &str, leaf: &LeafKey) -> String {
         selector.push_str(&format!(",{}={part}", ds_label::SUBROLE));
     }
     selector
-}
-
-/// As [`patch`].
-pub(super) fn scaler_patch(status: &DisaggregatedSetRoleScalerStatus) -> Value {
-    let DisaggregatedSetRoleScalerStatus {
-        replicas,
-        selector,
-        observed_generation,
-        conditions,
-    } = status;
-    json!({"status": {
-        "replicas": (*replicas != 0).then_some(replicas),
-        "selector": selector,
-        "observedGeneration": (*observed_generation != 0).then_some(observed_generation),
-        "conditions": conditions,
-    }})
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode, SubRole
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
 use super::sub_roles::Counts;
-use crate::leaderworkerset::rollout::{Round, resolved};
+use crate::model::{IntOrPercent, Round};
 
 /// SCL-1: a role without sub-roles, or one sub-role.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -118,7 +118,7 @@ impl Budget {
         let of = u32::try_from(replicas).unwrap_or(u32::MAX);
         let number = |value: Option<&IntOrString>, default, round| {
             value.map_or(default, |value| {
-                u64::from(resolved(value, of, round).unwrap_or_default())
+                u64::from(IntOrPercent::resolve(value, of, round).unwrap_or_default())
             })
         };
         let surge = sub_role.and_then(|of| of.max_surge.as_ref());

@@ -3,36 +3,33 @@
 use crate::batch::truncate_messages;
 
 /// Reasons of the condition `WorkloadSchedulingCreated` when it is False.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 pub enum Reason {
     /// A kind is not served, or a field is not kept.
+    #[strum(serialize = "APINotAvailable")]
     ApiNotAvailable,
     /// No scheduler is configured, or not one that can do it.
+    #[strum(serialize = "UnsupportedProviderCapability")]
     Unsupported,
     /// What is stored cannot become what is wanted.
+    #[strum(serialize = "InvalidSchedulingConfiguration")]
     Invalid,
     /// The Workload cannot be written, or is somebody else's.
     WorkloadCreateFailed,
     /// The same of a PodGroup.
     PodGroupCreateFailed,
     /// The ancestor's Workload cannot be found.
+    #[strum(serialize = "ParentWorkloadNotReady")]
     ParentNotReady,
     /// A PodGroup that is needed is about to go.
+    #[strum(serialize = "PodGroupCleanupBlocked")]
     CleanupBlocked,
 }
 
 impl Reason {
     /// The API's word.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::ApiNotAvailable => "APINotAvailable",
-            Self::Unsupported => "UnsupportedProviderCapability",
-            Self::Invalid => "InvalidSchedulingConfiguration",
-            Self::WorkloadCreateFailed => "WorkloadCreateFailed",
-            Self::PodGroupCreateFailed => "PodGroupCreateFailed",
-            Self::ParentNotReady => "ParentWorkloadNotReady",
-            Self::CleanupBlocked => "PodGroupCleanupBlocked",
-        }
+        self.into()
     }
 }
 

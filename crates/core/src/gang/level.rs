@@ -3,9 +3,11 @@
 use lws_api::scheduling::Scheduling;
 
 /// What one PodGroup covers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Level {
     /// The whole set.
+    #[strum(serialize = "lws")]
     Set,
     /// A group.
     Replica,
@@ -15,7 +17,7 @@ pub enum Level {
 
 impl Level {
     /// The level of a set that has members of its own at the top, at the groups, or at leaders and workers; `None` if at more than one.
-    pub(crate) fn active(whole: bool, group: bool, role: bool) -> Option<Self> {
+    fn active(whole: bool, group: bool, role: bool) -> Option<Self> {
         match (whole, group, role) {
             (true, false, false) => Some(Self::Set),
             (false, _, false) => Some(Self::Replica),
@@ -41,11 +43,7 @@ impl Level {
 
     /// NAT-28: what the annotation of pods says.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Set => "lws",
-            Self::Replica => "replica",
-            Self::Role => "role",
-        }
+        self.into()
     }
 
     /// NAT-29: older releases wrote `true` for what is `replica` now.
@@ -55,6 +53,54 @@ impl Level {
             "replica" | "true" => Some(Self::Replica),
             "role" => Some(Self::Role),
             _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn at_most_one_level_is_active() {
+        for (scheduling, level) in [
+            (json!({}), Some(Level::Replica)),
+            (json!({"replica": {}}), Some(Level::Replica)),
+            (
+                json!({"replica": {"schedulingConstraints": {"topology": []}}}),
+                Some(Level::Replica),
+            ),
+            (
+                json!({"replica": {"schedulingPolicy": {"basic": {}}}}),
+                Some(Level::Replica),
+            ),
+            (json!({"schedulingPolicy": {"gang": {}}}), Some(Level::Set)),
+            (
+                json!({"schedulingConstraints": {"topology": []}}),
+                Some(Level::Set),
+            ),
+            (
+                json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}}}}),
+                Some(Level::Role),
+            ),
+            (json!({"replica": {"leader": {}}}), Some(Level::Role)),
+            (
+                json!({"schedulingPolicy": {"basic": {}}, "replica": {}}),
+                None,
+            ),
+            (
+                json!({"schedulingPolicy": {"basic": {}}, "replica": {"leader": {}}}),
+                None,
+            ),
+            (
+                json!({"replica": {"disruptionMode": {"all": {}}, "worker": {}}}),
+                None,
+            ),
+        ] {
+            let typed: Scheduling = serde_json::from_value(scheduling.clone()).unwrap();
+            assert_eq!(Level::of(&typed), level, "{scheduling}");
         }
     }
 }

@@ -4,6 +4,7 @@ use lws_api::names::{annotation, label};
 
 use crate::identity::{is_safe_text, safe_digits};
 use crate::model::{Lws, Pod};
+use crate::revision::fnv::fnv_1a;
 
 /// Longest name of a Workload or PodGroup.
 const MAX_NAME: usize = 253;
@@ -28,12 +29,6 @@ pub(crate) fn workload_name(lws: &Lws) -> String {
     let printed = format!("(types.UID){}", lws.meta.uid);
     let suffix = format!("-{}", safe_digits(fnv_1a(printed.as_bytes())));
     shortened(&lws.key().name, &suffix)
-}
-
-fn fnv_1a(bytes: &[u8]) -> u32 {
-    bytes.iter().fold(0x811c_9dc5, |hash: u32, byte| {
-        (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193)
-    })
 }
 
 /// D.2: the PodGroup of `part` of the group `group` in the revision `revision`, both as pods carry them.

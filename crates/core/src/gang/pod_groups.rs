@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use super::drift::{Difference, compare, drifted};
 use super::{Fault, Reason};
-use crate::build::gang::{PodGroupBody, pod_group, workload_reference};
+use crate::build::gang::{PodGroupBody, pod_group, pod_group_policy_patch, workload_reference};
 use crate::intent::{Accept, Intent, Kind, Step, Subresource, Target, Why};
 use crate::leaderworkerset::controller;
-use crate::model::{Lws, Meta, ObjectKey, PodGroup, Policy, Terms};
+use crate::model::{Lws, Meta, ObjectKey, PodGroup, Terms};
 
 /// A PodGroup as it is wanted.
 #[derive(Clone, Debug, PartialEq)]
@@ -135,9 +135,8 @@ fn changes(wanted: &WantedGroup<'_>, stored: &PodGroup, count_differs: bool) -> 
             json_patch::merge(&mut body, &owners);
         }
     }
-    if let (true, Policy::Gang { min_count }) = (count_differs, wanted.terms.policy) {
-        let count = json!({"spec": {"schedulingPolicy": {"gang": {"minCount": min_count}}}});
-        json_patch::merge(&mut body, &count);
+    if count_differs {
+        json_patch::merge(&mut body, &pod_group_policy_patch(wanted.terms.policy));
     }
     body
 }

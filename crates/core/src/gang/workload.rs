@@ -117,14 +117,11 @@ fn update(lws: &Lws, stored: &Workload, wanted: &[Template]) -> Result<Option<St
         json_patch::merge(&mut body, &label);
     }
     if counts_differ {
-        let templates = build::templates(stored, |template| {
+        let patch = build::workload_policy_patch(stored, |template| {
             let named = wanted.iter().find(|of| *of.name == *template.name);
             named.map_or(template.terms.policy, |of| of.terms.policy)
         });
-        json_patch::merge(
-            &mut body,
-            &json!({"spec": {"podGroupTemplates": templates}}),
-        );
+        json_patch::merge(&mut body, &patch);
     }
     let is_same = body == json!({});
     let intent = Intent::Patch {

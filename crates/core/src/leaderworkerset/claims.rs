@@ -16,9 +16,8 @@ use lws_api::names::{annotation, ds_annotation, ds_label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
-use super::meaning::meaning;
 use super::observe::Snapshot;
-use crate::build::claims::claim_template;
+use crate::build::claims::normalized;
 use crate::cache::Cache;
 use crate::intent::{IfFailed, Intent, Kind, Step, Why};
 use crate::model::{Ds, Lws, StatefulSet, Uid, VolumeClaim};
@@ -252,14 +251,4 @@ pub(super) fn with_stored_templates(snapshot: &Snapshot) -> Lws {
         lws.spec.leader_worker_template.volume_claim_templates = Some(stored.collect());
     }
     lws
-}
-
-/// Returns a form of claim templates that ignores spelling and API server defaults.
-pub(crate) fn normalized<'a>(templates: impl IntoIterator<Item = &'a Value>) -> Value {
-    let defaulted = templates.into_iter().map(|template| {
-        let mut claim = json!({"spec": {"volumeMode": "Filesystem"}});
-        json_patch::merge(&mut claim, &claim_template(template, ""));
-        claim
-    });
-    meaning(&json!({"volumeClaimTemplates": defaulted.collect::<Vec<_>>()}))
 }

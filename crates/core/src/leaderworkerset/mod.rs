@@ -10,7 +10,6 @@ pub mod exchange;
 mod groups;
 pub(crate) mod hash;
 mod health;
-pub(crate) mod meaning;
 mod observe;
 mod ordinal;
 mod pass;

@@ -158,7 +158,7 @@ impl<'a> Pass<'a> {
             && let Some(stored) = self.workload.ours().and_then(|workload| workload.template)
             && let Some(template) = desired.pointer_mut("/spec/template")
         {
-            *template = build::without_nulls(stored);
+            *template = crate::revision::without_nulls(stored);
         }
         let desired_hash = hash(&desired);
         let step = match self.workload {

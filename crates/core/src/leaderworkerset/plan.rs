@@ -15,6 +15,7 @@ use super::rollout::BudgetError;
 use super::scheduling::Prepared;
 use super::{hash, ordinal};
 use crate::batch::truncate_messages;
+use crate::build::status::lws_status_patch;
 use crate::intent::{
     IfFailed, Intent, Kind, Plan, PlanError, Propagation, Step, Subresource, Target, Why,
 };
@@ -136,7 +137,7 @@ fn report_undecodable(lws: &Lws, now: Timestamp) -> Option<Step> {
         uid: lws.meta.uid.clone(),
         resource_version: Some(lws.meta.resource_version.clone()),
         subresource: Subresource::Status,
-        body: super::status::patch(&status),
+        body: lws_status_patch(&status),
     };
     Some(Step::new(Why::StatusDiffers, intent).then(event))
 }

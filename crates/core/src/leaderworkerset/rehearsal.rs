@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
 use super::groups;
-use super::meaning::meaning;
 use super::observe::Snapshot;
 use super::ordinal::have;
 use super::pass::current_revision;
@@ -18,6 +17,7 @@ use super::workload::{Found, Workload};
 use crate::build::revision::revision_data;
 use crate::intent::Kind;
 use crate::model::Lws;
+use crate::revision::normalize;
 
 /// The largest number of replicas whose rollout is simulated. The time is quadratic in it.
 const MAX_GROUPS: u32 = 1000;
@@ -116,7 +116,7 @@ impl Start {
 
 /// Whether `new` has another template than `old` (ORD-37).
 pub(super) fn is_new_template(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> bool {
-    meaning(&revision_data(old)) != meaning(&revision_data(new))
+    normalize(&revision_data(old)) != normalize(&revision_data(new))
 }
 
 /// The numbers of a rollout, and what runs the leaders; `None` before it exists.

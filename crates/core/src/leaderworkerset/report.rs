@@ -12,6 +12,7 @@ use super::pass::write_counts;
 use super::plan::{Basis, Counted, SetPlan};
 use super::workload::Workload;
 use super::{events, hash, health, status};
+use crate::build::status::lws_status_patch;
 use crate::cache::Applied;
 use crate::conditions::Cause;
 use crate::dry_run;
@@ -129,7 +130,7 @@ fn write_status(
             version.map_or_else(|| lws.meta.resource_version.clone(), Into::into),
         ),
         subresource: Subresource::Status,
-        body: status::patch(&decided.status),
+        body: lws_status_patch(&decided.status),
     };
     let mut step = Step::new(Why::StatusDiffers, intent);
     step.on_success.extend(

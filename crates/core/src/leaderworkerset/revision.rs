@@ -12,9 +12,9 @@ use lws_api::placement::GroupPlacement;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::meaning::meaning;
 use crate::build::revision::{canonical, revision_data, revision_hash, revision_name};
 use crate::model::{Lws, Pairs, Revision, Uid};
+use crate::revision::normalize;
 
 /// A revision whose data is no spec.
 #[derive(Debug, thiserror::Error)]
@@ -236,7 +236,7 @@ impl Wanted {
     fn means_the_same_as(&self, lws: &Lws, stored: &Revision) -> bool {
         *stored.data == self.0
             || restore(lws, stored)
-                .is_ok_and(|restored| meaning(&revision_data(&restored)) == meaning(&self.0))
+                .is_ok_and(|restored| normalize(&revision_data(&restored)) == normalize(&self.0))
     }
 
     /// ORD-33, UPG-3: a revision that is gone or never was is made under the key that the leaders carry, so that nothing is rolled out. But it may only

@@ -10,6 +10,8 @@ use std::ops::Range;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
+use crate::model::{IntOrPercent, Round};
+
 /// Largest number that an `int32` of the API holds.
 pub(super) const API_MAX: u32 = i32::MAX.unsigned_abs();
 
@@ -56,7 +58,7 @@ impl Budget {
             max_unavailable,
             unavailable_percent: match &spec.max_unavailable() {
                 IntOrString::Int(_) => None,
-                percent => resolved(percent, 100, Round::Down),
+                percent => IntOrPercent::resolve(percent, 100, Round::Down),
             },
             max_surge,
         })
@@ -105,15 +107,6 @@ impl Budget {
     }
 }
 
-/// Which way a percentage is rounded.
-#[derive(Clone, Copy)]
-pub(crate) enum Round {
-    /// What may be missing.
-    Down,
-    /// What may be there in addition.
-    Up,
-}
-
 fn not_negative(number: i32) -> u32 {
     u32::try_from(number).unwrap_or_default()
 }
@@ -124,28 +117,13 @@ fn resolve(
     of: u32,
     round: Round,
 ) -> Result<u32, BudgetError> {
-    resolved(value, of, round).ok_or_else(|| BudgetError {
+    IntOrPercent::resolve(value, of, round).ok_or_else(|| BudgetError {
         field,
         text: match value {
             IntOrString::Int(number) => number.to_string(),
             IntOrString::String(text) => text.clone(),
         },
     })
-}
-
-/// A number, or a percentage of `of`; what is negative counts as zero, and what is neither is `None`.
-pub(crate) fn resolved(value: &IntOrString, of: u32, round: Round) -> Option<u32> {
-    let text = match value {
-        IntOrString::Int(number) => return Some(not_negative(*number)),
-        IntOrString::String(text) => text,
-    };
-    let percent: i32 = text.strip_suffix('%')?.parse().ok()?;
-    let scaled = u64::from(not_negative(percent)) * u64::from(of);
-    let number = match round {
-        Round::Down => scaled / 100,
-        Round::Up => scaled.div_ceil(100),
-    };
-    Some(u32::try_from(number).unwrap_or(u32::MAX))
 }
 
 /// What the leader set has before this pass writes.

@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
-use serde_json::{Value, json};
 
 use super::groups::Group;
 use super::rollout::Budget;
@@ -335,27 +334,6 @@ fn selector(lws: &Lws) -> String {
 
 fn api_number(number: u32) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
-}
-
-/// API-19: merge patch that replaces the status; members that are zero or empty are removed.
-pub(super) fn patch(status: &LeaderWorkerSetStatus) -> Value {
-    let LeaderWorkerSetStatus {
-        conditions,
-        ready_replicas,
-        updated_replicas,
-        replicas,
-        hpa_pod_selector,
-        observed_generation,
-    } = status;
-    let number = |number: i64| (number != 0).then_some(number);
-    json!({"status": {
-        "conditions": (!conditions.is_empty()).then_some(conditions),
-        "readyReplicas": number((*ready_replicas).into()),
-        "updatedReplicas": number((*updated_replicas).into()),
-        "replicas": number((*replicas).into()),
-        "hpaPodSelector": (!hpa_pod_selector.is_empty()).then_some(hpa_pod_selector),
-        "observedGeneration": number(*observed_generation),
-    }})
 }
 
 #[cfg(test)]

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use super::meaning::meaning;
 use crate::cache::Applied;
 use crate::intent::Kind;
 use crate::model::{Deployment, Lws, Meta, Pairs, StatefulSet};
 use crate::ownership::{Expected, Ownership, is_orphan, judge};
+use crate::revision::normalize;
 
 /// The leader workload under the name of a set, as far as its kind does not matter.
 #[derive(Clone, Copy, Debug)]
@@ -52,9 +52,9 @@ impl<'a> From<&'a Deployment> for Workload<'a> {
 impl Workload<'_> {
     /// ORD-33: making this workload of `template` would leave its leaders as they are, as far as that shows. What is not known is taken to be so.
     pub fn is_made_of(&self, template: &Value) -> bool {
-        let meaning = |template| meaning(&json!({"leaderTemplate": template}));
+        let normalize = |template| normalize(&json!({"leaderTemplate": template}));
         self.template
-            .is_none_or(|stored| covers(&meaning(stored), &meaning(template)))
+            .is_none_or(|stored| covers(&normalize(stored), &normalize(template)))
     }
 
     /// Returns `spec.replicas` of the set as of the last apply.

@@ -254,7 +254,7 @@ fn clamp_timestamps(value: &mut Value, section: &str, name: &str, errors: &mut D
 }
 
 /// Removes the values that `K` rejects from `stored` until it decodes.
-fn decode_pruning<K: DeserializeOwned>(
+pub(crate) fn decode_pruning<K: DeserializeOwned>(
     stored: &mut Value,
     errors: &mut DecodeErrors,
 ) -> serde_json::Result<K> {

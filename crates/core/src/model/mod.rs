@@ -3,10 +3,13 @@
 pub mod decode;
 mod deployment;
 mod disaggregated;
+mod field_error;
 mod gang;
+mod int_or_percent;
 mod meta;
 mod node;
 mod pod;
+mod quantity;
 mod revision;
 mod service;
 mod set;
@@ -18,11 +21,14 @@ pub mod wire;
 
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use disaggregated::{Ds, RoleScaler};
+pub use field_error::{ErrorList, FieldError, FieldErrorType};
 pub use gang::{Claim, Disruption, PodGroup, Policy, StoredTemplate, Terms, Workload, WorkloadOf};
+pub(crate) use int_or_percent::{IntOrPercent, Round};
 pub use meta::{Meta, ObjectKey, Owner, Pairs, Uid};
 pub use node::Node;
 pub(crate) use pod::is_positive;
 pub use pod::{Phase, Pod, Restart};
+pub(crate) use quantity::Quantity;
 pub use revision::Revision;
 pub use service::Service;
 pub use set::Lws;

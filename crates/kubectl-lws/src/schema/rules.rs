@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use anyhow::{Result, anyhow};
 use cel::objects::OptionalValue;
 use cel::{Context, Env, Program};
+use lws_core::model::{FieldError, FieldErrorType};
 use serde_json::Value;
 
 use super::{child_path, entries, field_schema, member, present};
@@ -21,15 +22,16 @@ pub(super) fn check(
     schema: &Value,
     value: &Value,
     old: Option<&Value>,
-    errors: &mut Vec<String>,
+    errors: &mut Vec<FieldError>,
 ) -> Result<()> {
     for rule in entries(&schema["x-kubernetes-validations"]) {
         if !holds(rule, value, old)? {
             let field = format!("{path}{}", rule["fieldPath"].as_str().unwrap_or_default());
             let message = rule["message"].as_str().unwrap_or("failed rule");
-            errors.push(format!(
-                "{}: Invalid value: {message}",
-                field.trim_start_matches('.')
+            errors.push(FieldError::new(
+                field.trim_start_matches('.'),
+                FieldErrorType::Invalid,
+                message,
             ));
         }
     }

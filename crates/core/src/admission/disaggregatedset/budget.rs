@@ -1,79 +1,49 @@
-//! V-3, V-4: what a rollout may take from a role and add to it.
+//! Validates `maxUnavailable` and `maxSurge` of roles and sub-roles.
 
-use super::role::{Role, is_external, replicas};
-use crate::admission::findings::Findings;
-use crate::admission::lws::{Budget, Field};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-const LIMITS: [&str; 2] = ["maxUnavailable", "maxSurge"];
+use super::role::{RoleView, static_replicas};
+use crate::admission::lws::rollout::{BOTH_ZERO, CONFIGURATION_PATH, blocks_rollout, check_limit};
+use crate::model::ErrorList;
 
 /// Validates the budget of a role, and those of the sub-roles that override it.
-pub(super) fn check(role: &Role<'_>, is_strict: bool, findings: &mut Findings) {
-    let configuration = role
-        .field("spec")
-        .member("rolloutStrategy")
-        .member("rollingUpdateConfiguration");
-    // Upstream resolves percentages first, and so overlooks the budgets of roles of size 0.
-    let is_exempt = !is_strict && (role.replicas() == 0 || role.is_external());
-    if configuration.json.is_present() && !is_exempt {
-        let limits = LIMITS.map(|name| configuration.member(name));
-        check_limits(
-            limits,
-            (!role.is_external()).then(|| role.replicas()),
-            findings,
-        );
+pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorList) {
+    let (unavailable, surge) = (view.spec.max_unavailable(), view.spec.max_surge());
+    let replicas = (!view.is_external()).then(|| view.replicas());
+    // Upstream resolves percentages first, so it stores invalid budgets for roles without replicas.
+    if is_changed || replicas.is_some_and(|replicas| replicas != 0) {
+        let path = view.field_path(CONFIGURATION_PATH);
+        check_limits(&path, &unavailable, &surge, replicas, errors);
     }
-    for sub_role in role.children() {
-        if !LIMITS
-            .iter()
-            .any(|name| sub_role.json.at(name).is_present())
-        {
-            continue;
+    for (path, sub_role) in view.sub_roles() {
+        if sub_role.max_unavailable.is_some() || sub_role.max_surge.is_some() {
+            let unavailable = sub_role.max_unavailable.as_ref().unwrap_or(&unavailable);
+            let surge = sub_role.max_surge.as_ref().unwrap_or(&surge);
+            check_limits(&path, unavailable, surge, static_replicas(sub_role), errors);
         }
-        let limits = LIMITS.map(|name| {
-            let mut limit = sub_role.member(name);
-            if !limit.json.is_present() {
-                limit.json = configuration.json.at(name);
-            }
-            limit
-        });
-        let size = (!is_external(sub_role.json)).then(|| replicas(sub_role.json));
-        check_limits(limits, size, findings);
     }
 }
 
 /// Validates a pair of limits. `replicas` is `None` if a scaler sets it.
-fn check_limits(limits: [Field<'_>; 2], replicas: Option<i64>, findings: &mut Findings) {
-    let mut is_usable = true;
-    for limit in &limits {
-        if let Some(detail) = fault(limit) {
-            findings.push(limit.clone().invalid(detail));
-            is_usable = false;
-        }
-    }
-    let [unavailable, surge] = limits;
-    if is_usable && is_stuck(replicas, &unavailable, &surge) {
-        findings.push(unavailable.invalid("must not be 0 when `maxSurge` is 0"));
-    }
-}
-
-/// V-3.
-fn fault(limit: &Field<'_>) -> Option<&'static str> {
-    match Budget::of(limit.json, 0) {
-        Budget::Count(count) if count < 0 => Some("must not be negative"),
-        Budget::Count(count) => i32::try_from(count)
-            .is_err()
-            .then_some("must not be greater than 2147483647"),
-        Budget::Percent(percent) => (percent > 100).then_some("must not be greater than 100%"),
-        Budget::Unusable => Some("must be an integer or a percentage such as \"25%\""),
-    }
-}
-
-/// V-4. The size of an External role is not known here, so there only a plain zero counts.
-fn is_stuck(replicas: Option<i64>, unavailable: &Field<'_>, surge: &Field<'_>) -> bool {
-    let (unavailable, surge) = (Budget::of(unavailable.json, 1), Budget::of(surge.json, 0));
-    let Some(replicas) = replicas else {
-        let is_zero = |budget| matches!(budget, Budget::Count(0) | Budget::Percent(0));
-        return is_zero(unavailable) && is_zero(surge);
+fn check_limits(
+    path: &str,
+    unavailable: &IntOrString,
+    surge: &IntOrString,
+    replicas: Option<i32>,
+    errors: &mut ErrorList,
+) {
+    let unavailable_path = format!("{path}.maxUnavailable");
+    let (Some(valid_unavailable), Some(valid_surge)) = (
+        check_limit(unavailable_path.clone(), unavailable, errors),
+        check_limit(format!("{path}.maxSurge"), surge, errors),
+    ) else {
+        return;
     };
-    replicas > 0 && unavailable.rounded_down(replicas) == 0 && surge.rounded_up(replicas) == 0
+    let is_blocked = match replicas {
+        Some(replicas) => blocks_rollout(unavailable, surge, replicas.max(0)),
+        None => valid_unavailable.is_zero() && valid_surge.is_zero(),
+    };
+    if is_blocked {
+        errors.invalid(unavailable_path, unavailable, BOTH_ZERO);
+    }
 }

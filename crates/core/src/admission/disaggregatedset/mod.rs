@@ -1,7 +1,7 @@
-//! Validation of DisaggregatedSets (api-disaggregatedset section 12). There is nothing to default (section 11).
+//! Validation of DisaggregatedSets. All of their defaults come from the CRD schema.
 //!
-//! Rules look at the new object only. Those that upstream does not have spare roles that an update leaves as they were, so that no stored object becomes
-//! uneditable.
+//! Rules that upstream does not have skip the roles that an update leaves unchanged, so that every
+//! stored object stays editable.
 
 mod budget;
 mod names;
@@ -10,192 +10,176 @@ mod role;
 mod subroles;
 mod warnings;
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_api::disaggregatedset::DisaggregatedSetSpec;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::ds_label;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use self::role::Role;
+use self::names::ScalerNames;
+use self::role::{RoleView, static_replicas};
 use super::Environment;
-use super::findings::{Fault, Finding, Findings};
-use super::json::Json;
-use super::lws::{self, Field, RoleContext, Subject};
+use super::lws::rollout::CONFIGURATION_PATH;
+use super::lws::{self, LwsView, RoleContext};
+use super::object::{Metadata, decode, decode_stored, is_terminating, raw};
+use crate::model::ErrorList;
 
-const SLICES_AND_EXTERNAL: &str = "spec.slices > 1 is not supported while a role has scaling.mode External; set slices to 1 or make the role Static";
+const MAX_ROLES: usize = 10;
+const MAX_SUB_ROLES: usize = 32;
 
-/// V-rules and warnings for a create (`old` is `None`) or an update.
-pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> Findings {
-    let mut findings = Findings::default();
-    let set = Json::of(new);
-    let is_leaving = set.at("metadata").at("deletionTimestamp").is_present();
-    let is_same = old.is_some_and(|old| Json::of(old).at("spec") == set.at("spec"));
-    if is_leaving || is_same {
-        return findings;
+/// Validates a DisaggregatedSet on create (`old` is `None`) or update.
+///
+/// A terminating object and an unchanged spec are always allowed, even if they are undecodable.
+pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> ErrorList {
+    let mut errors = ErrorList::default();
+    if is_terminating(new) || old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
+        return errors;
     }
-    let name = set.at("metadata").at("name").text();
+    let (name, spec): (_, DisaggregatedSetSpec) =
+        match (decode(new, "metadata"), decode(new, "spec")) {
+            (Ok(Metadata { name, .. }), Ok(spec)) => (name, spec),
+            (Err(error), _) | (_, Err(error)) => return error.into(),
+        };
+    check_list_lengths(&spec, &mut errors);
+    if !errors.is_empty() {
+        return errors;
+    }
     if old.is_none() {
-        names::check_set(set, &mut findings);
+        names::check_ds_name(&name, &mut errors);
     }
-    let (spec, roles) = (spec_of(set), roles(set));
-    let mut scalers = BTreeSet::new();
-    for role in &roles {
-        let before = old.and_then(|old| role::find(old, role.name()));
+    let old_spec: Option<DisaggregatedSetSpec> = old.and_then(|old| decode_stored(old, "spec"));
+    let old_role = |name: &str| {
+        let mut roles = old_spec.as_ref()?.roles.iter().enumerate();
+        let (index, role) = roles.find(|(_, role)| role.name == name)?;
+        RoleView::new(old?, index, role)
+    };
+    let mut scalers = ScalerNames::new(&name);
+    let mut roles = Vec::new();
+    for (index, role) in spec.roles.iter().enumerate() {
+        let Some(view) = RoleView::new(new, index, role) else {
+            errors.required(
+                format!("spec.roles[{index}].spec"),
+                "a role must have a LeaderWorkerSet spec",
+            );
+            continue;
+        };
+        check_role(
+            &view,
+            old_role(&role.name).as_ref(),
+            environment,
+            &mut errors,
+        );
+        subroles::check(&view, &mut errors);
+        scalers.check(&view, &mut errors);
+        roles.push(view);
+    }
+    check_slices(&spec, &roles, &mut errors);
+    warnings::check_scaling_policy(&spec, &mut errors);
+    for view in &roles {
+        names::check_length(&name, spec.slices(), view, &mut errors);
+        warnings::check_role(&name, view, &mut errors);
+    }
+    errors.ratchet(&spec, old_spec.as_ref(), placement::check_key);
+    placement::check(&spec, &roles, &mut errors);
+    errors
+}
+
+/// Repeats the limits of the schema, which bounds the work for a request that bypasses it.
+fn check_list_lengths(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
+    errors.limit_items("spec.roles", spec.roles.len(), MAX_ROLES);
+    for (index, role) in spec.roles.iter().enumerate() {
+        let path = format!("spec.roles[{index}].subRoles");
+        errors.limit_items(&path, role.sub_roles().len(), MAX_SUB_ROLES);
+    }
+}
+
+fn check_role(
+    view: &RoleView<'_>,
+    old: Option<&RoleView<'_>>,
+    environment: &Environment,
+    errors: &mut ErrorList,
+) {
+    let is_only_scaled = old.is_some_and(|old| view.is_only_scaled(old));
+    // Scaling to 0 does not count as a change, so that an invalid role can always be stopped.
+    let replicas = view.spec.replicas();
+    let is_changed =
+        !is_only_scaled || old.is_some_and(|old| replicas != 0 && replicas != old.spec.replicas());
+    check_strategy(view, errors);
+    budget::check(view, is_changed, errors);
+    for path in view.label_paths(ds_label::SUBROLE) {
+        errors.forbidden(path, "is set by the controller on pods");
+    }
+    let metadata = child_metadata(view);
+    errors.ratchet(
+        &metadata,
+        old.map(child_metadata).as_ref(),
+        |metadata, errors| {
+            let path = view.field_path("metadata");
+            lws::check_labels(&format!("{path}.labels"), &metadata.labels, errors);
+            lws::check_annotations(
+                &format!("{path}.annotations"),
+                &metadata.annotations,
+                errors,
+            );
+        },
+    );
+    let child = LwsView {
+        metadata: &metadata,
+        spec: LeaderWorkerSetSpec {
+            replicas: Some(view.replicas()),
+            ..view.spec.clone()
+        },
+        raw_spec: view.raw_spec,
+    };
+    if is_changed {
         let context = RoleContext {
-            is_strict: before.is_none_or(|before| is_changed(role, before)),
-            is_static: role.is_static(),
-            opts_in: !before.is_some_and(|before| before.at("spec").at("scheduling").is_present()),
+            is_only_scaled,
+            is_static: !view.role.is_partitioned() && !view.is_external(),
+            had_scheduling: old.is_some_and(|old| old.spec.scheduling.is_some()),
             environment,
         };
-        check_role(name, role, before, context, &mut scalers, &mut findings);
-    }
-    check_slices(&spec, &roles, &mut findings);
-    warnings::check_scaling_policy(spec.json, &mut findings);
-    let with_spec = || roles.iter().filter(|role| role.has_spec());
-    for role in with_spec() {
-        names::check_budget(name, spec.json, role, &mut findings);
-    }
-    let old_spec = old.map(|old| spec_of(Json::of(old)));
-    findings.ratchet(&spec, old_spec.as_ref(), placement::check_key);
-    placement::check(&spec, with_spec(), &mut findings);
-    for role in with_spec() {
-        warnings::check(name, role, &mut findings);
-    }
-    findings
-}
-
-fn spec_of(set: Json<'_>) -> Field<'_> {
-    Field {
-        json: set.at("spec"),
-        path: "spec".to_owned(),
+        errors.append_nested(&view.path, lws::validate_role(&child, context));
     }
 }
 
-fn roles(set: Json<'_>) -> Vec<Role<'_>> {
-    spec_of(set)
-        .member("roles")
-        .elements()
-        .map(Role::new)
-        .collect()
+/// Returns the metadata of the role's LeaderWorkerSets, to the extent that it is known.
+fn child_metadata(view: &RoleView<'_>) -> Metadata {
+    let metadata = view.role.metadata.clone().unwrap_or_default();
+    Metadata {
+        labels: metadata.labels.unwrap_or_default(),
+        annotations: metadata.annotations.unwrap_or_default(),
+        owner_references: vec![OwnerReference {
+            controller: Some(true),
+            ..Default::default()
+        }],
+        ..Default::default()
+    }
 }
 
-/// Returns whether an update changes a role. Scaling to 0 does not count, so that an invalid role
-/// can always be stopped.
-fn is_changed(role: &Role<'_>, before: Json<'_>) -> bool {
-    let [replicas, previous] = [role.json(), before].map(|role| role::replicas(role.at("spec")));
-    !is_only_scaled(role, before) || (replicas != previous && replicas != 0)
+fn check_strategy(view: &RoleView<'_>, errors: &mut ErrorList) {
+    let type_ = raw(view.raw_spec, "/rolloutStrategy/type")
+        .as_str()
+        .unwrap_or_default();
+    if !matches!(type_, "" | "RollingUpdate") {
+        let path = view.field_path("spec.rolloutStrategy.type");
+        errors.unsupported(path, type_, &["RollingUpdate"]);
+    }
+    if view.spec.partition() != 0 {
+        let path = view.field_path(&format!("{CONFIGURATION_PATH}.partition"));
+        errors.forbidden(path, "a DisaggregatedSet manages the rollout of its roles");
+    }
 }
 
-/// Returns whether the metadata and the spec, apart from `replicas`, are unchanged.
-fn is_only_scaled<'a>(role: &Role<'a>, before: Json<'a>) -> bool {
-    let rest = |role: Json<'a>| {
-        role.at("spec")
-            .members()
-            .filter(|(name, _)| *name != "replicas")
-            .collect::<BTreeMap<_, _>>()
-    };
-    before.at("metadata") == role.json().at("metadata") && rest(before) == rest(role.json())
-}
-
-/// API-3, V-1 … V-10.
-fn check_role(
-    set: &str,
-    role: &Role<'_>,
-    before: Option<Json<'_>>,
-    context: RoleContext<'_>,
-    scalers: &mut BTreeSet<String>,
-    findings: &mut Findings,
-) {
-    if !role.has_spec() {
-        return findings.push(
-            role.field("spec")
-                .required("a role needs the spec of its LeaderWorkerSets"),
+fn check_slices(spec: &DisaggregatedSetSpec, roles: &[RoleView<'_>], errors: &mut ErrorList) {
+    let mut sub_roles = spec.roles.iter().flat_map(|role| role.sub_roles());
+    let has_scaler = roles.iter().any(RoleView::is_external)
+        || sub_roles.any(|sub_role| static_replicas(sub_role).is_none());
+    if spec.slices() > 1 && has_scaler {
+        errors.forbidden(
+            "spec.slices",
+            "spec.slices > 1 is not supported while a role has scaling.mode External; set slices \
+             to 1 or make the role Static",
         );
-    }
-    check_strategy(role, findings);
-    budget::check(role, context.is_strict, findings);
-    check_labels(role, findings);
-    check_metadata(role, before, findings);
-    check_child(role, before, context, findings);
-    subroles::check(set, role, scalers, findings);
-    names::check_scaler(set, role, scalers, findings);
-}
-
-/// V-1, V-2.
-fn check_strategy(role: &Role<'_>, findings: &mut Findings) {
-    let strategy = role.field("spec").member("rolloutStrategy");
-    let kind = strategy.member("type");
-    if !matches!(kind.json.text(), "" | "RollingUpdate") {
-        findings.push(kind.unsupported("supported values: \"RollingUpdate\""));
-    }
-    let partition = strategy
-        .member("rollingUpdateConfiguration")
-        .member("partition");
-    if partition.json.int().is_some_and(|partition| partition != 0) {
-        findings.push(partition.forbidden("a DisaggregatedSet rolls its roles out itself"));
-    }
-}
-
-/// V-5: the label says which sub-role a running group belongs to.
-fn check_labels(role: &Role<'_>, findings: &mut Findings) {
-    for metadata in role.metadata() {
-        let labels = metadata.member("labels");
-        if labels.json.at(ds_label::SUBROLE).is_present() {
-            findings.push(Finding {
-                path: format!("{}[{}]", labels.path, ds_label::SUBROLE),
-                fault: Fault::Forbidden,
-                detail: "is set by the controller on pods".to_owned(),
-            });
-        }
-    }
-}
-
-/// Denies labels and annotations with which no child could be created.
-fn check_metadata(role: &Role<'_>, before: Option<Json<'_>>, findings: &mut Findings) {
-    findings.ratchet(role.json(), before, |json, findings| {
-        let metadata = Field {
-            json,
-            path: role.path(),
-        }
-        .member("metadata");
-        lws::check_labels(metadata.member("labels"), findings);
-        lws::check_annotations(metadata.member("annotations"), findings);
-    });
-}
-
-/// V-6: the rules about the spec of a LeaderWorkerSet, which the child will be.
-fn check_child(
-    role: &Role<'_>,
-    before: Option<Json<'_>>,
-    context: RoleContext<'_>,
-    findings: &mut Findings,
-) {
-    let mut child = json!({
-        "metadata": {
-            "annotations": role.json().at("metadata").at("annotations").value(),
-            "ownerReferences": [{"controller": true}],
-        },
-        "spec": role.json().at("spec").value(),
-    });
-    json_patch::merge(&mut child, &json!({"spec": {"replicas": role.replicas()}}));
-    let subject = Subject::of(&child);
-    let mut of_child = Findings::default();
-    // Only scaling keeps the existing children. A new child must pass every rule.
-    let old = before
-        .filter(|before| is_only_scaled(role, *before))
-        .map(|_| &subject);
-    lws::check_role(&subject, old, context, &mut of_child);
-    findings.extend_below(&role.path(), of_child);
-    lws::warn_of_claim_deletion(&subject, &role.path(), findings);
-}
-
-/// V-11.
-fn check_slices(spec: &Field<'_>, roles: &[Role<'_>], findings: &mut Findings) {
-    let slices = spec.member("slices");
-    let is_external = roles
-        .iter()
-        .any(|role| role.is_external() || role.has_external_child());
-    if slices.json.int().is_some_and(|slices| slices > 1) && is_external {
-        findings.push(slices.forbidden(SLICES_AND_EXTERNAL));
     }
 }
 

@@ -1,87 +1,89 @@
-//! V-10, V-12: names that are made from those of the set and of its roles.
+//! Validates the names that are generated from the names of a DisaggregatedSet and its roles.
 
 use std::collections::BTreeSet;
 
-use super::role::Role;
-use crate::admission::findings::Findings;
+use lws_api::leaderworkerset::GroupIdentity;
+
+use super::role::{RoleView, static_replicas};
 use crate::admission::formats::is_dns1035_label;
-use crate::admission::json::Json;
-use crate::admission::lws::{DNS_LABEL, Field};
+use crate::admission::lws::{
+    DNS_LABEL, MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length,
+};
+use crate::build::role_scaler;
+use crate::model::ErrorList;
 
-/// Longest name of an object.
-const MAX_NAME: usize = 253;
-/// Longest host name, and longest value of a label.
-const MAX_LABEL: usize = 63;
-/// Dashes between set, slice, revision and role.
+const MAX_NAME_LENGTH: usize = 253;
+/// The dashes in `<ds>-<slice>-<revision>-<role>`.
 const SEPARATORS: usize = 3;
-/// Characters of a revision.
-const REVISION: usize = 8;
-/// `-` and the hash that StatefulSets put into a label of their pods.
-const POD_REVISION: usize = 11;
-/// `-` and 8 characters of a group key.
-const GROUP_KEY: usize = 9;
+const REVISION_LENGTH: usize = 8;
 
-/// Denies a set name that cannot start the name of a LeaderWorkerSet.
-pub(super) fn check_set(set: Json<'_>, findings: &mut Findings) {
-    let name = Field {
-        json: set.at("metadata").at("name"),
-        path: "metadata.name".to_owned(),
+/// Denies a name that cannot be the prefix of a LeaderWorkerSet name.
+pub(super) fn check_ds_name(name: &str, errors: &mut ErrorList) {
+    if !name.is_empty() && !is_dns1035_label(name) {
+        errors.invalid("metadata.name", name, DNS_LABEL);
+    }
+}
+
+/// The DisaggregatedSetRoleScaler names that the roles validated so far use.
+pub(super) struct ScalerNames<'a> {
+    ds: &'a str,
+    used: BTreeSet<String>,
+}
+
+impl<'a> ScalerNames<'a> {
+    pub fn new(ds: &'a str) -> Self {
+        Self {
+            ds,
+            used: BTreeSet::new(),
+        }
+    }
+
+    /// Denies scaler names that are too long or collide, like role `a-b` and sub-role `b` of `a`.
+    pub fn check(&mut self, view: &RoleView<'_>, errors: &mut ErrorList) {
+        if view.is_external() {
+            self.reserve(&view.path, &view.role.name, None, errors);
+        }
+        for (path, sub_role) in view.sub_roles() {
+            if static_replicas(sub_role).is_none() {
+                self.reserve(&path, &view.role.name, Some(&sub_role.name), errors);
+            }
+        }
+    }
+
+    fn reserve(&mut self, path: &str, role: &str, sub_role: Option<&str>, errors: &mut ErrorList) {
+        let name = role_scaler::name(self.ds, role, sub_role);
+        let length = name.len();
+        let detail = if length > MAX_NAME_LENGTH {
+            format!("scaler name would have {length} characters, the maximum is {MAX_NAME_LENGTH}")
+        } else if let Some(name) = self.used.replace(name) {
+            format!("scaler name {name} is already used by another role")
+        } else {
+            return;
+        };
+        errors.invalid(format!("{path}.name"), sub_role.unwrap_or(role), detail);
+    }
+}
+
+/// Requires the longest generated hostname or label value of a role to fit in 63 characters.
+pub(super) fn check_length(ds: &str, slices: i32, view: &RoleView<'_>, errors: &mut ErrorList) {
+    let suffix = match view.spec.group_identity() {
+        GroupIdentity::Hash => hash_suffix_length(view.spec.size()),
+        GroupIdentity::Ordinal => 1 + index_digits(view.replicas()) + REVISION_SUFFIX_LENGTH,
     };
-    if name.json.is_present() && !is_dns1035_label(name.json.text()) {
-        findings.push(name.invalid(DNS_LABEL));
+    let generated = SEPARATORS + index_digits(slices) + REVISION_LENGTH + suffix;
+    let length = ds.len() + view.role.name.len() + generated;
+    if length > MAX_LABEL_LENGTH {
+        let allowed = MAX_LABEL_LENGTH.saturating_sub(generated);
+        let detail = format!(
+            "generated names would have {length} characters, the maximum is {MAX_LABEL_LENGTH}: \
+             the names of the DisaggregatedSet and of the role may have {allowed} characters \
+             together"
+        );
+        errors.invalid(view.field_path("name"), &view.role.name, detail);
     }
 }
 
-/// V-10.
-pub(super) fn check_scaler(
-    set: &str,
-    role: &Role<'_>,
-    taken: &mut BTreeSet<String>,
-    findings: &mut Findings,
-) {
-    if role.is_external()
-        && let Some(detail) = take(format!("{set}-{}", role.name()), taken)
-    {
-        findings.push(role.field("name").invalid(detail));
-    }
-}
-
-/// Why a scaler cannot have this name; else it is taken from now on.
-pub(super) fn take(name: String, taken: &mut BTreeSet<String>) -> Option<String> {
-    if name.len() > MAX_NAME {
-        return Some(format!(
-            "the name of its scaler would have {} characters, at most {MAX_NAME} are possible",
-            name.len()
-        ));
-    }
-    let detail = format!("its scaler would be named {name}, like that of another role");
-    (!taken.insert(name)).then_some(detail)
-}
-
-/// V-12: the longest of all names and label values that Kubernetes will derive must fit.
-pub(super) fn check_budget(set: &str, spec: Json<'_>, role: &Role<'_>, findings: &mut Findings) {
-    let slices = spec.at("slices").int().unwrap_or(1);
-    let fixed = SEPARATORS + digits(slices.saturating_sub(1)) + REVISION + suffix(role);
-    let length = set.len() + role.name().len() + fixed;
-    if length > MAX_LABEL {
-        let allowed = MAX_LABEL.saturating_sub(fixed);
-        findings.push(role.field("name").invalid(format!(
-            "generated names would have {length} characters, at most {MAX_LABEL} are possible: the names of the DisaggregatedSet and of the role may \
-             have {allowed} characters together"
-        )));
-    }
-}
-
-fn suffix(role: &Role<'_>) -> usize {
-    let is_hash = role.json().at("spec").at("groupIdentity").text() == "Hash";
-    match (is_hash, role.size()) {
-        (true, 1) => GROUP_KEY,
-        (true, _) => GROUP_KEY + POD_REVISION,
-        (false, _) => 1 + digits(role.replicas().saturating_sub(1)) + POD_REVISION,
-    }
-}
-
-/// Digits of a number, of 0 if it is negative.
-fn digits(number: i64) -> usize {
-    number.max(0).to_string().len()
+/// Returns the number of digits in the highest index of `count` items.
+fn index_digits(count: i32) -> usize {
+    (count.max(1) - 1).to_string().len()
 }

@@ -1,63 +1,53 @@
-//! V-13, V-14: placement of slices.
+//! Validates the placement of slices.
 
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 
-use super::role::Role;
-use crate::admission::findings::{Fault, Finding, Findings};
-use crate::admission::lws::{Field, check_topology_key, exclusive_key};
+use super::role::RoleView;
+use crate::admission::lws::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
+use crate::model::ErrorList;
 
-pub(super) fn check<'a, 'b: 'a>(
-    spec: &Field<'b>,
-    roles: impl Iterator<Item = &'a Role<'b>>,
-    findings: &mut Findings,
-) {
-    let policy = spec.member("placementPolicy");
-    let kind = policy.json.at("type").text();
-    if matches!(kind, "" | "None") {
+const TOPOLOGY_PATH: &str = "spec.placementPolicy.topology";
+
+pub(super) fn check(spec: &DisaggregatedSetSpec, roles: &[RoleView<'_>], errors: &mut ErrorList) {
+    let (type_, topology) = (spec.placement_type(), spec.placement_topology());
+    if type_ == PlacementType::None {
         return;
     }
-    let topology = policy.member("topology");
-    let key = topology.json.text();
-    if key.is_empty() {
-        return findings
-            .push(topology.required(format!("type {kind} needs the node label of its domains")));
+    if topology.is_empty() {
+        return errors.required(
+            TOPOLOGY_PATH,
+            format!("type {type_:?} requires a topology key"),
+        );
     }
-    for role in roles {
-        if let Some(source) = exclusive_on(role, key) {
-            findings.push(Finding {
-                path: role.path(),
-                fault: Fault::Forbidden,
-                detail: format!(
-                    "{source} must not use the topology key of spec.placementPolicy.type {kind}"
-                ),
-            });
+    for view in roles {
+        if let Some(source) = exclusive_on(view, topology) {
+            let detail = format!(
+                "{source} must not use the topology key of spec.placementPolicy.type {type_:?}"
+            );
+            errors.forbidden(&view.path, detail);
         }
     }
 }
 
-/// Checks the format of the topology key while placement is on.
-pub(super) fn check_key(spec: &Field<'_>, findings: &mut Findings) {
-    let policy = spec.member("placementPolicy");
-    if !matches!(policy.json.at("type").text(), "" | "None") {
-        check_topology_key(policy.member("topology"), findings);
+/// Checks the format of the topology key if placement is enabled.
+pub(super) fn check_key(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
+    if spec.placement_type() != PlacementType::None {
+        check_topology_key(TOPOLOGY_PATH, spec.placement_topology(), errors);
     }
 }
 
 /// Returns the setting that gives each group or subgroup of a role its own domain of `topology`.
 /// Those groups could not share that domain with the rest of their slice.
-fn exclusive_on(role: &Role<'_>, topology: &str) -> Option<String> {
-    let policy = role.field("spec").member("placementPolicy");
-    let mut levels = [policy.member("subGroup"), policy].into_iter();
-    if let Some(level) = levels.find(|level| exclusive_key(level.json) == Some(topology)) {
-        return Some(level.path);
+fn exclusive_on(view: &RoleView<'_>, topology: &str) -> Option<String> {
+    if view.spec.subgroup_topology() == Some(topology) {
+        return Some(view.field_path(SUBGROUP_PLACEMENT_PATH));
     }
-    let places = role.metadata();
+    if view.spec.group_topology() == Some(topology) {
+        return Some(view.field_path(GROUP_PLACEMENT_PATH));
+    }
     [EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY]
         .into_iter()
-        .find(|key| {
-            places
-                .iter()
-                .any(|place| place.json.at("annotations").at(key).text() == topology)
-        })
+        .find(|key| view.has_annotation(key, topology))
         .map(|key| format!("the annotation {key}"))
 }

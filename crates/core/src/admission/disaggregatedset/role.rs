@@ -1,108 +1,100 @@
-//! A role as the rules see it.
+//! The input of the rules that validate one role.
 
+use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::template::PodTemplate;
 use serde_json::Value;
 
-use crate::admission::json::Json;
-use crate::admission::lws::Field;
+use crate::admission::lws::TEMPLATE_PATH;
+use crate::admission::object::raw;
 
-/// Most groups that a number can say (V-8).
-pub(super) const MOST: i64 = 2_147_483_647;
-
-/// A role and where it stands.
-#[derive(Clone, Debug)]
-pub(in crate::admission) struct Role<'a>(Field<'a>);
-
-/// The role `name` of an object.
-pub(super) fn find<'a>(object: &'a Value, name: &str) -> Option<Json<'a>> {
-    let mut roles = Json::of(object).at("spec").at("roles").items();
-    roles.find(|role| role.at("name").text() == name)
+/// A role that has a spec.
+#[derive(Debug)]
+pub(super) struct RoleView<'a> {
+    /// The field path, such as `spec.roles[0]`.
+    pub path: String,
+    pub role: &'a Role,
+    pub spec: &'a LeaderWorkerSetSpec,
+    /// The spec as it was sent, including the unknown fields and enum values that decoding drops.
+    pub raw_spec: &'a Value,
 }
 
-impl<'a> Role<'a> {
-    pub(super) fn new(field: Field<'a>) -> Self {
-        Self(field)
+impl<'a> RoleView<'a> {
+    /// Creates the view of the role at `index` of `ds`. Returns `None` if the role has no spec.
+    pub fn new(ds: &'a Value, index: usize, role: &'a Role) -> Option<Self> {
+        Some(Self {
+            path: format!("spec.roles[{index}]"),
+            role,
+            spec: role.spec.as_ref()?,
+            raw_spec: raw(ds, &format!("/spec/roles/{index}/spec")),
+        })
     }
 
-    pub(super) fn json(&self) -> Json<'a> {
-        self.0.json
+    pub fn field_path(&self, field: &str) -> String {
+        format!("{}.{field}", self.path)
     }
 
-    pub(super) fn path(&self) -> String {
-        self.0.path.clone()
+    /// Iterates over the sub-roles with their paths.
+    pub fn sub_roles(&self) -> impl Iterator<Item = (String, &'a SubRole)> {
+        let sub_roles = self.role.sub_roles().iter().enumerate();
+        sub_roles.map(|(index, sub_role)| (format!("{}.subRoles[{index}]", self.path), sub_role))
     }
 
-    pub(in crate::admission) fn field(&self, name: &str) -> Field<'a> {
-        self.0.member(name)
+    /// Returns whether one scaler sets the replicas of the whole role.
+    pub fn is_external(&self) -> bool {
+        !self.role.is_partitioned() && self.role.scaling_mode() == ScalingMode::External
     }
 
-    pub(super) fn name(&self) -> &'a str {
-        self.json().at("name").text()
+    /// Returns `spec.replicas`, or the sum over the sub-roles if there are any.
+    pub fn replicas(&self) -> i32 {
+        let replicas = self.role.sub_roles().iter().map(SubRole::replicas);
+        replicas
+            .reduce(i32::saturating_add)
+            .unwrap_or(self.spec.replicas())
     }
 
-    pub(super) fn has_spec(&self) -> bool {
-        self.json().at("spec").is_present()
+    /// Returns whether the metadata and the spec, except for `replicas`, equal those of `old`.
+    pub fn is_only_scaled(&self, old: &Self) -> bool {
+        let [new_fields, old_fields] = [self, old].map(|view| {
+            let fields = view.raw_spec.as_object().into_iter().flatten();
+            fields.filter(|(name, _)| *name != "replicas")
+        });
+        self.role.metadata == old.role.metadata && new_fields.eq(old_fields)
     }
 
-    /// Elements of `subRoles` and where they stand.
-    pub(super) fn children(&self) -> impl Iterator<Item = Field<'a>> {
-        self.field("subRoles")
-            .elements()
-            .collect::<Vec<_>>()
-            .into_iter()
-    }
-
-    pub(in crate::admission) fn is_partitioned(&self) -> bool {
-        self.json().at("subRoles").items().len() > 0
-    }
-
-    pub(super) fn is_external(&self) -> bool {
-        !self.is_partitioned() && is_external(self.json())
-    }
-
-    pub(super) fn has_external_child(&self) -> bool {
-        self.children().any(|child| is_external(child.json))
-    }
-
-    /// Its number of groups is `spec.replicas`.
-    pub(super) fn is_static(&self) -> bool {
-        !self.is_partitioned() && !self.is_external()
-    }
-
-    /// "The role's replica number" of V-3, V-4 and V-12.
-    pub(super) fn replicas(&self) -> i64 {
-        if self.is_partitioned() {
-            let sum = self
-                .children()
-                .map(|child| replicas(child.json))
-                .fold(0_i64, i64::saturating_add);
-            return sum.min(MOST);
+    /// Returns the paths at which the role or its pod templates set a label.
+    pub fn label_paths(&self, key: &str) -> Vec<String> {
+        let path = format!("metadata.labels[{key}]");
+        let metadata = self.role.metadata.as_ref();
+        let on_role = metadata.and_then(|metadata| metadata.labels.as_ref()?.get(key));
+        let mut paths = Vec::from_iter(on_role.map(|_| self.field_path(&path)));
+        for (field, template) in self.pod_templates() {
+            if template.label(key).is_some() {
+                paths.push(self.field_path(&format!("{TEMPLATE_PATH}.{field}.{path}")));
+            }
         }
-        replicas(self.json().at("spec"))
+        paths
     }
 
-    /// Where labels and annotations of its pods can be written: for all of them, for workers and for leaders.
-    pub(super) fn metadata(&self) -> [Field<'a>; 3] {
-        let templates = self.field("spec").member("leaderWorkerTemplate");
-        [
-            self.field("metadata"),
-            templates.member("workerTemplate").member("metadata"),
-            templates.member("leaderTemplate").member("metadata"),
-        ]
+    /// Returns whether the role or one of its pod templates has an annotation with this value.
+    pub fn has_annotation(&self, key: &str, value: &str) -> bool {
+        let metadata = self.role.metadata.as_ref();
+        let on_role = metadata.and_then(|metadata| metadata.annotations.as_ref()?.get(key));
+        on_role.is_some_and(|actual| actual == value)
+            || self
+                .pod_templates()
+                .any(|(_, template)| template.annotation(key) == Some(value))
     }
 
-    /// Pods of a group.
-    pub(super) fn size(&self) -> i64 {
-        let template = self.json().at("spec").at("leaderWorkerTemplate");
-        template.at("size").int().unwrap_or(1)
+    fn pod_templates(&self) -> impl Iterator<Item = (&'static str, &'a PodTemplate)> {
+        let group = &self.spec.leader_worker_template;
+        let leader = group.leader_template.as_ref();
+        std::iter::once(("workerTemplate", &group.worker_template))
+            .chain(leader.map(|template| ("leaderTemplate", template)))
     }
 }
 
-/// Groups of a spec or a sub-role, 1 when absent.
-pub(super) fn replicas(of: Json<'_>) -> i64 {
-    of.at("replicas").int().unwrap_or(1)
-}
-
-/// Whether a role or sub-role takes its number of groups from a scaler.
-pub(super) fn is_external(of: Json<'_>) -> bool {
-    of.at("scaling").at("mode").text() == "External"
+/// Returns the replicas of a sub-role, or `None` if a scaler sets them.
+pub(super) fn static_replicas(sub_role: &SubRole) -> Option<i32> {
+    (sub_role.scaling_mode() == ScalingMode::Static).then(|| sub_role.replicas())
 }

@@ -1,12 +1,12 @@
-//! The tables of api-disaggregatedset section 12, row by row.
+//! Tests of DisaggregatedSet validation.
 
 use serde_json::{Value, json};
 
 use super::*;
-use crate::admission::fixture::{heads, native};
+use crate::admission::fixture::{native, summaries};
 
-/// A set of one role `decode` of two groups, with merge patches of the whole object and of the role.
-fn set_with(patch: Value, role: Value) -> Value {
+/// Builds a DisaggregatedSet with the role `decode` and applies a merge patch to each.
+fn ds_with(patch: Value, role: Value) -> Value {
     let mut object = json!({
         "apiVersion": "disaggregatedset.x-k8s.io/v1",
         "kind": "DisaggregatedSet",
@@ -28,7 +28,7 @@ fn role_with(name: &str, patch: Value) -> Value {
 }
 
 fn role(patch: Value) -> Value {
-    set_with(json!({}), patch)
+    ds_with(json!({}), patch)
 }
 
 fn spec(patch: Value) -> Value {
@@ -40,38 +40,38 @@ fn rollout(replicas: i64, surge: Value, unavailable: Value) -> Value {
     json!({"spec": {"replicas": replicas, "rolloutStrategy": {"rollingUpdateConfiguration": configuration}}})
 }
 
-fn of_roles(roles: &[Value]) -> Value {
-    set_with(json!({"spec": {"roles": roles}}), json!({}))
+fn with_roles(roles: &[Value]) -> Value {
+    ds_with(json!({"spec": {"roles": roles}}), json!({}))
 }
 
-/// `path: Type` of every finding of a create.
+/// Validates a create and summarizes the errors.
 fn create(object: &Value) -> Vec<String> {
-    heads(&created(object))
+    summaries(&created(object))
 }
 
-fn created(object: &Value) -> Findings {
+fn created(object: &Value) -> ErrorList {
     validate(object, None, &native())
 }
 
 fn update(old: &Value, new: &Value) -> Vec<String> {
-    heads(&validate(new, Some(old), &native()))
+    summaries(&validate(new, Some(old), &native()))
 }
 
-/// The whole text of the only finding of a create.
-fn text(object: &Value) -> String {
-    let findings = created(object);
-    assert_eq!(findings.iter().count(), 1, "{findings}");
-    findings.to_string()
+/// Returns the message of the only error of a create.
+fn message(object: &Value) -> String {
+    let errors = created(object);
+    assert_eq!(errors.iter().count(), 1, "{errors}");
+    errors.to_string()
 }
 
 const CONFIGURATION: &str = "spec.roles[0].spec.rolloutStrategy.rollingUpdateConfiguration";
 
 #[test]
-fn ds_api_3_a_role_without_spec() {
+fn requires_a_role_spec() {
     let bad = json!({"spec": null, "metadata": {"labels": {ds_label::SUBROLE: "x"}}, "scaling": {"mode": "External"}});
     assert_eq!(
-        text(&role(bad)),
-        "spec.roles[0].spec: Required value: a role needs the spec of its LeaderWorkerSets"
+        message(&role(bad)),
+        "spec.roles[0].spec: Required value: a role must have a LeaderWorkerSet spec"
     );
 }
 
@@ -108,48 +108,48 @@ fn sub_role_budget_is_validated_together_with_inherited_values() {
         sub_role["name"] = json!("long");
         let mut patch = rollout(1, json!(surge), unavailable);
         patch["subRoles"] = json!([sub_role, {"name": "short", "replicas": 2}]);
-        let findings = created(&role(patch));
-        let paths: Vec<_> = findings.iter().map(|found| found.path.clone()).collect();
+        let errors = created(&role(patch));
+        let paths: Vec<_> = errors.iter().map(|error| error.path.clone()).collect();
         let expected = denied.map(|field| format!("spec.roles[0].subRoles[0].{field}"));
         assert_eq!(paths, Vec::from_iter(expected), "{sub_role}");
     }
 }
 
 #[test]
-fn ds_v_1_rollout_type() {
-    let of = |kind: Value| spec(json!({"rolloutStrategy": {"type": kind}}));
+fn denies_unknown_rollout_type() {
+    let with = |kind: Value| spec(json!({"rolloutStrategy": {"type": kind}}));
     assert_eq!(
-        text(&of(json!("OnDelete"))),
+        message(&with(json!("OnDelete"))),
         "spec.roles[0].spec.rolloutStrategy.type: Unsupported value: \"OnDelete\": supported values: \"RollingUpdate\""
     );
     for kind in [json!("RollingUpdate"), json!(""), json!(null)] {
-        assert!(create(&of(kind)).is_empty());
+        assert!(create(&with(kind)).is_empty());
     }
 }
 
 #[test]
-fn ds_v_2_partition() {
-    let of = |partition: Value| {
+fn denies_nonzero_partition() {
+    let with = |partition: Value| {
         spec(
             json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition, "maxUnavailable": 1}}}),
         )
     };
     assert_eq!(
-        text(&of(json!(1))),
+        message(&with(json!(1))),
         format!(
-            "{CONFIGURATION}.partition: Forbidden: a DisaggregatedSet rolls its roles out itself"
+            "{CONFIGURATION}.partition: Forbidden: a DisaggregatedSet manages the rollout of its roles"
         )
     );
     for partition in [json!(0), json!(null)] {
-        assert!(create(&of(partition)).is_empty());
+        assert!(create(&with(partition)).is_empty());
     }
 }
 
 #[test]
-fn ds_v_3_v_4_rollout_budgets() {
+fn validates_rollout_budgets() {
     let surge = format!("{CONFIGURATION}.maxSurge: Invalid value");
     let unavailable = format!("{CONFIGURATION}.maxUnavailable: Invalid value");
-    for (replicas, with_surge, with_unavailable, found) in [
+    for (replicas, with_surge, with_unavailable, expected) in [
         (2, json!(0), json!(0), vec![&unavailable]),
         (2, json!("0%"), json!("0%"), vec![&unavailable]),
         (2, json!(0), json!("25%"), vec![&unavailable]),
@@ -168,39 +168,39 @@ fn ds_v_3_v_4_rollout_budgets() {
             with_surge.clone(),
             with_unavailable.clone(),
         ));
-        let found: Vec<String> = found.into_iter().cloned().collect();
+        let expected: Vec<String> = expected.into_iter().cloned().collect();
         assert_eq!(
             create(&object),
-            found,
+            expected,
             "{replicas} {with_surge} {with_unavailable}"
         );
     }
     assert_eq!(
-        text(&role(rollout(2, json!(0), json!(0)))),
+        message(&role(rollout(2, json!(0), json!(0)))),
         format!(
             "{CONFIGURATION}.maxUnavailable: Invalid value: 0: must not be 0 when `maxSurge` is 0"
         )
     );
     assert_eq!(
-        text(&role(rollout(2, json!("1"), json!(1)))),
+        message(&role(rollout(2, json!("1"), json!(1)))),
         format!(
             "{CONFIGURATION}.maxSurge: Invalid value: \"1\": must be an integer or a percentage such as \"25%\""
         )
     );
     assert_eq!(
-        text(&role(rollout(2, json!(1), json!("110%")))),
+        message(&role(rollout(2, json!(1), json!("110%")))),
         format!(
             "{CONFIGURATION}.maxUnavailable: Invalid value: \"110%\": must not be greater than 100%"
         )
     );
     assert_eq!(
-        text(&role(rollout(2, json!(1), json!(-1)))),
+        message(&role(rollout(2, json!(1), json!(-1)))),
         format!("{CONFIGURATION}.maxUnavailable: Invalid value: -1: must not be negative")
     );
 }
 
 #[test]
-fn ds_v_4_of_an_external_role_only_plain_zeros() {
+fn external_role_denies_only_literal_zero_budgets() {
     let external = |surge: Value, unavailable: Value| {
         let mut role = rollout(1, surge, unavailable);
         role["scaling"] = json!({"mode": "External"});
@@ -212,7 +212,7 @@ fn ds_v_4_of_an_external_role_only_plain_zeros() {
 }
 
 #[test]
-fn ds_v_5_the_label_of_sub_roles() {
+fn denies_the_sub_role_label() {
     let labels = json!({"metadata": {"labels": {ds_label::SUBROLE: "x"}}});
     let object = role(json!({
         "metadata": labels["metadata"],
@@ -236,7 +236,7 @@ fn ds_v_5_the_label_of_sub_roles() {
             ),
         ]
     );
-    let one = text(&role(json!({"metadata": labels["metadata"]})));
+    let one = message(&role(json!({"metadata": labels["metadata"]})));
     assert_eq!(
         one,
         "spec.roles[0].metadata.labels[disaggregatedset.x-k8s.io/subrole]: Forbidden: is set by the controller on pods"
@@ -244,10 +244,10 @@ fn ds_v_5_the_label_of_sub_roles() {
 }
 
 #[test]
-fn ds_v_6_rules_of_leaderworkersets() {
+fn applies_leaderworkerset_rules_to_roles() {
     let template = |patch: Value| spec(json!({"leaderWorkerTemplate": patch}));
     let at = |path: &str| format!("spec.roles[0].spec.{path}");
-    for (object, found) in [
+    for (object, expected) in [
         (template(json!({"size": 4, "subGroupPolicy": {"subGroupSize": 3}})), vec![]),
         (
             template(json!({"size": 4, "subGroupPolicy": {"subGroupSize": 5}})),
@@ -284,118 +284,107 @@ fn ds_v_6_rules_of_leaderworkersets() {
             vec!["spec.roles[0].metadata.annotations.leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology: Invalid value".to_owned()],
         ),
     ] {
-        assert_eq!(create(&object), found, "{object}");
+        assert_eq!(create(&object), expected, "{object}");
     }
 }
 
-/// The rules about a child without the refusal of what is not built yet.
-fn child(object: &Value, is_strict: bool, opts_in: bool, environment: &Environment) -> Vec<String> {
-    let mut findings = Findings::default();
-    let child = json!({"metadata": {"ownerReferences": [{"controller": true}]}, "spec": object["spec"]["roles"][0]["spec"]});
-    let context = RoleContext {
-        is_strict,
-        is_static: true,
-        opts_in,
-        environment,
-    };
-    lws::check_role(&Subject::of(&child), None, context, &mut findings);
-    heads(&findings)
+#[test]
+fn feature_gate_is_required_only_when_a_role_adds_scheduling() {
+    let stored = spec(json!({"scheduling": {}}));
+    let resized = spec(json!({"scheduling": {}, "leaderWorkerTemplate": {"size": 2}}));
+    let disabled = Environment::default();
+    assert_eq!(
+        summaries(&validate(&stored, None, &disabled)),
+        ["spec.roles[0].spec.scheduling: Forbidden"]
+    );
+    assert!(validate(&resized, Some(&stored), &disabled).is_empty());
+    assert!(create(&stored).is_empty());
 }
 
 #[test]
-fn ds_v_6_gang_scheduling_depends_on_the_installation_only_when_it_comes() {
-    let object = spec(json!({"scheduling": {}}));
-    let none = Environment::default();
-    assert_eq!(
-        child(&object, true, true, &none),
-        ["spec.scheduling: Forbidden"]
-    );
-    assert!(child(&object, true, false, &none).is_empty());
-    assert!(child(&object, true, true, &native()).is_empty());
-    let late = spec(json!({"scheduling": {}, "startupPolicy": "LeaderReady"}));
-    assert_eq!(
-        child(&late, true, true, &native()),
-        ["spec.scheduling: Forbidden"]
-    );
-    let two = spec(json!({"scheduling": {"schedulingPolicy": {"basic": {}}, "replica": {}}}));
-    assert_eq!(
-        child(&two, true, true, &native()),
-        ["spec.scheduling: Invalid value"]
-    );
-    assert!(
-        child(&late, false, false, &native()).is_empty(),
-        "an untouched role"
-    );
-    let claims = spec(
-        json!({"groupIdentity": "Hash", "leaderWorkerTemplate": {"volumeClaimTemplates": [{}]}}),
-    );
-    assert!(child(&claims, false, false, &native()).is_empty());
-    assert_eq!(
-        child(&claims, true, true, &native()),
-        ["spec.groupIdentity: Invalid value"]
-    );
+fn leaderworkerset_rules_skip_unchanged_roles() {
+    for (patch, expected) in [
+        (
+            json!({"scheduling": {}, "startupPolicy": "LeaderReady"}),
+            "scheduling: Forbidden",
+        ),
+        (
+            json!({"scheduling": {"schedulingPolicy": {"basic": {}}, "replica": {}}}),
+            "scheduling: Invalid value",
+        ),
+        (
+            json!({"groupIdentity": "Hash", "leaderWorkerTemplate": {"volumeClaimTemplates": [{}]}}),
+            "groupIdentity: Invalid value",
+        ),
+    ] {
+        let stored = spec(patch);
+        assert_eq!(create(&stored), [format!("spec.roles[0].spec.{expected}")]);
+        let mut sliced = stored.clone();
+        sliced["spec"]["slices"] = 2.into();
+        assert!(update(&stored, &sliced).is_empty(), "{expected}");
+    }
 }
 
-fn children(list: Value) -> Value {
+fn sub_roles(list: Value) -> Value {
     json!({"subRoles": list})
 }
 
 #[test]
-fn ds_v_7_sub_roles_and_scaling() {
-    let mut patch = children(json!([{"name": "a"}]));
+fn denies_scaling_on_a_role_with_sub_roles() {
+    let mut patch = sub_roles(json!([{"name": "a"}]));
     patch["scaling"] = json!({"mode": "Static"});
     assert_eq!(
-        text(&role(patch)),
-        "spec.roles[0].scaling: Forbidden: its sub-roles are scaled instead"
+        message(&role(patch)),
+        "spec.roles[0].scaling: Forbidden: must not be set together with subRoles"
     );
 }
 
 #[test]
-fn ds_v_8_too_many_groups() {
-    let most = |replicas: i64| {
-        role(children(
+fn limits_the_total_replicas_of_sub_roles() {
+    let with_replicas = |replicas: i64| {
+        role(sub_roles(
             json!([{"name": "a", "replicas": replicas}, {"name": "b"}]),
         ))
     };
     assert_eq!(
-        text(&most(1_000_000)),
-        "spec.roles[0].subRoles: Invalid value: 1000001: replicas of the sub-roles must not be more than 1000000 together"
+        message(&with_replicas(1_000_000)),
+        "spec.roles[0].subRoles: Invalid value: 1000001: must not have more than 1000000 replicas in total"
     );
     let external = json!([{"name": "a", "replicas": 999_999}, {"name": "b"}, {"name": "c", "scaling": {"mode": "External"}}]);
     assert!(
-        create(&role(children(external)))
+        create(&role(sub_roles(external)))
             .iter()
-            .all(|found| !found.contains("subRoles"))
+            .all(|error| !error.contains("subRoles"))
     );
 }
 
 #[test]
-fn ds_v_9_v_10_names_of_scalers() {
+fn denies_long_or_colliding_scaler_names() {
     let external = json!({"scaling": {"mode": "External"}});
-    let collision = of_roles(&[
+    let collision = with_roles(&[
         role_with("a-b", external.clone()),
         role_with(
             "a",
-            children(json!([{"name": "b", "scaling": {"mode": "External"}}])),
+            sub_roles(json!([{"name": "b", "scaling": {"mode": "External"}}])),
         ),
     ]);
     assert_eq!(
-        text(&collision),
-        "spec.roles[1].subRoles[0].name: Invalid value: \"b\": its scaler would be named demo-a-b, like that of another role"
+        message(&collision),
+        "spec.roles[1].subRoles[0].name: Invalid value: \"b\": scaler name demo-a-b is already used by another role"
     );
-    let other_way = of_roles(&[
+    let other_way = with_roles(&[
         role_with(
             "a",
-            children(json!([{"name": "b", "scaling": {"mode": "External"}}])),
+            sub_roles(json!([{"name": "b", "scaling": {"mode": "External"}}])),
         ),
         role_with("a-b", external.clone()),
     ]);
     assert_eq!(
-        text(&other_way),
-        "spec.roles[1].name: Invalid value: \"a-b\": its scaler would be named demo-a-b, like that of another role"
+        message(&other_way),
+        "spec.roles[1].name: Invalid value: \"a-b\": scaler name demo-a-b is already used by another role"
     );
     let long = "x".repeat(250);
-    let too_long = set_with(json!({"metadata": {"name": long}}), external);
+    let too_long = ds_with(json!({"metadata": {"name": long}}), external);
     assert_eq!(
         create(&too_long),
         [
@@ -404,15 +393,14 @@ fn ds_v_9_v_10_names_of_scalers() {
             "spec.roles[0].name: Invalid value"
         ]
     );
-    let found = validate(&too_long, None, &native()).to_string();
+    let actual = validate(&too_long, None, &native()).to_string();
     assert!(
-        found
-            .contains("the name of its scaler would have 257 characters, at most 253 are possible"),
-        "{found}"
+        actual.contains("scaler name would have 257 characters, the maximum is 253"),
+        "{actual}"
     );
-    let part = set_with(
+    let part = ds_with(
         json!({"metadata": {"name": "x".repeat(250)}}),
-        children(json!([{"name": "a", "scaling": {"mode": "External"}}])),
+        sub_roles(json!([{"name": "a", "scaling": {"mode": "External"}}])),
     );
     assert_eq!(
         create(&part)[1],
@@ -421,22 +409,22 @@ fn ds_v_9_v_10_names_of_scalers() {
 }
 
 #[test]
-fn ds_v_11_slices_and_external_roles() {
+fn denies_multiple_slices_with_external_scaling() {
     let external = json!({"scaling": {"mode": "External"}});
-    let part = children(json!([{"name": "a", "scaling": {"mode": "External"}}]));
+    let part = sub_roles(json!([{"name": "a", "scaling": {"mode": "External"}}]));
     for role in [external.clone(), part] {
-        let found = text(&set_with(json!({"spec": {"slices": 2}}), role));
+        let actual = message(&ds_with(json!({"spec": {"slices": 2}}), role));
         assert_eq!(
-            found,
+            actual,
             "spec.slices: Forbidden: spec.slices > 1 is not supported while a role has scaling.mode External; set slices to 1 or make the role Static"
         );
     }
-    assert!(create(&set_with(json!({"spec": {"slices": 1}}), external)).is_empty());
-    assert!(create(&set_with(json!({"spec": {"slices": 2}}), json!({}))).is_empty());
+    assert!(create(&ds_with(json!({"spec": {"slices": 1}}), external)).is_empty());
+    assert!(create(&ds_with(json!({"spec": {"slices": 2}}), json!({}))).is_empty());
 }
 
 #[test]
-fn ds_v_12_hash_10_name_budget() {
+fn limits_the_length_of_generated_names() {
     let hash = |size: i64| json!({"groupIdentity": "Hash", "leaderWorkerTemplate": {"size": size}});
     for (set, role, slices, patch, length, allowed) in [
         (31, 7, 1, json!({"replicas": 1}), 63, None),
@@ -460,9 +448,9 @@ fn ds_v_12_hash_10_name_budget() {
     }
 }
 
-/// A set and a role with names of so many characters.
+/// Builds a DisaggregatedSet whose name and role name have the given lengths.
 fn named(set: usize, role: usize, slices: i64, patch: &Value) -> Value {
-    set_with(
+    ds_with(
         json!({
             "metadata": {"name": "s".repeat(set)},
             "spec": {"slices": slices, "roles": [role_with(&"r".repeat(role), patch.clone())]},
@@ -475,25 +463,25 @@ fn check_names(object: &Value, length: usize, allowed: Option<usize>) {
     match allowed {
         None => assert!(create(object).is_empty(), "{object}"),
         Some(allowed) => {
-            let found = text(object);
+            let actual = message(object);
             assert!(
-                found.starts_with("spec.roles[0].name: Invalid value: \"rrr"),
-                "{found}"
+                actual.starts_with("spec.roles[0].name: Invalid value: \"rrr"),
+                "{actual}"
             );
             let detail = format!(
-                "generated names would have {length} characters, at most 63 are possible: the names of the DisaggregatedSet and of the role may have {allowed} characters together"
+                "generated names would have {length} characters, the maximum is 63: the names of the DisaggregatedSet and of the role may have {allowed} characters together"
             );
-            assert!(found.ends_with(&detail), "{found}");
+            assert!(actual.ends_with(&detail), "{actual}");
         }
     }
 }
 
 #[test]
-fn ds_v_13_a_placement_needs_a_topology() {
-    let policy = |policy: Value| set_with(json!({"spec": {"placementPolicy": policy}}), json!({}));
+fn placement_requires_a_topology_key() {
+    let policy = |policy: Value| ds_with(json!({"spec": {"placementPolicy": policy}}), json!({}));
     assert_eq!(
-        text(&policy(json!({"type": "ExclusiveSlice"}))),
-        "spec.placementPolicy.topology: Required value: type ExclusiveSlice needs the node label of its domains"
+        message(&policy(json!({"type": "ExclusiveSlice"}))),
+        "spec.placementPolicy.topology: Required value: type ExclusiveSlice requires a topology key"
     );
     assert_eq!(
         create(&policy(
@@ -519,10 +507,10 @@ fn input_that_yields_no_child_is_denied_but_a_stored_role_can_be_stopped() {
     let hostname = json!({"workerTemplate": {"spec": {"hostname": "h"}}});
     for (object, path) in [
         (
-            set_with(json!({"metadata": {"name": "70b"}}), json!({})),
+            ds_with(json!({"metadata": {"name": "70b"}}), json!({})),
             "metadata.name",
         ),
-        (set_with(placed, json!({})), "spec.placementPolicy.topology"),
+        (ds_with(placed, json!({})), "spec.placementPolicy.topology"),
         (
             role(json!({"metadata": {"labels": {"a": "b c"}}})),
             "spec.roles[0].metadata.labels",
@@ -545,7 +533,7 @@ fn input_that_yields_no_child_is_denied_but_a_stored_role_can_be_stopped() {
         stopped["spec"]["roles"][0]["spec"]["replicas"] = 0.into();
         assert!(update(&object, &stopped).is_empty(), "{path}");
     }
-    let mut large = children(json!([{"name": "a", "replicas": 1_000_000}]));
+    let mut large = sub_roles(json!([{"name": "a", "replicas": 1_000_000}]));
     large["spec"] = json!({"leaderWorkerTemplate": {"size": 3000}});
     assert!(create(&role(large)).contains(&"spec.roles[0].subRoles: Invalid value".to_owned()));
 }
@@ -553,15 +541,15 @@ fn input_that_yields_no_child_is_denied_but_a_stored_role_can_be_stopped() {
 #[test]
 fn role_can_be_exclusive_on_another_key_than_its_slice() {
     let on = |key: &str| json!({"spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": key}}});
-    assert!(create(&set_with(on("zone"), on("rack"))).is_empty());
+    assert!(create(&ds_with(on("zone"), on("rack"))).is_empty());
     assert_eq!(
-        create(&set_with(on("rack"), on("rack"))),
+        create(&ds_with(on("rack"), on("rack"))),
         ["spec.roles[0]: Forbidden"]
     );
 }
 
 #[test]
-fn ds_v_14_one_placement_only() {
+fn denies_exclusive_annotation_on_the_slice_topology() {
     const KEY: &str = "leaderworkerset.sigs.k8s.io/exclusive-topology";
     let annotated = json!({"metadata": {"annotations": {KEY: "rack"}}});
     let placed =
@@ -571,15 +559,15 @@ fn ds_v_14_one_placement_only() {
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": annotated}}}),
         json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": annotated}}}),
     ] {
-        let found = text(&set_with(placed.clone(), role.clone()));
+        let actual = message(&ds_with(placed.clone(), role.clone()));
         assert_eq!(
-            found,
+            actual,
             format!(
                 "spec.roles[0]: Forbidden: the annotation {KEY} must not use the topology key of spec.placementPolicy.type ExclusiveSlice"
             )
         );
         assert!(
-            create(&set_with(
+            create(&ds_with(
                 json!({"spec": {"placementPolicy": {"type": "None", "topology": "rack"}}}),
                 role
             ))
@@ -588,14 +576,14 @@ fn ds_v_14_one_placement_only() {
     }
     let sub = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
     let worker = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"annotations": {sub: "rack"}}}}}});
-    assert!(text(&set_with(placed.clone(), worker)).contains(sub));
-    let (plain, both) = (role(json!({})), set_with(placed.clone(), annotated.clone()));
+    assert!(message(&ds_with(placed.clone(), worker)).contains(sub));
+    let (plain, both) = (role(json!({})), ds_with(placed.clone(), annotated.clone()));
     assert_eq!(
         update(&role(annotated), &both),
         ["spec.roles[0]: Forbidden"]
     );
     assert_eq!(
-        update(&set_with(placed, json!({})), &both),
+        update(&ds_with(placed, json!({})), &both),
         ["spec.roles[0]: Forbidden"]
     );
     assert!(update(&plain, &role(json!({"spec": {"replicas": 3}}))).is_empty());
@@ -603,23 +591,23 @@ fn ds_v_14_one_placement_only() {
 
 #[test]
 fn accepts_sub_roles_with_hash_identity() {
-    let mut patch = children(json!([{"name": "a"}]));
+    let mut patch = sub_roles(json!([{"name": "a"}]));
     patch["spec"] = json!({"groupIdentity": "Hash"});
     assert!(create(&role(patch)).is_empty());
 }
 
 #[test]
-fn ds_v_17_any_mix_of_static_and_external_roles() {
+fn accepts_any_mix_of_static_and_external_roles() {
     let external = json!({"scaling": {"mode": "External"}, "spec": {"replicas": 1}});
     assert!(
-        create(&of_roles(&[
+        create(&with_roles(&[
             role_with("a", external.clone()),
             role_with("b", json!({}))
         ]))
         .is_empty()
     );
     assert!(
-        create(&of_roles(&[
+        create(&with_roles(&[
             role_with("a", external.clone()),
             role_with("b", external)
         ]))
@@ -628,8 +616,8 @@ fn ds_v_17_any_mix_of_static_and_external_roles() {
 }
 
 #[test]
-fn ds_v_all_errors_come_in_one_answer() {
-    let object = set_with(
+fn reports_all_errors_together() {
+    let object = ds_with(
         json!({"spec": {"placementPolicy": {"type": "ExclusiveSlice"}}}),
         json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 1, "maxUnavailable": 1}}}}),
     );
@@ -644,7 +632,7 @@ fn ds_v_all_errors_come_in_one_answer() {
 }
 
 #[test]
-fn ds_v_updates_that_are_never_held_up() {
+fn invalid_stored_object_stays_editable() {
     let broken = role(
         json!({"spec": {"leaderWorkerTemplate": {"size": 0}, "rolloutStrategy": {"type": "OnDelete"}}}),
     );
@@ -658,9 +646,9 @@ fn ds_v_updates_that_are_never_held_up() {
         json!({"metadata": {"labels": {"a": "b"}, "finalizers": ["x/y"]}}),
     );
     assert!(update(&broken, &labelled).is_empty());
-    let leaving =
+    let terminating =
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}, "spec": {"slices": 3}});
-    assert!(update(&broken, &with(&broken, leaving)).is_empty());
+    assert!(update(&broken, &with(&broken, terminating)).is_empty());
     let scaled = with(&broken, json!({"spec": {"slices": 3}}));
     assert_eq!(
         update(&broken, &scaled),
@@ -671,7 +659,7 @@ fn ds_v_updates_that_are_never_held_up() {
         "spec": {"leaderWorkerTemplate": {"size": 0}, "rolloutStrategy": {"type": "OnDelete"}},
         "metadata": {"labels": {"a": "b"}},
     }));
-    assert_eq!(update(&broken, &metadata).len(), 2, "the role was touched");
+    assert_eq!(update(&broken, &metadata).len(), 2, "the role changed");
     let mut external = rollout(0, json!(0), json!("abc"));
     external["scaling"] = json!({"mode": "External"});
     let stored = role(external);
@@ -686,7 +674,7 @@ fn ds_v_updates_that_are_never_held_up() {
 }
 
 #[test]
-fn ds_w_1_w_2_w_3_warnings() {
+fn warns_of_ignored_replicas_and_labels() {
     let warnings = |object: &Value| validate(object, None, &native()).warnings().to_vec();
     let external = |replicas: i64| {
         role(json!({"scaling": {"mode": "External"}, "spec": {"replicas": replicas}}))
@@ -694,13 +682,13 @@ fn ds_w_1_w_2_w_3_warnings() {
     assert_eq!(
         warnings(&external(5)),
         [
-            "role decode: spec.replicas 5 is ignored, DisaggregatedSetRoleScaler demo-decode says how many groups there are"
+            "role decode: spec.replicas 5 is ignored, DisaggregatedSetRoleScaler demo-decode sets the number of groups"
         ]
     );
     assert!(create(&external(5)).is_empty());
     assert!(warnings(&external(1)).is_empty());
     assert_eq!(
-        warnings(&role(children(json!([{"name": "a"}])))),
+        warnings(&role(sub_roles(json!([{"name": "a"}])))),
         ["role decode: spec.replicas 2 is ignored, the sum of its sub-roles is used"]
     );
     let labels = json!({"metadata": {"labels": {ds_label::SLICE: "7", "x": "y"}}});
@@ -709,12 +697,12 @@ fn ds_w_1_w_2_w_3_warnings() {
     );
     assert_eq!(
         warnings(&labelled),
-        ["role decode: the controller's value of label disaggregatedset.x-k8s.io/slice wins"]
+        ["role decode: the controller overwrites label disaggregatedset.x-k8s.io/slice"]
     );
 }
 
 #[test]
-fn ds_v_objects_of_any_shape_are_judged() {
+fn malformed_objects_do_not_panic() {
     for object in [
         json!(null),
         json!({}),
@@ -730,18 +718,11 @@ fn ds_v_objects_of_any_shape_are_judged() {
 }
 
 #[test]
-fn warns_that_rollouts_delete_claims() {
-    for (field, value, warns) in [
-        ("whenDeleted", "Delete", true),
-        ("whenScaled", "Delete", true),
-        ("whenScaled", "Retain", false),
-    ] {
-        let object = spec(json!({"leaderWorkerTemplate": {
-            "volumeClaimTemplates": [{}],
-            "persistentVolumeClaimRetentionPolicy": {field: value},
-        }}));
-        let warnings = validate(&object, None, &native()).warnings().concat();
-        let path = "spec.roles[0].spec.leaderWorkerTemplate.persistentVolumeClaimRetentionPolicy";
-        assert_eq!(warnings.contains(&format!("{path}.{field}")), warns);
-    }
+fn stops_early_at_too_many_roles() {
+    let roles = vec![json!({}); 11];
+    assert_eq!(create(&with_roles(&roles)), ["spec.roles: Too many"]);
+    assert_eq!(
+        create(&role(sub_roles(json!(vec![json!({}); 33])))),
+        ["spec.roles[0].subRoles: Too many"]
+    );
 }

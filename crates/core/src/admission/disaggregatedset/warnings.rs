@@ -1,45 +1,41 @@
-//! W-1 … W-3: what is allowed and will not have the effect that it seems to have.
+//! Warns of settings that are allowed but deprecated or ignored.
 
 use std::collections::BTreeSet;
 
+use lws_api::disaggregatedset::DisaggregatedSetSpec;
 use lws_api::names::ds_label;
 
-use super::role::{Role, replicas};
-use crate::admission::findings::Findings;
-use crate::admission::json::Json;
+use super::role::RoleView;
+use crate::model::ErrorList;
 
-pub(super) fn check_scaling_policy(spec: Json<'_>, findings: &mut Findings) {
-    if spec.at("scalingPolicy").at("duringRollout").is_present() {
-        findings.warn("spec.scalingPolicy.duringRollout is deprecated: remove it, and set scaleDownDuringRollout to Deferred or Immediate".to_owned());
+pub(super) fn check_scaling_policy(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
+    let policy = spec.scaling_policy.as_ref();
+    if policy.is_some_and(|policy| policy.during_rollout.is_some()) {
+        let warning = "spec.scalingPolicy.duringRollout is deprecated: remove it, and set \
+                       scaleDownDuringRollout to Deferred or Immediate";
+        errors.warn(warning.to_owned());
     }
 }
 
-pub(super) fn check(set: &str, role: &Role<'_>, findings: &mut Findings) {
-    let (name, replicas) = (role.name(), replicas(role.json().at("spec")));
-    if role.is_external() && replicas > 1 {
-        findings.warn(format!(
-            "role {name}: spec.replicas {replicas} is ignored, DisaggregatedSetRoleScaler {set}-{name} says how many groups there are"
+pub(super) fn check_role(ds: &str, view: &RoleView<'_>, errors: &mut ErrorList) {
+    let (name, replicas) = (&view.role.name, view.spec.replicas());
+    // The schema defaults `replicas` to 1, so only a higher value shows that the user set it.
+    if view.is_external() && replicas > 1 {
+        errors.warn(format!(
+            "role {name}: spec.replicas {replicas} is ignored, DisaggregatedSetRoleScaler \
+             {ds}-{name} sets the number of groups"
         ));
     }
-    if role.is_partitioned() && replicas > 1 {
-        findings.warn(format!(
+    if view.role.is_partitioned() && replicas > 1 {
+        errors.warn(format!(
             "role {name}: spec.replicas {replicas} is ignored, the sum of its sub-roles is used"
         ));
     }
-    for key in overruled(role) {
-        findings.warn(format!(
-            "role {name}: the controller's value of label {key} wins"
-        ));
+    for key in BTreeSet::from(ds_label::INJECTED) {
+        if !view.label_paths(key).is_empty() {
+            errors.warn(format!(
+                "role {name}: the controller overwrites label {key}"
+            ));
+        }
     }
-}
-
-/// Labels of the role or its templates that the controller sets.
-fn overruled(role: &Role<'_>) -> BTreeSet<&'static str> {
-    let places = role.metadata();
-    let is_set = |key: &&'static str| {
-        places
-            .iter()
-            .any(|place| place.json.at("labels").at(key).is_present())
-    };
-    ds_label::INJECTED.into_iter().filter(is_set).collect()
 }

@@ -1,92 +1,107 @@
-//! D-1 … D-10: what the webhook adds to a LeaderWorkerSet. Defaults of the CRD schema are not repeated here.
+//! Defaults that the webhook adds to those of the CRD schema.
+//!
+//! The defaults are typed, but they are filled into the original JSON. Decoding and encoding the
+//! object would drop fields of a newer CRD, and hide invalid values from the schema validation
+//! that runs after this webhook.
 
-use serde_json::{Map, Value, json};
+use lws_api::leaderworkerset::{
+    LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig, PodTerminationPolicy, RestartBackoff,
+    RestartPolicy, RollingUpdateConfiguration, RolloutStrategy, RolloutStrategyType,
+};
+use serde::Serialize;
+use serde_json::{Value, json};
 
-type Object = Map<String, Value>;
+use crate::build::non_default_fields;
 
-/// Completes an object in place. Members of another type than expected are left for the schema to refuse.
+/// Applies the defaults to a LeaderWorkerSet in place. Values of the wrong type are left unchanged.
 ///
-/// A missing `spec` is made, but not what the schema requires in it: so an object without one is refused.
+/// A missing `spec` is added without its required fields, so that the schema rejects the object.
 pub fn default(object: &mut Value) {
-    let Some(spec) = object
-        .as_object_mut()
-        .and_then(|object| child(object, "spec"))
-    else {
+    let Some(object) = object.as_object_mut() else {
         return;
     };
-    set_if_absent(spec, "replicas", 1);
-    if let Some(template) = spec
-        .get_mut("leaderWorkerTemplate")
-        .and_then(Value::as_object_mut)
-    {
+    let spec = object.entry("spec").or_insert(Value::Null);
+    if spec.is_null() {
+        *spec = json!({});
+    }
+    let empty = LeaderWorkerSetSpec::default();
+    let defaults = LeaderWorkerSetSpec {
+        replicas: Some(empty.replicas()),
+        group_identity: Some(empty.group_identity()),
+        group_replacement_policy: Some(empty.group_replacement_policy()),
+        pod_termination_policy: Some(empty.pod_termination_policy()),
+        rollout_strategy: Some(RolloutStrategy::default()),
+        network_config: Some(NetworkConfig::default()),
+        ..Default::default()
+    };
+    fill(spec, &defaults, Some(""));
+    replace_deprecated(
+        spec.get_mut("podTerminationPolicy"),
+        PodTerminationPolicy::Sequential,
+    );
+    if let Some(template) = spec.get_mut("leaderWorkerTemplate") {
         default_restarts(template);
     }
-    set_if_empty(spec, "groupIdentity", "Ordinal");
-    set_if_empty(spec, "groupReplacementPolicy", "PostTermination");
-    set_if_empty(spec, "podTerminationPolicy", "Sequential");
-    // Release 0.1.0 stored `Sequential` as `Default`.
-    if let Some(policy) = spec
-        .get_mut("podTerminationPolicy")
-        .filter(|policy| **policy == "Default")
-    {
-        *policy = "Sequential".into();
+    if let Some(strategy) = spec.get_mut("rolloutStrategy") {
+        default_strategy(strategy, &empty);
     }
-    default_rollout(spec);
-    if let Some(network) = child(spec, "networkConfig") {
-        set_if_absent(network, "subdomainPolicy", "Shared");
+    if let Some(network) = spec.get_mut("networkConfig") {
+        let subdomain_policy = Some(empty.subdomain_policy());
+        fill(network, &NetworkConfig { subdomain_policy }, None);
     }
 }
 
-/// D-2, D-3, D-7: `Default` is an older name of `None`; an empty `restartBackoff` switches the back-off on.
-fn default_restarts(template: &mut Object) {
-    set_if_empty(template, "restartPolicy", "RecreateGroupOnPodRestart");
-    if let Some(policy) = template
-        .get_mut("restartPolicy")
-        .filter(|policy| **policy == "Default")
-    {
-        *policy = "None".into();
-    }
-    if let Some(backoff) = template
-        .get_mut("restartBackoff")
-        .and_then(Value::as_object_mut)
-    {
-        set_if_absent(backoff, "baseSeconds", 10);
-        set_if_absent(backoff, "capSeconds", 300);
+fn default_restarts(template: &mut Value) {
+    let defaults = LeaderWorkerTemplate {
+        restart_policy: Some(RestartPolicy::default()),
+        ..Default::default()
+    };
+    fill(template, &defaults, Some(""));
+    replace_deprecated(template.get_mut("restartPolicy"), RestartPolicy::None);
+    // An empty `restartBackoff` enables the backoff, so an absent one stays absent.
+    if let Some(backoff) = template.get_mut("restartBackoff") {
+        let empty = RestartBackoff::default();
+        let defaults = RestartBackoff {
+            base_seconds: Some(empty.base_seconds()),
+            cap_seconds: Some(empty.cap_seconds()),
+        };
+        fill(backoff, &defaults, None);
     }
 }
 
-/// D-8, D-9.
-fn default_rollout(spec: &mut Object) {
-    let Some(strategy) = child(spec, "rolloutStrategy") else {
+fn default_strategy(strategy: &mut Value, empty: &LeaderWorkerSetSpec) {
+    let mut defaults = RolloutStrategy {
+        type_: Some(RolloutStrategyType::RollingUpdate),
+        rolling_update_configuration: None,
+    };
+    fill(strategy, &defaults, Some(""));
+    if strategy.get("type") == Some(&json!(defaults.type_)) {
+        defaults.rolling_update_configuration = Some(RollingUpdateConfiguration {
+            partition: Some(empty.partition()),
+            max_unavailable: Some(empty.max_unavailable()),
+            max_surge: Some(empty.max_surge()),
+        });
+        fill(strategy, &defaults, None);
+    }
+}
+
+/// Copies each field of `defaults` that is absent or null in `target`, or is an enum whose value
+/// is `unset`.
+fn fill(target: &mut Value, defaults: &(impl Serialize + Default), unset: Option<&str>) {
+    let Some(target) = target.as_object_mut() else {
         return;
     };
-    set_if_empty(strategy, "type", "RollingUpdate");
-    if strategy
-        .get("type")
-        .is_some_and(|kind| kind == "RollingUpdate")
-    {
-        let configuration = json!({"partition": 0, "maxUnavailable": 1, "maxSurge": 0});
-        set_if_absent(strategy, "rollingUpdateConfiguration", configuration);
+    for (name, default) in non_default_fields(defaults) {
+        let field = target.entry(name).or_insert(Value::Null);
+        if field.is_null() || (default.is_string() && unset.is_some_and(|unset| *field == unset)) {
+            *field = default;
+        }
     }
 }
 
-/// The object at `name`, made if there is nothing.
-fn child<'o>(object: &'o mut Object, name: &str) -> Option<&'o mut Object> {
-    set_if_absent(object, name, json!({}));
-    object.get_mut(name)?.as_object_mut()
-}
-
-fn set_if_absent(object: &mut Object, name: &str, value: impl Into<Value>) {
-    if object.get(name).is_none_or(Value::is_null) {
-        object.insert(name.to_owned(), value.into());
-    }
-}
-
-fn set_if_empty(object: &mut Object, name: &str, value: &str) {
-    if object
-        .get(name)
-        .is_none_or(|current| current.is_null() || current == "")
-    {
-        object.insert(name.to_owned(), value.into());
+/// Replaces the deprecated enum value `Default` with its current name.
+fn replace_deprecated(field: Option<&mut Value>, current: impl Serialize) {
+    if let Some(field) = field.filter(|field| **field == "Default") {
+        *field = json!(current);
     }
 }

@@ -1,80 +1,81 @@
-//! V-14 … V-17, U-5: how groups are named, replaced and ended.
+//! Validates the group identity and the replacement and termination policies.
 
+use lws_api::leaderworkerset::{GroupReplacementPolicy, LeaderWorkerSetSpec};
 use lws_api::wording;
 
-use super::subject::Subject;
-use crate::admission::findings::{Fault, Finding, Findings};
+use super::view::LwsView;
+use crate::admission::object::raw;
+use crate::model::ErrorList;
 
-/// Longest host name, and longest value of a label.
-const MAX_LABEL: usize = 63;
-/// `-` and 8 characters of the group key.
-const KEY_SUFFIX: usize = 9;
-/// `-` and the hash that StatefulSets put into a label of their pods.
-const REVISION_SUFFIX: usize = 11;
+pub(super) const IDENTITY_PATH: &str = "spec.groupIdentity";
+const TERMINATION_PATH: &str = "spec.podTerminationPolicy";
 
-pub(super) fn check(subject: &Subject<'_>, findings: &mut Findings) {
-    let replacement = subject.field("groupReplacementPolicy");
-    if !subject.is_hash() && replacement.json.text() == "Immediate" {
-        findings.push(replacement.invalid(wording::IMMEDIATE_NEEDS_HASH));
-    }
-    if subject.is_hash() {
-        check_hash(subject, findings);
+/// The maximum length of a hostname or label value.
+pub(in crate::admission) const MAX_LABEL_LENGTH: usize = 63;
+/// A dash and the hash in the `controller-revision-hash` label of a StatefulSet's pods.
+pub(in crate::admission) const REVISION_SUFFIX_LENGTH: usize = 11;
+/// A dash and 8 characters of the group key.
+const KEY_SUFFIX_LENGTH: usize = 9;
+
+/// Returns how many characters are appended to the name of a LeaderWorkerSet with Hash identity.
+pub(in crate::admission) fn hash_suffix_length(size: i32) -> usize {
+    match size {
+        1 => KEY_SUFFIX_LENGTH,
+        _ => KEY_SUFFIX_LENGTH + REVISION_SUFFIX_LENGTH,
     }
 }
 
-/// V-17.
-pub(super) fn check_termination(subject: &Subject<'_>, findings: &mut Findings) {
-    let termination = subject.field("podTerminationPolicy");
-    if !matches!(
-        termination.json.text(),
-        "" | "Default" | "Sequential" | "Parallel"
-    ) {
-        findings.push(termination.unsupported("supported values: \"Sequential\", \"Parallel\""));
+pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let policy = lws.spec.group_replacement_policy();
+    if lws.is_hash() {
+        check_hash(lws, errors);
+    } else if policy == GroupReplacementPolicy::Immediate {
+        errors.invalid(
+            "spec.groupReplacementPolicy",
+            policy,
+            wording::IMMEDIATE_NEEDS_HASH,
+        );
     }
 }
 
-/// V-15, V-16: Hash groups have no place in an order, and no name to which storage could stick.
-fn check_hash(subject: &Subject<'_>, findings: &mut Findings) {
-    let identity = || subject.field("groupIdentity");
-    if subject
-        .field("leaderWorkerTemplate.volumeClaimTemplates")
-        .json
-        .items()
-        .len()
-        > 0
-    {
-        findings.push(identity().invalid(wording::HASH_WITHOUT_CLAIMS));
-    }
-    let partition = subject
-        .field("rolloutStrategy.rollingUpdateConfiguration.partition")
-        .json
-        .int();
-    if partition.is_some_and(|partition| partition != 0) {
-        findings.push(identity().invalid(wording::HASH_WITHOUT_PARTITION));
-    }
-    let suffix = if subject.size() == 1 {
-        KEY_SUFFIX
-    } else {
-        KEY_SUFFIX + REVISION_SUFFIX
-    };
-    let longest = MAX_LABEL - suffix;
-    let name = subject.name();
-    if name.len() > longest {
-        findings.push(Finding {
-            path: "metadata.name".to_owned(),
-            fault: Fault::Invalid(name.into()),
-            detail: format!("must not be longer than {longest} characters with groupIdentity Hash"),
-        });
+pub(super) fn check_termination(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let value = raw(lws.raw_spec, "/podTerminationPolicy")
+        .as_str()
+        .unwrap_or_default();
+    if lws.spec.pod_termination_policy.is_none() && !value.is_empty() {
+        errors.unsupported(TERMINATION_PATH, value, &["Sequential", "Parallel"]);
     }
 }
 
-/// U-5.
-pub(super) fn check_update(new: &Subject<'_>, old: &Subject<'_>, findings: &mut Findings) {
-    if new.is_hash() != old.is_hash() {
-        findings.push(new.field("groupIdentity").invalid(wording::IMMUTABLE));
+fn check_hash(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    // Hash groups have no stable name for claims and no ordinal for a partition.
+    let identity = lws.spec.group_identity;
+    if !lws.template().claim_templates().is_empty() {
+        errors.invalid(IDENTITY_PATH, identity, wording::HASH_WITHOUT_CLAIMS);
     }
-    let [policy, before] = [new, old].map(|set| set.field("podTerminationPolicy"));
-    if (policy.json.text() == "Parallel") != (before.json.text() == "Parallel") {
-        findings.push(policy.invalid(wording::IMMUTABLE));
+    if lws.spec.partition() != 0 {
+        errors.invalid(IDENTITY_PATH, identity, wording::HASH_WITHOUT_PARTITION);
+    }
+    let max = MAX_LABEL_LENGTH - hash_suffix_length(lws.spec.size());
+    if lws.metadata.name.len() > max {
+        let detail = format!("must not be longer than {max} characters with groupIdentity Hash");
+        errors.invalid("metadata.name", &lws.metadata.name, detail);
+    }
+}
+
+pub(super) fn check_update(
+    new: &LeaderWorkerSetSpec,
+    old: &LeaderWorkerSetSpec,
+    errors: &mut ErrorList,
+) {
+    if new.group_identity() != old.group_identity() {
+        errors.invalid(IDENTITY_PATH, new.group_identity, wording::IMMUTABLE);
+    }
+    if new.pod_termination_policy() != old.pod_termination_policy() {
+        errors.invalid(
+            TERMINATION_PATH,
+            new.pod_termination_policy,
+            wording::IMMUTABLE,
+        );
     }
 }

@@ -1,140 +1,126 @@
-//! V-1 and ADM-8: names, and the rest of the metadata.
+//! Validates object metadata, including the length of the names derived from it.
+
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::rollout::surge;
-use super::subject::{Field, Subject};
-use crate::admission::findings::Findings;
+use super::identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH};
+use super::rollout::max_surge;
+use super::view::LwsView;
 use crate::admission::formats::{
     is_dns1035_label, is_dns1123_subdomain, is_label_value, is_qualified_name,
 };
-use crate::admission::json::Json;
+use crate::admission::object::{Metadata, decode};
+use crate::model::ErrorList;
 
-/// What Kubernetes allows for keys and values of all annotations together.
+const NAME_PATH: &str = "metadata.name";
+/// The Kubernetes limit for the total size of annotation keys and values.
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
 pub(in crate::admission) const DNS_LABEL: &str = "must be a DNS-1035 label: at most 63 lower-case \
     letters, digits and dashes, starting with a letter and ending with a letter or digit";
 
-/// V-1. The API server checks most of this too, but with other formats for names.
-pub(super) fn check_object(metadata: Json<'_>, findings: &mut Findings) {
-    let metadata = Field {
-        json: metadata,
-        path: "metadata".to_owned(),
-    };
-    check_name(&metadata, findings);
-    if metadata.json.at("namespace").text().is_empty() {
-        findings.push(
-            metadata
-                .member("namespace")
-                .required("a LeaderWorkerSet lives in a namespace"),
-        );
+/// Validates the metadata of a LeaderWorkerSet. Its name is also the name of a Service, so the
+/// format is stricter than the one that the API server requires.
+pub(super) fn check(metadata: &Metadata, errors: &mut ErrorList) {
+    let (name, prefix) = (&metadata.name, &metadata.generate_name);
+    let is_valid_prefix =
+        prefix.len() <= MAX_LABEL_LENGTH && is_dns1035_label(prefix.trim_end_matches('-'));
+    if !prefix.is_empty() && !is_valid_prefix {
+        errors.invalid("metadata.generateName", prefix, DNS_LABEL);
     }
-    check_common(&metadata, findings);
+    if name.is_empty() && prefix.is_empty() {
+        errors.required(NAME_PATH, "name or generateName is required");
+    } else if !name.is_empty() && !is_dns1035_label(name) {
+        errors.invalid(NAME_PATH, name, DNS_LABEL);
+    }
+    if metadata.namespace.is_empty() {
+        errors.required("metadata.namespace", "a LeaderWorkerSet is namespaced");
+    }
+    check_common(metadata, errors);
 }
 
 /// Validates the metadata of any custom resource as the API server does.
-pub fn validate_metadata(object: &Value) -> Findings {
-    let mut findings = Findings::default();
-    let metadata = Field {
-        json: Json::of(object).at("metadata"),
-        path: "metadata".to_owned(),
+pub fn validate_metadata(object: &Value) -> ErrorList {
+    let metadata: Metadata = match decode(object, "metadata") {
+        Ok(metadata) => metadata,
+        Err(error) => return error.into(),
     };
-    let name = metadata.member("name");
-    let text = match (name.json.text(), metadata.json.at("generateName").text()) {
-        ("", prefix) => prefix.trim_end_matches('-'),
-        (name, _) => name,
+    let mut errors = ErrorList::default();
+    let name = match metadata.name.as_str() {
+        "" => metadata.generate_name.trim_end_matches('-'),
+        name => name,
     };
-    if !is_dns1123_subdomain(text) {
-        findings.push(name.invalid("must be a lowercase RFC 1123 subdomain"));
+    if !is_dns1123_subdomain(name) {
+        errors.invalid(NAME_PATH, name, "must be a lowercase RFC 1123 subdomain");
     }
-    check_common(&metadata, &mut findings);
-    findings
+    check_common(&metadata, &mut errors);
+    errors
 }
 
-fn check_common(metadata: &Field<'_>, findings: &mut Findings) {
-    check_labels(metadata.member("labels"), findings);
-    check_annotations(metadata.member("annotations"), findings);
-    check_owners(metadata.member("ownerReferences"), findings);
-    for finalizer in metadata.member("finalizers").elements() {
-        if !is_qualified_name(finalizer.json.text()) {
-            findings.push(finalizer.invalid("must be a qualified name"));
+fn check_common(metadata: &Metadata, errors: &mut ErrorList) {
+    check_labels("metadata.labels", &metadata.labels, errors);
+    check_annotations("metadata.annotations", &metadata.annotations, errors);
+    check_owners(metadata, errors);
+    for (index, finalizer) in metadata.finalizers.iter().enumerate() {
+        if !is_qualified_name(finalizer) {
+            let path = format!("metadata.finalizers[{index}]");
+            errors.invalid(path, finalizer, "must be a qualified name");
         }
     }
 }
 
-/// The name ends up in host names, so it must be a label; a generated one gets characters after the dash.
-fn check_name(metadata: &Field<'_>, findings: &mut Findings) {
-    let (name, generate) = (metadata.member("name"), metadata.member("generateName"));
-    let prefix = generate.json.text();
-    if !prefix.is_empty() && (prefix.len() > 63 || !is_dns1035_label(prefix.trim_end_matches('-')))
-    {
-        findings.push(generate.invalid(DNS_LABEL));
-    }
-    if name.json.text().is_empty() {
-        if prefix.is_empty() {
-            findings.push(name.required("name or generateName is needed"));
-        }
-    } else if !is_dns1035_label(name.json.text()) {
-        findings.push(name.invalid(DNS_LABEL));
-    }
-}
-
-pub(in crate::admission) fn check_labels(labels: Field<'_>, findings: &mut Findings) {
-    for (key, value) in labels.json.members() {
+pub(in crate::admission) fn check_labels(
+    path: &str,
+    labels: &BTreeMap<String, String>,
+    errors: &mut ErrorList,
+) {
+    for (key, value) in labels {
         if !is_qualified_name(key) {
-            findings.push(
-                labels
-                    .clone()
-                    .invalid_value(key, "key must be a qualified name"),
-            );
+            errors.invalid(path, key, "key must be a qualified name");
         }
-        let value = value.text();
         if !is_label_value(value) {
             let detail =
                 format!("value of {key} must be at most 63 letters, digits, '-', '_' and '.'");
-            findings.push(labels.clone().invalid_value(value, detail));
+            errors.invalid(path, value, detail);
         }
     }
 }
 
-pub(in crate::admission) fn check_annotations(annotations: Field<'_>, findings: &mut Findings) {
-    let mut bytes = 0_usize;
-    for (key, value) in annotations.json.members() {
+pub(in crate::admission) fn check_annotations(
+    path: &str,
+    annotations: &BTreeMap<String, String>,
+    errors: &mut ErrorList,
+) {
+    let mut bytes = 0;
+    for (key, value) in annotations {
         if !is_qualified_name(&key.to_lowercase()) {
-            findings.push(
-                annotations
-                    .clone()
-                    .invalid_value(key, "key must be a qualified name"),
-            );
+            errors.invalid(path, key, "key must be a qualified name");
         }
-        bytes = bytes
-            .saturating_add(key.len())
-            .saturating_add(value.text().len());
+        bytes += key.len() + value.len();
     }
     if bytes > MAX_ANNOTATION_BYTES {
-        let detail = format!(
-            "keys and values must not be longer than {MAX_ANNOTATION_BYTES} bytes together"
-        );
-        findings.push(annotations.invalid_value(bytes, detail));
+        let detail = format!("must have at most {MAX_ANNOTATION_BYTES} bytes in total");
+        errors.invalid(path, bytes, detail);
     }
 }
 
-fn check_owners(owners: Field<'_>, findings: &mut Findings) {
-    for owner in owners.elements() {
-        for name in ["apiVersion", "kind", "name", "uid"] {
-            let member = owner.member(name);
-            if member.json.text().is_empty() {
-                findings.push(member.required("must not be empty"));
+fn check_owners(metadata: &Metadata, errors: &mut ErrorList) {
+    let (path, owners) = ("metadata.ownerReferences", &metadata.owner_references);
+    for (index, owner) in owners.iter().enumerate() {
+        for (field, value) in [
+            ("apiVersion", &owner.api_version),
+            ("kind", &owner.kind),
+            ("name", &owner.name),
+            ("uid", &owner.uid),
+        ] {
+            if value.is_empty() {
+                errors.required(format!("{path}[{index}].{field}"), "must not be empty");
             }
         }
     }
-    let controllers = owners
-        .json
-        .items()
-        .filter(|owner| *owner.at("controller").value() == Value::Bool(true));
-    if controllers.count() > 1 {
-        findings.push(owners.invalid("only one owner can be the controller"));
+    if metadata.controllers().count() > 1 {
+        errors.invalid(path, owners, "only one owner can be the controller");
     }
 }
 
@@ -142,39 +128,34 @@ fn check_owners(owners: Field<'_>, findings: &mut Findings) {
 ///
 /// The hash in the StatefulSet's revision label is sometimes one or two characters shorter than
 /// its maximum. Names within that margin can work and only get a warning.
-pub(super) fn check_name_length(subject: &Subject<'_>, findings: &mut Findings) {
-    let permitted = if subject.size() == 1 { 52 } else { 50 };
-    let name = Field {
-        json: subject.metadata.at("name"),
-        path: "metadata.name".to_owned(),
-    };
-    let text = name.json.text();
-    if !subject.is_hash() && text.len() > permitted + 2 && is_dns1035_label(text) {
-        findings.push(name.invalid(format!(
-            "is too long for StatefulSets to create the pods; use at most {permitted} characters"
-        )));
+pub(super) fn check_name_length(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let (name, max) = (&lws.metadata.name, max_name_length(lws, 0));
+    if !lws.is_hash() && name.len() > max + 2 && is_dns1035_label(name) {
+        let detail = format!(
+            "is too long for StatefulSets to create the pods; use at most {max} characters"
+        );
+        errors.invalid(NAME_PATH, name, detail);
     }
 }
 
-/// ADM-8: StatefulSets put `<name>-<10 characters>` into a label of their pods, which then must fit. The names of worker
-/// sets are longer by the index of the group.
-pub(super) fn warn_of_long_name(subject: &Subject<'_>, findings: &mut Findings) {
-    let highest_index = subject
-        .replicas()
-        .saturating_add(surge(subject))
-        .saturating_sub(1)
-        .max(0);
-    let digits = highest_index.to_string().len();
-    let permitted = if subject.size() == 1 {
-        52
-    } else {
-        51_usize.saturating_sub(digits)
-    };
-    let length = subject.name().len();
-    if !subject.is_hash() && length > permitted {
-        findings.warn(format!(
-            "metadata.name is {length} characters long: StatefulSets cannot create the pods of this set; the longest \
-             name for its size and number of replicas has {permitted}"
+/// Warns of a name that is too long for the highest group index, including surge groups.
+pub(super) fn warn_of_long_name(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let groups = i64::from(lws.spec.replicas()) + max_surge(&lws.spec);
+    let max = max_name_length(lws, (groups - 1).max(0));
+    let length = lws.metadata.name.len();
+    if !lws.is_hash() && length > max {
+        errors.warn(format!(
+            "metadata.name is {length} characters long: StatefulSets cannot create the pods of \
+             this set; the maximum length for its size and replicas is {max}"
         ));
     }
+}
+
+/// Returns the longest name for which `<StatefulSet name>-<hash>` still fits in a pod label.
+fn max_name_length(lws: &LwsView<'_>, group_index: i64) -> usize {
+    let worker_suffix = match lws.spec.size() {
+        1 => 0,
+        _ => format!("-{group_index}").len(),
+    };
+    MAX_LABEL_LENGTH - REVISION_SUFFIX_LENGTH - worker_suffix
 }

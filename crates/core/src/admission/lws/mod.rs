@@ -1,7 +1,6 @@
-//! Defaults and validation of LeaderWorkerSets (admission.md sections 3 to 6), one file per concern.
+//! Defaulting and validation of LeaderWorkerSets.
 //!
-//! A rule gets a [`Subject`] and reports [`Field`]s of it; so the rules about a spec also serve specs that stand
-//! elsewhere than in a LeaderWorkerSet, under their own paths.
+//! The rules take an `LwsView`, so they also validate the roles of a DisaggregatedSet.
 
 mod claims;
 mod defaults;
@@ -10,165 +9,175 @@ mod metadata;
 mod placement;
 mod replicas;
 mod restarts;
-mod rollout;
+pub(super) mod rollout;
 mod scheduling;
 mod subgroups;
-mod subject;
 mod templates;
+mod view;
 
 use json_patch::Patch;
 use lws_api::names::annotation;
 use serde_json::Value;
 
 use super::Environment;
-use super::findings::Findings;
-use super::json::Json;
-pub(super) use claims::warn_of_claim_deletion;
+use super::object::{Metadata, decode, decode_stored, is_terminating, raw};
+use crate::model::ErrorList;
 pub use defaults::default;
+pub(super) use identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length};
 pub use metadata::validate_metadata;
 pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
-pub(super) use placement::{check_topology_key, exclusive_key};
+pub(super) use placement::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
 pub(super) use replicas::{MAX_PODS, MAX_REPLICAS};
-pub(super) use rollout::Budget;
-pub(super) use subject::{Field, Subject};
+pub(super) use view::{LwsView, TEMPLATE_PATH};
 
-/// Annotations of the set that rules read (ADM-7).
-const READ_ANNOTATIONS: [&str; 4] = [
+/// Annotations that are validated together with the spec.
+const SPEC_ANNOTATIONS: [&str; 4] = [
     annotation::EXCLUSIVE_TOPOLOGY,
     annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
     annotation::GROUP_TEMPLATE_NAME,
     annotation::PARENT_COMPOSITE_POD_GROUP,
 ];
 
-/// The patch that [`default`] amounts to, or `None` when the object is complete. ADM-7: one that is being deleted stays as it is, since the schema
-/// may not take it back with a `spec`.
+/// Returns the JSON patch that applies [`default`], or `None` if it would change nothing.
+///
+/// A terminating object is not defaulted: the schema could reject the result, which would block
+/// the removal of its finalizers.
 pub fn mutate(object: &Value) -> Option<Patch> {
     if is_terminating(object) {
         return None;
     }
-    let mut complete = object.clone();
-    default(&mut complete);
-    Some(json_patch::diff(object, &complete)).filter(|patch| !patch.is_empty())
+    Some(json_patch::diff(object, &defaulted(object))).filter(|patch| !patch.is_empty())
 }
 
-fn is_terminating(object: &Value) -> bool {
-    let metadata = Json::of(object).at("metadata");
-    metadata.at("deletionTimestamp").is_present()
+fn defaulted(object: &Value) -> Value {
+    let mut object = object.clone();
+    default(&mut object);
+    object
 }
 
-/// V-, U- and S-rules for a create (`old` is `None`) or an update, after [`default`].
+/// Validates a defaulted LeaderWorkerSet on create (`old` is `None`) or update.
 ///
-/// ADM-7: an object that is being deleted, and one whose spec an update leaves alone, is never held up by rules that
-/// it may have violated all along.
-pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> Findings {
-    let mut findings = Findings::default();
+/// A stored object may be invalid or undecodable. So that it can still be labeled and deleted, an
+/// unchanged spec is not validated, and neither is a terminating object.
+pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> ErrorList {
+    let mut errors = ErrorList::default();
     if is_terminating(new) {
-        return findings;
+        return errors;
     }
-    metadata::check_object(Json::of(new).at("metadata"), &mut findings);
-    if let Some(old) = old {
-        scheduling::check_owner(&Subject::of(new), &Subject::of(old), &mut findings);
-    }
-    if old.is_some_and(|old| reads_the_same(new, old)) {
-        return findings;
-    }
-    check_rules(new, old, environment, &mut findings);
-    let subject = Subject::of(new);
-    metadata::warn_of_long_name(&subject, &mut findings);
-    findings
-}
+    let metadata: &Metadata = &match decode(new, "metadata") {
+        Ok(metadata) => metadata,
+        Err(error) => return error.into(),
+    };
+    metadata::check(metadata, &mut errors);
 
-/// ADM-7 (b): whether an update leaves everything alone that the rules read.
-fn reads_the_same(new: &Value, old: &Value) -> bool {
-    let annotation = |object, key| Json::of(object).at("metadata").at("annotations").at(key);
-    let annotations_same = READ_ANNOTATIONS
+    let old_metadata: Metadata = old
+        .and_then(|old| decode_stored(old, "metadata"))
+        .unwrap_or_default();
+    let old_lws = old.map(|old| LwsView {
+        metadata: &old_metadata,
+        spec: decode_stored(old, "spec").unwrap_or_default(),
+        raw_spec: raw(old, "/spec"),
+    });
+    if let Some(old) = &old_lws {
+        scheduling::check_owner(metadata, old, &mut errors);
+    }
+    let is_unchanged = SPEC_ANNOTATIONS
         .iter()
-        .all(|key| annotation(new, key) == annotation(old, key));
-    annotations_same && complete_spec(new) == complete_spec(old)
-}
-
-fn complete_spec(object: &Value) -> Value {
-    let mut spec_only = serde_json::json!({"spec": Json::of(object).at("spec").value()});
-    default(&mut spec_only);
-    spec_only
-}
-
-/// All rules but V-1, in their order.
-fn check_rules(
-    new: &Value,
-    old: Option<&Value>,
-    environment: &Environment,
-    findings: &mut Findings,
-) {
-    let new = &Subject::of(new);
-    let old = old.map(Subject::of);
-    let old = old.as_ref();
-    replicas::check_replicas(new, findings);
-    replicas::check_size(new, findings);
-    rollout::check(new, old, findings);
-    claims::check(new, old, findings);
-    subgroups::check(new, findings);
-    restarts::check(new, findings);
-    identity::check(new, findings);
-    findings.ratchet(new, old, check_pods);
-    findings.ratchet(new, old, metadata::check_name_length);
-    if let Some(old) = old {
-        subgroups::check_update(new, old, findings);
-        check_network_update(new, findings);
-        identity::check_update(new, old, findings);
+        .all(|key| metadata.annotation(key) == old_metadata.annotation(key))
+        && old.is_some_and(|old| defaulted(old).get("spec") == defaulted(new).get("spec"));
+    if is_unchanged {
+        return errors;
     }
-    scheduling::check(new, old, environment, findings);
+    match decode(new, "spec") {
+        Ok(spec) => {
+            let lws = LwsView {
+                metadata,
+                spec,
+                raw_spec: raw(new, "/spec"),
+            };
+            check_spec(&lws, old_lws.as_ref(), environment, &mut errors);
+        }
+        Err(error) => errors.push(error),
+    }
+    errors
 }
 
-/// Checks the settings from which the pods of a set or role are built.
-fn check_pods(subject: &Subject<'_>, findings: &mut Findings) {
-    identity::check_termination(subject, findings);
-    placement::check(subject, findings);
-    templates::check(subject, findings);
-    claims::check_required(subject, findings);
+fn check_spec(
+    new: &LwsView<'_>,
+    old: Option<&LwsView<'_>>,
+    environment: &Environment,
+    errors: &mut ErrorList,
+) {
+    replicas::check_replicas(&new.spec, errors);
+    replicas::check_size(&new.spec, errors);
+    rollout::check(&new.spec, old.map(|old| &old.spec), errors);
+    claims::check(new, old, errors);
+    subgroups::check(new, errors);
+    restarts::check(new.template(), errors);
+    identity::check(new, errors);
+    errors.ratchet(new, old, check_pods);
+    errors.ratchet(new, old, metadata::check_name_length);
+    if let Some(old) = old {
+        subgroups::check_update(new.template(), old.template(), errors);
+        check_network_update(new, errors);
+        identity::check_update(&new.spec, &old.spec, errors);
+    }
+    scheduling::check(new, old, environment, errors);
+    metadata::warn_of_long_name(new, errors);
 }
 
-/// What the rules about a role of a DisaggregatedSet need to know besides its spec.
+/// Checks the settings from which pods are built.
+fn check_pods(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    identity::check_termination(lws, errors);
+    placement::check(lws, errors);
+    templates::check(lws, errors);
+    claims::check_required(lws, errors);
+}
+
+/// The state of a DisaggregatedSet role that selects which rules apply to it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RoleContext<'a> {
-    /// The role is new, or changed in another way than being scaled to 0.
-    pub is_strict: bool,
-    /// `spec.replicas` is the number of groups of the role.
+    /// The update changes only `spec.replicas`, so the existing LeaderWorkerSets are kept.
+    pub is_only_scaled: bool,
+    /// The replicas come from `spec.replicas`, not from a scaler or from sub-roles.
     pub is_static: bool,
-    /// The role did not use gang scheduling before.
-    pub opts_in: bool,
-    /// See [`Environment`].
+    /// The role had `spec.scheduling` before this request.
+    pub had_scheduling: bool,
     pub environment: &'a Environment,
 }
 
-/// V-6 of DisaggregatedSets: rules about the spec of a role, under the paths of a LeaderWorkerSet.
-pub(super) fn check_role(
-    subject: &Subject<'_>,
-    old: Option<&Subject<'_>>,
-    context: RoleContext<'_>,
-    findings: &mut Findings,
-) {
-    if !context.is_strict {
-        return;
-    }
+/// Validates the LeaderWorkerSet of a role. Error paths are relative to the role.
+pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> ErrorList {
+    let mut errors = ErrorList::default();
     if context.is_static {
-        replicas::check_replicas(subject, findings);
+        replicas::check_replicas(&lws.spec, &mut errors);
     }
-    replicas::check_size(subject, findings);
-    subgroups::check(subject, findings);
-    claims::check(subject, None, findings);
-    restarts::check(subject, findings);
-    identity::check(subject, findings);
-    findings.ratchet(subject, old, check_pods);
-    scheduling::check_role(subject, context.opts_in, context.environment, findings);
+    replicas::check_size(&lws.spec, &mut errors);
+    subgroups::check(lws, &mut errors);
+    claims::check(lws, None, &mut errors);
+    restarts::check(lws.template(), &mut errors);
+    identity::check(lws, &mut errors);
+    // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule.
+    errors.ratchet(lws, context.is_only_scaled.then_some(lws), check_pods);
+    scheduling::check_spec(
+        lws,
+        None,
+        context.had_scheduling,
+        context.environment,
+        &mut errors,
+    );
+    errors
 }
 
-/// U-4: unreachable behind our own defaults, but another webhook may run after them.
-fn check_network_update(new: &Subject<'_>, findings: &mut Findings) {
-    let network = new.field("networkConfig");
-    let policy = network.member("subdomainPolicy");
-    if network.json.is_present() && !policy.json.is_present() {
-        findings.push(policy.invalid("must not be removed"));
+/// Requires the subdomain policy. Defaulting sets it, but a later webhook may remove it again.
+fn check_network_update(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let policy = raw(lws.raw_spec, "/networkConfig/subdomainPolicy");
+    if lws.spec.network_config.is_some() && policy.is_null() {
+        errors.invalid(
+            "spec.networkConfig.subdomainPolicy",
+            policy,
+            "must not be removed",
+        );
     }
 }
 

@@ -1,69 +1,66 @@
-//! V-9 … V-11, U-1 … U-3: how a group is cut into subgroups.
+//! Validates the subgroup policy.
 
-use lws_api::names::annotation;
+use lws_api::leaderworkerset::{LeaderWorkerTemplate, SubGroupPolicy, SubGroupPolicyType};
+use lws_api::names::annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY;
 use lws_api::wording;
 
-use super::subject::{Field, Subject};
-use crate::admission::findings::{Fault, Finding, Findings};
+use super::view::LwsView;
+use crate::model::ErrorList;
 
-pub(super) fn check(subject: &Subject<'_>, findings: &mut Findings) {
-    let policy = policy(subject);
-    if policy.json.is_present() {
-        check_size(&policy, subject.size(), findings);
-    } else {
-        let topology = subject.annotation(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY);
-        if topology.is_present() {
-            findings.push(Finding {
-                path: format!(
-                    "metadata.annotations.{}",
-                    annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY
-                ),
-                fault: Fault::Invalid(topology.value().clone()),
-                detail: "needs spec.leaderWorkerTemplate.subGroupPolicy".to_owned(),
-            });
-        }
+const PATH: &str = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
+
+pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    if let Some(policy) = &lws.template().sub_group_policy {
+        check_size(policy, lws.spec.size().into(), errors);
+    } else if let Some(topology) = lws.metadata.annotation(SUBGROUP_EXCLUSIVE_TOPOLOGY) {
+        errors.invalid(
+            format!("metadata.annotations.{SUBGROUP_EXCLUSIVE_TOPOLOGY}"),
+            topology,
+            "requires spec.leaderWorkerTemplate.subGroupPolicy",
+        );
     }
 }
 
-/// V-9, V-10: subgroups are equal, with at most the leader as one pod too many.
-fn check_size(policy: &Field<'_>, size: i64, findings: &mut Findings) {
-    let field = policy.member("subGroupSize");
-    let Some(subgroup_size) = field.json.int() else {
-        return findings.push(field.required(wording::SUBGROUP_SIZE_REQUIRED));
+/// Requires subgroups of equal size. Only the leader may be left over.
+fn check_size(policy: &SubGroupPolicy, group_size: i64, errors: &mut ErrorList) {
+    let Some(size) = policy.sub_group_size.map(i64::from) else {
+        return errors.required(PATH, wording::SUBGROUP_SIZE_REQUIRED);
     };
-    if subgroup_size < 1 {
-        return findings.push(field.invalid(wording::SUBGROUP_SIZE_POSITIVE));
+    if size < 1 {
+        return errors.invalid(PATH, size, wording::SUBGROUP_SIZE_POSITIVE);
     }
-    let workers_divide = size.saturating_sub(1) % subgroup_size == 0;
-    if size % subgroup_size != 0 && !workers_divide {
-        findings.push(field.clone().invalid(wording::SUBGROUP_SIZE_DIVIDES));
+    let divides_workers = (group_size - 1) % size == 0;
+    if group_size % size != 0 && !divides_workers {
+        errors.invalid(PATH, size, wording::SUBGROUP_SIZE_DIVIDES);
     }
-    if subgroup_size > size {
-        findings.push(field.clone().invalid(wording::SUBGROUP_SIZE_FITS));
+    if size > group_size {
+        errors.invalid(PATH, size, wording::SUBGROUP_SIZE_FITS);
     }
-    if policy.json.at("subGroupPolicyType").text() == "LeaderExcluded" && !workers_divide {
-        findings.push(field.invalid(wording::SUBGROUP_SIZE_EXCLUDED));
-    }
-}
-
-/// U-1 … U-3. A policy that was stored without a size may receive one.
-pub(super) fn check_update(new: &Subject<'_>, old: &Subject<'_>, findings: &mut Findings) {
-    let (new, old) = (policy(new), policy(old));
-    let (field, before) = (new.member("subGroupSize"), old.member("subGroupSize").json);
-    match (new.json.is_present(), old.json.is_present()) {
-        (true, true) if field.json.is_present() && before.is_present() && field.json != before => {
-            findings.push(field.invalid(wording::IMMUTABLE));
-        }
-        (true, false) => findings.push(field.invalid(wording::SUBGROUP_POLICY_ADDED)),
-        (false, true) => {
-            findings.push(
-                field.invalid_value(before.value().clone(), wording::SUBGROUP_POLICY_REMOVED),
-            );
-        }
-        (true, true) | (false, false) => {}
+    if policy.policy_type() == SubGroupPolicyType::LeaderExcluded && !divides_workers {
+        errors.invalid(PATH, size, wording::SUBGROUP_SIZE_EXCLUDED);
     }
 }
 
-fn policy<'a>(subject: &Subject<'a>) -> Field<'a> {
-    subject.field("leaderWorkerTemplate.subGroupPolicy")
+/// Denies adding, removing or resizing subgroups. A policy stored without a size may receive one.
+pub(super) fn check_update(
+    new: &LeaderWorkerTemplate,
+    old: &LeaderWorkerTemplate,
+    errors: &mut ErrorList,
+) {
+    match (&new.sub_group_policy, &old.sub_group_policy) {
+        (Some(new), Some(old)) => {
+            if let Some((new, old)) = new.sub_group_size.zip(old.sub_group_size)
+                && new != old
+            {
+                errors.invalid(PATH, new, wording::IMMUTABLE);
+            }
+        }
+        (Some(new), None) => {
+            errors.invalid(PATH, new.sub_group_size, wording::SUBGROUP_POLICY_ADDED)
+        }
+        (None, Some(old)) => {
+            errors.invalid(PATH, old.sub_group_size, wording::SUBGROUP_POLICY_REMOVED)
+        }
+        (None, None) => {}
+    }
 }

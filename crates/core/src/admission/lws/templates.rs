@@ -1,60 +1,71 @@
 //! Denies pod templates that Kubernetes accepts in a workload but that never yield a group.
 
-use lws_api::names::annotation;
+use std::num::NonZeroU32;
 
+use lws_api::names::annotation::{
+    EXCLUSIVE_TOPOLOGY, GROUP_IDENTITY, LEADER_NAME, SUBGROUP_EXCLUSIVE_TOPOLOGY, SUBGROUP_SIZE,
+    WORKLOAD_AWARE_SCHEDULING,
+};
+use lws_api::template::PodTemplate;
+use serde_json::Value;
+
+use super::identity::IDENTITY_PATH;
 use super::placement::check_topology_key;
-use super::subject::{Field, Subject};
-use crate::admission::findings::Findings;
+use super::view::{LwsView, annotation_path};
+use crate::model::ErrorList;
 
+const LEADER_PATH: &str = "spec.leaderWorkerTemplate.leaderTemplate";
+const WORKER_PATH: &str = "spec.leaderWorkerTemplate.workerTemplate";
 const RESERVED: &str = "is set by the controller; remove it from the template";
 
-pub(super) fn check(subject: &Subject<'_>, findings: &mut Findings) {
-    let own = subject.field("leaderWorkerTemplate.leaderTemplate");
-    let worker = subject.field("leaderWorkerTemplate.workerTemplate");
-    let leader = if own.json.is_present() { &own } else { &worker };
-    if subject.is_hash() {
-        // All leaders would share one address and one worker StatefulSet name.
-        let hostname = leader.member("spec").member("hostname");
-        if !hostname.json.text().is_empty() {
-            let detail = format!("Hash is not supported together with {}", hostname.path);
-            findings.push(subject.field("groupIdentity").invalid(detail));
-        }
+pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let worker = &lws.template().worker_template;
+    if let Some(leader) = &lws.template().leader_template {
+        check_leader(lws, LEADER_PATH, leader, errors);
+        check_annotations(lws, LEADER_PATH, leader, errors);
+    } else {
+        check_leader(lws, WORKER_PATH, worker, errors);
     }
-    // A leader with this annotation is taken for a worker and gets no workers.
-    let leader_name = annotation_of(leader, annotation::LEADER_NAME);
-    if !leader_name.json.text().is_empty() {
-        findings.push(leader_name.forbidden(RESERVED));
+    check_annotations(lws, WORKER_PATH, worker, errors);
+}
+
+fn check_leader(lws: &LwsView<'_>, path: &str, template: &PodTemplate, errors: &mut ErrorList) {
+    // All leaders would share one address and one worker StatefulSet name.
+    let hostname = template.spec_field("hostname").and_then(Value::as_str);
+    if lws.is_hash() && hostname.is_some_and(|name| !name.is_empty()) {
+        let detail = format!("Hash is not supported together with {path}.spec.hostname");
+        errors.invalid(IDENTITY_PATH, lws.spec.group_identity, detail);
     }
-    for template in [&own, &worker] {
-        check_annotations(subject, template, findings);
+    // A leader with this annotation is treated as a worker and gets no workers.
+    if template
+        .annotation(LEADER_NAME)
+        .is_some_and(|name| !name.is_empty())
+    {
+        errors.forbidden(format!("{path}.{}", annotation_path(LEADER_NAME)), RESERVED);
     }
 }
 
 /// Checks the annotations that the pod webhook acts on.
-fn check_annotations(subject: &Subject<'_>, template: &Field<'_>, findings: &mut Findings) {
-    for key in [
-        annotation::EXCLUSIVE_TOPOLOGY,
-        annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
-    ] {
-        check_topology_key(annotation_of(template, key), findings);
+fn check_annotations(
+    lws: &LwsView<'_>,
+    path: &str,
+    template: &PodTemplate,
+    errors: &mut ErrorList,
+) {
+    let path = |key| format!("{path}.{}", annotation_path(key));
+    let value = |key| template.annotation(key).unwrap_or_default();
+    for key in [EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY] {
+        check_topology_key(&path(key), value(key), errors);
     }
-    let identity = annotation_of(template, annotation::GROUP_IDENTITY);
-    if identity.json.text() == "Hash" && !subject.is_hash() {
-        findings.push(identity.forbidden(RESERVED));
+    if value(GROUP_IDENTITY) == "Hash" && !lws.is_hash() {
+        errors.forbidden(path(GROUP_IDENTITY), RESERVED);
     }
-    let gang = annotation_of(template, annotation::WORKLOAD_AWARE_SCHEDULING);
-    if !gang.json.text().is_empty() && !subject.field("scheduling").json.is_present() {
-        findings.push(gang.forbidden(RESERVED));
+    if !value(WORKLOAD_AWARE_SCHEDULING).is_empty() && lws.spec.scheduling.is_none() {
+        errors.forbidden(path(WORKLOAD_AWARE_SCHEDULING), RESERVED);
     }
-    let size = annotation_of(template, annotation::SUBGROUP_SIZE);
-    if size.json.is_present() && size.json.text().parse::<std::num::NonZeroU32>().is_err() {
-        findings.push(size.invalid("must be a positive integer"));
-    }
-}
-
-fn annotation_of<'a>(template: &Field<'a>, key: &str) -> Field<'a> {
-    Field {
-        json: template.json.at("metadata").at("annotations").at(key),
-        path: format!("{}.metadata.annotations[{key}]", template.path),
+    if let Some(size) = template.annotation(SUBGROUP_SIZE)
+        && size.parse::<NonZeroU32>().is_err()
+    {
+        errors.invalid(path(SUBGROUP_SIZE), size, "must be a positive integer");
     }
 }

@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use super::patches::Patches;
 use super::{Pass, UNFINISHED_WAIT, controller, delete};
 use crate::batch::CreateBatch;
-use crate::build::child_set::{self, ChildSet, rollout_budget};
+use crate::build::child_set::{self, ChildSet, budget_patch};
 use crate::disaggregatedset::children::Child;
 use crate::disaggregatedset::events;
 use crate::disaggregatedset::executor::{self, Act, Event, Fault, Ready, Rest, Scale, Slice};
@@ -265,9 +265,7 @@ impl<'a> Pass<'a> {
                 .tell(child, events::scaling(self.set(), child, scale.to));
         }
         if has_percentages(&child.lws.spec) {
-            let configuration = rollout_budget(budget(slice.role(self, child.role())));
-            let body =
-                json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": configuration}}});
+            let body = budget_patch(budget(slice.role(self, child.role())));
             slice.patches.merge(child, &body, why);
         }
     }
@@ -348,8 +346,7 @@ fn budget_difference(role: &Role, desired: u64, child: &LeaderWorkerSetSpec) -> 
     let limits = |spec: &LeaderWorkerSetSpec| json!([spec.max_surge(), spec.max_unavailable()]);
     let resolved = budget(Some((role, desired)));
     let is_current = [limits(role.spec.as_ref()?), json!(resolved)].contains(&limits(child));
-    let strategy = json!({"rollingUpdateConfiguration": rollout_budget(resolved)});
-    (!is_current).then(|| json!({"spec": {"rolloutStrategy": strategy}}))
+    (!is_current).then(|| budget_patch(resolved))
 }
 
 /// OWS-4: a budget is written as a percentage, which would change with the size of the child.

@@ -2,7 +2,10 @@
 
 use lws_api::names::ds_annotation;
 
+use serde_json::{Value, json};
+
 use super::*;
+use crate::build::status::ds_status_patch;
 use crate::disaggregatedset::scalers::Scalers;
 use crate::disaggregatedset::targets::wanted;
 use crate::disaggregatedset::tests::fixture::{child, ds_with, lws, patched, scaler, snapshot};
@@ -306,7 +309,7 @@ fn writes_zero_targets_and_omits_zero_counts() {
         json!({}),
         vec![],
     );
-    let patch = patch(&status);
+    let patch = ds_status_patch(&status);
     assert_eq!(
         patch["status"]["roleStatuses"],
         json!([{"name": "a", "desiredReplicas": 0, "minAvailableReplicas": 0}])

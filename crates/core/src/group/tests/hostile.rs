@@ -98,7 +98,7 @@ fn metadata() -> impl Strategy<Value = Value> {
 }
 
 fn without_nulls(value: Value) -> Value {
-    crate::build::without_nulls(&value)
+    crate::revision::without_nulls(&value)
 }
 
 fn pod() -> impl Strategy<Value = Value> {

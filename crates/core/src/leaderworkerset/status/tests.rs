@@ -1,4 +1,7 @@
+use serde_json::{Value, json};
+
 use super::*;
+use crate::build::status::lws_status_patch;
 use crate::build::tests::{demo, lws};
 
 const LATER: Timestamp = Timestamp::UNIX_EPOCH;
@@ -509,7 +512,7 @@ fn ord_23_101_generation_is_observed_by_a_clean_pass_only() {
 
 #[test]
 fn lws_api_19_patch_removes_what_is_zero_or_empty() {
-    let empty = patch(&LeaderWorkerSetStatus::default());
+    let empty = lws_status_patch(&LeaderWorkerSetStatus::default());
     assert!(
         empty["status"]
             .as_object()
@@ -528,6 +531,6 @@ fn lws_api_19_patch_removes_what_is_zero_or_empty() {
     )
     .status;
     let mut stored = json!({"status": {"readyReplicas": 9, "replicas": 9}});
-    json_patch::merge(&mut stored, &patch(&status));
+    json_patch::merge(&mut stored, &lws_status_patch(&status));
     assert_eq!(stored["status"], serde_json::to_value(&status).unwrap());
 }

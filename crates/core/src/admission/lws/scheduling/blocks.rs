@@ -1,203 +1,208 @@
-//! S-12 … S-17: policy, constraints, disruption mode and claims of the active level, each by itself.
+//! Validates the policy, constraints, disruption mode and resource claims of the active level.
 
-use crate::admission::findings::{Fault, Findings};
+use lws_api::scheduling::{
+    CompositePolicy, DisruptionMode, LeafPolicy, RoleScheduling, Scheduling, SchedulingConstraints,
+    SharedResourceClaim, TopologyConstraint,
+};
+use serde::Serialize;
+
+use super::PATH;
 use crate::admission::formats::{is_dns1123_label, is_dns1123_subdomain, is_qualified_name};
-use crate::admission::lws::subject::{Field, PodRole};
 use crate::gang::Level;
+use crate::model::ErrorList;
 
-/// What counts when a block has no policy (API-6).
+/// The pods that one PodGroup covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Lws,
+    Group,
+    Leader,
+    Workers,
+}
+
+/// A `schedulingPolicy` of any level.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
 enum Policy {
-    Basic,
-    Gang,
+    Composite(CompositePolicy),
+    Leaf(LeafPolicy),
 }
 
-/// The settings of one kind of PodGroup.
+impl Policy {
+    /// Returns whether `basic` and `gang` are set.
+    fn variants(&self) -> [bool; 2] {
+        match self {
+            Self::Composite(policy) => [policy.basic.is_some(), policy.gang.is_some()],
+            Self::Leaf(policy) => [policy.basic.is_some(), policy.gang.is_some()],
+        }
+    }
+}
+
+/// The part of `spec.scheduling` that configures one PodGroup template.
 #[derive(Debug)]
-pub(super) struct Block<'a> {
-    field: Field<'a>,
-    default_policy: Policy,
-    role: Option<PodRole>,
+pub(super) struct Block {
+    pub scope: Scope,
+    policy: Option<Policy>,
+    constraints: Option<SchedulingConstraints>,
+    disruption_mode: Option<DisruptionMode>,
+    claims: Vec<SharedResourceClaim>,
 }
 
-impl<'a> Block<'a> {
-    /// The blocks of a level, one or two.
-    pub(super) fn active(scheduling: &Field<'a>, level: Level) -> Vec<Self> {
-        let replica = scheduling.member("replica");
-        let block = |field, default_policy, role| Self {
-            field,
-            default_policy,
-            role,
+impl Block {
+    /// Returns the blocks of a level: two for leader and workers, otherwise one.
+    pub fn active(scheduling: &Scheduling, level: Level) -> Vec<Self> {
+        let scheduling = scheduling.clone();
+        let replica = scheduling.replica.unwrap_or_default();
+        let role = |scope, role: RoleScheduling| Self {
+            scope,
+            policy: role.scheduling_policy.map(Policy::Leaf),
+            constraints: role.scheduling_constraints,
+            disruption_mode: role.disruption_mode,
+            claims: role.resource_claims.unwrap_or_default(),
         };
         match level {
-            Level::Set => vec![block(scheduling.clone(), Policy::Basic, None)],
-            Level::Replica => vec![block(replica, Policy::Gang, None)],
+            Level::Set => vec![Self {
+                scope: Scope::Lws,
+                policy: scheduling.scheduling_policy.map(Policy::Composite),
+                constraints: scheduling.scheduling_constraints,
+                disruption_mode: scheduling.disruption_mode,
+                claims: Vec::new(),
+            }],
+            Level::Replica => vec![Self {
+                scope: Scope::Group,
+                policy: replica.scheduling_policy.map(Policy::Composite),
+                constraints: replica.scheduling_constraints,
+                disruption_mode: replica.disruption_mode,
+                claims: Vec::new(),
+            }],
             Level::Role => vec![
-                block(
-                    replica.member("leader"),
-                    Policy::Basic,
-                    Some(PodRole::Leader),
-                ),
-                block(
-                    replica.member("worker"),
-                    Policy::Basic,
-                    Some(PodRole::Worker),
-                ),
+                role(Scope::Leader, replica.leader.unwrap_or_default()),
+                role(Scope::Workers, replica.worker.unwrap_or_default()),
             ],
         }
     }
 
-    pub(super) fn policy(&self) -> Field<'a> {
-        self.field.member("schedulingPolicy")
+    /// Returns whether the effective policy is `gang`, which is the default only for groups.
+    pub fn is_gang(&self) -> bool {
+        let [basic, gang] = self.policy.as_ref().map_or([false; 2], Policy::variants);
+        gang || (!basic && self.scope == Scope::Group)
     }
 
-    pub(super) fn claims(&self) -> Field<'a> {
-        self.field.member("resourceClaims")
-    }
-
-    pub(super) fn role(&self) -> Option<PodRole> {
-        self.role
-    }
-
-    pub(super) fn is_leader(&self) -> bool {
-        self.role == Some(PodRole::Leader)
-    }
-
-    pub(super) fn is_gang(&self) -> bool {
-        let policy = self.policy().json;
-        let resolved = match (
-            policy.at("basic").is_present(),
-            policy.at("gang").is_present(),
-        ) {
-            (_, true) => Policy::Gang,
-            (true, false) => Policy::Basic,
-            (false, false) => self.default_policy,
+    /// Returns the path and value of `minCount` or `minGroupCount`, if it is set.
+    pub fn min_count(&self) -> Option<(String, i32)> {
+        let (field, count) = match self.policy.as_ref()? {
+            Policy::Composite(policy) => ("minGroupCount", policy.gang.as_ref()?.min_group_count?),
+            Policy::Leaf(policy) => ("minCount", policy.gang.as_ref()?.min_count?),
         };
-        resolved == Policy::Gang
+        Some((self.path(&format!("schedulingPolicy.gang.{field}")), count))
     }
 
-    pub(super) fn has_topology(&self) -> bool {
-        self.topology().json.items().len() > 0
+    pub fn topology(&self) -> &[TopologyConstraint] {
+        self.constraints
+            .as_ref()
+            .and_then(|constraints| constraints.topology.as_deref())
+            .unwrap_or_default()
     }
 
-    fn topology(&self) -> Field<'a> {
-        self.field
-            .member("schedulingConstraints")
-            .member("topology")
+    /// Iterates over the resource claims with their paths.
+    pub fn claims(&self) -> impl Iterator<Item = (String, &SharedResourceClaim)> {
+        let claims = self.claims.iter().enumerate();
+        claims.map(|(index, claim)| (self.path(&format!("resourceClaims[{index}]")), claim))
     }
 
-    fn disruption_mode(&self) -> Field<'a> {
-        self.field.member("disruptionMode")
+    fn path(&self, field: &str) -> String {
+        let block = match self.scope {
+            Scope::Lws => "",
+            Scope::Group => ".replica",
+            Scope::Leader => ".replica.leader",
+            Scope::Workers => ".replica.worker",
+        };
+        format!("{PATH}{block}.{field}")
     }
 }
 
-/// Rule by rule over all blocks, so that findings stand in the order of the rules.
-pub(super) fn check(blocks: &[Block<'_>], findings: &mut Findings) {
+pub(super) fn check(blocks: &[Block], errors: &mut ErrorList) {
     for block in blocks {
-        check_alternatives(block, findings);
+        check_unions(block, errors);
+    }
+    for (path, count) in blocks.iter().filter_map(Block::min_count) {
+        if count < 1 {
+            errors.invalid(path, count, "must be at least 1");
+        }
     }
     for block in blocks {
-        check_counts(block, findings);
+        check_topology(block, errors);
     }
-    for block in blocks {
-        check_topology(block, findings);
+    for (path, claim) in blocks.iter().flat_map(Block::claims) {
+        check_claim(&path, claim, errors);
     }
-    for claim in blocks
-        .iter()
-        .flat_map(|block| block.claims().elements().collect::<Vec<_>>())
+    for block in blocks.iter().filter(|block| !block.is_gang()) {
+        if let Some(mode) = &block.disruption_mode
+            && mode.all.is_some()
+        {
+            errors.invalid(
+                block.path("disruptionMode"),
+                mode,
+                "all requires the gang policy",
+            );
+        }
+    }
+}
+
+fn check_unions(block: &Block, errors: &mut ErrorList) {
+    let one_of = |fields| format!("must specify exactly one of {fields}");
+    if let Some(policy) = &block.policy {
+        let [basic, gang] = policy.variants();
+        if basic == gang {
+            errors.invalid(
+                block.path("schedulingPolicy"),
+                policy,
+                one_of("basic, gang"),
+            );
+        }
+    }
+    if let Some(mode) = &block.disruption_mode
+        && mode.single.is_some() == mode.all.is_some()
     {
-        check_claim(&claim, findings);
+        errors.invalid(block.path("disruptionMode"), mode, one_of("single, all"));
     }
-    for block in blocks {
-        let mode = block.disruption_mode();
-        if !block.is_gang() && mode.json.at("all").is_present() {
-            findings.push(mode.invalid("all needs the gang policy"));
+    for (path, claim) in block.claims() {
+        if claim.resource_claim_name.is_some() == claim.resource_claim_template_name.is_some() {
+            let detail = one_of("resourceClaimName, resourceClaimTemplateName");
+            errors.invalid(path, claim, detail);
         }
     }
 }
 
-/// S-12.
-fn check_alternatives(block: &Block<'_>, findings: &mut Findings) {
-    exactly_one(block.policy(), ["basic", "gang"], findings);
-    exactly_one(block.disruption_mode(), ["single", "all"], findings);
-    for claim in block.claims().elements() {
-        exactly_one(
-            claim,
-            ["resourceClaimName", "resourceClaimTemplateName"],
-            findings,
-        );
-    }
-}
-
-fn exactly_one(field: Field<'_>, names: [&str; 2], findings: &mut Findings) {
-    let present = names
-        .iter()
-        .filter(|name| field.json.at(name).is_present())
-        .count();
-    if field.json.is_present() && present != 1 {
-        let [one, other] = names;
-        findings.push(field.invalid(format!("must specify exactly one of {one}, {other}")));
-    }
-}
-
-/// S-13.
-fn check_counts(block: &Block<'_>, findings: &mut Findings) {
-    let gang = block.policy().member("gang");
-    for name in ["minCount", "minGroupCount"] {
-        let count = gang.member(name);
-        if count.json.int().is_some_and(|count| count < 1) {
-            findings.push(count.invalid("must be at least 1"));
-        }
-    }
-}
-
-/// S-14, S-15.
-fn check_topology(block: &Block<'_>, findings: &mut Findings) {
+fn check_topology(block: &Block, errors: &mut ErrorList) {
+    let path = block.path("schedulingConstraints.topology");
     let topology = block.topology();
-    let length = topology.json.items().len();
-    if length > 1 {
-        findings.push(
-            topology
-                .clone()
-                .finding(Fault::TooMany(length), "must have at most 1 item"),
-        );
-    }
-    for item in topology.elements() {
-        check_text(
-            item.member("key"),
-            is_qualified_name,
-            "must be the key of a node label",
-            findings,
-        );
-    }
-}
-
-/// S-16.
-fn check_claim(claim: &Field<'_>, findings: &mut Findings) {
-    check_text(
-        claim.member("name"),
-        is_dns1123_label,
-        "must be a DNS label",
-        findings,
-    );
-    for name in ["resourceClaimName", "resourceClaimTemplateName"] {
-        let reference = claim.member(name);
-        if reference.json.is_present() && !is_dns1123_subdomain(reference.json.text()) {
-            findings.push(reference.invalid("must be a DNS subdomain"));
+    errors.limit_items(&path, topology.len(), 1);
+    for (index, TopologyConstraint { key }) in topology.iter().enumerate() {
+        let path = format!("{path}[{index}].key");
+        if key.is_empty() {
+            errors.required(path, "must not be empty");
+        } else if !is_qualified_name(key) {
+            errors.invalid(path, key, "must be the key of a node label");
         }
     }
 }
 
-fn check_text(
-    field: Field<'_>,
-    is_valid: impl Fn(&str) -> bool,
-    detail: &str,
-    findings: &mut Findings,
-) {
-    let text = field.json.text();
-    if text.is_empty() {
-        findings.push(field.required("must not be empty"));
-    } else if !is_valid(text) {
-        findings.push(field.invalid(detail));
+fn check_claim(path: &str, claim: &SharedResourceClaim, errors: &mut ErrorList) {
+    if claim.name.is_empty() {
+        errors.required(format!("{path}.name"), "must not be empty");
+    } else if !is_dns1123_label(&claim.name) {
+        errors.invalid(format!("{path}.name"), &claim.name, "must be a DNS label");
+    }
+    for (field, name) in [
+        ("resourceClaimName", &claim.resource_claim_name),
+        (
+            "resourceClaimTemplateName",
+            &claim.resource_claim_template_name,
+        ),
+    ] {
+        if !name.as_deref().is_none_or(is_dns1123_subdomain) {
+            errors.invalid(format!("{path}.{field}"), name, "must be a DNS subdomain");
+        }
     }
 }

@@ -1,48 +1,50 @@
-//! S-9 … S-11: what stays as it is once a set is scheduled in gangs.
+//! Denies updates that would change immutable fields of the Workload.
 
+use lws_api::scheduling::Scheduling;
 use lws_api::wording;
-use serde_json::Value;
 
-use super::level::active_level;
-use super::templates::priority_class;
-use crate::admission::findings::Findings;
-use crate::admission::lws::subject::{PodRole, Subject};
+use super::PATH;
+use super::templates::common_priority_class;
+use crate::admission::lws::view::{LwsView, TEMPLATE_PATH};
 use crate::gang::Level;
+use crate::model::ErrorList;
 
-pub(super) fn check(new: &Subject<'_>, old: &Subject<'_>, level: Level, findings: &mut Findings) {
-    let (scheduling, before) = (new.field("scheduling"), old.field("scheduling"));
-    let level_stays = active_level(before.json) == Some(level);
-    if !level_stays {
-        findings.push(
-            scheduling
-                .clone()
-                .forbidden("cannot switch the active scheduling level after creation"),
+pub(super) fn check(
+    new: &LwsView<'_>,
+    old: &LwsView<'_>,
+    scheduling: &Scheduling,
+    errors: &mut ErrorList,
+) {
+    let Some(previous) = &old.spec.scheduling else {
+        return errors.forbidden(PATH, "cannot be added to an existing set");
+    };
+    let is_same_level = Level::of(previous) == Level::of(scheduling);
+    if !is_same_level {
+        errors.forbidden(
+            PATH,
+            "cannot switch the active scheduling level after creation",
         );
     }
-    let class = |subject: &Subject<'_>| {
-        let leader = priority_class(subject, PodRole::Leader);
-        (leader == priority_class(subject, PodRole::Worker)).then(|| leader.to_owned())
-    };
-    if let (Some(now), Some(then)) = (class(new), class(old))
-        && now != then
-    {
+    let classes = common_priority_class(new).zip(common_priority_class(old));
+    if classes.is_some_and(|(new, old)| new != old) {
         let detail = "priorityClassName is immutable while spec.scheduling is set";
-        findings.push(new.field("leaderWorkerTemplate").forbidden(detail));
+        errors.forbidden(TEMPLATE_PATH, detail);
     }
-    if level_stays && without_counts(scheduling.json.value()) != without_counts(before.json.value())
-    {
-        findings.push(scheduling.invalid(wording::IMMUTABLE));
+    if is_same_level && without_counts(scheduling) != without_counts(previous) {
+        errors.invalid(PATH, scheduling, wording::IMMUTABLE);
     }
 }
 
-/// S-11: the count of a leaf follows size; nothing else may change, not even the spelling.
-fn without_counts(scheduling: &Value) -> Value {
-    let mut rest = scheduling.clone();
-    for role in ["leader", "worker"] {
-        let gang = rest.pointer_mut(&format!("/replica/{role}/schedulingPolicy/gang"));
-        if let Some(gang) = gang.and_then(Value::as_object_mut) {
-            gang.remove("minCount");
-        }
+/// Clears `minCount`, which is mutable because it must follow the group size.
+fn without_counts(scheduling: &Scheduling) -> Scheduling {
+    let mut scheduling = scheduling.clone();
+    let gangs = scheduling
+        .replica
+        .iter_mut()
+        .flat_map(|replica| [&mut replica.leader, &mut replica.worker])
+        .filter_map(|role| role.as_mut()?.scheduling_policy.as_mut()?.gang.as_mut());
+    for gang in gangs {
+        gang.min_count = None;
     }
-    rest
+    scheduling
 }

@@ -1,4 +1,4 @@
-//! Cases C01, C02, C03 and C05 as far as admission decides them.
+//! Common mistakes in manifests.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::{create, lws, rollout, spec, template, update, validate};
 use crate::admission::Environment;
 
 #[test]
-fn c01_replica_count_out_of_range() {
+fn denies_out_of_range_replicas() {
     let set = |replicas: i64, size: i64| {
         spec(json!({"replicas": replicas, "leaderWorkerTemplate": {"size": size}}))
     };
@@ -27,50 +27,50 @@ fn c01_replica_count_out_of_range() {
 }
 
 #[test]
-fn c02_budget_that_resolves_to_zero() {
-    for (row, replicas, unavailable, surge, part) in [
+fn explains_invalid_rollout_budgets() {
+    for (replicas, unavailable, surge, part) in [
         (
-            "a",
             2,
             json!(0),
             json!(0),
             Some("must not be 0 when `maxSurge` is 0"),
         ),
         (
-            "b",
             2,
             json!("0%"),
             json!("0%"),
             Some("must not be 0 when `maxSurge` is 0"),
         ),
         (
-            "c",
             2,
             json!("10%"),
             json!(0),
             Some("must not be 0 when `maxSurge` is 0"),
         ),
-        ("d", 2, json!(0), json!("10%"), None),
-        ("e", 0, json!(0), json!(0), None),
-        ("f", 2, json!("150%"), json!(0), Some("100%")),
-        ("g", 2, json!(-1), json!(1), Some("negative")),
-        ("h", 2, json!("abc"), json!(1), Some("percentage")),
-        ("i", 2, json!(5), json!(0), None),
+        (2, json!(0), json!("10%"), None),
+        (0, json!(0), json!(0), None),
+        (2, json!("150%"), json!(0), Some("100%")),
+        (2, json!(-1), json!(1), Some("negative")),
+        (2, json!("abc"), json!(1), Some("percentage")),
+        (2, json!(5), json!(0), None),
     ] {
         let mut object = rollout(json!({"maxUnavailable": unavailable, "maxSurge": surge}));
         object["spec"]["replicas"] = replicas.into();
-        let findings = validate(&object, None, &Environment::default());
-        let text = findings.to_string();
-        assert_eq!(findings.is_empty(), part.is_none(), "{row}: {text}");
+        let errors = validate(&object, None, &Environment::default());
+        let message = errors.to_string();
+        assert_eq!(errors.is_empty(), part.is_none(), "{object}: {message}");
         if let Some(part) = part {
             let path = "spec.rolloutStrategy.rollingUpdateConfiguration.maxUnavailable";
-            assert!(text.contains(part) && text.contains(path), "{row}: {text}");
+            assert!(
+                message.contains(part) && message.contains(path),
+                "{object}: {message}"
+            );
         }
     }
 }
 
 #[test]
-fn c03_half_filled_subgroup_policy() {
+fn denies_incomplete_or_changed_subgroup_policy() {
     let none = template(json!({"size": 4}));
     let set = |policy: Value| {
         let mut object = none.clone();
@@ -82,49 +82,43 @@ fn c03_half_filled_subgroup_policy() {
         format!("{size}: Required value"),
         format!("{size}: Invalid value"),
     );
-    let h = set(json!({"subGroupSize": 2}));
-    for (row, object, expected) in [
-        ("a", set(json!({})), vec![&required]),
-        ("b", set(json!({"type": "LeaderWorker"})), vec![&required]),
-        ("c", set(json!({"subGroupSize": 0})), vec![&invalid]),
-        ("d", set(json!({"subGroupSize": -2})), vec![&invalid]),
-        ("e", set(json!({"subGroupSize": 3})), vec![]),
+    let valid = set(json!({"subGroupSize": 2}));
+    for (object, expected) in [
+        (set(json!({})), vec![&required]),
+        (set(json!({"type": "LeaderWorker"})), vec![&required]),
+        (set(json!({"subGroupSize": 0})), vec![&invalid]),
+        (set(json!({"subGroupSize": -2})), vec![&invalid]),
+        (set(json!({"subGroupSize": 3})), vec![]),
+        (set(json!({"subGroupSize": 5})), vec![&invalid, &invalid]),
         (
-            "f",
-            set(json!({"subGroupSize": 5})),
-            vec![&invalid, &invalid],
-        ),
-        (
-            "g",
             set(json!({"subGroupSize": 4, "subGroupPolicyType": "LeaderExcluded"})),
             vec![&invalid],
         ),
-        ("h", h.clone(), vec![]),
+        (valid.clone(), vec![]),
     ] {
         assert_eq!(
             create(&object),
             expected.into_iter().cloned().collect::<Vec<_>>(),
-            "{row}"
+            "{object}"
         );
     }
-    for (row, old, new) in [
-        ("i", &none, &h),
-        ("j", &h, &set(json!({"subGroupSize": 4}))),
-        ("k", &h, &none),
+    for (old, new) in [
+        (&none, &valid),
+        (&valid, &set(json!({"subGroupSize": 4}))),
+        (&valid, &none),
     ] {
-        assert_eq!(update(old, new), [invalid.as_str()], "{row}");
+        assert_eq!(update(old, new), [invalid.as_str()], "{old} to {new}");
     }
     let key = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
-    let l = lws(json!({"metadata": {"annotations": {key: "rack"}}}));
+    let annotated = lws(json!({"metadata": {"annotations": {key: "rack"}}}));
     assert_eq!(
-        create(&l),
-        [format!("metadata.annotations.{key}: Invalid value")],
-        "l"
+        create(&annotated),
+        [format!("metadata.annotations.{key}: Invalid value")]
     );
 }
 
 #[test]
-fn c05_long_names() {
+fn long_name_causes_a_warning_and_then_a_denial() {
     let named = |name: String| {
         let mut object = template(json!({"size": 2}));
         object["metadata"]["name"] = name.into();

@@ -9,134 +9,107 @@ fn defaulted(spec: Value) -> Value {
     object["spec"].take()
 }
 
-/// (rule, pointer, member before, member after).
 #[test]
-fn adm_d_1_to_d_10_each_default() {
-    let template = |member: Value| json!({"leaderWorkerTemplate": member});
+fn applies_each_default() {
+    let template = |field: Value| json!({"leaderWorkerTemplate": field});
     let rollout = json!({"partition": 0, "maxUnavailable": 1, "maxSurge": 0});
-    for (rule, before, pointer, after) in [
-        ("D-1", json!({}), "/replicas", json!(1)),
-        ("D-1 keeps", json!({"replicas": 0}), "/replicas", json!(0)),
+    for (before, pointer, after) in [
+        (json!({}), "/replicas", json!(1)),
+        (json!({"replicas": 0}), "/replicas", json!(0)),
         (
-            "D-2",
             template(json!({})),
             "/leaderWorkerTemplate/restartPolicy",
             json!("RecreateGroupOnPodRestart"),
         ),
         (
-            "D-2 empty",
             template(json!({"restartPolicy": ""})),
             "/leaderWorkerTemplate/restartPolicy",
             json!("RecreateGroupOnPodRestart"),
         ),
         (
-            "D-3",
             template(json!({"restartBackoff": {}})),
             "/leaderWorkerTemplate/restartBackoff",
             json!({"baseSeconds": 10, "capSeconds": 300}),
         ),
         (
-            "D-3 partial",
             template(json!({"restartBackoff": {"baseSeconds": 20}})),
             "/leaderWorkerTemplate/restartBackoff",
             json!({"baseSeconds": 20, "capSeconds": 300}),
         ),
         (
-            "D-3 absent",
             template(json!({})),
             "/leaderWorkerTemplate/restartBackoff",
             Value::Null,
         ),
-        ("D-4", json!({}), "/groupIdentity", json!("Ordinal")),
+        (json!({}), "/groupIdentity", json!("Ordinal")),
         (
-            "D-5",
             json!({"groupReplacementPolicy": ""}),
             "/groupReplacementPolicy",
             json!("PostTermination"),
         ),
+        (json!({}), "/podTerminationPolicy", json!("Sequential")),
         (
-            "D-6",
-            json!({}),
-            "/podTerminationPolicy",
-            json!("Sequential"),
-        ),
-        (
-            "old spelling",
             json!({"podTerminationPolicy": "Default"}),
             "/podTerminationPolicy",
             json!("Sequential"),
         ),
         (
-            "D-6 keeps",
             json!({"podTerminationPolicy": "Parallel"}),
             "/podTerminationPolicy",
             json!("Parallel"),
         ),
         (
-            "D-7",
             template(json!({"restartPolicy": "Default"})),
             "/leaderWorkerTemplate/restartPolicy",
             json!("None"),
         ),
+        (json!({}), "/rolloutStrategy/type", json!("RollingUpdate")),
         (
-            "D-8",
-            json!({}),
-            "/rolloutStrategy/type",
-            json!("RollingUpdate"),
-        ),
-        (
-            "D-9",
             json!({"rolloutStrategy": {}}),
             "/rolloutStrategy",
             json!({"type": "RollingUpdate", "rollingUpdateConfiguration": rollout}),
         ),
         (
-            "D-9 partial",
             json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 2}}}),
             "/rolloutStrategy/rollingUpdateConfiguration",
             json!({"maxSurge": 2}),
         ),
         (
-            "D-9 other",
             json!({"rolloutStrategy": {"type": "Other"}}),
             "/rolloutStrategy",
             json!({"type": "Other"}),
         ),
         (
-            "D-10",
             json!({}),
             "/networkConfig",
             json!({"subdomainPolicy": "Shared"}),
         ),
         (
-            "D-10 empty",
             json!({"networkConfig": {}}),
             "/networkConfig/subdomainPolicy",
             json!("Shared"),
         ),
         (
-            "D-10 null",
             json!({"networkConfig": {"subdomainPolicy": null}}),
             "/networkConfig/subdomainPolicy",
             json!("Shared"),
         ),
         (
-            "D-10 keeps",
             json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}),
             "/networkConfig/subdomainPolicy",
             json!("UniquePerReplica"),
         ),
     ] {
-        let found = defaulted(before)
+        let actual = defaulted(before.clone())
             .pointer(pointer)
             .cloned()
             .unwrap_or_default();
-        assert_eq!(found, after, "{rule}");
+        assert_eq!(actual, after, "{pointer} of {before}");
     }
 }
 
 #[test]
-fn kue_kq_10_nothing_else_is_created() {
+fn does_not_add_optional_fields() {
     let spec = defaulted(json!({"leaderWorkerTemplate": {"size": 2}}));
     for absent in [
         "scheduling",
@@ -150,7 +123,7 @@ fn kue_kq_10_nothing_else_is_created() {
 }
 
 #[test]
-fn adm_d_1_object_without_spec_gets_one_that_the_schema_refuses() {
+fn adds_a_missing_spec_without_a_template() {
     let mut object = json!({"metadata": {"name": "demo"}});
     default(&mut object);
     assert_eq!(object["spec"]["replicas"], 1);
@@ -158,7 +131,7 @@ fn adm_d_1_object_without_spec_gets_one_that_the_schema_refuses() {
 }
 
 #[test]
-fn adm_adm_2_patch_of_the_changed_paths_only() {
+fn patch_contains_only_defaulted_paths() {
     let object = json!({"spec": {"future": {"kept": 1}, "networkConfig": {"subdomainPolicy": "Shared"}, "leaderWorkerTemplate": {"size": 2}}});
     let patch = mutate(&object).unwrap();
     let mut paths: Vec<_> = patch
@@ -180,9 +153,23 @@ fn adm_adm_2_patch_of_the_changed_paths_only() {
     assert_eq!(mutate(&complete), None);
 }
 
-/// The schema would not take back an object of old that got a `spec`, and then its finalizers could never be removed.
+/// The schema could reject the defaulted object, which would block removing its finalizers.
 #[test]
-fn adm_adm_7_an_object_that_is_being_deleted_stays_as_it_is() {
+fn does_not_default_a_terminating_object() {
     let object = json!({"metadata": {"name": "demo", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
     assert_eq!(mutate(&object), None);
+}
+
+#[test]
+fn leaves_invalid_values_for_the_schema_to_reject() {
+    let spec = json!({
+        "replicas": "",
+        "groupIdentity": "Future",
+        "rolloutStrategy": 3,
+        "networkConfig": {"subdomainPolicy": ""},
+    });
+    let actual = defaulted(spec.clone());
+    for (field, value) in spec.as_object().unwrap() {
+        assert_eq!(actual[field], *value);
+    }
 }

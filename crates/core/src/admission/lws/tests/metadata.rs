@@ -8,7 +8,7 @@ fn with(metadata: Value) -> Value {
 }
 
 #[test]
-fn adm_v_1_names() {
+fn validates_name_and_namespace() {
     let long = "n".repeat(64);
     let name = "metadata.name: Invalid value";
     let generate = "metadata.generateName: Invalid value";
@@ -33,7 +33,7 @@ fn adm_v_1_names() {
 }
 
 #[test]
-fn adm_v_1_other_metadata() {
+fn validates_labels_annotations_finalizers_and_owners() {
     let owner = |controller: bool| json!({"apiVersion": "v1", "kind": "Pod", "name": "x", "uid": "u", "controller": controller});
     for (metadata, expected) in [
         (
@@ -74,9 +74,9 @@ fn adm_v_1_other_metadata() {
     }
 }
 
-/// API-32: (length of the name, replicas, size, maxSurge, permitted length if too long).
+/// The last column is the maximum length that the warning states.
 #[test]
-fn adm_adm_8_lws_api_32_long_names_get_a_warning() {
+fn warns_of_a_name_too_long_for_the_highest_index() {
     for (length, replicas, size, surge, permitted) in [
         (50, 1, 2, json!(0), None),
         (51, 1, 2, json!(0), Some("50")),
@@ -98,13 +98,13 @@ fn adm_adm_8_lws_api_32_long_names_get_a_warning() {
                 "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": 1, "maxSurge": surge}},
             },
         }));
-        let findings = validate(&object, None, &Environment::default());
-        assert!(findings.is_empty());
+        let errors = validate(&object, None, &Environment::default());
+        assert!(errors.is_empty());
         let case = format!(
             "{length} {replicas} {size} {surge}: {:?}",
-            findings.warnings()
+            errors.warnings()
         );
-        match (findings.warnings(), permitted) {
+        match (errors.warnings(), permitted) {
             ([], None) => {}
             ([warning], Some(permitted)) => assert!(warning.ends_with(permitted), "{case}"),
             _ => panic!("{case}"),

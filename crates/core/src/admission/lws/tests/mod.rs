@@ -1,4 +1,4 @@
-//! The tables of admission.md, row by row.
+//! Tests of LeaderWorkerSet defaulting and validation.
 
 mod cases;
 mod claims;
@@ -12,11 +12,11 @@ mod updates;
 
 use serde_json::{Value, json};
 
-use super::{Findings, check_rules, default, validate};
+use super::{default, validate};
 use crate::admission::Environment;
-use crate::admission::fixture::{heads, native};
+use crate::admission::fixture::{native, summaries};
 
-/// A LeaderWorkerSet with defaults, changed by a merge patch (null removes).
+/// Builds a LeaderWorkerSet, applies a merge patch and then the defaults.
 fn lws(patch: Value) -> Value {
     let mut object = json!({
         "apiVersion": "leaderworkerset.x-k8s.io/v1",
@@ -29,36 +29,34 @@ fn lws(patch: Value) -> Value {
     object
 }
 
-/// A set with members of `spec`.
+/// Builds a LeaderWorkerSet with a merge patch of `spec`.
 fn spec(patch: Value) -> Value {
     lws(json!({"spec": patch}))
 }
 
-/// A set with members of `spec.leaderWorkerTemplate`.
+/// Builds a LeaderWorkerSet with a merge patch of `spec.leaderWorkerTemplate`.
 fn template(patch: Value) -> Value {
     spec(json!({"leaderWorkerTemplate": patch}))
 }
 
-/// A set of two groups with a rollout budget.
+/// Builds a LeaderWorkerSet with 2 replicas and a rolling update configuration.
 fn rollout(patch: Value) -> Value {
     spec(
         json!({"replicas": 2, "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": patch}}),
     )
 }
 
-/// `path: Type` of every finding of a create.
+/// Validates a create and summarizes the errors.
 fn create(object: &Value) -> Vec<String> {
-    heads(&validate(object, None, &Environment::default()))
+    summaries(&validate(object, None, &Environment::default()))
 }
 
-/// The same without the refusal of what is not built yet.
-fn create_complete(object: &Value, environment: &Environment) -> Vec<String> {
-    let mut findings = Findings::default();
-    check_rules(object, None, environment, &mut findings);
-    heads(&findings)
+/// Validates a create in `environment` and summarizes the errors.
+fn create_in(object: &Value, environment: &Environment) -> Vec<String> {
+    summaries(&validate(object, None, environment))
 }
 
-/// `path: Type` of every finding of an update.
+/// Validates an update and summarizes the errors.
 fn update(old: &Value, new: &Value) -> Vec<String> {
-    heads(&validate(new, Some(old), &Environment::default()))
+    summaries(&validate(new, Some(old), &Environment::default()))
 }

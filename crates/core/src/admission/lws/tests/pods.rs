@@ -3,7 +3,7 @@
 use lws_api::names::annotation::{self, EXCLUSIVE_TOPOLOGY};
 use serde_json::{Value, json};
 
-use super::{create, create_complete, lws, native, spec, template, update, validate};
+use super::{create, create_in, lws, native, spec, template, update, validate};
 
 fn exclusive(key: &str) -> Value {
     json!({"type": "ExclusiveTopology", "topology": key})
@@ -12,7 +12,7 @@ fn exclusive(key: &str) -> Value {
 #[test]
 fn placement_keys_must_be_valid_and_consistent() {
     let subgroup = |key| json!({"subGroup": exclusive(key)});
-    let of_annotation = format!("metadata.annotations[{EXCLUSIVE_TOPOLOGY}]");
+    let annotation_path = format!("metadata.annotations[{EXCLUSIVE_TOPOLOGY}]");
     for (policy, annotated, denied) in [
         (exclusive("rack"), "", None),
         (exclusive("rack"), "rack", None),
@@ -29,7 +29,7 @@ fn placement_keys_must_be_valid_and_consistent() {
             "rack",
             Some("spec.placementPolicy.subGroup.topology"),
         ),
-        (Value::Null, "a b", Some(of_annotation.as_str())),
+        (Value::Null, "a b", Some(annotation_path.as_str())),
     ] {
         let set = lws(json!({
             "metadata": {"annotations": {EXCLUSIVE_TOPOLOGY: annotated}},
@@ -50,10 +50,7 @@ fn placement_keys_must_be_valid_and_consistent() {
 fn placement_field_conflicts_with_gangs_and_kueue_topology() {
     let gang = json!({"replica": {"schedulingPolicy": {"gang": {}}}});
     let set = spec(json!({"placementPolicy": exclusive("rack"), "scheduling": gang}));
-    assert_eq!(
-        create_complete(&set, &native()),
-        ["spec.scheduling: Forbidden"]
-    );
+    assert_eq!(create_in(&set, &native()), ["spec.scheduling: Forbidden"]);
     let key = "kueue.x-k8s.io/podset-required-topology";
     let mut set = template(json!({"workerTemplate": {"metadata": {"annotations": {key: "rack"}}}}));
     set["spec"]["placementPolicy"] = exclusive("rack");
@@ -83,10 +80,10 @@ fn templates_that_yield_no_group_are_denied_but_stored_ones_scale() {
     ] {
         for name in ["leaderTemplate", "workerTemplate"] {
             let set = spec(json!({"groupIdentity": identity, "leaderWorkerTemplate": {name: pod}}));
-            let found = create(&set);
+            let actual = create(&set);
             assert!(
-                found.len() == 1 && found[0].contains(path),
-                "{path}: {found:?}"
+                actual.len() == 1 && actual[0].contains(path),
+                "{path}: {actual:?}"
             );
             let mut scaled = set.clone();
             scaled["spec"]["replicas"] = 0.into();

@@ -1,4 +1,4 @@
-//! Whatever is stored or sent: no panic (admission.md section 9).
+//! Property tests with arbitrary JSON.
 
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::{default, native, validate};
 use crate::admission::lws::mutate;
 
-/// Names that rules read, so that arbitrary objects reach them.
+/// Field names that validation reads, so that arbitrary objects reach its rules.
 const NAMES: &str = "metadata|spec|replicas|leaderWorkerTemplate|size|subGroupPolicy|subGroupSize|restartBackoff|baseSeconds|\
                      rolloutStrategy|rollingUpdateConfiguration|maxUnavailable|maxSurge|networkConfig|scheduling|replica|\
                      worker|leader|schedulingPolicy|gang|minCount|resourceClaims|name|annotations|groupIdentity|labels";
@@ -24,7 +24,7 @@ fn any_object() -> impl Strategy<Value = Value> {
     let tree = leaf.prop_recursive(5, 48, 6, |inner| {
         prop_oneof![
             1 => vec(inner.clone(), 0..3).prop_map(Value::from),
-            4 => btree_map(NAMES, inner, 0..6).prop_map(|members| Value::Object(Map::from_iter(members))),
+            4 => btree_map(NAMES, inner, 0..6).prop_map(|fields| Value::Object(Map::from_iter(fields))),
         ]
     });
     (tree.clone(), tree)
@@ -35,13 +35,13 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn adm_adm_6_any_object_gets_one_answer(new in any_object(), old in proptest::option::of(any_object())) {
-        let findings = validate(&new, old.as_ref(), &native());
-        prop_assert_eq!(findings.to_string(), validate(&new, old.as_ref(), &native()).to_string());
+    fn validation_is_deterministic_for_any_object(new in any_object(), old in proptest::option::of(any_object())) {
+        let errors = validate(&new, old.as_ref(), &native());
+        prop_assert_eq!(errors.to_string(), validate(&new, old.as_ref(), &native()).to_string());
     }
 
     #[test]
-    fn adm_adm_2_kue_usr_3_defaulting_settles_at_once(object in any_object()) {
+    fn defaulting_is_idempotent(object in any_object()) {
         let mut complete = object.clone();
         default(&mut complete);
         if let Some(patch) = mutate(&object) {

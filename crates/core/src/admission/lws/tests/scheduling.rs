@@ -1,13 +1,13 @@
 use serde_json::{Value, json};
 
-use super::{create_complete, heads, native, spec, validate};
+use super::{create_in, native, spec, summaries, validate};
 use crate::admission::{Environment, SchedulerProvider, ServedKinds};
 
 const SCHEDULING: &str = "spec.scheduling";
 const TEMPLATE_NAME: &str = "metadata.annotations[scheduling.k8s.io/group-template-name]";
 const PARENT: &str = "metadata.annotations[scheduling.k8s.io/parent-compositepodgroup]";
 
-/// A set of groups of three with gang scheduling.
+/// Builds a LeaderWorkerSet of size 3 with gang scheduling.
 fn gang(scheduling: Value) -> Value {
     with(scheduling, json!({}))
 }
@@ -26,11 +26,11 @@ fn volcano() -> Environment {
 }
 
 fn created(object: &Value) -> Vec<String> {
-    create_complete(object, &native())
+    create_in(object, &native())
 }
 
 fn updated(old: &Value, new: &Value) -> Vec<String> {
-    heads(&validate(new, Some(old), &native()))
+    summaries(&validate(new, Some(old), &native()))
 }
 
 fn at(path: &str, kind: &str) -> String {
@@ -38,7 +38,7 @@ fn at(path: &str, kind: &str) -> String {
 }
 
 #[test]
-fn adm_s_1_s_2_s_4_opt_in() {
+fn requires_feature_gate_provider_and_served_kinds() {
     let none = Environment::default();
     let object = gang(json!({}));
     let unserved = ServedKinds::default();
@@ -87,21 +87,21 @@ fn adm_s_1_s_2_s_4_opt_in() {
     ] {
         let expected: Vec<_> = expected.into_iter().map(|kind| at("", kind)).collect();
         assert_eq!(
-            create_complete(&object, &environment),
+            create_in(&object, &environment),
             expected,
             "{environment:?}"
         );
     }
     let ambiguous = gang(json!({"schedulingPolicy": {}, "replica": {}}));
     assert_eq!(
-        create_complete(&ambiguous, &none),
+        create_in(&ambiguous, &none),
         [at("", "Forbidden")],
-        "S-1 stops the rest"
+        "the feature gate is checked first"
     );
 }
 
 #[test]
-fn adm_s_5_delegation_annotations() {
+fn validates_delegation_annotations() {
     let owner =
         json!([{"apiVersion": "v1", "kind": "Pod", "name": "x", "uid": "u", "controller": true}]);
     let template = "scheduling.k8s.io/group-template-name";
@@ -150,15 +150,15 @@ fn adm_s_5_delegation_annotations() {
         let object = with(scheduling, metadata);
         assert_eq!(created(&object), expected, "{annotations}");
         assert!(
-            create_complete(&object, &volcano())
+            create_in(&object, &volcano())
                 .iter()
-                .all(|finding| !finding.contains("annotations"))
+                .all(|error| !error.contains("annotations"))
         );
     }
 }
 
 #[test]
-fn adm_s_6_s_12_to_s_17_lws_api_6_each_level_by_itself() {
+fn validates_the_fields_of_each_level() {
     let many = json!({"topology": [{"key": "rack"}, {"key": ""}, {"key": "a b"}]});
     let keys = |path: &str| {
         vec![
@@ -225,7 +225,7 @@ fn adm_s_6_s_12_to_s_17_lws_api_6_each_level_by_itself() {
 }
 
 #[test]
-fn adm_s_16_s_25_resource_claims() {
+fn validates_resource_claims() {
     let claims = json!([
         {"name": "a", "resourceClaimName": "x"},
         {"name": "", "resourceClaimName": "x"},
@@ -251,7 +251,7 @@ fn adm_s_16_s_25_resource_claims() {
 }
 
 #[test]
-fn adm_s_18_to_s_24_what_does_not_go_together() {
+fn denies_conflicting_settings() {
     let topology = json!({"topology": [{"key": "rack"}]});
     let exclusive = json!({"metadata": {"annotations": {"leaderworkerset.sigs.k8s.io/exclusive-topology": "rack"}}});
     let ready = json!({"spec": {"startupPolicy": "LeaderReady"}});
@@ -261,15 +261,15 @@ fn adm_s_18_to_s_24_what_does_not_go_together() {
     let gang_count = |count: i64| json!({"replica": {"worker": {"schedulingPolicy": {"gang": {"minCount": count}}}}});
     let basic = json!({"replica": {"schedulingPolicy": {"basic": {}}}});
     let nothing = json!({});
-    for (rule, scheduling, rest, expected) in [
+    for (case, scheduling, rest, expected) in [
         (
-            "S-18 set",
+            "minGroupCount set",
             json!({"schedulingPolicy": {"gang": {"minGroupCount": 2}}}),
             &nothing,
             vec![at(".schedulingPolicy.gang.minGroupCount", "Forbidden")],
         ),
         (
-            "S-18 replica",
+            "minGroupCount replica",
             json!({"replica": {"schedulingPolicy": {"gang": {"minGroupCount": 2}}}}),
             &nothing,
             vec![at(
@@ -278,13 +278,13 @@ fn adm_s_18_to_s_24_what_does_not_go_together() {
             )],
         ),
         (
-            "S-19",
+            "no workers",
             json!({"replica": {"leader": {}}}),
             &single,
             vec!["spec.leaderWorkerTemplate.size: Invalid value".to_owned()],
         ),
         (
-            "S-20",
+            "minCount",
             gang_count(1),
             &nothing,
             vec![at(
@@ -292,9 +292,9 @@ fn adm_s_18_to_s_24_what_does_not_go_together() {
                 "Invalid value",
             )],
         ),
-        ("S-20 full", gang_count(2), &nothing, vec![]),
+        ("minCount full", gang_count(2), &nothing, vec![]),
         (
-            "S-20 leader",
+            "minCount leader",
             json!({"replica": {"leader": {"schedulingPolicy": {"gang": {"minCount": 2}}}}}),
             &nothing,
             vec![at(
@@ -302,54 +302,59 @@ fn adm_s_18_to_s_24_what_does_not_go_together() {
                 "Invalid value",
             )],
         ),
-        ("S-21", json!({}), &ready, vec![at("", "Forbidden")]),
+        ("LeaderReady", json!({}), &ready, vec![at("", "Forbidden")]),
         (
-            "S-21 set",
+            "LeaderReady set",
             json!({"schedulingPolicy": {"gang": {}}}),
             &ready,
             vec![at("", "Forbidden")],
         ),
-        ("S-21 basic", basic.clone(), &ready, vec![]),
-        ("S-21 role", gang_count(2), &ready, vec![]),
+        ("LeaderReady basic", basic.clone(), &ready, vec![]),
+        ("LeaderReady role", gang_count(2), &ready, vec![]),
         (
-            "S-22 gang",
+            "exclusive gang",
             json!({}),
             &exclusive,
             vec![at("", "Forbidden")],
         ),
         (
-            "S-22 topology",
+            "exclusive topology",
             json!({"schedulingConstraints": topology}),
             &exclusive,
             vec![at("", "Forbidden")],
         ),
-        ("S-22 basic", basic, &exclusive, vec![]),
+        ("exclusive basic", basic, &exclusive, vec![]),
         (
-            "S-23",
+            "priority class",
             json!({}),
             &leader_priority,
             vec![at("", "Invalid value")],
         ),
-        ("S-24", json!({}), &group, vec![at("", "Forbidden"); 2]),
+        (
+            "schedulingGroup",
+            json!({}),
+            &group,
+            vec![at("", "Forbidden"); 2],
+        ),
     ] {
-        assert_eq!(created(&with(scheduling, rest.clone())), expected, "{rule}");
+        assert_eq!(created(&with(scheduling, rest.clone())), expected, "{case}");
     }
 }
 
 #[test]
-fn adm_s_24_equal_texts_stand_once() {
+fn reports_identical_errors_once() {
     let group = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"schedulingGroup": {}}}}}});
     let old = gang(json!({}));
-    let text = validate(&with(json!({}), group), Some(&old), &native()).to_string();
+    let message = validate(&with(json!({}), group), Some(&old), &native()).to_string();
     assert!(
-        text.starts_with("spec.scheduling: Forbidden: "),
-        "one finding, no brackets: {text}"
+        message.starts_with("spec.scheduling: Forbidden: "),
+        "one error, no brackets: {message}"
     );
 }
 
 #[test]
-fn adm_s_26_s_27_volcano_gangs_groups_only() {
-    let member = |name: &str| at(&format!(".replica.{name}"), "Forbidden");
+fn volcano_supports_only_one_gang_per_group() {
+    let field = |name: &str| at(&format!(".replica.{name}"), "Forbidden");
     for (scheduling, expected) in [
         (json!({}), vec![]),
         (
@@ -366,15 +371,15 @@ fn adm_s_26_s_27_volcano_gangs_groups_only() {
         ),
         (
             json!({"replica": {"schedulingPolicy": {"basic": {}}}}),
-            vec![member("schedulingPolicy")],
+            vec![field("schedulingPolicy")],
         ),
         (
             json!({"replica": {"schedulingConstraints": {"topology": []}, "disruptionMode": {"single": {}}}}),
-            vec![member("schedulingConstraints"), member("disruptionMode")],
+            vec![field("schedulingConstraints"), field("disruptionMode")],
         ),
     ] {
         assert_eq!(
-            create_complete(&gang(scheduling.clone()), &volcano()),
+            create_in(&gang(scheduling.clone()), &volcano()),
             expected,
             "{scheduling}"
         );
@@ -382,7 +387,7 @@ fn adm_s_26_s_27_volcano_gangs_groups_only() {
 }
 
 #[test]
-fn adm_u_6_s_7_to_s_11_s_28_updates() {
+fn scheduling_is_immutable_except_for_min_count() {
     let priority = |name: &str| json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"priorityClassName": name}}}}});
     let count = |size: i64, count: i64| {
         let size = json!({"spec": {"leaderWorkerTemplate": {"size": size}}});
@@ -396,46 +401,46 @@ fn adm_u_6_s_7_to_s_11_s_28_updates() {
     let delegated = json!({"metadata": {"annotations": {"scheduling.k8s.io/group-template-name": "t"}, "ownerReferences": owner}});
     let basic = json!({"replica": {"schedulingPolicy": {"basic": {}}}});
     let plain = spec(json!({"leaderWorkerTemplate": {"size": 3}}));
-    for (rule, old, new, expected) in [
+    for (case, old, new, expected) in [
         (
-            "S-7",
+            "removed",
             gang(json!({})),
             plain.clone(),
             vec![at("", "Forbidden")],
         ),
-        ("S-8", plain, gang(json!({})), vec![at("", "Forbidden")]),
+        ("added", plain, gang(json!({})), vec![at("", "Forbidden")]),
         (
-            "S-9",
+            "level",
             gang(json!({})),
             gang(json!({"schedulingPolicy": {"gang": {}}})),
             vec![at("", "Forbidden")],
         ),
         (
-            "S-10",
+            "priority class",
             with(json!({}), priority("a")),
             with(json!({}), priority("b")),
             vec!["spec.leaderWorkerTemplate: Forbidden".to_owned()],
         ),
         (
-            "S-11",
+            "policy",
             gang(json!({})),
             gang(basic),
             vec![at("", "Invalid value")],
         ),
         (
-            "S-11 spelling",
+            "policy spelling",
             gang(json!({})),
             gang(json!({"replica": {}})),
             vec![at("", "Invalid value")],
         ),
-        ("S-11 count", count(3, 2), count(4, 3), vec![]),
+        ("policy count", count(3, 2), count(4, 3), vec![]),
         (
-            "S-28",
+            "delegation",
             gang(json!({})),
             with(json!({}), delegated),
             vec![format!("{TEMPLATE_NAME}: Forbidden")],
         ),
     ] {
-        assert_eq!(updated(&old, &new), expected, "{rule}");
+        assert_eq!(updated(&old, &new), expected, "{case}");
     }
 }

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{create, create_complete, lws, rollout, spec, template};
+use super::{create, create_in, lws, rollout, spec, template};
 use crate::admission::Environment;
 
 const TEMPLATE: &str = "spec.leaderWorkerTemplate";
@@ -14,7 +14,7 @@ fn subgroups(size: i64, policy: Value) -> Value {
 }
 
 #[test]
-fn adm_v_2_v_3_v_4_replicas_and_size() {
+fn validates_replicas_and_size() {
     let sized = |replicas: i64, size: i64| {
         spec(json!({"replicas": replicas, "leaderWorkerTemplate": {"size": size}}))
     };
@@ -27,7 +27,12 @@ fn adm_v_2_v_3_v_4_replicas_and_size() {
         (1_000_000, 2148, vec!["spec.replicas: Invalid value"]),
         (1_000_000, 2147, vec![]),
         (0, 2, vec![]),
-        (i64::MAX, i64::MAX, vec!["spec.replicas: Invalid value"; 2]),
+        (
+            i32::MAX.into(),
+            i32::MAX.into(),
+            vec!["spec.replicas: Invalid value"; 2],
+        ),
+        (i64::MAX, 1, vec!["spec.replicas: Invalid value"]),
     ] {
         assert_eq!(
             create(&sized(replicas, size)),
@@ -36,15 +41,16 @@ fn adm_v_2_v_3_v_4_replicas_and_size() {
         );
     }
     let object = sized(1_000_000, 2148);
-    let text = crate::admission::lws::validate(&object, None, &Environment::default()).to_string();
+    let message =
+        crate::admission::lws::validate(&object, None, &Environment::default()).to_string();
     assert!(
-        text.contains("2148000000") && text.contains("2147483647"),
-        "{text}"
+        message.contains("2148000000") && message.contains("2147483647"),
+        "{message}"
     );
 }
 
 #[test]
-fn adm_v_5_v_6_v_7_v_8_rollout_budget() {
+fn validates_the_rollout_budget() {
     for (configuration, expected) in [
         (
             json!({"maxUnavailable": "200%", "maxSurge": 0}),
@@ -105,7 +111,7 @@ fn adm_v_5_v_6_v_7_v_8_rollout_budget() {
 }
 
 #[test]
-fn adm_v_9_v_10_subgroups() {
+fn validates_the_subgroup_size() {
     let required = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize: Required value";
     let excluded =
         |size: i64| json!({"subGroupSize": size, "subGroupPolicyType": "LeaderExcluded"});
@@ -135,7 +141,7 @@ fn adm_v_9_v_10_subgroups() {
 }
 
 #[test]
-fn adm_v_11_subgroup_topology_needs_a_policy() {
+fn subgroup_topology_requires_a_subgroup_policy() {
     let key = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
     let annotated = |policy: Value| {
         let policy = json!({"leaderWorkerTemplate": {"size": 4, "subGroupPolicy": policy}});
@@ -149,7 +155,7 @@ fn adm_v_11_subgroup_topology_needs_a_policy() {
 }
 
 #[test]
-fn adm_v_12_v_13_restarts() {
+fn validates_restart_budget_and_backoff() {
     let (base, cap) = (
         format!("{TEMPLATE}.restartBackoff.baseSeconds: Invalid value"),
         format!("{TEMPLATE}.restartBackoff.capSeconds: Invalid value"),
@@ -159,7 +165,7 @@ fn adm_v_12_v_13_restarts() {
         format!("{TEMPLATE}.restartBackoff: Invalid value"),
     );
     let with_backoff = |backoff: Value| json!({"restartBackoff": backoff});
-    for (members, expected) in [
+    for (fields, expected) in [
         (
             json!({"maxGroupRestarts": 3, "restartPolicy": "RecreateGroupOnPodRestart"}),
             vec![],
@@ -199,21 +205,21 @@ fn adm_v_12_v_13_restarts() {
         (with_backoff(json!({})), vec![]),
     ] {
         assert_eq!(
-            create(&template(members.clone())),
+            create(&template(fields.clone())),
             expected.into_iter().cloned().collect::<Vec<_>>(),
-            "{members}"
+            "{fields}"
         );
     }
 }
 
 #[test]
-fn adm_v_12_v_13_texts() {
-    let text = |members: Value| {
-        let object = template(members);
+fn explains_invalid_restart_settings() {
+    let message = |fields: Value| {
+        let object = template(fields);
         crate::admission::lws::validate(&object, None, &Environment::default()).to_string()
     };
     let recreates = "only supported when restartPolicy recreates the group";
-    for (members, expected) in [
+    for (fields, expected) in [
         (
             json!({"maxGroupRestarts": 1, "restartPolicy": "None"}),
             format!("1: maxGroupRestarts is {recreates}"),
@@ -231,13 +237,13 @@ fn adm_v_12_v_13_texts() {
             "5: baseSeconds must not be greater than capSeconds".to_owned(),
         ),
     ] {
-        let found = text(members.clone());
-        assert!(found.ends_with(&expected), "{members}: {found}");
+        let actual = message(fields.clone());
+        assert!(actual.ends_with(&expected), "{fields}: {actual}");
     }
 }
 
 #[test]
-fn adm_v_14_v_15_v_16_v_17_identity() {
+fn validates_identity_and_its_policies() {
     let hash = |rest: Value| {
         let mut object = spec(json!({"groupIdentity": "Hash"}));
         json_patch::merge(&mut object, &json!({"spec": rest}));
@@ -252,49 +258,66 @@ fn adm_v_14_v_15_v_16_v_17_identity() {
     let partition = json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 1}}});
     let claims =
         json!({"leaderWorkerTemplate": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}});
-    for (rule, object, expected) in [
+    for (case, object, expected) in [
         (
-            "V-14",
+            "Immediate",
             spec(json!({"groupReplacementPolicy": "Immediate"})),
             vec!["spec.groupReplacementPolicy: Invalid value"],
         ),
         (
-            "V-14 Hash",
+            "Immediate Hash",
             hash(json!({"groupReplacementPolicy": "Immediate"})),
             vec![],
         ),
-        ("V-15 partition", hash(partition), vec![identity]),
-        ("V-15 claims", hash(claims), vec![identity]),
+        ("Hash partition", hash(partition), vec![identity]),
+        ("Hash claims", hash(claims), vec![identity]),
         (
-            "V-15 accepts",
+            "Hash accepts",
             hash(
                 json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}, "leaderWorkerTemplate": {"maxGroupRestarts": 1, "size": 4, "subGroupPolicy": {"subGroupSize": 2}}}),
             ),
             vec![],
         ),
-        ("V-16", named(44, 2), vec!["metadata.name: Invalid value"]),
-        ("V-16 fits", named(43, 2), vec![]),
-        ("V-16 size 1", named(54, 1), vec![]),
+        ("name", named(44, 2), vec!["metadata.name: Invalid value"]),
+        ("name fits", named(43, 2), vec![]),
+        ("name size 1", named(54, 1), vec![]),
         (
-            "V-16 size 1 long",
+            "name size 1 long",
             named(55, 1),
             vec!["metadata.name: Invalid value"],
         ),
         (
-            "V-17",
+            "termination",
             spec(json!({"podTerminationPolicy": "Other"})),
             vec!["spec.podTerminationPolicy: Unsupported value"],
         ),
         (
-            "V-17 Parallel",
+            "termination Parallel",
             spec(json!({"podTerminationPolicy": "Parallel"})),
             vec![],
         ),
     ] {
         assert_eq!(
-            create_complete(&object, &Environment::default()),
+            create_in(&object, &Environment::default()),
             expected,
-            "{rule}"
+            "{case}"
         );
+    }
+}
+
+#[test]
+fn reports_undecodable_values_at_their_field_path() {
+    for (object, path) in [
+        (spec(json!(7)), "spec"),
+        (
+            template(json!({"size": "2"})),
+            "spec.leaderWorkerTemplate.size",
+        ),
+        (
+            lws(json!({"metadata": {"finalizers": ["a", 1]}})),
+            "metadata.finalizers[1]",
+        ),
+    ] {
+        assert_eq!(create(&object), [format!("{path}: Invalid value")]);
     }
 }

@@ -16,17 +16,17 @@ fn with_image(mut object: Value, image: &str) -> Value {
 }
 
 #[test]
-fn adm_u_7_mutable_members() {
-    let policy = |text: &str| spec(json!({"podTerminationPolicy": text}));
-    let identity = |text: &str| {
+fn accepts_changes_of_mutable_fields() {
+    let policy = |value: &str| spec(json!({"podTerminationPolicy": value}));
+    let identity = |value: &str| {
         let mut object = spec(json!({}));
-        object["spec"]["groupIdentity"] = text.into();
+        object["spec"]["groupIdentity"] = value.into();
         object
     };
-    let network = |text: &str| spec(json!({"networkConfig": {"subdomainPolicy": text}}));
+    let network = |value: &str| spec(json!({"networkConfig": {"subdomainPolicy": value}}));
     let mut no_termination_policy = spec(json!({}));
     no_termination_policy["spec"]["podTerminationPolicy"] = "".into();
-    for (rule, old, new) in [
+    for (case, old, new) in [
         (
             "size",
             template(json!({"size": 2})),
@@ -51,36 +51,36 @@ fn adm_u_7_mutable_members() {
             network("UniquePerReplica"),
             network("Shared"),
         ),
-        ("U-5 empty", identity(""), identity("Ordinal")),
+        ("identity empty", identity(""), identity("Ordinal")),
         (
-            "U-7 empty",
+            "termination empty",
             no_termination_policy,
             with_image(policy("Default"), "other"),
         ),
     ] {
         assert!(
             update(&old, &new).is_empty(),
-            "{rule}: {:?}",
+            "{case}: {:?}",
             update(&old, &new)
         );
     }
 }
 
 #[test]
-fn adm_u_1_u_2_u_3_subgroup_policy() {
+fn subgroup_size_is_immutable() {
     let none = template(json!({"size": 4}));
     let mut without_size = none.clone();
     without_size["spec"]["leaderWorkerTemplate"]["subGroupPolicy"] = json!({});
-    for (rule, old, new, expected) in [
-        ("U-1", subgroups(4, 1), subgroups(4, 2), vec![SUBGROUP]),
+    for (case, old, new, expected) in [
+        ("changed", subgroups(4, 1), subgroups(4, 2), vec![SUBGROUP]),
         (
-            "U-1 and V-10",
+            "changed and too large",
             subgroups(4, 1),
             subgroups(4, 6),
             vec![SUBGROUP, SUBGROUP, SUBGROUP],
         ),
-        ("U-2", none.clone(), subgroups(4, 2), vec![SUBGROUP]),
-        ("U-3", subgroups(4, 2), none, vec![SUBGROUP]),
+        ("added", none.clone(), subgroups(4, 2), vec![SUBGROUP]),
+        ("removed", subgroups(4, 2), none, vec![SUBGROUP]),
         ("legacy", without_size.clone(), subgroups(4, 2), vec![]),
         (
             "reverse",
@@ -90,26 +90,29 @@ fn adm_u_1_u_2_u_3_subgroup_policy() {
         ),
         ("resize", subgroups(4, 2), subgroups(6, 2), vec![]),
     ] {
-        assert_eq!(update(&old, &new), expected, "{rule}");
+        assert_eq!(update(&old, &new), expected, "{case}");
     }
-    let text = validate(
+    let message = validate(
         &subgroups(4, 2),
         Some(&subgroups(4, 1)),
         &Environment::default(),
     )
     .to_string();
-    assert!(text.ends_with("2: field is immutable"), "{text}");
-    let text = validate(
+    assert!(message.ends_with("2: field is immutable"), "{message}");
+    let message = validate(
         &template(json!({"size": 4})),
         Some(&subgroups(4, 2)),
         &Environment::default(),
     )
     .to_string();
-    assert!(text.contains("Invalid value: 2: "), "the old size: {text}");
+    assert!(
+        message.contains("Invalid value: 2: "),
+        "the old size: {message}"
+    );
 }
 
 #[test]
-fn adm_u_4_network_without_policy() {
+fn denies_removing_the_subdomain_policy() {
     let old = lws(json!({}));
     let mut new = old.clone();
     new["spec"]["networkConfig"] = json!({});
@@ -126,20 +129,20 @@ fn adm_u_4_network_without_policy() {
 }
 
 #[test]
-fn adm_u_5_identity_is_immutable() {
+fn identity_is_immutable() {
     let (hash, ordinal) = (spec(json!({"groupIdentity": "Hash"})), spec(json!({})));
     for (old, new) in [(&hash, &ordinal), (&ordinal, &hash)] {
-        let text = validate(new, Some(old), &Environment::default()).to_string();
+        let message = validate(new, Some(old), &Environment::default()).to_string();
         let value = &new["spec"]["groupIdentity"];
         assert_eq!(
-            text,
+            message,
             format!("spec.groupIdentity: Invalid value: {value}: field is immutable")
         );
     }
 }
 
 #[test]
-fn adm_adm_7_stored_objects_stay_editable() {
+fn invalid_stored_object_stays_editable() {
     let broken = subgroups(4, 3_000);
     let mut relabelled = broken.clone();
     relabelled["metadata"]["annotations"] = json!({"note": "mine"});
@@ -161,7 +164,7 @@ fn adm_adm_7_stored_objects_stay_editable() {
     assert_eq!(
         update(&broken, &badly_labelled),
         ["metadata.labels: Invalid value"],
-        "V-1 holds always"
+        "metadata is always validated"
     );
 
     for key in ["exclusive-topology", "subgroup-exclusive-topology"] {
@@ -181,7 +184,7 @@ fn adm_adm_7_stored_objects_stay_editable() {
 }
 
 #[test]
-fn adm_v_8_c02_a_scale_that_rounds_to_zero_does_not_block_later_updates() {
+fn budget_scaled_to_zero_does_not_block_later_updates() {
     let percent = |replicas: i64| {
         let mut object = rollout(json!({"maxUnavailable": "25%", "maxSurge": 0}));
         object["spec"]["replicas"] = replicas.into();
@@ -201,36 +204,36 @@ fn adm_v_8_c02_a_scale_that_rounds_to_zero_does_not_block_later_updates() {
 }
 
 #[test]
-fn adm_s_1_scheduling_stays_usable_when_the_gate_goes() {
+fn stays_editable_after_the_scheduling_gate_is_disabled() {
     let old = spec(json!({"replicas": 2, "leaderWorkerTemplate": {"size": 3}, "scheduling": {}}));
     assert!(update(&old, &with_image(old.clone(), "other")).is_empty());
     assert!(validate(&with_image(old.clone(), "other"), Some(&old), &native()).is_empty());
 }
 
-/// An apply of what is stored, or of what only spells defaults out, changes nothing.
+/// GitOps tools reapply the manifest, with or without its defaults.
 #[test]
-fn kue_usr_3_chk_3_the_stored_spec_can_be_applied_again() {
+fn reapplying_the_stored_spec_changes_nothing() {
     let budget = json!({"maxUnavailable": 1, "maxSurge": 1});
     let stored = rollout(budget);
     assert_eq!(mutate(&stored), None);
     assert!(update(&stored, &stored).is_empty());
     let mut terse = stored.clone();
-    for member in [
+    for field in [
         "groupIdentity",
         "groupReplacementPolicy",
         "podTerminationPolicy",
         "networkConfig",
     ] {
-        terse["spec"].as_object_mut().unwrap().remove(member);
+        terse["spec"].as_object_mut().unwrap().remove(field);
     }
     let patch = mutate(&terse).expect("defaults");
     json_patch::patch(&mut terse, &patch).unwrap();
     assert_eq!(terse, stored);
 }
 
-/// KServe: subgroups of the size of the group.
+/// KServe sets the subgroup size to the group size.
 #[test]
-fn kue_usr_4_a_subgroup_may_be_the_whole_group() {
+fn subgroup_may_span_the_whole_group() {
     assert!(update(&subgroups(4, 4), &with_image(subgroups(4, 4), "other")).is_empty());
     assert!(validate(&subgroups(4, 4), None, &Environment::default()).is_empty());
 }
@@ -274,4 +277,22 @@ fn controller_of_a_delegated_set_can_be_removed_but_not_replaced() {
         ["metadata.ownerReferences: Forbidden"]
     );
     assert!(update(&old, &owned_by(None)).is_empty());
+}
+
+#[test]
+fn undecodable_stored_object_can_be_labeled_and_corrected() {
+    let stored = rollout(json!({"maxSurge": 3_000_000_000_u64}));
+    let mut labeled = stored.clone();
+    labeled["metadata"]["labels"] = json!({"a": "b"});
+    assert_eq!(update(&stored, &labeled), [""; 0]);
+
+    let mut corrected = rollout(json!({"maxSurge": 1}));
+    corrected["status"] = json!({"replicas": "undecodable"});
+    assert_eq!(update(&stored, &corrected), [""; 0]);
+
+    corrected["spec"]["groupIdentity"] = "Hash".into();
+    assert_eq!(
+        update(&stored, &corrected),
+        ["spec.groupIdentity: Invalid value"]
+    );
 }

@@ -1,21 +1,34 @@
-//! What revision data means, apart from how it was serialised (ORD-37).
+//! Normalizes templates, so that different serializations of the same template compare equal.
 //!
-//! Programs with typed objects write members that nobody set, leave out members that were set to nothing, and spell quantities in their own way. Two
-//! revisions that differ in nothing else are the same, as they are to the StatefulSet controller, which compares what is stored of a template. Empty objects are kept in general: many of them carry meaning (`emptyDir: {}`). So do zeros and
-//! `false` where their absence has another one (`runAsUser: 0`).
+//! Typed clients add empty fields, omit zero values and reformat quantities. The API server stores
+//! all of these alike, so they must not start a rollout. Empty and zero values are kept where they
+//! differ from an absent field, as with `emptyDir: {}` and `runAsUser: 0`.
 
 use serde_json::{Map, Value};
 
-use crate::quantity::as_stored;
+use crate::model::Quantity;
 
-/// A form of `data` that is equal for all spellings of the same.
-pub(crate) fn meaning(data: &Value) -> Value {
-    simplified(data, Place::Other)
+/// Returns a copy without null fields, which Kubernetes treats as absent.
+pub(crate) fn without_nulls(value: &Value) -> Value {
+    match value {
+        Value::Object(fields) => fields
+            .iter()
+            .filter(|(_, field)| !field.is_null())
+            .map(|(name, field)| (name.clone(), without_nulls(field)))
+            .collect(),
+        Value::Array(items) => items.iter().map(without_nulls).collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
+    }
 }
 
-/// Where a value stands, as far as it matters for how it may be spelt.
+/// Normalizes the pod and claim templates in a LeaderWorkerSet spec or in a part of one.
+pub(crate) fn normalize(data: &Value) -> Value {
+    normalize_in(data, Context::Other)
+}
+
+/// The position of a value in a template, which determines how it is normalized.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Context {
     /// A pod template or a claim template.
     Template,
     /// Spec of a pod or of a claim.
@@ -32,21 +45,21 @@ enum Place {
     Csi,
     /// Quantities by resource, or one quantity.
     Quantity,
-    /// Texts under names of the user's, such as labels.
-    Texts,
+    /// A map with user-defined keys, such as labels.
+    StringMap,
     /// Anything else.
     Other,
 }
 
-impl Place {
-    fn of_member(self, name: &str) -> Self {
+impl Context {
+    fn child(self, name: &str) -> Self {
         match (self, name) {
-            (Self::Texts, _)
+            (Self::StringMap, _)
             | (
                 _,
                 "labels" | "annotations" | "matchLabels" | "nodeSelector" | "volumeAttributes"
                 | "options",
-            ) => Self::Texts,
+            ) => Self::StringMap,
             (Self::Quantity, _)
             | (Self::Resources, "requests" | "limits")
             | (Self::TemplateSpec, "overhead")
@@ -69,13 +82,13 @@ impl Place {
         }
     }
 
-    /// Whether a member says the same as its absence.
-    fn is_idle(self, name: &str, value: &Value) -> bool {
+    /// Returns whether a field is equivalent to its absence.
+    fn equals_absent(self, name: &str, value: &Value) -> bool {
         let is_empty = value.as_object().is_some_and(Map::is_empty);
-        let is_map = matches!(self.of_member(name), Self::Texts | Self::Quantity);
+        let is_map = matches!(self.child(name), Self::StringMap | Self::Quantity);
         match name {
             _ if value.is_null() || value.as_array().is_some_and(Vec::is_empty) => true,
-            _ if self == Self::Texts => false,
+            _ if self == Self::StringMap => false,
             _ if is_map && is_empty => true,
             "storageClassName" | "volumeAttributesClassName" | "hostnameOverride" => false,
             "fsType" | "readOnly" if self == Self::Csi => false,
@@ -100,18 +113,22 @@ impl Place {
     }
 }
 
-fn simplified(value: &Value, place: Place) -> Value {
+fn normalize_in(value: &Value, context: Context) -> Value {
     match value {
-        Value::Object(members) => members
+        Value::Object(fields) => fields
             .iter()
-            .map(|(name, member)| (name, simplified(member, place.of_member(name))))
-            .filter(|(name, member)| !place.is_idle(name, member))
-            .map(|(name, member)| (name.clone(), member))
+            .map(|(name, field)| (name, normalize_in(field, context.child(name))))
+            .filter(|(name, field)| !context.equals_absent(name, field))
+            .map(|(name, field)| (name.clone(), field))
             .collect(),
-        // Items of a list stand where the list stands.
-        Value::Array(items) => items.iter().map(|item| simplified(item, place)).collect(),
-        Value::String(_) | Value::Number(_) if place == Place::Quantity => {
-            as_stored(value).map_or_else(|| value.clone(), Value::String)
+        // Items share the context of their list.
+        Value::Array(items) => items
+            .iter()
+            .map(|item| normalize_in(item, context))
+            .collect(),
+        Value::String(_) | Value::Number(_) if context == Context::Quantity => {
+            Quantity::parse(value)
+                .map_or_else(|| value.clone(), |parsed| parsed.storage_key().into())
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
     }
@@ -123,11 +140,11 @@ mod tests {
     use serde_json::json;
 
     fn worker(template: Value) -> Value {
-        meaning(&json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}))
+        normalize(&json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}))
     }
 
     #[test]
-    fn ord_37_spellings_of_the_same() {
+    fn equivalent_serializations_are_equal() {
         for (one, other) in [
             (json!({}), json!({"metadata": {"creationTimestamp": null}})),
             (
@@ -166,7 +183,7 @@ mod tests {
             assert_eq!(worker(one.clone()), worker(other.clone()), "{one} {other}");
         }
         let claim = |claim: Value| {
-            meaning(&json!({"spec": {"leaderWorkerTemplate": {"volumeClaimTemplates": [claim]}}}))
+            normalize(&json!({"spec": {"leaderWorkerTemplate": {"volumeClaimTemplates": [claim]}}}))
         };
         let stored = json!({"metadata": {"name": "d", "creationTimestamp": null}, "spec": {"resources": {}}, "status": {}});
         assert_eq!(
@@ -176,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_37_differences_that_carry_meaning() {
+    fn significant_differences_are_preserved() {
         for (one, other) in [
             (
                 json!({"spec": {"volumes": [{"name": "v", "emptyDir": {}}]}}),

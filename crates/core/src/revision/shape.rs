@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use serde_json::{Map, Value};
 
-use crate::quantity;
+use crate::model::Quantity;
 
 /// Place of a role's spec in the published CRD of DisaggregatedSet.
 const ROLE_SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/roles/items/properties/spec";
@@ -58,9 +58,9 @@ impl Shape {
     /// REV-3 steps 4 and 6: takes members away that say what holds without them, and writes quantities in one way.
     pub(super) fn reduce(&self, value: &mut Value) {
         if self.is_quantity
-            && let Some(number) = quantity::canonical(value)
+            && let Some(quantity) = Quantity::parse(value)
         {
-            *value = Value::String(number);
+            *value = Value::String(quantity.into_decimal());
         }
         match value {
             Value::Object(members) => self.reduce_members(members),

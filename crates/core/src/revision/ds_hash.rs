@@ -2,15 +2,13 @@
 //!
 //! Frozen: children are named after its hash. Whoever changes what is written here rolls every DisaggregatedSet.
 
-use std::fmt::Write as _;
-
 use lws_api::disaggregatedset::Role;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::shape::Shape;
-use crate::build::without_nulls;
+use super::without_nulls;
 
 /// Members of a role's spec that start no rollout.
 const LIVE: [&str; 3] = ["replicas", "rolloutStrategy", "groupReplacementPolicy"];
@@ -18,13 +16,9 @@ const LIVE: [&str; 3] = ["replicas", "rolloutStrategy", "groupReplacementPolicy"
 const LIVE_IN_TEMPLATE: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
 
 /// REV-1: the value that stands for what the roles want of their groups.
-pub(super) fn hash(roles: &[Role]) -> String {
+pub(crate) fn hash(roles: &[Role]) -> String {
     let digest = Sha256::digest(text(roles).as_bytes());
-    digest.iter().take(4).fold(String::new(), |mut hex, byte| {
-        // Writing to a text cannot fail.
-        let _ = write!(hex, "{byte:02x}");
-        hex
-    })
+    hex::encode(digest.get(..4).unwrap_or_default())
 }
 
 /// REV-3: one object per role, by name.
@@ -41,7 +35,7 @@ fn role(role: &Role) -> Value {
         ("name".to_owned(), json!(role.name)),
         (
             "spec".to_owned(),
-            role.spec.as_ref().map(normal).unwrap_or_default(),
+            role.spec.as_ref().map(canonical_spec).unwrap_or_default(),
         ),
     ]);
     let metadata = role.metadata.as_ref();
@@ -63,13 +57,13 @@ fn role(role: &Role) -> Value {
 }
 
 /// REV-3: a role's spec reduced to what its groups are made from.
-pub(super) fn normal(spec: &LeaderWorkerSetSpec) -> Value {
+pub(crate) fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
     // Plain data with text keys: it has no way not to be serialised.
-    normalised(serde_json::to_value(spec).unwrap_or_default())
+    canonical_json(serde_json::to_value(spec).unwrap_or_default())
 }
 
 /// The same for a spec that is JSON already.
-pub(super) fn normalised(spec: Value) -> Value {
+pub(crate) fn canonical_json(spec: Value) -> Value {
     let mut spec = without_nulls(&spec);
     drop_stamps(&mut spec);
     remove(&mut spec, &LIVE);
@@ -155,7 +149,7 @@ fn drop_empty(object: &mut Value, members: &[&str]) {
 }
 
 /// The pod templates of a spec.
-pub(super) fn templates(spec: &mut Value) -> impl Iterator<Item = &mut Value> {
+pub(crate) fn templates(spec: &mut Value) -> impl Iterator<Item = &mut Value> {
     let group = spec
         .get_mut("leaderWorkerTemplate")
         .and_then(Value::as_object_mut);

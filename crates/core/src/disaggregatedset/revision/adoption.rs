@@ -6,12 +6,12 @@ use lws_api::disaggregatedset::Role;
 use lws_api::names::{annotation, ds_label};
 use serde_json::Value;
 
-use super::canonical::{normal, normalised, templates};
 use crate::build::affinity;
 use crate::build::child_set::{APP_LABEL, default_app, is_injected};
 use crate::disaggregatedset::children::Child;
-use crate::leaderworkerset::meaning::meaning;
 use crate::model::{Ds, Pairs};
+use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
+use crate::revision::normalize;
 
 /// Prefix of the keys that the controller of DisaggregatedSets writes.
 const OURS: &str = "disaggregatedset.x-k8s.io/";
@@ -30,7 +30,7 @@ pub(super) fn distance(set: &Ds, role: &Role, child: &Child, is_edited: bool) ->
     let app = default_app(&set.key().name, child.slice, child.role());
     // Upstream overwrites the user's `app` label, so its children do not show that value.
     let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
-    let strip = |spec| stripped(normal(spec), set, child.slice, &app, drops_app);
+    let strip = |spec| stripped(canonical_spec(spec), set, child.slice, &app, drops_app);
     let mut found = strip(&child.lws.spec);
     if child.content_hash().is_some() {
         return (strip(spec) == found && has_same_metadata(role, child, &app)).then_some(0);
@@ -42,7 +42,7 @@ pub(super) fn distance(set: &Ds, role: &Role, child: &Child, is_edited: bool) ->
         return None;
     }
     let (of_role, of_child) = (take_pairs(&mut desired), take_pairs(&mut found));
-    if meaning(&desired) != meaning(&found) || !of_role.is_subset(&of_child) {
+    if normalize(&desired) != normalize(&found) || !of_role.is_subset(&of_child) {
         return None;
     }
     let on_pods: Vec<&str> = of_child
@@ -105,7 +105,7 @@ fn stripped(mut spec: Value, set: &Ds, slice: u32, app: &str, drops_app: bool) -
             containers.into_iter().flatten().for_each(drop_variables);
         }
     }
-    normalised(spec)
+    canonical_json(spec)
 }
 
 fn drop_variables(container: &mut Value) {

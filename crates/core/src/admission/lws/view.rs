@@ -1,0 +1,42 @@
+//! The input of the LeaderWorkerSet validation rules.
+
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec, LeaderWorkerTemplate};
+use lws_api::template::PodTemplate;
+use serde_json::Value;
+
+use crate::admission::object::Metadata;
+
+/// The field path of the group template.
+pub(in crate::admission) const TEMPLATE_PATH: &str = "spec.leaderWorkerTemplate";
+
+/// A decoded LeaderWorkerSet, or the one that a DisaggregatedSet role would create.
+#[derive(Debug)]
+pub(in crate::admission) struct LwsView<'a> {
+    pub metadata: &'a Metadata,
+    pub spec: LeaderWorkerSetSpec,
+    /// The spec as it was sent. Decoding drops unknown enum values, so only this shows them.
+    pub raw_spec: &'a Value,
+}
+
+impl LwsView<'_> {
+    pub fn is_hash(&self) -> bool {
+        self.spec.group_identity() == GroupIdentity::Hash
+    }
+
+    pub fn template(&self) -> &LeaderWorkerTemplate {
+        &self.spec.leader_worker_template
+    }
+
+    /// Returns the effective leader template and the worker template.
+    pub fn pod_templates(&self) -> [&PodTemplate; 2] {
+        [
+            self.template().leader_template(),
+            &self.template().worker_template,
+        ]
+    }
+}
+
+/// Returns the field path of an annotation.
+pub(super) fn annotation_path(key: &str) -> String {
+    format!("metadata.annotations[{key}]")
+}

@@ -1,0 +1,96 @@
+//! Merge patches that replace a status.
+//!
+//! The API types omit zero and empty fields, which would leave their old values in place. These
+//! patches set such fields to null instead.
+
+use std::num::{NonZeroI32, NonZeroI64};
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::disaggregatedset::{DisaggregatedSetStatus, RoleStatus};
+use lws_api::leaderworkerset::LeaderWorkerSetStatus;
+use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// Builds the status patch of a LeaderWorkerSet.
+pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Patch<'a> {
+        conditions: Option<&'a Vec<Condition>>,
+        ready_replicas: Option<NonZeroI32>,
+        updated_replicas: Option<NonZeroI32>,
+        replicas: Option<NonZeroI32>,
+        hpa_pod_selector: Option<&'a String>,
+        observed_generation: Option<NonZeroI64>,
+    }
+    let LeaderWorkerSetStatus {
+        conditions,
+        ready_replicas,
+        updated_replicas,
+        replicas,
+        hpa_pod_selector,
+        observed_generation,
+    } = status;
+    status_patch(Patch {
+        conditions: non_empty(conditions),
+        ready_replicas: NonZeroI32::new(*ready_replicas),
+        updated_replicas: NonZeroI32::new(*updated_replicas),
+        replicas: NonZeroI32::new(*replicas),
+        hpa_pod_selector: non_empty(hpa_pod_selector),
+        observed_generation: NonZeroI64::new(*observed_generation),
+    })
+}
+
+/// Builds the status patch of a DisaggregatedSet.
+pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Patch<'a> {
+        observed_generation: Option<NonZeroI64>,
+        role_statuses: Option<&'a Vec<RoleStatus>>,
+        conditions: Option<&'a Vec<Condition>>,
+    }
+    let DisaggregatedSetStatus {
+        observed_generation,
+        role_statuses,
+        conditions,
+    } = status;
+    status_patch(Patch {
+        observed_generation: NonZeroI64::new(*observed_generation),
+        role_statuses: non_empty(role_statuses),
+        conditions: non_empty(conditions),
+    })
+}
+
+/// Builds the status patch of a DisaggregatedSetRoleScaler.
+pub(crate) fn scaler_status_patch(status: &DisaggregatedSetRoleScalerStatus) -> Value {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Patch<'a> {
+        replicas: Option<NonZeroI32>,
+        selector: &'a str,
+        observed_generation: Option<NonZeroI64>,
+        conditions: &'a [Condition],
+    }
+    let DisaggregatedSetRoleScalerStatus {
+        replicas,
+        selector,
+        observed_generation,
+        conditions,
+    } = status;
+    status_patch(Patch {
+        replicas: NonZeroI32::new(*replicas),
+        selector,
+        observed_generation: NonZeroI64::new(*observed_generation),
+        conditions,
+    })
+}
+
+fn status_patch(status: impl Serialize) -> Value {
+    json!({"status": status})
+}
+
+fn non_empty<T: Default + PartialEq>(value: &T) -> Option<&T> {
+    (*value != T::default()).then_some(value)
+}

@@ -1,0 +1,245 @@
+//! Validation errors in the format of Kubernetes' `field.Error` and `field.ErrorList`.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::Serialize;
+use serde_json::Value;
+
+/// Bounds the size of a response: further errors are only counted, and further warnings dropped.
+const MAX_MESSAGES: usize = 100;
+
+/// The type of a [`FieldError`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
+pub enum FieldErrorType {
+    /// The value violates a rule.
+    #[strum(to_string = "Invalid value")]
+    Invalid,
+    /// The field must be set.
+    #[strum(to_string = "Required value")]
+    Required,
+    /// The value is well-formed but not allowed here.
+    Forbidden,
+    /// The value is not one of the enumerated values.
+    #[strum(to_string = "Unsupported value")]
+    Unsupported,
+    /// The value must be unique in its list.
+    #[strum(to_string = "Duplicate value")]
+    Duplicate,
+    /// The list has too many items.
+    #[strum(to_string = "Too many")]
+    TooMany,
+}
+
+/// An error in one field, displayed as `<path>: <type>[: <value>][: <detail>]`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FieldError {
+    /// The field path, such as `spec.roles[0].name`.
+    pub path: String,
+    /// The type of the error.
+    pub type_: FieldErrorType,
+    /// The rejected value, if it is shown.
+    pub value: Option<Value>,
+    /// The explanation for the user. May be empty.
+    pub detail: String,
+}
+
+impl FieldError {
+    /// Creates an error that shows no value.
+    pub fn new(path: impl Into<String>, type_: FieldErrorType, detail: impl Into<String>) -> Self {
+        Self {
+            path: path.into(),
+            type_,
+            value: None,
+            detail: detail.into(),
+        }
+    }
+
+    /// Adds the rejected value.
+    #[must_use]
+    pub fn with_value(mut self, value: impl Serialize) -> Self {
+        self.value = serde_json::to_value(value).ok();
+        self
+    }
+}
+
+impl fmt::Display for FieldError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.path, self.type_)?;
+        if let Some(value) = &self.value {
+            write!(f, ": {value}")?;
+        }
+        if !self.detail.is_empty() {
+            write!(f, ": {}", self.detail)?;
+        }
+        Ok(())
+    }
+}
+
+/// The errors and warnings of one validation, in the order in which they were found.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ErrorList {
+    errors: Vec<FieldError>,
+    warnings: Vec<String>,
+}
+
+impl ErrorList {
+    /// Returns whether there are no errors. Warnings do not count.
+    pub fn is_empty(&self) -> bool {
+        self.errors.is_empty()
+    }
+
+    /// Iterates over the errors.
+    pub fn iter(&self) -> impl Iterator<Item = &FieldError> {
+        self.errors.iter()
+    }
+
+    /// Returns the messages that are shown to the client without denying its request.
+    pub fn warnings(&self) -> &[String] {
+        self.warnings.get(..MAX_MESSAGES).unwrap_or(&self.warnings)
+    }
+
+    /// Adds an error.
+    pub fn push(&mut self, error: FieldError) {
+        self.errors.push(error);
+    }
+
+    pub(crate) fn invalid(
+        &mut self,
+        path: impl Into<String>,
+        value: impl Serialize,
+        detail: impl Into<String>,
+    ) {
+        self.push(FieldError::new(path, FieldErrorType::Invalid, detail).with_value(value));
+    }
+
+    pub(crate) fn required(&mut self, path: impl Into<String>, detail: impl Into<String>) {
+        self.push(FieldError::new(path, FieldErrorType::Required, detail));
+    }
+
+    pub(crate) fn forbidden(&mut self, path: impl Into<String>, detail: impl Into<String>) {
+        self.push(FieldError::new(path, FieldErrorType::Forbidden, detail));
+    }
+
+    pub(crate) fn unsupported(&mut self, path: impl Into<String>, value: &str, supported: &[&str]) {
+        let detail = format!("supported values: \"{}\"", supported.join("\", \""));
+        self.push(FieldError::new(path, FieldErrorType::Unsupported, detail).with_value(value));
+    }
+
+    /// Adds an error if a list has more than `max` items.
+    pub(crate) fn limit_items(&mut self, path: &str, length: usize, max: usize) {
+        if length > max {
+            let unit = if max == 1 { "item" } else { "items" };
+            let detail = format!("must have at most {max} {unit}");
+            self.push(FieldError::new(path, FieldErrorType::TooMany, detail).with_value(length));
+        }
+    }
+
+    pub(crate) fn warn(&mut self, warning: String) {
+        self.warnings.push(warning);
+    }
+
+    /// Appends the results for an object that is nested at the path `prefix`.
+    pub(crate) fn append_nested(&mut self, prefix: &str, nested: Self) {
+        for mut error in nested.errors {
+            error.path = format!("{prefix}.{}", error.path);
+            self.push(error);
+        }
+        self.warnings.extend(nested.warnings);
+    }
+
+    /// Runs `check` on `new` and keeps the errors that `old` does not have, like validation
+    /// ratcheting in Kubernetes. A stored object that violates a rule therefore stays editable.
+    pub(crate) fn ratchet<T>(&mut self, new: T, old: Option<T>, check: impl Fn(T, &mut Self)) {
+        let (mut current, mut previous) = (Self::default(), Self::default());
+        check(new, &mut current);
+        if let Some(old) = old {
+            check(old, &mut previous);
+        }
+        let previous: BTreeSet<String> = previous.iter().map(ToString::to_string).collect();
+        current
+            .errors
+            .retain(|error| !previous.contains(&error.to_string()));
+        self.errors.extend(current.errors);
+        self.warnings.extend(current.warnings);
+    }
+}
+
+impl From<FieldError> for ErrorList {
+    fn from(error: FieldError) -> Self {
+        Self::from_iter([error])
+    }
+}
+
+impl FromIterator<FieldError> for ErrorList {
+    fn from_iter<I: IntoIterator<Item = FieldError>>(errors: I) -> Self {
+        Self {
+            errors: errors.into_iter().collect(),
+            warnings: Vec::new(),
+        }
+    }
+}
+
+/// Formats like a Kubernetes aggregate error: without duplicates, in brackets if several remain.
+impl fmt::Display for ErrorList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut unique = BTreeSet::new();
+        let shown = self.iter().take(MAX_MESSAGES);
+        let mut messages: Vec<String> = shown.map(ToString::to_string).collect();
+        messages.retain(|message| unique.insert(message.clone()));
+        if self.errors.len() > MAX_MESSAGES {
+            messages.push(format!("and {} more", self.errors.len() - MAX_MESSAGES));
+        }
+        match messages.as_slice() {
+            [single] => f.write_str(single),
+            several => write!(f, "[{}]", several.join(", ")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::FieldErrorType::*;
+    use super::*;
+
+    fn error(type_: FieldErrorType) -> FieldError {
+        FieldError::new("x", type_, "detail")
+    }
+
+    #[test]
+    fn formats_like_kubernetes() {
+        for (type_, value, expected) in [
+            (Invalid, Some(json!(-1)), "Invalid value: -1"),
+            (Invalid, Some(json!("5")), r#"Invalid value: "5""#),
+            (Invalid, Some(json!({"a": 1})), r#"Invalid value: {"a":1}"#),
+            (Invalid, Some(Value::Null), "Invalid value: null"),
+            (Required, None, "Required value"),
+            (Forbidden, None, "Forbidden"),
+            (Unsupported, Some(json!("y")), r#"Unsupported value: "y""#),
+            (TooMany, Some(json!(2)), "Too many: 2"),
+        ] {
+            let errors = ErrorList::from(FieldError {
+                value,
+                ..error(type_)
+            });
+            assert_eq!(errors.to_string(), format!("x: {expected}: detail"));
+        }
+    }
+
+    #[test]
+    fn long_list_is_truncated() {
+        let errors: ErrorList = (0..150).map(|n| error(Invalid).with_value(n)).collect();
+        assert!(errors.to_string().ends_with("99: detail, and 50 more]"));
+    }
+
+    #[test]
+    fn list_keeps_order_and_omits_duplicates() {
+        let errors = ErrorList::from_iter([Required, Forbidden, Required].map(error));
+        assert_eq!(
+            errors.to_string(),
+            "[x: Required value: detail, x: Forbidden: detail]"
+        );
+    }
+}
