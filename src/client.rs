@@ -39,6 +39,9 @@ pub struct Clients {
     pub requests: Client,
     /// For watches and the lists that open them.
     pub watches: Client,
+    /// For certificates and metrics authorization. A connection runs on the Tokio runtime that
+    /// opened it, so these must not share a pool with the controllers.
+    pub serving: Client,
     /// For the Lease.
     pub election: Client,
 }
@@ -53,6 +56,7 @@ pub async fn connect(kubeconfig: &str, metrics: &Metrics) -> Result<Clients, Cli
     Ok(Clients {
         requests: client(config.clone(), &agent, metrics, LONGEST_SILENCE)?,
         watches: client(config.clone(), &agent, metrics, LONGEST_SILENCE)?,
+        serving: client(config.clone(), &agent, metrics, LONGEST_SILENCE)?,
         election: client(
             config,
             &format!("{agent} leader-election"),

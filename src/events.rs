@@ -1,13 +1,12 @@
-//! Posts events (CLI-4, KRS-65): a queue that never makes a reconcile wait, and the task that empties it.
+//! Records Kubernetes events without blocking reconciles.
 //!
-//! Which events are posted and when is decided by [`Sink`]. What fails for half a minute is told in the log and nowhere else: nothing may depend on
-//! an event.
+//! [`Sink`] deduplicates and rate-limits them, and a [`FairQueue`] keeps one namespace from
+//! delaying the events of another. Delivery is best effort.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::events::v1::{Event, EventSeries};
@@ -15,125 +14,129 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use lws_api::names::{DS_REPORTING_CONTROLLER, FIELD_MANAGER, REPORTING_CONTROLLER};
-use lws_core::intent::{Kind, Plan};
+use lws_core::intent::Kind;
 use lws_core::model::decode::Lenient;
 use lws_core::notice::sink::{Post, Sink};
 use lws_core::notice::{Notice, Reference};
-use lws_core::run::Outcome;
+use lws_core::runtime::fair_queue::FairQueue;
+use parking_lot::Mutex;
 use serde_json::json;
-use tokio::sync::mpsc;
-use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
 
 use crate::fence::Fence;
 use crate::identity;
 use crate::metrics::Metrics;
 
-const QUEUE: usize = 1024;
-const POST_LIMIT: Duration = Duration::from_secs(10);
-/// Pauses between the tries of a post double from the first to the longest: half a minute together, in which an API server has restarted.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(16);
-/// Posts under way at a time.
-const AT_A_TIME: usize = 8;
-/// Longest wait when nothing is due.
-const IDLE: Duration = Duration::from_secs(3600);
+/// Maximum number of events that wait to be posted.
+const CAPACITY: usize = 2048;
+/// Maximum number of concurrent posts.
+const WORKERS: usize = 8;
+const POST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The retries span about 30 s, which covers a restart of the API server.
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(16);
 
-/// Where reconciles leave what is to be told.
+/// The event recorder. Clones share one queue.
 #[derive(Clone)]
-pub struct Notices {
-    queue: mpsc::Sender<Notice>,
+pub struct Notices(Arc<Shared>);
+
+struct Shared {
+    started: Instant,
+    correlator: Mutex<Sink>,
+    queue: Mutex<FairQueue<Post>>,
+    changed: Notify,
     metrics: Arc<Metrics>,
 }
 
-/// The queue of notices, and its end for [`run`].
-pub fn channel(metrics: Arc<Metrics>) -> (Notices, mpsc::Receiver<Notice>) {
-    let (queue, receiver) = mpsc::channel(QUEUE);
-    (Notices { queue, metrics }, receiver)
-}
-
 impl Notices {
+    /// Creates a recorder. Events are queued until [`Self::run`] posts them.
+    pub fn new(metrics: Arc<Metrics>) -> Self {
+        Self(Arc::new(Shared {
+            started: Instant::now(),
+            correlator: Mutex::default(),
+            queue: Mutex::new(FairQueue::new(WORKERS)),
+            changed: Notify::new(),
+            metrics,
+        }))
+    }
+
     /// Returns the metrics of the process.
     pub fn metrics(&self) -> &Metrics {
-        &self.metrics
+        &self.0.metrics
     }
 
-    /// Leaves what a plan tells, and what became of its passes.
-    pub fn post(&self, plan: &Plan, passes: &[Outcome]) {
-        plan.notices
-            .iter()
-            .chain(passes.iter().flat_map(|pass| &pass.notices))
-            .cloned()
-            .for_each(|notice| self.send(notice));
-    }
-
-    /// Leaves one notice; when too many wait already, it is dropped.
+    /// Records an event without waiting. If the queue is full, the namespace with the longest
+    /// backlog loses an event.
     pub fn send(&self, notice: Notice) {
-        if let Err(error) = self.queue.try_send(notice) {
-            let (TrySendError::Full(notice) | TrySendError::Closed(notice)) = &error;
-            let controller = reporting_controller(notice.regarding.target.kind);
-            self.metrics.dropped_events(controller).inc();
-            tracing::warn!(%error, "an event is dropped");
+        let post = self
+            .0
+            .correlator
+            .lock()
+            .offer(notice, self.0.started.elapsed());
+        self.enqueue(post);
+        self.0.changed.notify_one();
+    }
+
+    fn enqueue(&self, posts: impl IntoIterator<Item = Post>) {
+        for post in posts {
+            let mut queue = self.0.queue.lock();
+            queue.push(post);
+            if queue.depth() > CAPACITY
+                && let Some(dropped) = queue.shed()
+            {
+                drop(queue);
+                let target = dropped.notice.regarding.target;
+                self.0
+                    .metrics
+                    .dropped_events(reporting_controller(target.kind))
+                    .inc();
+                tracing::warn!(object = %target.key, "event queue is full; dropping an event");
+            }
+        }
+    }
+
+    /// Posts events while `fence` admits writes. After `shutdown`, flushes the queue and returns.
+    pub async fn run(self, poster: Poster, fence: Fence, shutdown: CancellationToken) {
+        let (shared, mut running) = (&*self.0, FuturesUnordered::new());
+        loop {
+            let is_flushing = shutdown.is_cancelled();
+            while let Some(post) = shared.queue.lock().pop() {
+                running.push(poster.deliver(post, &fence));
+            }
+            if is_flushing && running.is_empty() {
+                return;
+            }
+            let deadline = shared.correlator.lock().next_deadline();
+            let series_due = sleep_until(shared.started + deadline.unwrap_or_default());
+            tokio::select! {
+                Some(post) = running.next() => shared.queue.lock().done(&post),
+                () = series_due, if deadline.is_some() => {
+                    let posts = shared.correlator.lock().due(shared.started.elapsed());
+                    self.enqueue(posts);
+                }
+                () = shared.changed.notified() => {}
+                () = shutdown.cancelled(), if !is_flushing => {}
+            }
         }
     }
 }
 
-/// Posts what is `queued` while `fence` lets this replica write, until `closed` is over; then posts what is left.
-pub async fn run(
-    queued: mpsc::Receiver<Notice>,
-    poster: Poster,
-    fence: Fence,
-    closed: impl Future<Output = ()>,
-) {
-    let (posts, due) = mpsc::channel(QUEUE);
-    tokio::join!(gather(queued, posts, closed), poster.post_all(due, &fence));
-}
-
-/// Turns notices into `posts`, deduplicated and rate-limited.
-async fn gather(
-    mut queued: mpsc::Receiver<Notice>,
-    posts: mpsc::Sender<Post>,
-    closed: impl Future<Output = ()>,
-) {
-    let started = Instant::now();
-    let mut sink = Sink::default();
-    let mut closed = pin!(closed);
-    loop {
-        let deadline = sink
-            .next_deadline()
-            .map_or_else(|| Instant::now() + IDLE, |deadline| started + deadline);
-        tokio::select! {
-            Some(notice) = queued.recv() => send(sink.offer(notice, started.elapsed()), &posts).await,
-            () = sleep_until(deadline) => send(sink.due(started.elapsed()), &posts).await,
-            () = &mut closed => break,
-        }
-    }
-    while let Ok(notice) = queued.try_recv() {
-        send(sink.offer(notice, started.elapsed()), &posts).await;
-    }
-}
-
-async fn send(due: impl IntoIterator<Item = Post>, posts: &mpsc::Sender<Post>) {
-    for post in due {
-        // The other end is read as long as there is this one.
-        let _ = posts.send(post).await;
-    }
-}
-
-/// Writes events of this process.
+/// A client that writes events.
 #[derive(Clone)]
 pub struct Poster {
     client: Client,
     /// Host of this process.
     host: Arc<str>,
-    /// Makes names of events that no other process makes.
+    /// A random string that makes event names unique to this process.
     nonce: Arc<str>,
 }
 
 impl Poster {
-    /// A poster with names of its own.
+    /// Creates an event client.
     pub fn new(client: Client) -> Self {
-        let nonce: String = identity::new_uuid().chars().take(8).collect();
+        let nonce: String = uuid::Uuid::new_v4().to_string().chars().take(8).collect();
         Self {
             client,
             host: identity::host_name().into(),
@@ -141,42 +144,39 @@ impl Poster {
         }
     }
 
-    /// Some at a time: one that the API server does not take yet holds up no others.
-    async fn post_all(&self, due: mpsc::Receiver<Post>, fence: &Fence) {
-        let posts = stream::unfold(due, async |mut due| Some((due.recv().await?, due)));
-        posts
-            .for_each_concurrent(AT_A_TIME, async |post| {
-                if let Err(error) = self.insist(&post, fence).await {
-                    tracing::warn!(reason = post.notice.reason, object = %post.notice.regarding.target.key, error, "event not posted");
-                }
-            })
-            .await;
+    /// Posts an event, logs a failure, and returns the event so that its worker can be released.
+    async fn deliver(&self, post: Post, fence: &Fence) -> Post {
+        if let Err(error) = self.post_with_retries(&post, fence).await {
+            let (reason, object) = (post.notice.reason, &post.notice.regarding.target.key);
+            tracing::warn!(reason, %object, error, "failed to post event");
+        }
+        post
     }
 
-    /// Posts as soon as this replica may write and the API server takes it, or gives up. Where another one leads, that one tells.
-    async fn insist(&self, post: &Post, fence: &Fence) -> Result<(), String> {
+    /// Posts an event with backoff. A standby discards it silently, because the leader reports it.
+    async fn post_with_retries(&self, post: &Post, fence: &Fence) -> Result<(), String> {
         let event = self.event(post);
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = MIN_BACKOFF;
         loop {
             let outcome = if fence.admit(Instant::now()).is_err() {
                 Ok(())
             } else {
-                match timeout(POST_LIMIT, self.post(&event)).await {
+                match timeout(POST_TIMEOUT, self.post(&event)).await {
                     Ok(Ok(())) => return Ok(()),
-                    Ok(Err(error)) if is_refusal(&error) => return Err(error.to_string()),
+                    Ok(Err(error)) if is_permanent(&error) => return Err(error.to_string()),
                     Ok(Err(error)) => Err(error.to_string()),
-                    Err(_) => Err("no answer in time".to_owned()),
+                    Err(_) => Err("request timed out".to_owned()),
                 }
             };
-            if pause > LONGEST_PAUSE {
+            if backoff > MAX_BACKOFF {
                 return outcome;
             }
-            sleep(pause).await;
-            pause *= 2;
+            sleep(backoff).await;
+            backoff *= 2;
         }
     }
 
-    /// KRS-64: an event that is gone by the time it happens again is created anew.
+    /// Creates an event or updates its series. An event that has expired is recreated.
     async fn post(&self, event: &Event) -> kube::Result<()> {
         let namespace = event.metadata.namespace.clone().unwrap_or_default();
         let api: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
@@ -201,7 +201,7 @@ impl Poster {
             ..PostParams::default()
         };
         match api.create(&parameters, event).await {
-            // The answer to an earlier try was lost: nobody else makes events of this name.
+            // The name is unique to this process, so an earlier attempt succeeded.
             Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
             created => created.map(|_| ()),
         }
@@ -235,7 +235,7 @@ impl Poster {
         }
     }
 
-    /// CLI-4: name of this process in events of `controller`.
+    /// Returns the `reportingInstance` for events of `controller`.
     fn instance(&self, controller: &str) -> String {
         format!("{controller}-{}", self.host)
             .chars()
@@ -252,10 +252,10 @@ impl Poster {
         }
     }
 
-    /// LE-3.
-    pub async fn tell_of_lease(&self, lease: &ObjectReference, note: &str) {
+    /// Posts a `LeaderElection` event on the Lease.
+    pub async fn post_lease_event(&self, lease: &ObjectReference, note: &str) {
         let namespace = lease.namespace.clone().unwrap_or_default();
-        let id: String = identity::new_uuid().chars().take(8).collect();
+        let id: String = uuid::Uuid::new_v4().to_string().chars().take(8).collect();
         let id = u64::from_str_radix(&id, 16).unwrap_or_default();
         let event = Event {
             metadata: self.metadata(&namespace, lease.name.as_deref().unwrap_or_default(), id),
@@ -270,18 +270,18 @@ impl Poster {
             ..Event::default()
         };
         let api: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
-        if let Ok(Err(error)) = timeout(POST_LIMIT, self.create(&api, &event)).await {
+        if let Ok(Err(error)) = timeout(POST_TIMEOUT, self.create(&api, &event)).await {
             tracing::warn!(%error, "event on the Lease not posted");
         }
     }
 }
 
-/// Whether another try would have the same answer.
-fn is_refusal(error: &kube::Error) -> bool {
+/// Returns whether a retry would fail in the same way.
+fn is_permanent(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if (400..500).contains(&status.code) && status.code != 429)
 }
 
-/// CLI-4: the controller that events about an object of this kind come from.
+/// Returns the `reportingController` for events about this kind.
 fn reporting_controller(kind: Kind) -> &'static str {
     match kind {
         Kind::DisaggregatedSet | Kind::RoleScaler => DS_REPORTING_CONTROLLER,
@@ -318,10 +318,16 @@ mod tests {
     use lws_core::model::ObjectKey;
     use lws_core::notice::{Action, Severity};
     use serde_json::Value;
-    use tokio::sync::oneshot;
     use tower_test::mock::{self, Handle};
 
     use super::*;
+
+    impl Notices {
+        /// Returns the next queued event.
+        pub(crate) fn pop(&self) -> Option<Notice> {
+            Some(self.0.queue.lock().pop()?.notice)
+        }
+    }
 
     fn regarding() -> Reference {
         Reference {
@@ -366,7 +372,7 @@ mod tests {
         (Poster::new(Client::new(service, "default")), handle)
     }
 
-    /// The next request, answered with `code`.
+    /// Responds to the next request with `code`, and returns that request.
     async fn answer(server: &mut Server, code: u16) -> (Method, String, Value) {
         let (request, respond) = server.next_request().await.expect("a request");
         let (head, body) = request.into_parts();
@@ -396,7 +402,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ops_cli_4_event_as_posted() {
+    async fn posts_all_fields_of_an_event() {
         let (poster, mut server) = poster();
         let post = post(1);
         let event = poster.event(&post);
@@ -445,7 +451,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn krs_64_a_series_is_updated_and_created_when_it_is_gone() {
+    async fn expired_series_is_recreated() {
         let (poster, mut server) = poster();
         let event = poster.event(&post(3));
         let (posted, (patched, created)) = tokio::join!(poster.post(&event), async {
@@ -468,28 +474,30 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn events_are_posted_at_once_and_flushed_at_shutdown() {
         let (poster, mut server) = poster();
-        let (notices, queued) = channel(metrics());
-        let (close, closed) = oneshot::channel::<()>();
-        let running = tokio::spawn(run(queued, poster, Fence::open(), async move {
-            let _ = closed.await;
-        }));
+        let notices = Notices::new(metrics());
+        let shutdown = CancellationToken::new();
+        let running = tokio::spawn(notices.clone().run(poster, Fence::open(), shutdown.clone()));
         let start = Instant::now();
         notices.send(notice("first"));
         answer(&mut server, 201).await;
         assert_eq!(start.elapsed(), Duration::ZERO);
         notices.send(notice("second"));
-        close.send(()).expect("runs");
+        shutdown.cancel();
         let (_, _, sent) = answer(&mut server, 201).await;
         assert_eq!(sent["note"], "second");
         running.await.expect("ends");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn krs_65_an_event_outlasts_a_restart_of_the_api_server() {
+    async fn event_survives_an_api_server_restart() {
         let (poster, mut server) = poster();
-        let (notices, queued) = channel(metrics());
+        let notices = Notices::new(metrics());
         let fence = Fence::shut();
-        let running = tokio::spawn(run(queued, poster, fence.clone(), std::future::pending()));
+        let running = tokio::spawn(notices.clone().run(
+            poster,
+            fence.clone(),
+            CancellationToken::new(),
+        ));
         notices.send(notice("first"));
         sleep(Duration::from_secs(5)).await;
         let until = Instant::now() + Duration::from_secs(60);
@@ -506,10 +514,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn krs_65_silent_while_not_leading() {
+    async fn standby_posts_nothing() {
         let (poster, mut server) = poster();
-        let (notices, queued) = channel(metrics());
-        let running = tokio::spawn(run(queued, poster, Fence::shut(), std::future::pending()));
+        let notices = Notices::new(metrics());
+        let running = tokio::spawn(notices.clone().run(
+            poster,
+            Fence::shut(),
+            CancellationToken::new(),
+        ));
         notices.send(notice("first"));
         assert!(
             timeout(Duration::from_secs(60), server.next_request())
@@ -519,10 +531,32 @@ mod tests {
         running.abort();
     }
 
-    #[test]
-    fn krs_65_a_full_queue_makes_nobody_wait() {
-        let (notices, mut queued) = channel(metrics());
-        (0..QUEUE + 10).for_each(|_| notices.send(notice("x")));
-        assert_eq!(std::iter::from_fn(|| queued.try_recv().ok()).count(), QUEUE);
+    #[tokio::test(start_paused = true)]
+    async fn flood_of_slow_events_neither_delays_nor_drops_those_of_another_namespace() {
+        let ((poster, mut server), metrics) = (poster(), metrics());
+        let notices = Notices::new(metrics.clone());
+        tokio::spawn(
+            notices
+                .clone()
+                .run(poster, Fence::open(), CancellationToken::new()),
+        );
+        let flood = |indexes: std::ops::Range<usize>| {
+            for index in indexes {
+                let mut event = notice("flood");
+                event.regarding.target.key = ObjectKey::new("busy", &index.to_string());
+                notices.send(event);
+            }
+        };
+        let start = Instant::now();
+        flood(0..CAPACITY);
+        let mut hanging = Vec::new();
+        for _ in 1..WORKERS {
+            hanging.push(server.next_request().await);
+        }
+        flood(CAPACITY..CAPACITY + WORKERS);
+        notices.send(notice("other"));
+        assert_eq!(answer(&mut server, 201).await.2["note"], "other");
+        assert_eq!(start.elapsed(), Duration::ZERO);
+        assert_eq!(metrics.dropped_events(REPORTING_CONTROLLER).get(), 2);
     }
 }

@@ -1,36 +1,37 @@
-//! The write fence (LE-7): no write starts after the lease may be somebody else's, and none lasts until it is.
+//! Keeps a replica from writing once another one may hold the Lease.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Whether writes may start now; shared by the lease loop, which moves it, and the gateway, which asks.
+/// The write deadlines, which leader election extends and every writer checks.
 #[derive(Clone, Debug)]
 pub struct Fence(Arc<Mutex<State>>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// No election takes place.
+    /// Leader election is disabled.
     Open,
     /// Writes start before `until` and end by `hard`.
     Held { until: Instant, hard: Instant },
-    /// Not the leader (yet).
+    /// The Lease has not been acquired yet.
     Shut,
-    /// For good.
+    /// The Lease was lost or released.
     Closed,
 }
 
-/// A write may not start.
+/// The error for a write without a valid Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fenced;
 
 impl Fence {
-    /// A fence for a process that needs no lease (LE-9).
+    /// Creates a fence that admits all writes, for a manager without leader election.
     pub fn open() -> Self {
         Self::from(State::Open)
     }
 
-    /// A fence for a candidate.
+    /// Creates a fence that admits no writes until [`Self::hold`] is called.
     pub fn shut() -> Self {
         Self::from(State::Shut)
     }
@@ -39,7 +40,7 @@ impl Fence {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    /// The lease was renewed: writes may start before `until` and must end by `hard`.
+    /// Admits writes that start before `until`. They must finish by `hard`.
     pub fn hold(&self, until: Instant, hard: Instant) {
         self.change(|state| match state {
             State::Closed => State::Closed,
@@ -47,17 +48,17 @@ impl Fence {
         });
     }
 
-    /// No more writes, for good: the lease is lost or about to be released.
+    /// Rejects all further writes.
     pub fn close(&self) {
         self.change(|_| State::Closed);
     }
 
-    /// Whether a write may start at `now`, and when it must have ended.
+    /// Admits a write that starts at `now`, and returns its deadline.
     ///
     /// # Errors
-    /// [`Fenced`] when it may not.
+    /// Returns [`Fenced`] if this replica does not hold a valid Lease.
     pub fn admit(&self, now: Instant) -> Result<Option<Instant>, Fenced> {
-        match *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+        match *self.0.lock() {
             State::Open => Ok(None),
             State::Held { until, hard } if now < until => Ok(Some(hard)),
             State::Held { .. } | State::Shut | State::Closed => Err(Fenced),
@@ -65,7 +66,7 @@ impl Fence {
     }
 
     fn change(&self, next: impl FnOnce(State) -> State) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         *state = next(*state);
     }
 }
@@ -77,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ops_le_7_writes_start_between_renewal_and_deadline_only() {
+    fn admits_writes_only_between_renewal_and_deadline() {
         let now = Instant::now();
         let (until, hard) = (now + Duration::from_secs(10), now + Duration::from_secs(15));
         let fence = Fence::shut();
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_le_7_closed_is_for_good() {
+    fn closing_is_permanent() {
         let now = Instant::now();
         let fence = Fence::shut();
         fence.close();
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_le_9_without_election_always_open() {
+    fn always_open_without_leader_election() {
         assert_eq!(Fence::open().admit(Instant::now()), Ok(None));
     }
 }

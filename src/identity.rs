@@ -27,16 +27,6 @@ pub fn new_identity() -> String {
     format!("{}_{}", host_name(), uuid::Uuid::new_v4())
 }
 
-/// Generates a random UUID.
-pub fn new_uuid() -> String {
-    uuid::Uuid::new_v4().to_string()
-}
-
-/// Returns a random number in `0.0..1.0`.
-pub fn random_unit() -> f64 {
-    fastrand::f64()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

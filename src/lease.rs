@@ -1,4 +1,4 @@
-//! Leader election over the Lease (LE): does what [`Elector`] decides, and moves the write fence with every renewal.
+//! Sends the Lease requests that [`Elector`] asks for, and extends the write fence on each renewal.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::PostParams;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, Resource as _};
-use lws_core::lease::{Decision, Elector, Failed, Record, TimingError, Timings};
+use lws_core::runtime::leader_election::{Decision, Elector, Failed, Record, TimingError, Timings};
 use prometheus::{IntCounter, IntGauge};
 use tokio::time::Instant;
 
@@ -20,53 +20,53 @@ use crate::events::Poster;
 use crate::fence::Fence;
 use crate::{identity, informer};
 
-/// Why the election cannot go on.
+/// A fatal leader election error.
 #[derive(Debug, thiserror::Error)]
 pub enum LeaseError {
-    /// LE-4.
+    /// The timings are inconsistent.
     #[error(transparent)]
     Timing(#[from] TimingError),
-    /// LE-5: a kind of lock that no longer exists.
+    /// The lock type has been removed from client-go.
     #[error("resource lock {0:?} was removed, migrate to leases")]
     Removed(String),
-    /// LE-5.
+    /// The lock type is unknown.
     #[error("invalid lock type {0:?}, only leases is supported")]
     Lock(String),
-    /// LE-7: the process must end.
+    /// The Lease was lost, so the process must exit.
     #[error("leader election lost")]
     Lost,
 }
 
-/// What the election shows of itself (MET-4).
+/// The leader election metrics.
 #[derive(Clone, Debug)]
 pub struct Gauges {
-    /// Whether the Lease is ours.
+    /// Whether this replica holds the Lease.
     pub leads: IntGauge,
-    /// How often it had to be read before it could be written.
+    /// The number of times that the Lease had to be read.
     pub slow: IntCounter,
 }
 
-/// One replica's part in the election.
+/// The leader election loop of one replica.
 pub struct Election {
     api: Api<Lease>,
     poster: Poster,
     name: String,
     namespace: String,
     me: String,
-    limit: Duration,
+    timeout: Duration,
     elector: Elector,
     fence: Fence,
     gauges: Gauges,
     started: Instant,
-    /// The object as last read or written; what it has besides our fields is kept.
+    /// The last observed Lease. Writes preserve the fields that the election does not use.
     last: Lease,
 }
 
 impl Election {
-    /// A candidate with a new identity.
+    /// Creates a candidate with a unique identity.
     ///
     /// # Errors
-    /// When the settings do not hold together.
+    /// Fails if the lock type or the timings are invalid.
     pub fn new(
         client: Client,
         settings: &LeaderElection,
@@ -85,7 +85,7 @@ impl Election {
             poster: Poster::new(client),
             name: settings.resource_name.clone(),
             namespace,
-            limit: timings.request_limit(),
+            timeout: timings.request_timeout(),
             elector: Elector::new(&me, timings),
             me,
             fence,
@@ -95,10 +95,11 @@ impl Election {
         })
     }
 
-    /// Takes part until `release` is over, then gives the Lease back if it is ours. `lead` is called once, when it becomes ours.
+    /// Runs the election until `release` completes, then releases the Lease. Calls `lead` once,
+    /// when the Lease is acquired.
     ///
     /// # Errors
-    /// [`LeaseError::Lost`] when it was ours and is not any more.
+    /// Returns [`LeaseError::Lost`] if the Lease could not be renewed.
     pub async fn run(
         mut self,
         lead: impl FnOnce(),
@@ -113,20 +114,20 @@ impl Election {
             tokio::select! {
                 biased;
                 () = &mut release => break,
-                carried = self.carry_out(decision, &mut events) => carried?,
+                result = self.execute(decision, &mut events) => result?,
             }
             self.gauges.leads.set(self.elector.is_leader().into());
             if let Some(lead) = lead.take_if(|_| self.elector.is_leader()) {
                 tracing::info!(target: "setup", identity = self.me, "became leader");
                 lead();
-                tokio::spawn(self.tell("became leader"));
+                tokio::spawn(self.post_event("became leader"));
             }
         }
         self.release().await;
         Ok(())
     }
 
-    async fn carry_out(
+    async fn execute(
         &mut self,
         decision: Decision,
         events: &mut (impl Stream<Item = watcher::Result<Event<Lease>>> + Unpin),
@@ -146,7 +147,7 @@ impl Election {
             }
             Decision::Wait(until) => tokio::select! {
                 () = tokio::time::sleep_until(self.started + until) => {}
-                Some(event) = events.next() => self.seen(event),
+                Some(event) = events.next() => self.handle_watch_event(event),
             },
         }
         Ok(())
@@ -156,7 +157,7 @@ impl Election {
         self.started.elapsed()
     }
 
-    /// Keeps the object, which the next write starts from.
+    /// Stores the Lease as the base of the next write.
     fn keep(&mut self, lease: Option<Lease>) -> Option<Record> {
         let record = lease.as_ref().map(record);
         self.last = lease.unwrap_or_default();
@@ -165,11 +166,10 @@ impl Election {
 
     fn observe(&mut self, lease: Option<Lease>) {
         let record = self.keep(lease);
-        self.elector
-            .observe(record, self.now(), identity::random_unit());
+        self.elector.observe(record, self.now(), fastrand::f64());
     }
 
-    fn seen(&mut self, event: watcher::Result<Event<Lease>>) {
+    fn handle_watch_event(&mut self, event: watcher::Result<Event<Lease>>) {
         let is_watched = match event {
             Ok(Event::Init) => return,
             Ok(Event::InitApply(lease) | Event::Apply(lease)) => {
@@ -187,20 +187,18 @@ impl Election {
             }
         };
         self.elector
-            .watching(is_watched, self.now(), identity::random_unit());
+            .watching(is_watched, self.now(), fastrand::f64());
     }
 
     async fn read(&mut self) {
         let sent = self.now();
-        let error = match tokio::time::timeout(self.limit, self.api.get_opt(&self.name)).await {
+        let error = match tokio::time::timeout(self.timeout, self.api.get_opt(&self.name)).await {
             Ok(Ok(lease)) => {
                 let record = self.keep(lease);
-                return self
-                    .elector
-                    .read(record, self.now(), identity::random_unit());
+                return self.elector.read(record, self.now(), fastrand::f64());
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "no answer in time".to_owned(),
+            Err(_) => "request timed out".to_owned(),
         };
         tracing::warn!(target: "setup", error, "the Lease could not be read");
         self.elector.read_failed(sent);
@@ -218,7 +216,7 @@ impl Election {
                 self.api.replace(&self.name, &parameters, &lease).await
             }
         };
-        match tokio::time::timeout(self.limit, request).await {
+        match tokio::time::timeout(self.timeout, request).await {
             Ok(Ok(lease)) => {
                 self.elector.succeeded(crate::lease::record(&lease), sent);
                 self.last = lease;
@@ -237,7 +235,7 @@ impl Election {
                 };
                 self.failed(&error.to_string(), kind, sent);
             }
-            Err(_) => self.failed("no answer in time", Failed::Otherwise, sent),
+            Err(_) => self.failed("request timed out", Failed::Otherwise, sent),
         }
     }
 
@@ -246,7 +244,7 @@ impl Election {
         self.elector.failed(kind, sent);
     }
 
-    /// LE-8. A renewal may have been cut off, so the version is read first.
+    /// Releases the Lease. It is read first, because a cancelled renewal may have been committed.
     async fn release(mut self) {
         if !self.elector.is_leader() {
             return;
@@ -257,16 +255,16 @@ impl Election {
         if let Some(record) = self.elector.release(Timestamp::now()) {
             self.write(record).await;
             tracing::info!(target: "setup", "the Lease was given back");
-            self.tell("stopped leading").await;
+            self.post_event("stopped leading").await;
         }
     }
 
-    /// LE-3.
-    fn tell(&self, what: &str) -> impl Future<Output = ()> + Send + use<> {
-        let note = format!("{} {what}", self.me);
+    /// Posts an event on the Lease.
+    fn post_event(&self, message: &str) -> impl Future<Output = ()> + Send + use<> {
+        let note = format!("{} {message}", self.me);
         let lease = self.last.object_ref(&());
         let poster = self.poster.clone();
-        async move { poster.tell_of_lease(&lease, &note).await }
+        async move { poster.post_lease_event(&lease, &note).await }
     }
 
     fn lease(&self, record: &Record) -> Lease {

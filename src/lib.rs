@@ -2,13 +2,13 @@
 //!
 //! Nothing here decides what a set or a group needs. This library is for the binary `lws-manager` and its tests.
 
+pub mod api_writer;
 pub mod client;
 pub mod config;
 pub mod controller;
 pub mod events;
 pub mod fence;
 pub mod flags;
-pub mod gateway;
 pub mod identity;
 pub mod informer;
 pub mod lease;
@@ -17,10 +17,10 @@ pub mod listen;
 pub mod logging;
 pub mod metrics;
 pub mod probes;
+pub mod runtime;
 pub mod scheduling;
 pub mod signals;
 pub mod start;
-pub mod store;
 pub mod version;
 pub mod watches;
 pub mod webhooks;

@@ -1,20 +1,40 @@
-//! CLI-1: a token bucket for requests to the API server. Watches and leader election never take from it.
+//! The client-side rate limit for reconciles. Watches and leader election are exempt.
 
-use std::sync::{Mutex, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::time::Instant;
 
-/// Waits longer than this are told in the log.
-const NOTABLE: Duration = Duration::from_secs(1);
+/// Waits longer than this are logged, at most once per this interval.
+const LOG_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// Requests per second on average, and at once after a quiet time.
+/// A FIFO lock for each namespace.
+#[derive(Debug, Default)]
+pub struct NamespaceLocks(Mutex<BTreeMap<String, Weak<AsyncMutex<()>>>>);
+
+impl NamespaceLocks {
+    /// Waits for the lock of `namespace`.
+    pub fn lock(&self, namespace: &str) -> impl Future<Output = OwnedMutexGuard<()>> + use<> {
+        let mut locks = self.0.lock();
+        locks.retain(|_, lock| lock.strong_count() > 0);
+        let entry = locks.entry(namespace.to_owned()).or_default();
+        let lock = entry.upgrade().unwrap_or_default();
+        *entry = Arc::downgrade(&lock);
+        lock.lock_owned()
+    }
+}
+
+/// A token bucket that is shared equally by the namespaces that wait for it.
 #[derive(Debug)]
 pub struct Limiter {
     /// `None`: no limit.
     per_second: Option<f64>,
     burst: f64,
     bucket: Mutex<Bucket>,
+    namespaces: NamespaceLocks,
 }
 
 #[derive(Debug)]
@@ -22,11 +42,12 @@ struct Bucket {
     /// Below zero when requests wait.
     tokens: f64,
     filled: Instant,
-    told: Option<Instant>,
+    last_logged: Option<Instant>,
 }
 
 impl Limiter {
-    /// CLI-1: `qps` 0 means 5, `burst` 0 means 10, a negative `qps` means no limit.
+    /// Creates a limiter. As in client-go, a `qps` of 0 means 5, a `burst` of 0 means 10, and a
+    /// negative `qps` disables the limit.
     pub fn new(qps: f32, burst: i32) -> Self {
         let per_second = if qps == 0.0 { 5.0 } else { f64::from(qps) };
         let burst = if burst == 0 {
@@ -37,17 +58,20 @@ impl Limiter {
         let bucket = Bucket {
             tokens: burst,
             filled: Instant::now(),
-            told: None,
+            last_logged: None,
         };
         Self {
             per_second: (per_second > 0.0).then_some(per_second),
             burst,
             bucket: Mutex::new(bucket),
+            namespaces: NamespaceLocks::default(),
         }
     }
 
     /// Waits until a request may start.
-    pub async fn take(&self) {
+    pub async fn acquire(&self, namespace: &str) {
+        // A namespace reserves one token at a time, so waiting namespaces take turns.
+        let _guard = self.namespaces.lock(namespace).await;
         let wait = self.reserve(Instant::now());
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
@@ -58,17 +82,17 @@ impl Limiter {
         let Some(per_second) = self.per_second else {
             return Duration::ZERO;
         };
-        let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bucket = self.bucket.lock();
         let gained = now.duration_since(bucket.filled).as_secs_f64() * per_second;
         bucket.tokens = (bucket.tokens + gained).min(self.burst) - 1.0;
         bucket.filled = now;
         let wait = Duration::try_from_secs_f64((-bucket.tokens).max(0.0) / per_second)
             .unwrap_or(Duration::MAX);
-        let told_lately = bucket
-            .told
-            .is_some_and(|told| now.duration_since(told) < NOTABLE);
-        if wait > NOTABLE && !told_lately {
-            bucket.told = Some(now);
+        let logged_recently = bucket
+            .last_logged
+            .is_some_and(|last_logged| now.duration_since(last_logged) < LOG_THRESHOLD);
+        if wait > LOG_THRESHOLD && !logged_recently {
+            bucket.last_logged = Some(now);
             tracing::warn!(
                 wait_seconds = wait.as_secs_f64(),
                 "waiting because of the client-side rate limit"
@@ -87,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_cli_1_burst_then_the_rate() {
+    fn allows_a_burst_and_then_the_rate() {
         let limiter = Limiter::new(10.0, 3);
         let start = Instant::now();
         assert_eq!([0; 5].map(|_| wait(&limiter, start)), [0, 0, 0, 100, 200]);
@@ -101,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_cli_1_zero_and_negative() {
+    fn zero_is_the_default_and_negative_is_unlimited() {
         let start = Instant::now();
         let zero = Limiter::new(0.0, 0);
         assert_eq!((0..11).map(|_| wait(&zero, start)).max(), Some(200));
@@ -110,11 +134,24 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn ops_cli_1_take_waits() {
+    async fn acquire_waits_for_a_token() {
         let limiter = Limiter::new(2.0, 1);
         let start = Instant::now();
-        limiter.take().await;
-        limiter.take().await;
+        limiter.acquire("ns").await;
+        limiter.acquire("ns").await;
         assert_eq!(start.elapsed(), Duration::from_millis(500));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn backlog_delays_another_namespace_by_one_token() {
+        let limiter = Limiter::new(1.0, 1);
+        let start = Instant::now();
+        let backlog = futures::future::join_all((0..20).map(|_| limiter.acquire("busy")));
+        let other = async {
+            limiter.acquire("other").await;
+            start.elapsed()
+        };
+        assert_eq!(tokio::join!(backlog, other).1.as_secs(), 2);
+        assert_eq!(start.elapsed().as_secs(), 20);
     }
 }

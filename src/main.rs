@@ -1,4 +1,4 @@
-//! `lws-manager`: reads the command line and the configuration, and runs until it is asked to stop.
+//! The `lws-manager` binary.
 
 use std::process::ExitCode;
 
@@ -6,7 +6,7 @@ use lws::flags::Flags;
 use lws::{logging, start, version};
 use mimalloc::MiMalloc;
 
-/// A tenth less CPU than with glibc, and far less than with musl, which the image is built with.
+/// Uses less CPU than the allocators of glibc and, especially, of musl, which the image uses.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
@@ -16,7 +16,7 @@ fn main() -> ExitCode {
     let flags = match Flags::parse_go(std::env::args_os()) {
         Ok(flags) => flags,
         Err(error) => {
-            // Help and usage; there is nowhere to tell it if that fails.
+            // Prints help or usage. A failure to print cannot be reported.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
@@ -25,7 +25,7 @@ fn main() -> ExitCode {
         println!("{}", version::lines());
         return ExitCode::SUCCESS;
     }
-    // KRS-3: fails only if it was done before.
+    // Fails only if a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     match logging::start(&flags.log)
         .map_err(Into::into)

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::config::{Configuration, FeatureGates};
 use crate::events::Notices;
-use crate::store::Store;
+use crate::runtime::SharedRuntime;
 use crate::watches;
 
 /// KRS-14: the start waits for the first answer.
@@ -75,7 +75,7 @@ fn is_complete(provider: SchedulerProvider, served: ServedKinds) -> bool {
 /// Keeps track of what is served.
 pub struct Discovery {
     client: Client,
-    store: Arc<Store>,
+    runtime: Arc<SharedRuntime>,
     environments: watch::Sender<Environment>,
     watches: Option<WatchesOf>,
 }
@@ -92,13 +92,13 @@ impl Discovery {
         environment: Environment,
         client: Client,
         watching: Client,
-        store: Arc<Store>,
+        runtime: Arc<SharedRuntime>,
         notices: Notices,
     ) -> Self {
         let (environments, _) = watch::channel(environment);
         let mut discovery = Self {
             client,
-            store,
+            runtime,
             environments,
             watches: Some(WatchesOf {
                 client: watching,
@@ -111,7 +111,7 @@ impl Discovery {
             discovery.environments.send_modify(|of| of.served = served);
         }
         let environment = *discovery.environments.borrow();
-        discovery.store.set_environment(environment);
+        discovery.runtime.set_environment(environment);
         discovery
     }
 
@@ -148,13 +148,13 @@ impl Discovery {
             api(provider)
         );
         if self.start_watches(provider, served) {
-            self.store.is_synced().await;
+            self.runtime.wait_for_sync().await;
         }
         let environment = Environment {
             served,
             ..*self.environments.borrow()
         };
-        self.store.set_environment(environment);
+        self.runtime.set_environment(environment);
         self.environments.send_replace(environment);
     }
 
@@ -166,8 +166,8 @@ impl Discovery {
         let Some(WatchesOf { client, notices }) = self.watches.take() else {
             return false;
         };
-        self.store.expect(watches::of_gangs(provider));
-        let tasks = watches::start_gangs(provider, &client, &self.store, &notices);
+        self.runtime.require_sync(watches::of_gangs(provider));
+        let tasks = watches::start_gangs(provider, &client, &self.runtime, &notices);
         tokio::spawn(tasks.join_all());
         true
     }

@@ -1,49 +1,31 @@
-//! SHD-1: the first SIGTERM or SIGINT asks for a graceful stop, the second ends the process at once.
+//! Handles SIGTERM and SIGINT.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
-/// Tells once that the process is asked to stop.
-#[derive(Clone, Debug)]
-pub struct Stop(watch::Receiver<bool>);
-
-impl Stop {
-    /// A stop that comes when `true` is sent.
-    pub fn when(asked: watch::Receiver<bool>) -> Self {
-        Self(asked)
-    }
-
-    /// Waits until the process is asked to stop.
-    pub async fn asked(&mut self) {
-        // The sender lives as long as the process; if it were gone, nobody could ask any more.
-        if self.0.wait_for(|asked| *asked).await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    }
-}
-
-/// Listens for signals from now on.
+/// Returns a token that the first signal cancels. A second signal exits the process.
 ///
 /// # Errors
-/// When the operating system does not let us.
-pub fn listen() -> io::Result<Stop> {
+/// Fails if the signal handlers cannot be installed.
+pub fn listen() -> io::Result<CancellationToken> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let (ask, asked) = watch::channel(false);
+    let shutdown = CancellationToken::new();
+    let trigger = shutdown.clone();
     tokio::spawn(async move {
-        one_of(&mut terminate, &mut interrupt).await;
+        next_signal(&mut terminate, &mut interrupt).await;
         tracing::info!(target: "setup", "stopping");
-        ask.send_replace(true);
-        one_of(&mut terminate, &mut interrupt).await;
-        tracing::error!(target: "setup", "asked to stop a second time, exiting at once");
+        trigger.cancel();
+        next_signal(&mut terminate, &mut interrupt).await;
+        tracing::error!(target: "setup", "received a second signal; exiting immediately");
         std::process::exit(1);
     });
-    Ok(Stop(asked))
+    Ok(shutdown)
 }
 
-async fn one_of(terminate: &mut Signal, interrupt: &mut Signal) {
+async fn next_signal(terminate: &mut Signal, interrupt: &mut Signal) {
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}

@@ -1,97 +1,126 @@
-//! Puts the parts together, in the order of HLT-1, and takes them apart again (SHD).
+//! Starts and stops the components of the manager.
+//!
+//! There are two Tokio runtimes. Everything that decodes watched objects or takes the cache lock
+//! runs on `controllers`. The Lease, probes and servers run on `serving`, so they stay responsive
+//! however busy the controllers are.
 
 use std::error::Error;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use kube::Client;
 use lws_core::admission::Environment;
+use lws_core::runtime::Runtime;
 use lws_webhook::{Tls, TlsError};
-use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio_util::context::TokioContext;
+use tokio_util::sync::CancellationToken;
 
+use crate::api_writer::ApiWriter;
 use crate::client::{self, ClientError, Clients};
 use crate::config::{self, ConfigError, Configuration, FeatureGates};
 use crate::controller::{self, Context};
-use crate::events::{self, Poster};
+use crate::events::{Notices, Poster};
 use crate::fence::Fence;
 use crate::flags::{Concurrency, Flags};
-use crate::gateway::Gateway;
 use crate::lease::{Election, Gauges, LeaseError};
 use crate::limiter::Limiter;
 use crate::metrics::{Access, Metrics, MetricsError, MetricsServer};
 use crate::probes::{self, Health};
+use crate::runtime::SharedRuntime;
 use crate::scheduling::{self, Discovery};
-use crate::signals::{self, Stop};
-use crate::store::{Controller, Store};
 use crate::webhooks::{WebhookError, Webhooks, cert_source};
-use crate::{listen, version, watches};
+use crate::{listen, signals, version, watches};
 
-/// CON-1.
-const SYNC_LIMIT: Duration = Duration::from_secs(120);
-/// FAIL-23.
-const EXPIRE_EVERY: Duration = Duration::from_secs(60);
-/// SHD-2: the parts of the 8 s that a stop may take.
-const RECONCILES_LIMIT: Duration = Duration::from_secs(5);
-const EVENTS_LIMIT: Duration = Duration::from_secs(1);
-const RELEASE_LIMIT: Duration = Duration::from_millis(1500);
-const LISTENERS_STAY: Duration = Duration::from_secs(3);
-const STOP_LIMIT: Duration = Duration::from_millis(7800);
+/// Async workers per Tokio runtime, regardless of the CPU count. Heavy work uses blocking threads.
+const WORKER_THREADS: usize = 2;
+/// Leaves room for deeply nested templates, which are processed recursively.
+const STACK_SIZE: usize = 8 << 20;
+const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
+/// Interval at which a standby discards old tombstones.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+/// The phases of a graceful shutdown, which takes at most 8 s.
+const RECONCILES_TIMEOUT: Duration = Duration::from_secs(5);
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(1);
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(1500);
+const LISTENER_GRACE: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(7800);
 
-/// Why the process ends with an error.
+/// A fatal error.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// CFG-3.
+    /// The configuration is invalid.
     #[error("unable to load the configuration")]
     Config(#[from] ConfigError),
-    /// No connection.
+    /// The API client could not be created.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// Signals cannot be waited for.
+    /// The signal handlers could not be installed.
     #[error("could not listen for signals")]
     Signals(#[source] std::io::Error),
-    /// The probe server.
+    /// The probe server failed.
     #[error("could not serve probes on {address}")]
     Probes {
-        /// Where.
+        /// The bind address.
         address: String,
-        /// The operating system's word.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// `tls` of the file.
+    /// The `tls` configuration is invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The metrics, or their server.
+    /// The metrics could not be registered or served.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
-    /// The admission server.
+    /// The webhook server failed.
     #[error(transparent)]
     Webhooks(#[from] WebhookError),
-    /// CON-1.
-    #[error("the caches were not filled within {} s", SYNC_LIMIT.as_secs())]
+    /// An initial LIST did not complete in time.
+    #[error("the caches were not filled within {} s", SYNC_TIMEOUT.as_secs())]
     Sync,
-    /// The election, or its end.
+    /// Leader election is misconfigured, or the Lease was lost.
     #[error(transparent)]
     Lease(#[from] LeaseError),
+    /// A long-running task panicked.
+    #[error("a background task panicked")]
+    Panic,
 }
 
-/// Runs until the process is asked to stop.
+/// Runs the manager until it receives a termination signal.
 ///
 /// # Errors
-/// Whatever makes going on impossible.
+/// Fails if a component cannot start or stops with a [`StartError`].
 pub fn run(flags: Flags) -> Result<(), Box<dyn Error + Send + Sync>> {
-    // One thread has time for thousands of pods a second. Where the machine is busy, handing work to another one costs more than the work itself.
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
+    let Concurrency { lws, pod, ds } = &flags.concurrency;
+    // Each reconcile occupies a blocking thread, and DNS lookups need more.
+    let blocking_threads = lws.get() + pod.get() + ds.get() + 64;
+    let controllers = tokio_runtime("controllers")
+        .max_blocking_threads(blocking_threads)
         .build()?;
-    let ended = runtime.block_on(serve(flags));
-    // What is still running then is the crash case of SHD-4.
-    runtime.shutdown_background();
-    Ok(ended?)
+    let serving = tokio_runtime("serving").build()?;
+    let result = serving.block_on(serve(flags, controllers.handle()));
+    // The process is about to exit, which is safe at any point of a reconcile. Dropping the
+    // runtimes would instead wait for blocking threads and make their timers panic.
+    std::mem::forget((serving, controllers));
+    Ok(result?)
 }
 
-/// An error with what caused it, in one line.
+fn tokio_runtime(name: &str) -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder
+        .worker_threads(WORKER_THREADS)
+        .thread_name(name)
+        .thread_stack_size(STACK_SIZE)
+        .enable_all();
+    builder
+}
+
+/// Formats an error and its sources on one line, without repetitions.
 pub fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -106,12 +135,12 @@ pub fn chain(error: &dyn Error) -> String {
     text
 }
 
-/// REG-5: `ENABLE_WEBHOOKS=false` starts a manager without them.
+/// Interprets the `ENABLE_WEBHOOKS` environment variable.
 fn has_webhooks(enabled: Option<&str>) -> bool {
     enabled != Some("false")
 }
 
-async fn serve(flags: Flags) -> Result<(), StartError> {
+async fn serve(flags: Flags, controllers: &Handle) -> Result<(), StartError> {
     let has_webhooks = has_webhooks(std::env::var("ENABLE_WEBHOOKS").ok().as_deref());
     let Flags {
         config,
@@ -139,54 +168,62 @@ async fn serve(flags: Flags) -> Result<(), StartError> {
     metrics.features(&gates).map_err(MetricsError::from)?;
     let clients = client::connect(&kubeconfig, &metrics).await?;
     let stop = signals::listen().map_err(StartError::Signals)?;
-    Parts::start(
+    Manager::start(
         &configuration,
         &clients,
         &metrics,
         concurrency,
         has_webhooks,
+        controllers,
         stop.clone(),
     )
     .await?
-    .until(stop)
+    .run_until(stop)
     .await
 }
 
-/// Everything that runs.
-struct Parts {
+/// The running components.
+struct Manager {
     health: Arc<Health>,
     fence: Fence,
-    /// Tells of parts that cannot go on.
+    /// Receives the fatal errors of components.
     failures: mpsc::Receiver<StartError>,
     controllers: JoinHandle<()>,
     events: JoinHandle<()>,
-    close_events: oneshot::Sender<()>,
+    close_events: CancellationToken,
     election: JoinHandle<()>,
-    release: oneshot::Sender<()>,
+    release: CancellationToken,
     webhooks: JoinHandle<()>,
-    close_webhooks: oneshot::Sender<()>,
+    close_webhooks: CancellationToken,
     metrics_server: JoinHandle<()>,
-    close_metrics: oneshot::Sender<()>,
+    close_metrics: CancellationToken,
 }
 
-impl Parts {
+impl Manager {
     async fn start(
         configuration: &Configuration,
         clients: &Clients,
         metrics: &Arc<Metrics>,
         concurrency: Concurrency,
         has_webhooks: bool,
-        stop: Stop,
+        controllers: &Handle,
+        stop: CancellationToken,
     ) -> Result<Self, StartError> {
         let (report, failures) = mpsc::channel(8);
         let health = Arc::new(Health::default());
         start_probes(configuration, &health, &report).await?;
-        let (close_metrics, metrics_closed) = oneshot::channel();
+        let close_metrics = CancellationToken::new();
         let tls = Tls::from_config(
             &configuration.tls.min_version,
             &configuration.tls.cipher_suites,
         )?;
-        let served = serve_metrics(configuration, &tls, clients, metrics, ended(metrics_closed));
+        let served = serve_metrics(
+            configuration,
+            &tls,
+            clients,
+            metrics,
+            close_metrics.clone().cancelled_owned(),
+        );
         let metrics_server = served.await?;
 
         let fence = if configuration.leader_election.leader_elect {
@@ -194,74 +231,81 @@ impl Parts {
         } else {
             Fence::open()
         };
-        let (notices, queued) = events::channel(metrics.clone());
-        let (close_events, events_closed) = oneshot::channel();
-        let events = tokio::spawn(events::run(
-            queued,
-            Poster::new(clients.requests.clone()),
-            fence.clone(),
-            ended(events_closed),
-        ));
+        let notices = Notices::new(metrics.clone());
+        let close_events = CancellationToken::new();
+        let poster = Poster::new(clients.requests.clone());
+        let events = notices
+            .clone()
+            .run(poster, fence.clone(), close_events.clone());
+        let events = spawn_on(controllers, &report, events.map(Ok));
 
-        let store = Arc::new(Store::new(
+        let runtime = Arc::new(SharedRuntime::new(
             concurrency.lws.get(),
             concurrency.pod.get(),
             concurrency.ds.get(),
         ));
-        metrics.show(&store).map_err(MetricsError::from)?;
+        metrics.show(&runtime).map_err(MetricsError::from)?;
         let environment = scheduling::configured(configuration);
         scheduling::log(environment);
         let discovery = Discovery::begin(
             environment,
             clients.requests.clone(),
             clients.watches.clone(),
-            store.clone(),
+            runtime.clone(),
             notices.clone(),
-        )
-        .await;
-        let watches = watches::start(&clients.watches, &store, &notices);
-        tokio::spawn(watches.join_all());
-        spawn(&report, keep_caches(store.clone(), health.clone()));
+        );
+        // Watches are spawned on the current Tokio runtime.
+        let discovery = TokioContext::new(discovery, controllers.clone()).await;
+        let watches = {
+            let _context = controllers.enter();
+            watches::start(&clients.watches, &runtime, &notices)
+        };
+        spawn(&report, watches.join_all().map(|_| Ok(())));
+        spawn_on(
+            controllers,
+            &report,
+            maintain_cache(runtime.clone(), health.clone()),
+        );
 
-        let (close_webhooks, webhooks_closed) = oneshot::channel();
+        let close_webhooks = CancellationToken::new();
         let webhooks = has_webhooks.then(|| webhooks(configuration, tls, discovery.environment()));
         let webhooks = spawn(
             &report,
             serve_webhooks(
                 webhooks,
-                clients.watches.clone(),
+                clients.serving.clone(),
                 health.clone(),
                 metrics.clone(),
-                ended(webhooks_closed),
+                close_webhooks.clone().cancelled_owned(),
             ),
         );
 
-        tokio::spawn(discovery.follow());
+        spawn_on(controllers, &report, discovery.follow().map(Ok));
 
-        let (lead, leading) = oneshot::channel();
-        let (release, released) = oneshot::channel();
+        let elected = CancellationToken::new();
+        let release = CancellationToken::new();
         let election = elect(
             configuration,
             clients,
             metrics,
             &fence,
             &report,
-            lead,
-            ended(released),
+            elected.clone(),
+            release.clone().cancelled_owned(),
         )?;
         let limiter = Limiter::new(
             configuration.client_connection.qps,
             configuration.client_connection.burst,
         );
-        let gateway = Gateway::new(clients.requests.clone(), limiter, fence.clone());
+        let writer = ApiWriter::new(clients.requests.clone(), limiter, fence.clone());
         let context = Context {
-            store,
-            gateway,
+            runtime: runtime.clone(),
+            writer,
             notices,
-            create_failures: controller::CreateFailures::new(clients.requests.clone()),
+            create_failures: controller::CreateFailures::new(clients.requests.clone(), runtime),
             metrics: metrics.clone(),
         };
-        let controllers = spawn(&report, reconcile(Arc::new(context), leading, stop));
+        let controllers = spawn_on(controllers, &report, reconcile(context, elected, stop));
         tokio::spawn(log_server_version(clients.election.clone()));
         tracing::info!(target: "setup", "starting manager");
         Ok(Self {
@@ -280,61 +324,61 @@ impl Parts {
         })
     }
 
-    /// Waits for the end that comes first.
-    async fn until(mut self, mut stop: Stop) -> Result<(), StartError> {
+    /// Waits for a fatal error or a graceful shutdown.
+    async fn run_until(mut self, stop: CancellationToken) -> Result<(), StartError> {
         tokio::select! {
             biased;
             Some(error) = self.failures.recv() => Err(error),
-            () = stop.asked() => {
+            () = stop.cancelled() => {
                 self.stop().await;
                 Ok(())
             }
         }
     }
 
-    /// SHD-1, SHD-2. The controllers have seen the stop themselves.
+    /// Drains reconciles and events, releases the Lease, and closes the listeners last, because the
+    /// API server keeps calling them until the Service endpoints are updated.
     async fn stop(self) {
-        let began = Instant::now();
+        let started = Instant::now();
         self.health.is_stopping();
-        if timeout(RECONCILES_LIMIT, self.controllers).await.is_err() {
-            tracing::warn!(target: "setup", "reconciles were cut off by the stop");
+        if timeout(RECONCILES_TIMEOUT, self.controllers).await.is_err() {
+            tracing::warn!(target: "setup", "timed out waiting for running reconciles");
         }
-        tell(self.close_events);
-        let _ = timeout(EVENTS_LIMIT, self.events).await;
+        self.close_events.cancel();
+        let _ = timeout(EVENTS_TIMEOUT, self.events).await;
         self.fence.close();
-        tell(self.release);
-        let _ = timeout(RELEASE_LIMIT, self.election).await;
-        sleep_until(began + LISTENERS_STAY).await;
-        tell(self.close_webhooks);
-        tell(self.close_metrics);
+        self.release.cancel();
+        let _ = timeout(RELEASE_TIMEOUT, self.election).await;
+        sleep_until(started + LISTENER_GRACE).await;
+        self.close_webhooks.cancel();
+        self.close_metrics.cancel();
         let listeners = async { tokio::join!(self.webhooks, self.metrics_server) };
-        let _ = timeout_at(began + STOP_LIMIT, listeners).await;
+        let _ = timeout_at(started + SHUTDOWN_TIMEOUT, listeners).await;
         tracing::info!(target: "setup", "stopped");
     }
 }
 
-/// Runs a part that ends the process if it fails.
+/// Spawns a task whose error or panic exits the process.
 fn spawn(
     report: &mpsc::Sender<StartError>,
-    part: impl Future<Output = Result<(), StartError>> + Send + 'static,
+    task: impl Future<Output = Result<(), StartError>> + Send + 'static,
+) -> JoinHandle<()> {
+    spawn_on(&Handle::current(), report, task)
+}
+
+fn spawn_on(
+    tokio: &Handle,
+    report: &mpsc::Sender<StartError>,
+    task: impl Future<Output = Result<(), StartError>> + Send + 'static,
 ) -> JoinHandle<()> {
     let report = report.clone();
-    tokio::spawn(async move {
-        if let Err(error) = part.await {
-            // Nobody listens only if the process ends already.
+    tokio.spawn(async move {
+        let caught = AssertUnwindSafe(task).catch_unwind().await;
+        if let Err(error) = caught.unwrap_or(Err(StartError::Panic)) {
+            // The receiver is dropped only when the process is already exiting.
             let _ = report.send(error).await;
         }
     })
-}
-
-fn tell(to: oneshot::Sender<()>) {
-    // Nobody listens only if that part has ended.
-    let _ = to.send(());
-}
-
-/// Waits to be told; whoever would tell lives as long as the process.
-async fn ended(told: oneshot::Receiver<()>) {
-    let _ = told.await;
 }
 
 async fn start_probes(
@@ -360,25 +404,28 @@ async fn start_probes(
     Ok(())
 }
 
-/// CON-1.
-async fn synced(store: &Store) -> Result<(), StartError> {
-    timeout(SYNC_LIMIT, store.is_synced())
+/// Waits for the initial LISTs, with a timeout.
+async fn synced(runtime: &SharedRuntime) -> Result<(), StartError> {
+    timeout(SYNC_TIMEOUT, runtime.wait_for_sync())
         .await
         .map_err(|_| StartError::Sync)
 }
 
-async fn keep_caches(store: Arc<Store>, health: Arc<Health>) -> Result<(), StartError> {
-    synced(&store).await?;
+async fn maintain_cache(
+    runtime: Arc<SharedRuntime>,
+    health: Arc<Health>,
+) -> Result<(), StartError> {
+    synced(&runtime).await?;
     health.caches_are_synced();
     tracing::info!(target: "setup", "caches are filled");
-    let mut every = tokio::time::interval(EXPIRE_EVERY);
+    let mut every = tokio::time::interval(EXPIRY_INTERVAL);
     loop {
         every.tick().await;
-        store.expire();
+        runtime.update(Runtime::expire_tombstones);
     }
 }
 
-/// MET-1: listens at once and serves in the background, unless metrics are switched off.
+/// Binds the metrics address and serves it in the background, unless it is disabled.
 async fn serve_metrics(
     configuration: &Configuration,
     tls: &Tls,
@@ -390,7 +437,7 @@ async fn serve_metrics(
     if listen::is_disabled(address) {
         return Ok(tokio::spawn(closed));
     }
-    let access = Access::new(&clients.watches);
+    let access = Access::new(&clients.serving);
     let server = MetricsServer::bind(address, tls, metrics.clone(), access).await?;
     Ok(tokio::spawn(server.serve(closed)))
 }
@@ -402,7 +449,7 @@ fn webhooks(
 ) -> Webhooks {
     let config::Webhook { host, port, .. } = &configuration.webhook;
     Webhooks {
-        // Validated to be a port (CFG 1.2).
+        // The range was checked when the configuration was loaded.
         listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
         tls,
         source: cert_source(configuration),
@@ -410,7 +457,7 @@ fn webhooks(
     }
 }
 
-/// REG-5: without webhooks there are no certificates to keep either.
+/// Serves the webhooks and rotates their certificates, unless webhooks are disabled.
 async fn serve_webhooks(
     webhooks: Option<Webhooks>,
     client: Client,
@@ -432,12 +479,12 @@ fn elect(
     metrics: &Metrics,
     fence: &Fence,
     report: &mpsc::Sender<StartError>,
-    lead: oneshot::Sender<()>,
+    elected: CancellationToken,
     released: impl Future<Output = ()> + Send + 'static,
 ) -> Result<JoinHandle<()>, StartError> {
     let settings = &configuration.leader_election;
     if !settings.leader_elect {
-        tell(lead);
+        elected.cancel();
         return Ok(tokio::spawn(released));
     }
     let gauges = Gauges {
@@ -446,34 +493,35 @@ fn elect(
     };
     let election = Election::new(clients.election.clone(), settings, fence.clone(), gauges)?;
     Ok(spawn(report, async move {
-        Ok(election.run(|| tell(lead), released).await?)
+        Ok(election.run(|| elected.cancel(), released).await?)
     }))
 }
 
-/// HLT-1: reconciles start once this replica leads and the caches are filled. Kinds that were found served meanwhile count, too: a replica that leads
-/// without being able to list them must not stand there as if all were well (CON-1).
+/// Runs the controllers once this replica leads and its cache is synced. A leader that cannot list
+/// a newly discovered kind exits instead of holding the Lease without reconciling.
 async fn reconcile(
-    cx: Arc<Context>,
-    leading: oneshot::Receiver<()>,
-    mut stop: Stop,
+    cx: Context,
+    elected: CancellationToken,
+    stop: CancellationToken,
 ) -> Result<(), StartError> {
     let may_start = async {
-        let leads = leading.await.is_ok();
-        synced(&cx.store).await.map(|()| leads)
+        elected.cancelled().await;
+        synced(&cx.runtime).await
     };
     tokio::select! {
-        () = stop.asked() => return Ok(()),
-        leads = may_start => if !leads? { return Ok(()) },
+        () = stop.cancelled() => return Ok(()),
+        result = may_start => result?,
     }
-    cx.store.lead();
-    let run = |controller| controller::run(controller, cx.clone(), stop.clone());
-    // Each is a task of its own: one that has work does not wake the others.
-    let controllers: JoinSet<()> = Controller::ALL.into_iter().map(run).collect();
-    controllers.join_all().await;
+    cx.runtime.update(Runtime::start_leading);
+    let (runtime, metrics) = (cx.runtime.clone(), cx.metrics.clone());
+    controller::run(runtime, metrics, stop, move |controller, key| {
+        cx.reconcile(controller, key)
+    })
+    .await;
     Ok(())
 }
 
-/// UPG-1.
+/// Logs the version of the API server, with a warning if it is unsupported.
 async fn log_server_version(client: Client) {
     match client.apiserver_version().await {
         Ok(info) => {
@@ -491,10 +539,97 @@ async fn log_server_version(client: Client) {
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+
+    use kube::client::Body;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::{TcpListener, TcpStream};
+
     use super::*;
 
+    /// Returns a client whose server accepts Lease writes, and the paths that it was asked for.
+    fn lease_server() -> (Client, mpsc::UnboundedReceiver<(http::Method, String)>) {
+        let (sender, requests) = mpsc::unbounded_channel();
+        let service = tower::service_fn(move |request: http::Request<Body>| {
+            let (head, body) = request.into_parts();
+            let _ = sender.send((head.method.clone(), head.uri.path().to_owned()));
+            async move {
+                if head.uri.query().is_some_and(|query| !query.is_empty()) {
+                    std::future::pending::<()>().await;
+                }
+                let unheld = br#"{"metadata": {"resourceVersion": "1"}}"#.to_vec();
+                let body = if head.method == "GET" {
+                    unheld.into()
+                } else {
+                    body
+                };
+                Ok::<_, Infallible>(http::Response::new(body))
+            }
+        });
+        (Client::new(service, "default"), requests)
+    }
+
+    #[tokio::test]
+    async fn lease_and_probes_work_while_the_controllers_are_stalled() {
+        // Nothing drives this runtime, as if all its threads were busy.
+        let stalled = std::mem::ManuallyDrop::new(Builder::new_current_thread().build().unwrap());
+        let (client, mut requests) = lease_server();
+        let clients = Clients {
+            requests: client.clone(),
+            watches: client.clone(),
+            serving: client.clone(),
+            election: client,
+        };
+        let address = TcpListener::bind("127.0.0.1:0")
+            .await
+            .unwrap()
+            .local_addr()
+            .unwrap();
+        let mut configuration = Configuration::default();
+        configuration.health.health_probe_bind_address = address.to_string();
+        configuration.metrics.bind_address = "0".into();
+        configuration.leader_election.leader_elect = true;
+        configuration.leader_election.retry_period.0 = Duration::from_millis(10);
+        let (metrics, one) = (
+            Arc::new(Metrics::new().unwrap()),
+            std::num::NonZero::<usize>::MIN,
+        );
+        let concurrency = Concurrency {
+            lws: one,
+            pod: one,
+            ds: one,
+        };
+        let manager = Manager::start(
+            &configuration,
+            &clients,
+            &metrics,
+            concurrency,
+            false,
+            stalled.handle(),
+            CancellationToken::new(),
+        );
+        let check = async {
+            let _manager = manager.await.unwrap();
+            let mut renewals = 0;
+            while renewals < 3 {
+                let (method, path) = requests.recv().await.unwrap();
+                assert!(!path.ends_with("/pods"), "a watch runs next to the Lease");
+                renewals += u8::from(method == "PUT");
+            }
+            let (mut probe, mut response) =
+                (TcpStream::connect(address).await.unwrap(), String::new());
+            probe
+                .write_all(b"GET /healthz HTTP/1.0\r\n\r\n")
+                .await
+                .unwrap();
+            probe.read_to_string(&mut response).await.unwrap();
+            assert!(response.contains("200 OK"), "{response}");
+        };
+        timeout(Duration::from_secs(30), check).await.unwrap();
+    }
+
     #[test]
-    fn an_error_is_told_with_its_causes_once() {
+    fn error_chain_lists_each_source_once() {
         let error = StartError::from(config::parse("kind: Other").expect_err("no file"));
         assert_eq!(
             chain(&error),
@@ -502,7 +637,7 @@ mod tests {
         );
     }
     #[test]
-    fn adm_reg_5_only_false_switches_the_webhooks_off() {
+    fn only_false_disables_webhooks() {
         for (value, expected) in [
             (None, true),
             (Some("true"), true),

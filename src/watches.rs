@@ -27,63 +27,15 @@ use lws_core::model::{
 use lws_core::unsupported::Unsupported;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use self::monitor::Monitor;
 use crate::events::Notices;
 use crate::informer::{self, Told};
-use crate::store::Store;
+use crate::runtime::{SharedRuntime, Watched};
 
 /// Revisions of sets. Those that Kubernetes makes of each worker StatefulSet carry the name of the set as well, and a hash of their own.
 const REVISIONS: &str = "leaderworkerset.sigs.k8s.io/name,!controller.kubernetes.io/hash";
-
-/// Kinds that have a watch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Watched {
-    /// One of the kinds that are written too.
-    Written(Kind),
-    /// ReplicaSets between leader Deployments and leaders, which nobody of us writes.
-    ReplicaSet,
-    /// Nodes, of which only metadata is read.
-    Node,
-    /// Terminating Namespaces. Readiness does not wait for this watch, so the manager still starts
-    /// if its ClusterRole does not allow it.
-    Namespace,
-}
-
-impl Watched {
-    /// Those of every installation; the caches are complete when each has been listed.
-    pub const ALL: [Self; 11] = [
-        Self::Written(Kind::LeaderWorkerSet),
-        Self::Written(Kind::StatefulSet),
-        Self::Written(Kind::Deployment),
-        Self::ReplicaSet,
-        Self::Written(Kind::ControllerRevision),
-        Self::Written(Kind::Service),
-        Self::Written(Kind::Pod),
-        Self::Written(Kind::PersistentVolumeClaim),
-        Self::Written(Kind::DisaggregatedSet),
-        Self::Written(Kind::RoleScaler),
-        Self::Node,
-    ];
-
-    /// Name of the kind.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Written(kind) => kind.name(),
-            Self::ReplicaSet => "ReplicaSet",
-            Self::Node => "Node",
-            Self::Namespace => "Namespace",
-        }
-    }
-}
-
-impl From<Kind> for Watched {
-    fn from(kind: Kind) -> Self {
-        Self::Written(kind)
-    }
-}
 
 /// Those that gang scheduling needs, which not every API server serves (E.3, CLI-5).
 pub fn of_gangs(provider: SchedulerProvider) -> &'static [Watched] {
@@ -129,60 +81,17 @@ impl From<VolcanoPodGroup> for VolcanoGroup {
     }
 }
 
-/// For each kind, whether it is to be listed anew.
-#[derive(Debug, Default)]
-pub struct Relists {
-    sets: Notify,
-    stateful_sets: Notify,
-    deployments: Notify,
-    replica_sets: Notify,
-    revisions: Notify,
-    services: Notify,
-    pods: Notify,
-    claims: Notify,
-    disaggregated_sets: Notify,
-    scalers: Notify,
-    nodes: Notify,
-    namespaces: Notify,
-    workloads: Notify,
-    pod_groups: Notify,
-    volcano_groups: Notify,
-}
-
-impl Relists {
-    /// That of one kind.
-    pub fn of(&self, kind: Watched) -> &Notify {
-        match kind {
-            Watched::Written(Kind::LeaderWorkerSet) => &self.sets,
-            Watched::Written(Kind::StatefulSet) => &self.stateful_sets,
-            Watched::Written(Kind::Deployment) => &self.deployments,
-            Watched::ReplicaSet => &self.replica_sets,
-            Watched::Written(Kind::ControllerRevision) => &self.revisions,
-            Watched::Written(Kind::Service) => &self.services,
-            Watched::Written(Kind::Pod) => &self.pods,
-            Watched::Written(Kind::PersistentVolumeClaim) => &self.claims,
-            Watched::Written(Kind::DisaggregatedSet) => &self.disaggregated_sets,
-            Watched::Written(Kind::RoleScaler) => &self.scalers,
-            Watched::Node => &self.nodes,
-            Watched::Namespace => &self.namespaces,
-            Watched::Written(Kind::Workload) => &self.workloads,
-            Watched::Written(Kind::PodGroup) => &self.pod_groups,
-            Watched::Written(Kind::VolcanoPodGroup) => &self.volcano_groups,
-        }
-    }
-}
-
 /// Starts the watches of [`of_gangs`]; they run until the set of tasks is dropped.
 pub fn start_gangs(
     provider: SchedulerProvider,
     client: &Client,
-    store: &Arc<Store>,
+    runtime: &Arc<SharedRuntime>,
     notices: &Notices,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let mut watches = Watches {
         client,
-        store,
+        runtime,
         notices,
         tasks: &mut tasks,
     };
@@ -217,13 +126,13 @@ pub fn start_gangs(
 }
 
 /// Starts all watches but those of [`of_gangs`]; they run until the set of tasks is dropped.
-pub fn start(client: &Client, store: &Arc<Store>, notices: &Notices) -> JoinSet<()> {
+pub fn start(client: &Client, runtime: &Arc<SharedRuntime>, notices: &Notices) -> JoinSet<()> {
     let all = watcher::Config::default;
     let ours = || all().labels(label::NAME);
     let mut tasks = JoinSet::new();
     let mut watches = Watches {
         client,
-        store,
+        runtime,
         notices,
         tasks: &mut tasks,
     };
@@ -331,7 +240,7 @@ fn trim<K, T: From<K>>(decoded: Lenient<K>) -> T {
 
 struct Watches<'a> {
     client: &'a Client,
-    store: &'a Arc<Store>,
+    runtime: &'a Arc<SharedRuntime>,
     notices: &'a Notices,
     tasks: &'a mut JoinSet<()>,
 }
@@ -357,16 +266,16 @@ impl Watches<'_> {
             self.notices.clone(),
         ));
         let api = Api::<Lenient<K, U>>::all(transport::wrap(self.client.clone(), monitor.clone()));
-        let store = self.store.clone();
+        let runtime = self.runtime.clone();
         self.tasks.spawn(async move {
             let open = || {
                 informer::events(api.clone(), config.clone()).inspect(|item| monitor.observe(item))
             };
             let tell = |told| match told {
-                Told::Listing => store.listing(kind),
-                Told::Change(change) => store.apply(kind, change, key, apply),
+                Told::Listing => runtime.list_started(kind),
+                Told::Change(change) => runtime.apply(kind, change, key, apply),
             };
-            informer::run(kind.name(), open, project, tell, store.relist(kind)).await;
+            informer::run(kind.name(), open, project, tell, &runtime.relist(kind)).await;
         });
     }
 }

@@ -4,18 +4,24 @@
 //! are listed on demand, with backoff, and only while a child stays missing.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube::{Api, Client};
+use lws_core::cache::Wakes;
 use lws_core::conditions::{REPLICA_FAILURE, find_true};
 use lws_core::intent::Kind;
 use lws_core::leaderworkerset::CreateFailure;
 use lws_core::model::decode::Lenient;
 use lws_core::model::{Lws, ObjectKey, Uid};
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::limiter::NamespaceLocks;
+use crate::runtime::SharedRuntime;
 
 /// How long a child may be missing before events are listed. Also the requeue interval while one
 /// is missing, because the creation of a worker pod does not trigger a reconcile.
@@ -27,6 +33,9 @@ const MAX_EVENTS: u32 = 500;
 /// The `FailedCreate` events of the sets that currently lack children.
 pub struct CreateFailures {
     client: Client,
+    runtime: Arc<SharedRuntime>,
+    /// Limits background requests to one per namespace.
+    namespaces: NamespaceLocks,
     lookups: Mutex<BTreeMap<ObjectKey, Lookup>>,
 }
 
@@ -34,14 +43,20 @@ struct Lookup {
     due: Instant,
     backoff: Duration,
     /// The latest message by the UID of the owner that lacks a child.
-    messages: BTreeMap<Uid, String>,
+    messages: Arc<Mutex<BTreeMap<Uid, String>>>,
+    refresh: Option<AbortOnDropHandle<()>>,
 }
 
 impl CreateFailures {
     /// Creates an empty record that lists events with `client`.
-    pub fn new(client: Client) -> Self {
+    pub fn new(client: Client, runtime: Arc<SharedRuntime>) -> Self {
         let lookups = Mutex::default();
-        Self { client, lookups }
+        Self {
+            client,
+            runtime,
+            namespaces: NamespaceLocks::default(),
+            lookups,
+        }
     }
 
     /// Returns a known failure of one of the `incomplete` owners.
@@ -50,67 +65,91 @@ impl CreateFailures {
         lws: &Lws,
         incomplete: &BTreeMap<Uid, Kind>,
     ) -> Option<CreateFailure> {
-        let previous = self.lookups().remove(lws.key());
+        let previous = self.lookups.lock().remove(lws.key());
         if incomplete.is_empty() {
             return None;
         }
         let now = Instant::now();
-        // After a restart, look at once so that a reported failure does not disappear.
-        let is_reported = find_true(&lws.status.conditions, REPLICA_FAILURE).is_some();
+        let is_first = previous.is_none();
         let mut lookup = previous.unwrap_or_else(|| Lookup {
-            due: if is_reported { now } else { now + GRACE },
+            due: now + GRACE,
             backoff: GRACE,
-            messages: BTreeMap::new(),
+            messages: Arc::default(),
+            refresh: None,
         });
-        if lookup.due <= now {
+        if is_first && find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
+            // After a restart, wait for the events so that a reported failure does not disappear.
+            let messages = list(self.client.clone(), &lws.key().namespace).await;
+            *lookup.messages.lock() = messages;
+        } else if lookup.due <= now
+            && lookup
+                .refresh
+                .as_ref()
+                .is_none_or(|task| task.is_finished())
+        {
             lookup.due = now + lookup.backoff;
             lookup.backoff = MAX_BACKOFF.min(lookup.backoff * 2);
-            match timeout(TIMEOUT, self.list(&lws.key().namespace)).await {
-                Ok(Ok(messages)) => lookup.messages.extend(messages),
-                Ok(Err(error)) => tracing::warn!(%error, "failed to list events"),
-                Err(_) => tracing::warn!("listing events timed out after {TIMEOUT:?}"),
-            }
+            self.refresh(lws.key().clone(), &mut lookup);
         }
-        lookup
-            .messages
-            .retain(|uid, _| incomplete.contains_key(uid));
-        let failure = lookup.messages.iter().find_map(|(uid, message)| {
-            let (kind, message) = (*incomplete.get(uid)?, message.clone());
-            Some(CreateFailure { kind, message })
-        });
-        self.lookups().insert(lws.key().clone(), lookup);
+        let failure = {
+            let mut messages = lookup.messages.lock();
+            messages.retain(|uid, _| incomplete.contains_key(uid));
+            messages.iter().find_map(|(uid, message)| {
+                let (kind, message) = (*incomplete.get(uid)?, message.clone());
+                Some(CreateFailure { kind, message })
+            })
+        };
+        self.lookups.lock().insert(lws.key().clone(), lookup);
         failure
     }
 
     /// Forgets a deleted set.
     pub(super) fn forget(&self, key: &ObjectKey) {
-        self.lookups().remove(key);
+        self.lookups.lock().remove(key);
     }
 
-    async fn list(&self, namespace: &str) -> kube::Result<BTreeMap<Uid, String>> {
-        let api: Api<Lenient<Event>> = Api::namespaced(self.client.clone(), namespace);
-        let params = ListParams::default()
-            .fields("reason=FailedCreate")
-            .limit(MAX_EVENTS);
-        let mut events: Vec<_> = api
-            .list(&params)
-            .await?
-            .into_iter()
-            .map(|event| event.object)
-            .collect();
-        events.sort_by_key(|event| {
-            let created = event.metadata.creation_timestamp.as_ref();
-            event.last_timestamp.as_ref().or(created).map(|time| time.0)
-        });
-        // The group controller reports on the set and names the leader as the related object.
-        let messages = events.into_iter().filter_map(|event| {
-            let owner = event.related.unwrap_or(event.involved_object).uid?;
-            Some((owner.as_str().into(), event.message?))
-        });
-        Ok(messages.collect())
+    /// Lists events in the background, so that the request does not delay the status.
+    fn refresh(&self, key: ObjectKey, lookup: &mut Lookup) {
+        let (client, runtime) = (self.client.clone(), self.runtime.clone());
+        let (lock, messages) = (
+            self.namespaces.lock(&key.namespace),
+            lookup.messages.clone(),
+        );
+        lookup.refresh = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+            let _guard = lock.await;
+            let found = list(client, &key.namespace).await;
+            if !found.is_empty() {
+                messages.lock().extend(found);
+                let triggers = Wakes {
+                    sets: [key].into(),
+                    ..Wakes::default()
+                };
+                runtime.update(|runtime, now| runtime.enqueue(triggers, now));
+            }
+        })));
     }
+}
 
-    fn lookups(&self) -> MutexGuard<'_, BTreeMap<ObjectKey, Lookup>> {
-        self.lookups.lock().unwrap_or_else(PoisonError::into_inner)
+/// Returns the latest `FailedCreate` message of each owner, or none if the request fails.
+async fn list(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
+    let api: Api<Lenient<Event>> = Api::namespaced(client, namespace);
+    let params = ListParams::default()
+        .fields("reason=FailedCreate")
+        .limit(MAX_EVENTS);
+    let mut events = Vec::new();
+    match timeout(TIMEOUT, api.list(&params)).await {
+        Ok(Ok(list)) => events.extend(list.into_iter().map(|event| event.object)),
+        Ok(Err(error)) => tracing::warn!(namespace, %error, "failed to list events"),
+        Err(_) => tracing::warn!(namespace, "listing events timed out after {TIMEOUT:?}"),
     }
+    events.sort_by_key(|event| {
+        let created = event.metadata.creation_timestamp.as_ref();
+        event.last_timestamp.as_ref().or(created).map(|time| time.0)
+    });
+    // The group controller reports on the set and names the leader as the related object.
+    let messages = events.into_iter().filter_map(|event| {
+        let owner = event.related.unwrap_or(event.involved_object).uid?;
+        Some((owner.as_str().into(), event.message?))
+    });
+    messages.collect()
 }

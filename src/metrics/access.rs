@@ -1,7 +1,6 @@
 //! MET-3: who may scrape. Tokens and permissions are reviewed by the API server, and its answers kept for a while.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, UserInfo};
@@ -10,12 +9,11 @@ use k8s_openapi::api::authorization::v1::{
 };
 use kube::api::PostParams;
 use kube::{Api, Client};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
-
-use crate::identity;
 
 const TOKEN_KEPT: Duration = Duration::from_secs(60);
 const ALLOWED_KEPT: Duration = Duration::from_secs(5 * 60);
@@ -160,15 +158,11 @@ impl Access {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 fn known<K: std::hash::Hash + Eq, V: Clone>(
     answers: &Mutex<HashMap<K, (V, Instant)>>,
     question: &K,
 ) -> Option<V> {
-    let answers = lock(answers);
+    let answers = answers.lock();
     let (answer, until) = answers.get(question)?;
     (*until > Instant::now()).then(|| answer.clone())
 }
@@ -181,7 +175,7 @@ fn keep<K: std::hash::Hash + Eq, V>(
     time: Duration,
 ) {
     let now = Instant::now();
-    let mut answers = lock(answers);
+    let mut answers = answers.lock();
     answers.retain(|_, (_, until)| *until > now);
     if answers.len() < MAX_CACHE_ENTRIES {
         answers.insert(question, (answer, now + time));
@@ -196,7 +190,7 @@ where
     let mut wait = FIRST_WAIT;
     for attempt in 0..TRIES {
         if attempt > 0 {
-            sleep(wait.mul_f64(1.0 + 0.2 * identity::random_unit())).await;
+            sleep(wait.mul_f64(1.0 + 0.2 * fastrand::f64())).await;
             wait = wait.mul_f64(1.5);
         }
         match timeout(REVIEW_LIMIT, api.create(&PostParams::default(), review)).await {

@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_core::runtime::Controller;
+use lws_core::runtime::workqueue::{ReconcileResult, Retry};
 use prometheus::{
     GaugeVec, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
     Registry, TextEncoder,
@@ -25,7 +27,7 @@ pub use progress::Progress;
 pub use server::{MetricsError, MetricsServer};
 
 use crate::config::{FeatureGates, GATES};
-use crate::store::{Controller, Next, Store};
+use crate::runtime::SharedRuntime;
 use crate::version;
 
 /// Name of the certificate keeper among the controllers (MET-5).
@@ -287,8 +289,8 @@ impl Metrics {
     ///
     /// # Errors
     /// This was done before.
-    pub fn show(self: &Arc<Self>, store: &Arc<Store>) -> prometheus::Result<()> {
-        let collector = objects::Objects::new(store.clone(), self.clone())?;
+    pub fn show(self: &Arc<Self>, runtime: &Arc<SharedRuntime>) -> prometheus::Result<()> {
+        let collector = objects::Objects::new(runtime.clone(), self.clone())?;
         self.registry.register(Box::new(collector))
     }
 
@@ -310,13 +312,19 @@ impl Metrics {
     }
 
     /// A reconcile of a key has ended.
-    pub fn reconciled(&self, controller: Controller, next: &Next, took: Duration) {
+    pub fn reconciled(&self, controller: Controller, result: &ReconcileResult, took: Duration) {
         let name = controller.name();
         self.active.with_label_values(&[name]).dec();
         let seconds = took.as_secs_f64();
         self.durations.with_label_values(&[name]).observe(seconds);
         self.work.with_label_values(&[name, name]).observe(seconds);
-        self.count(name, next.result());
+        let label = match result.retry {
+            Some(Retry::Failed { .. } | Retry::After(_)) => "error",
+            Some(Retry::Conflict) => "requeue",
+            None if result.requeue_after.is_some() => "requeue_after",
+            None => "success",
+        };
+        self.count(name, label);
     }
 
     /// The keeper of certificates looked at everything once.

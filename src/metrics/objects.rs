@@ -1,33 +1,38 @@
 //! Metrics that are read off the cache and the queues when they are asked for (MET-4, MET-7).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use lws_core::cache::Cache;
 use lws_core::model::{Ds, Lws, ObjectKey};
+use lws_core::runtime::Controller;
+use lws_core::runtime::workqueue::WorkQueue;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts};
 
 use super::Metrics;
 use super::progress::Counter;
-use crate::store::{QueueState, Store};
-use crate::watches::Watched;
+use crate::runtime::{SharedRuntime, Watched};
 
 const SET: &[&str] = &["namespace", "name"];
 const QUEUE: &[&str] = &["name", "controller"];
 
 /// Collects them anew each time, so that nothing of an object stays behind.
 pub(super) struct Objects {
-    store: Arc<Store>,
+    runtime: Arc<SharedRuntime>,
     metrics: Arc<Metrics>,
     descriptions: Vec<Desc>,
 }
 
 impl Objects {
-    pub(super) fn new(store: Arc<Store>, metrics: Arc<Metrics>) -> prometheus::Result<Self> {
+    pub(super) fn new(
+        runtime: Arc<SharedRuntime>,
+        metrics: Arc<Metrics>,
+    ) -> prometheus::Result<Self> {
         let descriptions = Families::new()?.descriptions();
         Ok(Self {
-            store,
+            runtime,
             metrics,
             descriptions,
         })
@@ -44,12 +49,14 @@ impl Collector for Objects {
         let Ok(families) = Families::new() else {
             return Vec::new();
         };
-        self.store.read(|cache| families.fill(cache, &self.metrics));
-        for state in self.store.queues() {
-            families.fill_queue(&state);
-        }
-        for (kind, is_synced) in self.store.listed() {
-            families.fill_kind(kind, is_synced);
+        self.runtime.read(|runtime| {
+            families.fill(runtime.cache(), &self.metrics);
+            for (controller, queue) in runtime.queues() {
+                families.fill_queue(controller, queue, self.runtime.now());
+            }
+        });
+        for kind in Watched::ALL {
+            families.fill_kind(kind, self.runtime.is_synced(kind));
         }
         families.collect()
     }
@@ -268,23 +275,27 @@ impl Families {
         }
     }
 
-    fn fill_queue(&self, queue: &QueueState) {
-        let name = queue.controller.name();
+    fn fill_queue(&self, controller: Controller, queue: &WorkQueue<ObjectKey>, now: Duration) {
+        let name = controller.name();
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         self.depth
             .with_label_values(&[name, name, "0"])
-            .set(number(queue.depth));
+            .set(number(queue.depth()));
         self.workers
             .with_label_values(&[name])
-            .set(number(queue.workers));
+            .set(number(queue.workers()));
         let labels = [name, name];
         self.adds
             .with_label_values(&labels)
-            .inc_by(queue.counts.adds);
+            .inc_by(queue.counts().adds);
         self.retries
             .with_label_values(&labels)
-            .inc_by(queue.counts.retries);
-        let times = || queue.running.iter().map(|time| time.as_secs_f64());
+            .inc_by(queue.counts().retries);
+        let times = || {
+            queue
+                .running()
+                .map(|(_, since)| now.saturating_sub(since).as_secs_f64())
+        };
         self.unfinished
             .with_label_values(&labels)
             .set(times().sum());

@@ -1,14 +1,16 @@
 //! How sets and groups fare (MET-7): recreations, rollouts and starts, told by the controllers as they look at objects.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_core::conditions::find_true;
 use lws_core::group::{CauseEvent, GroupSnapshot};
 use lws_core::intent::{Intent, Plan, Step, Why};
 use lws_core::model::{ObjectKey, Uid};
-use lws_core::run::Outcome;
+use lws_core::outcome::Outcome;
+use lws_core::runtime::{Controller, Planned, Reconcile};
+use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
 
 use super::buckets;
@@ -97,8 +99,39 @@ impl Progress {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Updates the metrics of an object from its finished reconcile.
+    pub fn record_reconcile(&self, key: &ObjectKey, reconcile: &Reconcile, now: Timestamp) {
+        match reconcile.planned() {
+            Planned::LeaderWorkerSet(snapshot, _) => {
+                let conditions = &snapshot.lws.status.conditions;
+                let rolling = find_true(conditions, "UpdateInProgress");
+                // A rollout is timed until its groups are ready, after `UpdateInProgress` ends.
+                if rolling.is_some() || find_true(conditions, "Progressing").is_none() {
+                    self.set_seen("lws", key, rolling, now);
+                }
+            }
+            Planned::Group(snapshot, planned) => {
+                self.group_seen(key, snapshot, now);
+                if let Some(lws) = &snapshot.lws {
+                    self.group_done(lws.key(), &planned.plan, reconcile.executor.outcome());
+                }
+            }
+            Planned::DisaggregatedSet(snapshot, planned) => {
+                let rolling = find_true(&snapshot.set.status.conditions, "Progressing");
+                self.set_seen("ds", key, rolling, now);
+                let slices = u32::try_from(snapshot.set.spec.slices()).unwrap_or_default();
+                self.slices_seen(key, slices, &planned.blocked);
+            }
+        }
+    }
+
+    /// Discards the state of a deleted object.
+    pub fn record_deletion(&self, controller: Controller, key: &ObjectKey, now: Timestamp) {
+        match controller {
+            Controller::LeaderWorkerSet => self.set_gone("lws", key, now),
+            Controller::Group => self.group_gone(key),
+            Controller::DisaggregatedSet => self.set_gone("ds", key, now),
+        }
     }
 
     /// A set (`lws` or `ds`) was looked at; `rolling` is its condition that a rollout is under way.
@@ -109,7 +142,7 @@ impl Progress {
         rolling: Option<&Condition>,
         now: Timestamp,
     ) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let of = (kind, key.clone());
         match rolling.filter(|condition| condition.status == "True") {
             Some(condition) => {
@@ -126,7 +159,7 @@ impl Progress {
 
     /// A set is gone.
     pub fn set_gone(&self, kind: &'static str, key: &ObjectKey, now: Timestamp) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.blocked.remove(key);
         if kind == "lws" {
             state.counters.remove(key);
@@ -148,7 +181,7 @@ impl Progress {
             return;
         };
         let is_ready = leader.ready && group.worker_set.as_ref().is_none_or(|set| set.is_ready());
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let was = state
             .groups
             .get(key)
@@ -169,14 +202,14 @@ impl Progress {
 
     /// A group is gone.
     pub fn group_gone(&self, key: &ObjectKey) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.groups.remove(key);
         state.counted.remove(key);
     }
 
     /// Counts the recreation, backoff or exhaustion that a reconcile of a group of `set` applied.
     pub fn group_done(&self, set: &ObjectKey, plan: &Plan, pass: &Outcome) {
-        for (step, answer) in plan.steps.iter().zip(&pass.answers) {
+        for (step, answer) in plan.steps.iter().zip(&pass.responses) {
             let Some(counter) = Counter::of(step).filter(|_| answer.is_some()) else {
                 continue;
             };
@@ -185,7 +218,7 @@ impl Progress {
             else {
                 continue;
             };
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let action = (uid.clone(), step.why);
             if state.counted.insert(target.key.clone(), action.clone()) != Some(action) {
                 let counters = state.counters.entry(set.clone()).or_default();
@@ -196,18 +229,26 @@ impl Progress {
 
     /// Returns the counters of a set.
     pub(super) fn counters(&self, set: &ObjectKey) -> BTreeMap<Counter, u64> {
-        self.state().counters.get(set).cloned().unwrap_or_default()
+        self.state
+            .lock()
+            .counters
+            .get(set)
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// The slices of a DisaggregatedSet, and in which of them a rollout cannot go on.
     pub fn slices_seen(&self, set: &ObjectKey, slices: u32, blocked: &[u32]) {
         let slices = (0..slices.min(MOST_SLICES)).map(|slice| (slice, blocked.contains(&slice)));
-        self.state().blocked.insert(set.clone(), slices.collect());
+        self.state
+            .lock()
+            .blocked
+            .insert(set.clone(), slices.collect());
     }
 
     /// Slices by set, and whether a rollout in them cannot go on.
     pub(super) fn blocked(&self) -> BTreeMap<ObjectKey, BTreeMap<u32, bool>> {
-        self.state().blocked.clone()
+        self.state.lock().blocked.clone()
     }
 }
 
@@ -243,7 +284,7 @@ mod tests {
                 ..Plan::default()
             };
             let pass = Outcome {
-                answers: vec![succeeded.then(Default::default)],
+                responses: vec![succeeded.then(Default::default)],
                 ..Outcome::default()
             };
             progress.group_done(&set, &plan, &pass);

@@ -146,13 +146,17 @@ async fn answer(
         let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         return (code, format!("{text}\n")).into_response();
     }
-    match answers.metrics.text() {
+    // Gathering takes the cache lock and grows with the cluster, so it must not block a worker.
+    let scrape = tokio::task::spawn_blocking(move || match answers.metrics.text() {
         Ok(text) => written(text, accepts_gzip(&headers)),
         Err(error) => {
             tracing::error!(%error, "metrics cannot be written down");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
-    }
+    });
+    scrape
+        .await
+        .unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
 fn bearer(headers: &HeaderMap) -> Option<&str> {

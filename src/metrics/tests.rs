@@ -1,8 +1,7 @@
 use lws_core::cache::Change;
 use lws_core::group::GroupSnapshot;
 use lws_core::model::{ObjectKey, wire};
-use lws_core::queue::{Retry, Verdict};
-use lws_core::run::Class;
+use lws_core::outcome::ErrorKind;
 use serde_json::json;
 
 use super::*;
@@ -16,21 +15,16 @@ fn has(metrics: &Metrics, line: &str) -> bool {
     text.lines().any(|found| found == line)
 }
 
-fn done(retry: Option<Retry>, wake: u64) -> Next {
-    let verdict = Verdict {
-        wake_after: Some(Duration::from_secs(wake)),
+fn done(retry: Option<Retry>, seconds: u64) -> ReconcileResult {
+    ReconcileResult {
+        requeue_after: Some(Duration::from_secs(seconds)),
         retry,
-    };
-    Next::Done {
-        written: Vec::new(),
-        verdict,
-        busy: Duration::ZERO,
     }
 }
 
 fn failed() -> Retry {
     Retry::Failed {
-        class: Class::Unknown,
+        class: ErrorKind::Unknown,
         after: None,
     }
 }
@@ -38,8 +32,7 @@ fn failed() -> Retry {
 #[test]
 fn ops_met_4_results_of_reconciles() {
     for (next, result) in [
-        (Next::Forget, "success"),
-        (done(None, 600), "success"),
+        (ReconcileResult::default(), "success"),
         (done(None, 10), "requeue_after"),
         (done(Some(Retry::Conflict), 600), "requeue"),
         (done(Some(failed()), 600), "error"),
@@ -54,12 +47,12 @@ fn ops_met_4_results_of_reconciles() {
             has(&metrics, &format!("{name}\"{result}\"}} 0")),
             "made at the start"
         );
-        metrics.taken(Controller::Groups, Duration::from_secs(2));
+        metrics.taken(Controller::Group, Duration::from_secs(2));
         assert!(has(
             &metrics,
             "controller_runtime_active_workers{controller=\"pod\"} 1"
         ));
-        metrics.reconciled(Controller::Groups, &next, Duration::from_secs(3));
+        metrics.reconciled(Controller::Group, &next, Duration::from_secs(3));
         assert!(
             has(&metrics, &format!("{name}\"{result}\"}} 1")),
             "{next:?}"
@@ -135,11 +128,11 @@ fn set(ready: i32) -> lws_core::model::Lws {
 
 #[test]
 fn ops_met_7_series_of_objects_come_and_go_with_them() {
-    let (metrics, store) = (metrics(), Arc::new(Store::new(4, 16, 4)));
-    metrics.show(&store).expect("once");
+    let (metrics, runtime) = (metrics(), Arc::new(SharedRuntime::new(4, 16, 4)));
+    metrics.show(&runtime).expect("once");
     let sets = lws_core::intent::Kind::LeaderWorkerSet.into();
     let tell = |change| {
-        store.apply(
+        runtime.apply(
             sets,
             change,
             lws_core::model::Lws::key,

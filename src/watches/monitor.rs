@@ -219,8 +219,12 @@ mod tests {
             }
         });
         let client = Client::new(server, "ns");
-        let (events, mut emitted) = crate::events::channel(Arc::new(Metrics::new().unwrap()));
-        let monitor = Arc::new(Monitor::new(Kind::Service.into(), client.clone(), events));
+        let events = Notices::new(Arc::new(Metrics::new().unwrap()));
+        let monitor = Arc::new(Monitor::new(
+            Kind::Service.into(),
+            client.clone(),
+            events.clone(),
+        ));
         let api = Api::<Lenient<Service>>::all(transport::wrap(client, monitor.clone()));
         let mut stream = crate::informer::events(api, watcher::Config::default())
             .inspect(|item| monitor.observe(item))
@@ -237,10 +241,7 @@ mod tests {
         // Three items of the list, then three denied watch requests.
         stream.by_ref().take(6).count().await;
         assert_eq!(values(), (1, 1, 3));
-        assert_eq!(
-            &*emitted.try_recv().unwrap().regarding.target.key.name,
-            "bad"
-        );
+        assert_eq!(&*events.pop().unwrap().regarding.target.key.name, "bad");
         assert_eq!(
             posted.recv().await.unwrap()["note"],
             "Watch of Service failed: forbidden"

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use lws_core::intent::Kind;
 use lws_core::model::ObjectKey;
-use lws_core::run::Outcome;
+use lws_core::outcome::Outcome;
 use lws_core::{group, leaderworkerset};
 use serde_json::{Value, json};
 

@@ -12,7 +12,8 @@ use lws_core::admission::{Environment, lws as lws_admission, pod as pod_admissio
 use lws_core::cache::{Cache, Change};
 use lws_core::intent::{Kind, Step, Target};
 use lws_core::model::{ObjectKey, wire};
-use lws_core::run::{Class, Failure, Outcome, Request, Run};
+use lws_core::outcome::{ErrorKind, Failure, Outcome};
+use lws_core::runtime::executor::{Executor, Request};
 use lws_core::{group, leaderworkerset};
 use serde_json::{Value, json};
 
@@ -108,13 +109,13 @@ impl World {
 
     /// The objects that steps create.
     fn creations(&self, steps: Vec<Step>) -> Result<Vec<(Target, Value)>> {
-        let mut run = Run::new(steps);
+        let mut run = Executor::new(steps);
         let mut created = Vec::new();
         while let Some(request) = run.next_request() {
             let Request::Create { target, body, .. } = request else {
                 bail!("a new group asks for more than creations: {request:?}")
             };
-            run.answer(Ok((*body).clone()));
+            run.handle_response(Ok((*body).clone()));
             created.push((target, (*body).clone()));
         }
         Ok(created)
@@ -126,15 +127,13 @@ impl World {
         let plan = leaderworkerset::plan(&snapshot, now());
         let done = self.perform(plan.plan.steps.clone())?;
         let report = leaderworkerset::report(&snapshot, &plan, &done, now());
-        self.cache
-            .remember_applied(snapshot.lws.meta.uid.clone(), report.applied);
         let reported = self.perform(report.steps)?;
         Ok(done.written.len() + reported.written.len())
     }
 
     /// Does what a plan wants done.
     pub fn perform(&mut self, steps: Vec<Step>) -> Result<Outcome> {
-        let mut run = Run::new(steps);
+        let mut run = Executor::new(steps);
         while let Some(request) = run.next_request() {
             let stored = match &request {
                 Request::Create { target, body, .. } => {
@@ -148,8 +147,8 @@ impl World {
                     bail!("not expected of a set that has everything: {request:?}")
                 }
             };
-            run.answer(stored.map_err(|error| Failure {
-                class: Class::Unknown,
+            run.handle_response(stored.map_err(|error| Failure {
+                class: ErrorKind::Unknown,
                 message: error.to_string(),
                 retry_after: None,
             }));

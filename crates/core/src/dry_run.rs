@@ -21,7 +21,7 @@ use crate::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use crate::identity::group_key;
 use crate::intent::{IfFailed, Intent, Kind, Step, Target, Why};
 use crate::model::{Lws, Meta, Pod, wire};
-use crate::run::Outcome;
+use crate::outcome::Outcome;
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
@@ -97,7 +97,7 @@ pub(crate) fn rejection(
         .iter()
         .rposition(|step| step.why == Why::TemplateChanged);
     let has_passed = last
-        .and_then(|last| outcome.answers.get(last))
+        .and_then(|last| outcome.responses.get(last))
         .is_some_and(Option::is_some);
     let message = recorded.or(outcome.rejected_dry_run.as_deref());
     message.filter(|_| !has_passed).map(str::to_owned)

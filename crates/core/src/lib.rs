@@ -1,8 +1,7 @@
-//! Pure decisions of the lws controllers.
+//! The logic of the lws controllers and webhooks, without I/O.
 //!
-//! Everything here is a function of its arguments: no client, no clock, no randomness, no tasks. The shell (`lws`) feeds watch events into a
-//! [`cache`], takes keys from the [`queue`], calls `observe` and `plan` of a controller, and performs the plan with a [`run::Run`]; the simulator
-//! does the same without a cluster.
+//! Nothing in this crate uses a client, a clock, randomness or tasks. The manager and the simulator
+//! supply those, and both drive the controllers through [`runtime`].
 
 #![deny(missing_docs)]
 
@@ -16,19 +15,17 @@ pub mod dry_run;
 pub mod gang;
 mod gate;
 pub mod group;
-pub mod guard;
 pub mod identity;
 pub mod intent;
 pub mod leaderworkerset;
-pub mod lease;
 pub mod membership;
 pub mod model;
 pub mod notice;
+pub mod outcome;
 pub mod ownership;
 pub mod proxy;
-pub mod queue;
 pub mod restart_counts;
 mod revision;
-pub mod run;
+pub mod runtime;
 pub mod unsupported;
 mod version;

@@ -13,7 +13,8 @@ use lws_core::admission::pod::Denial;
 use lws_core::cache::{Cache, Change, Wakes};
 use lws_core::intent::Step;
 use lws_core::model::{Node, VolcanoGroup, wire};
-use lws_core::run::{Outcome, Request, Run};
+use lws_core::outcome::Outcome;
+use lws_core::runtime::executor::{Executor, Request};
 use lws_core::{disaggregatedset, group, leaderworkerset};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -136,7 +137,7 @@ impl Cluster {
 
     /// Every request succeeds.
     fn perform(&mut self, steps: Vec<Step>) -> Outcome {
-        let mut run = Run::new(steps);
+        let mut run = Executor::new(steps);
         while let Some(request) = run.next_request() {
             let answer = match request {
                 Request::Create { body, .. } => {
@@ -150,7 +151,7 @@ impl Cluster {
                 | Request::MergeStatus { body, .. } => body,
                 Request::Read { .. } | Request::DryRun { .. } | Request::Delete { .. } => json!({}),
             };
-            run.answer(Ok(answer));
+            run.handle_response(Ok(answer));
         }
         run.finish()
     }

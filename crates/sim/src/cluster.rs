@@ -1,7 +1,7 @@
 //! A fake cluster for tests, fuzz targets and benchmarks.
 
 use lws_core::cache::Cache;
-use lws_core::run::Failure;
+use lws_core::outcome::Failure;
 use serde_json::Value;
 use strum::IntoEnumIterator;
 
@@ -92,7 +92,7 @@ impl Cluster {
 
     /// Returns the manager's cache, or `None` if the manager has not started yet.
     pub fn cache(&self) -> Option<&Cache> {
-        Some(&self.world.processes.first()?.as_ref()?.cache)
+        Some(self.world.processes.first()?.as_ref()?.runtime.cache())
     }
 }
 

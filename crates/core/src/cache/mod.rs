@@ -44,21 +44,8 @@ use crate::model::{
     Deployment, Ds, Lws, Meta, Node, ObjectKey, Owner, Pod, ReplicaSet, Revision, RoleScaler,
     Service, StatefulSet, Uid, VolumeClaim,
 };
-use crate::run::{SeenAs, Written};
+use crate::outcome::{Expectation, Written};
 use crate::version;
-
-/// KRS-57: what was applied last to the leader workload of a set.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Applied {
-    /// Hash of the applied configuration.
-    pub desired_hash: u64,
-    /// UID of the object that the apply returned.
-    pub uid: Uid,
-    /// Generation that it returned.
-    pub generation: i64,
-    /// Hash of the metadata that it returned.
-    pub metadata_hash: u64,
-}
 
 /// Objects, indexes and tombstones. A clone shares the objects.
 #[derive(Clone, Debug, PartialEq, Default)]
@@ -92,8 +79,6 @@ pub struct Cache {
     pods: Pods,
     lost: LostSets,
     gangs: Gangs,
-    applied: BTreeMap<Uid, Applied>,
-    left_alone: BTreeMap<Uid, Vec<Arc<str>>>,
     newest: BTreeMap<Kind, Arc<str>>,
 }
 
@@ -101,6 +86,14 @@ impl Cache {
     /// A LeaderWorkerSet.
     pub fn set(&self, key: &ObjectKey) -> Option<&Arc<Lws>> {
         self.sets.get(key)
+    }
+
+    /// Returns the LeaderWorkerSets in the namespace of `prefix` whose names start with its name.
+    pub fn lws_with_prefix(&self, prefix: &ObjectKey) -> impl Iterator<Item = &Arc<Lws>> {
+        self.sets.range(prefix.clone()..).map_while(|(key, lws)| {
+            (key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name))
+                .then_some(lws)
+        })
     }
 
     /// A StatefulSet.
@@ -287,32 +280,22 @@ impl Cache {
         self.lost.of(leader)
     }
 
-    /// What was applied last to the leader workload of the set with this UID.
-    pub fn applied(&self, set: &Uid) -> Option<&Applied> {
-        self.applied.get(set)
-    }
-
-    /// SLC-5: children of the DisaggregatedSet with this UID that it was told are left alone.
-    pub fn left_alone(&self, set: &Uid) -> &[Arc<str>] {
-        self.left_alone.get(set).map_or(&[], Vec::as_slice)
-    }
-
     /// KRS-36: the cache shows what `written` left behind. Versions that cannot be compared count as seen. A watch reports in the order
     /// of versions, so a newer version of any object of the kind shows it too, for instance when the object is gone again.
     pub fn sees(&self, written: &Written) -> bool {
         let held = self.meta(&written.target);
-        match &written.seen_as {
-            SeenAs::Version(version) => {
+        match &written.expectation {
+            Expectation::Version(version) => {
                 let newest = self.newest.get(&written.target.kind);
                 let held = held.map(|held| &held.resource_version);
                 held.into_iter()
                     .chain(newest)
                     .any(|known| version::compare(known, version) != Some(Ordering::Less))
             }
-            SeenAs::Deleted => {
+            Expectation::Deleted => {
                 held.is_none_or(|held| held.uid != written.uid || held.is_terminating())
             }
-            SeenAs::NotVersion(version) => {
+            Expectation::NotVersion(version) => {
                 held.is_none_or(|held| held.resource_version != *version)
             }
         }
@@ -364,9 +347,6 @@ impl Cache {
         for step in moves(&self.sets, change) {
             replace(&mut self.sets, &step);
             file(&mut self.children_of, &step, Meta::disaggregated_set_key);
-            if let (Some(old), None) = (&step.old, &step.new) {
-                self.applied.remove(&old.meta.uid);
-            }
             self.wake_by_set(&step, &mut wakes);
         }
         wakes
@@ -447,9 +427,6 @@ impl Cache {
         let mut wakes = Wakes::default();
         for step in moves(&self.disaggregated_sets, change) {
             replace(&mut self.disaggregated_sets, &step);
-            if let (Some(old), None) = (&step.old, &step.new) {
-                self.left_alone.remove(&old.meta.uid);
-            }
             wakes.by_disaggregated_set(&step);
         }
         self.trigger_claim_owners(&mut wakes);
@@ -530,19 +507,6 @@ impl Cache {
     /// age of a tombstone counts from the first call that finds it.
     pub fn expire(&mut self, now: Duration) {
         self.pods.expire(now);
-    }
-
-    /// KRS-57: remembers what was applied to the leader workload of the set with this UID, until that set is gone or it is no longer known.
-    pub fn remember_applied(&mut self, set: Uid, applied: Option<Applied>) {
-        match applied {
-            Some(applied) => self.applied.insert(set, applied),
-            None => self.applied.remove(&set),
-        };
-    }
-
-    /// SLC-5: remembers which children of the DisaggregatedSet with this UID it was told are left alone, until that set is gone.
-    pub fn remember_left_alone(&mut self, set: Uid, children: Vec<Arc<str>>) {
-        self.left_alone.insert(set, children);
     }
 
     fn note_lost(&mut self, set: &StatefulSet) {

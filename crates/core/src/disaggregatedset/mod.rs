@@ -20,6 +20,7 @@ pub mod sub_roles;
 pub mod targets;
 
 pub use observe::{Snapshot, observe};
+pub(crate) use observe::{capture, resolve_target};
 pub use plan::{SetPlan, plan};
 pub use report::report;
 

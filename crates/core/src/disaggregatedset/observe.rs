@@ -32,7 +32,7 @@ pub struct Snapshot {
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers under names that those of the set would have, whosoever they are.
     pub named_scalers: BTreeMap<Arc<str>, Arc<RoleScaler>>,
-    /// SLC-5: children without slice that were told of already.
+    /// Children without a slice that an event has reported. The runtime fills this in.
     pub told_of: Vec<Arc<str>>,
     /// What is seen of the groups of children, where something depends on it, or why that cannot be said.
     pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,
@@ -62,16 +62,34 @@ impl Snapshot {
 
 /// Takes the set `key` from the cache; `None` if it is gone.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
+    let mut snapshot = capture(key, cache)?;
+    resolve_target(&mut snapshot);
+    Some(snapshot)
+}
+
+/// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
+/// releasing the cache.
+pub(crate) fn resolve_target(snapshot: &mut Snapshot) {
+    snapshot.target = Target::of(&snapshot.set, &snapshot.children);
+    snapshot.occupied = occupied(snapshot);
+}
+
+/// Reads the cache. Until [`resolve_target`], `target` is empty and `occupied` holds every
+/// LeaderWorkerSet whose name starts like that of a child.
+pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
     let set = cache.disaggregated_set(key)?.clone();
     let children = Children::of(&set.meta.uid, cache.children_of(key));
-    let target = Target::of(&set, &children);
+    let target = Target::default();
     let observations = looked_at(&set, &children)
         .into_iter()
         .map(|child| (child.name().clone(), readiness::observe(&child.lws, cache)))
         .collect();
     Some(Snapshot {
         claims: Claims::observe(&set, &children, cache),
-        occupied: occupied(&set, &children, &target, cache),
+        occupied: cache
+            .lws_with_prefix(key)
+            .map(|lws| (lws.key().name.clone(), lws.clone()))
+            .collect(),
         orphans: cache
             .children_of(key)
             .filter(|lws| lws.meta.is_adoptable())
@@ -79,7 +97,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
             .collect(),
         scalers: cache.scalers_of(key).cloned().collect(),
         named_scalers: named_scalers(&set, cache),
-        told_of: cache.left_alone(&set.meta.uid).to_vec(),
+        told_of: Vec::new(),
         observations,
         children,
         target,
@@ -111,12 +129,8 @@ fn looked_at<'a>(set: &Ds, children: &'a Children) -> Vec<&'a Child> {
 }
 
 /// A child of the set's own whose labels somebody changed does not count as one (OWS-1), and keeps the name from another.
-fn occupied(
-    set: &Ds,
-    children: &Children,
-    target: &Target,
-    cache: &Cache,
-) -> BTreeMap<Arc<str>, Arc<Lws>> {
+fn occupied(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
+    let (set, children, target) = (&snapshot.set, &snapshot.children, &snapshot.target);
     let key = set.key();
     let slices = u32::try_from(set.spec.slices()).unwrap_or_default();
     children
@@ -125,7 +139,7 @@ fn occupied(
         .flat_map(|slice| set.spec.roles.iter().map(move |role| (slice, role)))
         .filter_map(|(slice, role)| {
             let name = child_set::name(&key.name, slice, &target.revision, &role.name);
-            let lws = cache.set(&key.sibling(&name))?;
+            let lws = snapshot.occupied.get(name.as_str())?;
             let label = |key| lws.meta.label(key);
             let is_child = lws.meta.is_controlled_by(&set.meta.uid)
                 && label(ds_label::NAME) == &*key.name

@@ -12,7 +12,7 @@ use crate::conditions::{Cause, REPLICA_FAILURE, find_true};
 use crate::dry_run;
 use crate::intent::{IfFailed, Intent, Kind, Step, Subresource, Target, Why};
 use crate::notice::Action;
-use crate::run::{Class, Outcome};
+use crate::outcome::{ErrorKind, Outcome};
 
 /// The statuses to write after the steps of `plan` came to `outcome`.
 pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Timestamp) -> Vec<Step> {
@@ -43,7 +43,7 @@ fn failure(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome) -> Option<Cau
     }
     let failure = outcome.failure.as_ref()?;
     let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
-    let is_transient = matches!(failure.class, Class::Unknown | Class::Throttled);
+    let is_transient = matches!(failure.class, ErrorKind::Unknown | ErrorKind::Throttled);
     let stored = find_true(&snapshot.set.status.conditions, REPLICA_FAILURE);
     // The text of a transient error can differ on each retry, and each status write would trigger
     // the next retry.
@@ -118,7 +118,7 @@ fn write_set(
     }
     let marked = basis
         .set_step
-        .and_then(|step| outcome.answers.get(step)?.as_ref());
+        .and_then(|step| outcome.responses.get(step)?.as_ref());
     let version = marked.and_then(|set| set.pointer("/metadata/resourceVersion")?.as_str());
     let intent = Intent::Patch {
         target: Target {

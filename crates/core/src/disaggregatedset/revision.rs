@@ -14,7 +14,7 @@ use crate::revision::ds_hash;
 use lws_api::names::ds_annotation;
 
 /// The revision that all slices are to have.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
     /// Value of the revision label, and part of the names of children.
     pub revision: String,

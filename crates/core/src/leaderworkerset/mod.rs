@@ -27,6 +27,7 @@ pub use health::{CreateFailure, incomplete_owners};
 pub use observe::{Snapshot, observe};
 pub use plan::{SetPlan, plan};
 pub use report::{Report, report};
+pub use workload::Applied;
 pub(crate) use workload::controller;
 
 #[cfg(test)]

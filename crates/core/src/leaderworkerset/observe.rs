@@ -7,7 +7,8 @@ use super::CreateFailure;
 use super::adoption::Orphans;
 use super::claims::Retention;
 use super::scheduling::Gangs;
-use crate::cache::{Applied, Cache};
+use super::workload::Applied;
+use crate::cache::Cache;
 use crate::model::{
     Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid, VolumeClaim,
 };
@@ -42,7 +43,7 @@ pub struct Snapshot {
     pub stateful_sets: BTreeMap<Arc<str>, Arc<StatefulSet>>,
     /// ControllerRevisions that carry the name of the set as label, by name.
     pub revisions: Vec<Arc<Revision>>,
-    /// What was applied last to the leader set.
+    /// The last apply of the leader workload. The runtime fills this in.
     pub applied: Option<Applied>,
     /// Why a child is missing. The manager fills this in from events, which are not cached.
     pub create_failure: Option<CreateFailure>,
@@ -88,7 +89,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         leaders,
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),
-        applied: cache.applied(&lws.meta.uid).cloned(),
+        applied: None,
         create_failure: None,
         gangs: Gangs::observe(&lws, cache),
         lws,

@@ -7,20 +7,20 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::Applied;
 use super::observe::Snapshot;
 use super::pass::write_counts;
 use super::plan::{Basis, Counted, SetPlan};
 use super::workload::Workload;
 use super::{events, hash, health, status};
 use crate::build::status::lws_status_patch;
-use crate::cache::Applied;
 use crate::conditions::Cause;
 use crate::dry_run;
 use crate::intent::{Intent, Kind, Propagation, Step, Subresource, Target, Why};
 use crate::model::{Deployment, Revision, StatefulSet, wire};
 use crate::notice::{Action, Notice};
+use crate::outcome::Outcome;
 use crate::restart_counts::RestartCounts;
-use crate::run::Outcome;
 
 /// What is to be done after a plan.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -39,7 +39,7 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
     let answer = basis
         .workload
         .as_ref()
-        .and_then(|workload| outcome.answers.get(workload.step?)?.as_ref());
+        .and_then(|workload| outcome.responses.get(workload.step?)?.as_ref());
     let is_clean = plan.plan.errors.is_empty() && outcome.is_complete();
     let mut state = match &basis.counted {
         Counted::Ordinal(counted) => {
@@ -118,7 +118,7 @@ fn write_status(
     }
     let written = basis
         .set_step
-        .and_then(|step| outcome.answers.get(step)?.as_ref());
+        .and_then(|step| outcome.responses.get(step)?.as_ref());
     let version = written.and_then(|set| set.pointer("/metadata/resourceVersion")?.as_str());
     let intent = Intent::Patch {
         target: Target {

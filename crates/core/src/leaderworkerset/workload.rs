@@ -5,11 +5,23 @@ use std::collections::BTreeMap;
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use crate::cache::Applied;
 use crate::intent::Kind;
-use crate::model::{Deployment, Lws, Meta, Pairs, StatefulSet};
+use crate::model::{Deployment, Lws, Meta, Pairs, StatefulSet, Uid};
 use crate::ownership::{Expected, Ownership, is_orphan, judge};
 use crate::revision::normalize;
+
+/// The last apply of a LeaderWorkerSet's leader workload, used to skip no-op applies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Applied {
+    /// Hash of the applied configuration.
+    pub desired_hash: u64,
+    /// UID in the response.
+    pub uid: Uid,
+    /// Generation in the response.
+    pub generation: i64,
+    /// Hash of the metadata in the response.
+    pub metadata_hash: u64,
+}
 
 /// The leader workload under the name of a set, as far as its kind does not matter.
 #[derive(Clone, Copy, Debug)]

@@ -48,7 +48,7 @@ fn of_namespace(store: &Store, key: &Key, namespace: &Value) -> Vec<Write> {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use lws_core::run::Class;
+    use lws_core::outcome::ErrorKind;
 
     use super::*;
     use crate::apiserver::{Cascade, Deletion};
@@ -70,7 +70,7 @@ mod tests {
         };
         store.delete("user", &namespace, &deletion).unwrap();
         let refused = store.create("user", service("b"), json!({}));
-        assert_eq!(refused.unwrap_err().class, Class::Terminating);
+        assert_eq!(refused.unwrap_err().class, ErrorKind::NamespaceTerminating);
         assert!(matches!(&next(&store)[..], [Write::Delete(key, _)] if *key == service("a")));
         store.delete("user", &service("a"), &deletion).unwrap();
         let [Write::Release(key, patch)] = &next(&store)[..] else {

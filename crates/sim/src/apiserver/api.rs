@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use lws_core::admission::{Environment, disaggregatedset, leader_set, lws, pod};
 use lws_core::intent::{Propagation, Subresource};
-use lws_core::run::{Class, Failure, Request};
+use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::runtime::executor::Request;
 use serde_json::{Value, json};
 
 use crate::apiserver::{self, Cascade, Deletion, Key, Kind, Response, Store};
@@ -195,7 +196,7 @@ fn validate_roles(
 
 fn gone(key: &Key) -> Failure {
     Failure {
-        class: Class::Gone,
+        class: ErrorKind::NotFound,
         message: format!("{key} not found"),
         retry_after: None,
     }
@@ -203,7 +204,7 @@ fn gone(key: &Key) -> Failure {
 
 pub(crate) fn rejected(message: String) -> Failure {
     Failure {
-        class: Class::Rejected,
+        class: ErrorKind::Rejected,
         message,
         retry_after: None,
     }

@@ -119,7 +119,7 @@ fn without_count(mut terms: Value) -> Value {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use lws_core::run::Class;
+    use lws_core::outcome::ErrorKind;
 
     use super::*;
     use crate::apiserver::{Cascade, Deletion, Key, Kind, Store};
@@ -139,7 +139,7 @@ mod tests {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::Workload, "default", "w");
         let refused = store.create("user", key.clone(), workload(&[0]));
-        assert_eq!(refused.unwrap_err().class, Class::Rejected);
+        assert_eq!(refused.unwrap_err().class, ErrorKind::Rejected);
         store
             .create("user", key.clone(), workload(&[2, 3]))
             .unwrap();

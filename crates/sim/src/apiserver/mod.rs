@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_core::admission::Environment;
-use lws_core::run::{Class, Failure};
+use lws_core::outcome::{ErrorKind, Failure};
 use serde_json::{Map, Value, json};
 
 pub use kind::{Key, Kind};
@@ -191,7 +191,10 @@ impl Store {
             } else {
                 ""
             };
-            return Err(fail(Class::Exists, format!("{words}{key} already exists")));
+            return Err(fail(
+                ErrorKind::AlreadyExists,
+                format!("{words}{key} already exists"),
+            ));
         }
         let namespace = Key::new(Kind::Namespace, "", &key.namespace);
         if self
@@ -203,7 +206,7 @@ impl Store {
                 "{key}: unable to create new content in namespace {} because it is being terminated",
                 key.namespace
             );
-            return Err(fail(Class::Terminating, why));
+            return Err(fail(ErrorKind::NamespaceTerminating, why));
         }
         defaults::fill(key.kind, &mut object);
         validate::check(key.kind, None, &object)?;
@@ -249,7 +252,7 @@ impl Store {
             .unwrap_or_default();
         let Some(live) = self.objects.get(key).cloned() else {
             return Err(fail(
-                Class::Conflict,
+                ErrorKind::Conflict,
                 format!(
                     "{key}: uid mismatch: the provided object specified uid {uid}, and no existing object was found"
                 ),
@@ -277,7 +280,7 @@ impl Store {
         admission: impl FnOnce(&mut Value, &Arc<Value>) -> Result<(), Failure>,
     ) -> Response {
         let Some(live) = self.objects.get(key).cloned() else {
-            return Err(fail(Class::Gone, format!("{key} not found")));
+            return Err(fail(ErrorKind::NotFound, format!("{key} not found")));
         };
         check_identity(key, &live, body)?;
         let mut object = (*live).clone();
@@ -304,7 +307,7 @@ impl Store {
     /// DELETE.
     pub fn delete(&mut self, by: &'static str, key: &Key, deletion: &Deletion) -> Response {
         let Some(live) = self.objects.get(key).cloned() else {
-            return Err(fail(Class::Gone, format!("{key} not found")));
+            return Err(fail(ErrorKind::NotFound, format!("{key} not found")));
         };
         let wanted =
             json!({"metadata": {"uid": deletion.uid, "resourceVersion": deletion.version}});
@@ -440,7 +443,7 @@ fn begin(kind: Kind, object: &mut Value) {
     }
 }
 
-fn fail(class: Class, message: String) -> Failure {
+fn fail(class: ErrorKind, message: String) -> Failure {
     Failure {
         class,
         message,
@@ -456,7 +459,7 @@ fn check_identity(key: &Key, live: &Value, body: &Value) -> Result<(), Failure> 
         let wanted = text(body, path);
         if wanted.is_some() && wanted != text(live, path) {
             return Err(fail(
-                Class::Conflict,
+                ErrorKind::Conflict,
                 format!("{key}: precondition failed: {what}"),
             ));
         }

@@ -1,6 +1,6 @@
 //! What the API server refuses, as far as somebody here tries it.
 
-use lws_core::run::{Class, Failure};
+use lws_core::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
 use super::{Kind, fail, finalizers, gang, is_terminating, text};
@@ -38,7 +38,7 @@ pub fn check(kind: Kind, old: Option<&Value>, new: &Value) -> Result<(), Failure
     };
     let reason = reason.or_else(|| old.and_then(|old| new_finalizer(old, new)));
     match reason {
-        Some(reason) => Err(fail(Class::Rejected, reason.to_owned())),
+        Some(reason) => Err(fail(ErrorKind::Rejected, reason.to_owned())),
         None => Ok(()),
     }
 }
@@ -138,7 +138,7 @@ pub fn check_name(kind: Kind, object: &Value) -> Result<(), Failure> {
         Ok(())
     } else {
         Err(fail(
-            Class::Rejected,
+            ErrorKind::Rejected,
             format!("metadata.name: invalid value {name}"),
         ))
     }

@@ -1,6 +1,6 @@
 //! The simulated side: requests to the store, and rest after each.
 
-use lws_core::run::{Class, Failure};
+use lws_core::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
 use super::trace::{NO_VERSION, NOBODY};
@@ -164,13 +164,13 @@ fn as_before(live: Option<&Value>) -> Cascade {
 /// What an API server answers.
 fn reason(failure: &Failure) -> String {
     let reason = match failure.class {
-        Class::Gone => "404 NotFound",
-        Class::Conflict => "409 Conflict",
-        Class::Exists => "409 AlreadyExists",
-        Class::Rejected => "422 Invalid",
-        Class::Throttled => "429 TooManyRequests",
-        Class::Terminating => "403 Forbidden",
-        Class::Unknown => "500 InternalError",
+        ErrorKind::NotFound => "404 NotFound",
+        ErrorKind::Conflict => "409 Conflict",
+        ErrorKind::AlreadyExists => "409 AlreadyExists",
+        ErrorKind::Rejected => "422 Invalid",
+        ErrorKind::Throttled => "429 TooManyRequests",
+        ErrorKind::NamespaceTerminating => "403 Forbidden",
+        ErrorKind::Unknown => "500 InternalError",
     };
     reason.to_owned()
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_core::lease::{Decision, Elector, Failed, Fence, Record, Timings};
-use lws_core::run::{Class, Failure};
+use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::runtime::leader_election::{Decision, Elector, Failed, Fence, Record, Timings};
 use serde_json::{Value, json};
 
 use crate::apiserver::{Change, Commit, Key, Kind, Store, text};
@@ -266,7 +266,7 @@ fn perform(store: &mut Store, by: &'static str, ask: &Ask) -> Result<Option<Reco
     match answer {
         Ok(lease) => Ok(Some(read(&lease))),
         Err(Failure {
-            class: Class::Conflict | Class::Exists | Class::Gone,
+            class: ErrorKind::Conflict | ErrorKind::AlreadyExists | ErrorKind::NotFound,
             ..
         }) => Err(Failed::Conflict),
         Err(_) => Err(Failed::Otherwise),

@@ -1,101 +1,120 @@
-//! A reconcile under way, and what was decided in it.
+//! A running reconcile, and the hooks for mutants and invariants around the production driver.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::label;
-use lws_core::disaggregatedset;
-use lws_core::group::{self, GroupPlan};
-use lws_core::intent::{Plan, Step};
-use lws_core::leaderworkerset::{self, SetPlan};
+use lws_core::intent::Step;
 use lws_core::model::ObjectKey;
-use lws_core::run::{Outcome, Request, Run};
+use lws_core::runtime::executor::{Executor, Request};
+use lws_core::runtime::{Reconcile, Snapshot};
+use lws_core::{disaggregatedset, group, leaderworkerset};
 
 use super::Controller;
 use crate::apiserver::Response;
+use crate::mutants::Mutation;
 
-/// A request on its way.
+/// The state of a reconcile's current request.
 #[derive(Clone, Debug)]
 pub enum Flight {
     /// The next request is to be sent.
     Idle,
-    /// Sent, not yet taken by the API server.
+    /// The request has not reached the API server yet.
     Sent(Request),
-    /// Taken; the answer is on its way.
+    /// The API server has processed the request, and the response is in flight.
     Committed(Response),
 }
 
-#[derive(Clone, Debug)]
-pub(super) enum Decided {
-    Set(Box<(leaderworkerset::Snapshot, SetPlan)>),
-    Group(GroupPlan),
-    Roles(
-        Arc<disaggregatedset::Snapshot>,
-        Box<disaggregatedset::SetPlan>,
-    ),
+#[derive(Clone, Copy)]
+pub(super) enum Phase {
+    Plan,
+    Status,
 }
 
-/// A reconcile under way.
+/// Starts a reconcile from the snapshot as the active mutant distorts it.
+pub(super) fn plan(mut snapshot: Snapshot, mutation: Mutation, at: Timestamp) -> Reconcile {
+    match &mut snapshot {
+        Snapshot::LeaderWorkerSet(lws) => mutation.mutate_lws_snapshot(Arc::make_mut(lws)),
+        Snapshot::Group(group) => mutation.mutate_group_snapshot(Arc::make_mut(group)),
+        Snapshot::DisaggregatedSet(ds) => mutation.mutate_ds_snapshot(Arc::make_mut(ds)),
+    }
+    Reconcile::new(snapshot, at)
+}
+
+/// A running reconcile.
 #[derive(Clone, Debug)]
 pub struct Work {
-    /// Whose.
+    /// The controller.
     pub controller: Controller,
     /// Its key.
     pub key: ObjectKey,
     /// The request.
     pub flight: Flight,
-    /// Number of the request among all of the run, from 1.
+    /// The position of the request in the simulation, starting at 1.
     pub request: u64,
-    /// Up to which version the watch of pods had told when it was decided.
+    /// The version of the pod watch when the snapshot was taken.
     pub pods_seen: u64,
-    /// FM-18: its answer takes until then.
+    /// The end of the injected latency.
     pub slow_until: Duration,
-    pub(super) decided: Decided,
-    pub(super) run: Run,
-    pub(super) first: Option<Outcome>,
+    /// The unmutated snapshot, against which invariants are checked.
+    pub(super) snapshot: Snapshot,
+    pub(super) reconcile: Reconcile,
 }
 
 impl Work {
-    /// The step that is performed.
+    /// Returns the current step.
     pub fn step(&self) -> Option<&Step> {
-        self.run.step()
+        self.reconcile.executor.step()
     }
 
-    /// Key of the revision that the leader set had when this was decided.
+    /// Returns the revision of the leader StatefulSet in the snapshot.
     pub fn seen_revision(&self) -> Option<&str> {
-        match &self.decided {
-            Decided::Set(decided) => decided
-                .0
+        match &self.snapshot {
+            Snapshot::LeaderWorkerSet(snapshot) => snapshot
                 .leader_set
                 .as_ref()
                 .map(|set| set.meta.label(label::REVISION)),
-            Decided::Group(_) | Decided::Roles(..) => None,
+            Snapshot::Group(_) | Snapshot::DisaggregatedSet(..) => None,
         }
     }
 
-    /// The DisaggregatedSet as it was when this was decided.
+    /// Returns the snapshot, if this reconciles a DisaggregatedSet.
     pub fn seen_roles(&self) -> Option<&Arc<disaggregatedset::Snapshot>> {
-        match &self.decided {
-            Decided::Roles(snapshot, _) => Some(snapshot),
-            Decided::Set(_) | Decided::Group(_) => None,
+        match &self.snapshot {
+            Snapshot::DisaggregatedSet(snapshot) => Some(snapshot),
+            Snapshot::LeaderWorkerSet(_) | Snapshot::Group(_) => None,
         }
     }
 
-    pub(super) fn plan(&self) -> &Plan {
-        match &self.decided {
-            Decided::Set(decided) => &decided.1.plan,
-            Decided::Group(decided) => &decided.plan,
-            Decided::Roles(_, decided) => &decided.plan,
-        }
+    /// Lets the active mutant change the steps that were just planned, and passes them to `check`.
+    pub(super) fn mutate_and_check(
+        &mut self,
+        phase: Phase,
+        mutation: Mutation,
+        at: Timestamp,
+        check: &mut impl FnMut(Decision<'_>),
+    ) {
+        let planned: Vec<_> = self.reconcile.executor.steps().cloned().collect();
+        let steps = match &self.snapshot {
+            Snapshot::DisaggregatedSet(ds) => mutation.mutate_ds_plan(ds, &planned),
+            _ => mutation.mutate_plan(&planned),
+        };
+        check(match (&self.snapshot, phase) {
+            (Snapshot::LeaderWorkerSet(lws), Phase::Plan) => Decision::Set(lws, &steps),
+            (Snapshot::LeaderWorkerSet(lws), Phase::Status) => Decision::Report(lws, &steps),
+            (Snapshot::Group(group), _) => Decision::Group(group, &steps),
+            (Snapshot::DisaggregatedSet(ds), _) => Decision::Roles(ds, &steps, at),
+        });
+        self.reconcile.executor = Executor::new(steps);
     }
 }
 
-/// What was decided, for the judge.
+/// Planned steps and their snapshot, for checking invariants.
 pub enum Decision<'a> {
     /// A plan for a set.
     Set(&'a leaderworkerset::Snapshot, &'a [Step]),
-    /// The report on a set.
+    /// The status writes of a LeaderWorkerSet.
     Report(&'a leaderworkerset::Snapshot, &'a [Step]),
     /// A plan for a group.
     Group(&'a group::GroupSnapshot, &'a [Step]),

@@ -90,7 +90,7 @@ impl World {
         // FAIL-36: without the StatefulSet of the pod there is no chain to the leader.
         let owner = crate::actors::controller(&commit.object).and_then(|o| o["uid"].as_str());
         let knows = |memory: &ManagerState| {
-            let known = memory.cache.pod(&pod);
+            let known = memory.runtime.cache().pod(&pod);
             memory.is_synced()
                 && known.is_some_and(|known| {
                     known.meta.uid.as_str() == uid(&commit.object)

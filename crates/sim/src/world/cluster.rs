@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label as names;
-use lws_core::run::{Class, Failure};
+use lws_core::outcome::{ErrorKind, Failure};
 use serde_json::{Value, json};
 
 use super::{Action, NODES, World, at};
@@ -243,7 +243,7 @@ impl World {
 
 pub(super) fn refused() -> Failure {
     Failure {
-        class: Class::Rejected,
+        class: ErrorKind::Rejected,
         message: "exceeded quota".to_owned(),
         retry_after: None,
     }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use lws_core::intent::{Intent, Why};
-use lws_core::run::{Class, Failure, Request};
+use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::runtime::COOLDOWN;
+use lws_core::runtime::executor::Request;
 
 use super::{CrashPoint, NAMES, World};
 use crate::apiserver::api;
@@ -17,8 +19,17 @@ impl World {
     /// A process starts; with an election it stands for it under a name of its own.
     pub(super) fn start(&mut self, index: usize) {
         let mutation = self.setup.mutation;
-        let mut memory = ManagerState::new(mutation, self.setup.controllers());
-        memory.cache.set_environment(self.store.admission());
+        // The cooldown lets the cache catch up, which hides races. Odd seeds run without it.
+        let cooldown = if self.setup.seed.is_multiple_of(2) {
+            COOLDOWN
+        } else {
+            Duration::ZERO
+        };
+        let mut memory = ManagerState::new(mutation, self.setup.controllers(), cooldown);
+        memory
+            .runtime
+            .cache_mut()
+            .set_environment(self.store.admission());
         if self.setup.election {
             self.started += 1;
             let name = NAMES.get(index).copied().unwrap_or("lws");
@@ -193,8 +204,10 @@ impl World {
         let mut verdict = Ok(());
         if let Some(Some(memory)) = self.processes.get_mut(index) {
             memory.take(controller, now, at, &mut |decision| {
-                verdict = check_decision(&decision)
-                    .and_then(|()| Self::check_ds_decision(&mut self.ds_history, &decision));
+                if !self.setup.standalone {
+                    verdict = check_decision(&decision)
+                        .and_then(|()| Self::check_ds_decision(&mut self.ds_history, &decision));
+                }
             });
         }
         verdict
@@ -216,8 +229,11 @@ impl World {
         match flight {
             Flight::Idle => {
                 let is_sent = memory.send(work, now, time, &mut |decision| {
-                    verdict = check_decision(&decision)
-                        .and_then(|()| Self::check_ds_decision(&mut self.ds_history, &decision));
+                    if !self.setup.standalone {
+                        verdict = check_decision(&decision).and_then(|()| {
+                            Self::check_ds_decision(&mut self.ds_history, &decision)
+                        });
+                    }
                 });
                 if is_sent {
                     self.requests += 1;
@@ -233,7 +249,7 @@ impl World {
             }
             Flight::Sent(_) if memory.is_past_fence(now) => {
                 if let Some(work) = memory.works.get_mut(work) {
-                    work.flight = Flight::Committed(Err(failure(Class::Unknown, None)));
+                    work.flight = Flight::Committed(Err(failure(ErrorKind::Unknown, None)));
                 }
             }
             Flight::Sent(sent) => {
@@ -332,12 +348,12 @@ impl World {
             self.meet(fault, why);
         }
         let answer = match fault {
-            Some("conflict") => Err(failure(Class::Conflict, None)),
-            Some("error") => Err(failure(Class::Unknown, None)),
-            Some("throttled") => Err(failure(Class::Throttled, Some(Duration::from_secs(2)))),
+            Some("conflict") => Err(failure(ErrorKind::Conflict, None)),
+            Some("error") => Err(failure(ErrorKind::Unknown, None)),
+            Some("throttled") => Err(failure(ErrorKind::Throttled, Some(Duration::from_secs(2)))),
             Some(_) => {
                 let answer = self.send_to_store(by, request);
-                answer.and_then(|_| Err(failure(Class::Unknown, None)))
+                answer.and_then(|_| Err(failure(ErrorKind::Unknown, None)))
             }
             None => self.send_to_store(by, request),
         };
@@ -420,7 +436,7 @@ impl World {
             .process(index)
             .and_then(|memory| memory.works.get_mut(work))
         {
-            work.flight = Flight::Committed(Err(failure(Class::Unknown, None)));
+            work.flight = Flight::Committed(Err(failure(ErrorKind::Unknown, None)));
         }
         Ok(())
     }
@@ -469,7 +485,7 @@ impl World {
     }
 }
 
-fn failure(class: Class, retry_after: Option<Duration>) -> Failure {
+fn failure(class: ErrorKind, retry_after: Option<Duration>) -> Failure {
     Failure {
         class,
         message: "injected".to_owned(),

@@ -85,9 +85,9 @@ impl Setup {
     pub fn controllers(&self) -> EnabledControllers {
         use Kind::*;
         let all = &[
-            Controller::DisaggregatedSets,
-            Controller::Sets,
-            Controller::Groups,
+            Controller::DisaggregatedSet,
+            Controller::LeaderWorkerSet,
+            Controller::Group,
         ];
         match self.ds.map(|ds| ds.children) {
             _ if self.standalone => EnabledControllers {
@@ -126,7 +126,7 @@ impl Setup {
                 ],
             },
             Some(ChildMode::Modeled) => EnabledControllers {
-                controllers: &[Controller::DisaggregatedSets],
+                controllers: &[Controller::DisaggregatedSet],
                 watched: &[
                     DisaggregatedSet,
                     RoleScaler,

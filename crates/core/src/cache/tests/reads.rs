@@ -1,10 +1,9 @@
 //! What the cache finds, and what it makes of writes (KRS-36).
 
 use super::*;
-use crate::cache::Applied;
 use crate::intent::{Kind, Target};
 use crate::model::Uid;
-use crate::run::{SeenAs, Written};
+use crate::outcome::{Expectation, Written};
 
 #[test]
 fn ord_14_lookups_follow_labels_names_and_uids() {
@@ -166,43 +165,20 @@ fn a_group_is_there_as_long_as_a_pod_of_it() {
     assert_eq!(cache.groups_of(&key("x")).count(), 0);
 }
 
-#[test]
-fn krs_57_applied_is_remembered_until_the_set_is_gone() {
-    let mut cache = one_group();
-    let applied = Applied {
-        desired_hash: 1,
-        uid: "leader-set".into(),
-        generation: 1,
-        metadata_hash: 2,
-    };
-    let remember = |cache: &mut Cache, applied| cache.remember_applied("x-uid".into(), applied);
-    remember(&mut cache, Some(applied.clone()));
-    cache.apply_sets(Change::Applied(set(&[version("2")])));
-    assert_eq!(cache.applied(&"x-uid".into()), Some(&applied));
-    remember(&mut cache, None);
-    assert_eq!(cache.applied(&"x-uid".into()), None, "no longer known");
-    remember(&mut cache, Some(applied));
-    cache.apply_sets(Change::Relisted(vec![set(&[(
-        "/metadata/uid",
-        "new".into(),
-    )])]));
-    assert_eq!(cache.applied(&"x-uid".into()), None);
-}
-
-fn written(uid: &str, seen_as: SeenAs) -> Written {
+fn written(uid: &str, expectation: Expectation) -> Written {
     Written {
         target: Target {
             kind: Kind::Pod,
             key: key("x-0"),
         },
         uid: uid.into(),
-        seen_as,
+        expectation,
     }
 }
 
 #[test]
 fn krs_36_a_write_is_seen_by_version() {
-    let version = |version: &str| SeenAs::Version(version.into());
+    let version = |version: &str| Expectation::Version(version.into());
     for (held, expected, seen) in [
         (Some("99"), "99", true),
         (Some("100"), "99", true),
@@ -229,7 +205,7 @@ fn krs_36_a_write_is_seen_by_version() {
 fn krs_36_a_write_to_what_is_gone_again_is_seen_by_a_newer_version() {
     let mut cache = Cache::default();
     cache.apply_pods(Change::Applied(leader("0", "l0", &[version("2")])));
-    let patched = written("l0", SeenAs::Version("5".into()));
+    let patched = written("l0", Expectation::Version("5".into()));
     assert!(!cache.sees(&patched));
     cache.apply_pods(Change::Deleted(leader("0", "l0", &[version("6")])));
     assert!(cache.sees(&patched));
@@ -237,7 +213,7 @@ fn krs_36_a_write_to_what_is_gone_again_is_seen_by_a_newer_version() {
 
 #[test]
 fn krs_36_a_delete_is_seen_as_terminating_gone_or_replaced() {
-    let deleted = written("l0", SeenAs::Deleted);
+    let deleted = written("l0", Expectation::Deleted);
     let mut cache = Cache::default();
     assert!(cache.sees(&deleted));
     cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
@@ -250,7 +226,7 @@ fn krs_36_a_delete_is_seen_as_terminating_gone_or_replaced() {
 
 #[test]
 fn krs_36_a_refused_version_is_seen_when_another_is_there() {
-    let refused = written("l0", SeenAs::NotVersion("1".into()));
+    let refused = written("l0", Expectation::NotVersion("1".into()));
     let mut cache = Cache::default();
     assert!(cache.sees(&refused));
     cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
@@ -283,7 +259,7 @@ fn krs_36_every_written_kind_is_looked_up_in_its_own_cache() {
             cache.sees(&Written {
                 target,
                 uid: uid.clone(),
-                seen_as: SeenAs::Version(expected.into()),
+                expectation: Expectation::Version(expected.into()),
             })
         };
         assert!(seen(name, "1"), "{kind:?}");

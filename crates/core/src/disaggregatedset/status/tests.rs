@@ -11,7 +11,8 @@ use crate::disaggregatedset::targets::wanted;
 use crate::disaggregatedset::tests::fixture::{child, ds_with, lws, patched, scaler, snapshot};
 use crate::disaggregatedset::{plan, report};
 use crate::intent::Intent;
-use crate::run::{Class, Failure, Run};
+use crate::outcome::{ErrorKind, Failure};
+use crate::runtime::executor::Executor;
 
 const LATER: Timestamp = Timestamp::UNIX_EPOCH;
 
@@ -469,11 +470,11 @@ fn reports_why_a_child_or_scaler_cannot_be_created() {
                 .insert(name.as_str().into(), lws(&name, json!({})));
         }
         let plan = plan(&seen, LATER);
-        let mut run = Run::new(plan.plan.steps.clone());
+        let mut run = Executor::new(plan.plan.steps.clone());
         while let Some(request) = run.next_request() {
-            run.answer(match request {
-                crate::run::Request::Create { .. } => Err(Failure {
-                    class: Class::Rejected,
+            run.handle_response(match request {
+                crate::runtime::executor::Request::Create { .. } => Err(Failure {
+                    class: ErrorKind::Rejected,
                     message: "exceeded quota".into(),
                     retry_after: None,
                 }),

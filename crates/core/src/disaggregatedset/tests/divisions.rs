@@ -13,7 +13,7 @@ use crate::disaggregatedset::readiness::Observation;
 use crate::disaggregatedset::{SetPlan, Snapshot, plan, report};
 use crate::intent::{IfFailed, Intent, Why};
 use crate::model::Ds;
-use crate::run::Outcome;
+use crate::outcome::Outcome;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 

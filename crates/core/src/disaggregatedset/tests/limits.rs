@@ -13,7 +13,7 @@ use crate::disaggregatedset::sub_roles::{Counts, CountsError};
 use crate::disaggregatedset::{plan, report};
 use crate::intent::{Step, Why};
 use crate::model::Ds;
-use crate::run::Outcome;
+use crate::outcome::Outcome;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 

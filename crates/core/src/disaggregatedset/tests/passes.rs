@@ -15,7 +15,8 @@ use crate::disaggregatedset::readiness::Observation;
 use crate::disaggregatedset::{SetPlan, Snapshot, plan, report};
 use crate::intent::{IfFailed, Intent, Step, Why};
 use crate::model::Ds;
-use crate::run::{Class, Failure, Outcome, Run};
+use crate::outcome::{ErrorKind, Failure, Outcome};
+use crate::runtime::executor::Executor;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 const OURS: &str = "907fa611";
@@ -107,7 +108,7 @@ fn dsr_rev_6_a_set_is_marked_before_its_first_child() {
     assert_eq!(plan.plan.steps[0].if_failed, IfFailed::Stop);
     let mut outcome = Outcome::default();
     outcome
-        .answers
+        .responses
         .push(Some(json!({"metadata": {"resourceVersion": "77"}})));
     let status = report(&seen, &plan, &outcome, NOW);
     let Intent::Patch {
@@ -292,19 +293,6 @@ fn dsr_slc_5_they_are_told_of_once_and_when_others_are_meant() {
         assert_eq!(reasons(&plan), expected);
         assert_eq!(plan.left_alone, remembered);
     }
-}
-
-#[test]
-fn dsr_slc_5_what_was_told_is_remembered_as_long_as_the_set_is_there() {
-    use crate::cache::{Cache, Change};
-    let set = nginx(json!({}), json!({}));
-    let mut cache = Cache::default();
-    cache.apply_disaggregated_sets(Change::Applied(set.clone()));
-    cache.remember_left_alone(set.meta.uid.clone(), vec!["a".into()]);
-    let seen = crate::disaggregatedset::observe(set.key(), &cache).expect("a set");
-    assert_eq!(seen.told_of, ["a".into()]);
-    cache.apply_disaggregated_sets(Change::Deleted(set.clone()));
-    assert!(cache.left_alone(&set.meta.uid).is_empty());
 }
 
 #[test]
@@ -633,16 +621,16 @@ fn dsr_rec_7_rec_9_a_failed_write_leaves_the_rest_of_its_slice_and_no_other() {
     for step in &mut steps {
         step.if_failed = IfFailed::LeavePart;
     }
-    let mut run = Run::new(steps);
+    let mut run = Executor::new(steps);
     let mut asked = Vec::new();
     while let Some(request) = run.next_request() {
         asked.push(request.target().key.name.to_string());
         let refused = Failure {
-            class: Class::Rejected,
+            class: ErrorKind::Rejected,
             message: "quota".into(),
             retry_after: None,
         };
-        run.answer(Err(refused));
+        run.handle_response(Err(refused));
     }
     assert_eq!(
         asked,

@@ -11,7 +11,8 @@ use crate::cache::{Cache, Change};
 use crate::group::{GroupPlan, GroupSnapshot, observe, plan};
 use crate::intent::{Kind, PlanError, Step, Why};
 use crate::model::{ObjectKey, Uid, VolcanoGroup, wire};
-use crate::run::{Class, Failure, Outcome, Request, Run};
+use crate::outcome::{ErrorKind, Failure, Outcome};
+use crate::runtime::executor::{Executor, Request};
 
 /// Second zero of every test.
 const START: i64 = 1_800_000_000;
@@ -360,10 +361,10 @@ impl World {
     /// One run of the group of `leader` on a snapshot that may be old.
     pub fn run_from(&mut self, snapshot: &GroupSnapshot, leader: &str) -> Done {
         let plan = plan(snapshot, time(self.second));
-        let mut run = Run::new(plan.plan.steps.clone());
+        let mut run = Executor::new(plan.plan.steps.clone());
         while let Some(request) = run.next_request() {
             let answer = self.perform(&request);
-            run.answer(answer);
+            run.handle_response(answer);
         }
         let outcome = run.finish();
         let now = time(self.second);
@@ -376,7 +377,7 @@ impl World {
         let name = target.key.name.to_string();
         let stored = self.object(target.kind, &name).cloned();
         match (request, stored) {
-            (Request::Create { .. }, Some(_)) => Err(failure(Class::Exists)),
+            (Request::Create { .. }, Some(_)) => Err(failure(ErrorKind::AlreadyExists)),
             (Request::Create { body, .. }, None) => {
                 let mut object = body.as_ref().clone();
                 self.incarnations += 1;
@@ -384,11 +385,11 @@ impl World {
                 self.put(target.kind, object.clone());
                 Ok(object)
             }
-            (_, None) => Err(failure(Class::Gone)),
+            (_, None) => Err(failure(ErrorKind::NotFound)),
             (Request::Read { .. } | Request::DryRun { .. }, Some(object)) => Ok(object),
             (Request::Delete { uid, .. }, Some(object)) => {
                 if object["metadata"]["uid"] != uid.as_str() {
-                    return Err(failure(Class::Conflict));
+                    return Err(failure(ErrorKind::Conflict));
                 }
                 self.delete(target.kind, &name);
                 Ok(object)
@@ -397,7 +398,7 @@ impl World {
                 for member in ["uid", "resourceVersion"] {
                     let sent = &body["metadata"][member];
                     if !sent.is_null() && *sent != object["metadata"][member] {
-                        return Err(failure(Class::Conflict));
+                        return Err(failure(ErrorKind::Conflict));
                     }
                 }
                 json_patch::merge(&mut object, body);
@@ -406,7 +407,7 @@ impl World {
             }
             (Request::MergeStatus { body, .. }, Some(mut object)) => {
                 if body["metadata"]["uid"] != object["metadata"]["uid"] {
-                    return Err(failure(Class::Conflict));
+                    return Err(failure(ErrorKind::Conflict));
                 }
                 merge_conditions(&mut object, body);
                 self.put(target.kind, object.clone());
@@ -430,7 +431,7 @@ fn merge_conditions(object: &mut Value, body: &Value) {
     object["status"]["conditions"] = kept.chain(sent.iter().cloned()).collect();
 }
 
-fn failure(class: Class) -> Failure {
+fn failure(class: ErrorKind) -> Failure {
     Failure {
         class,
         message: "words".to_owned(),

@@ -7,7 +7,7 @@ use crate::conditions::put;
 use crate::gang::{Fault, Reason};
 use crate::model::{Lws, Uid};
 use crate::notice::{Action, Notice};
-use crate::run::Outcome;
+use crate::outcome::Outcome;
 
 const KIND: &str = "WorkloadSchedulingCreated";
 
@@ -70,7 +70,7 @@ impl Prepared {
             return Some(Err(Fault::new(*reason, failure.message.clone())));
         }
         let is_reached = self.steps.iter().all(|(step, _)| {
-            let answer = outcome.answers.get(*step);
+            let answer = outcome.responses.get(*step);
             answer.is_some_and(Option::is_some)
         });
         (is_reached && !self.is_unfinished).then_some(Ok(()))

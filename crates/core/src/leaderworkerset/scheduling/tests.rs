@@ -15,7 +15,8 @@ use crate::leaderworkerset::tests::fixture::{
 };
 use crate::leaderworkerset::{Snapshot, plan};
 use crate::model::{Lws, Pairs, Pod, PodGroup, Workload};
-use crate::run::{Class, Failure, Request};
+use crate::outcome::{ErrorKind, Failure};
+use crate::runtime::executor::Request;
 
 const SET_GANG: &str = r#"{"schedulingPolicy": {"gang": {}}}"#;
 
@@ -308,7 +309,7 @@ fn gang_nat_53_cfg_1_what_keeps_leaders_from_being_applied() {
 #[test]
 fn gang_nat_36_a_failed_write_keeps_leaders_back_and_is_told() {
     let failure = Failure {
-        class: Class::Rejected,
+        class: ErrorKind::Rejected,
         message: "no such class".to_owned(),
         retry_after: None,
     };

@@ -13,7 +13,8 @@ use crate::build::tests::{demo, lws};
 use crate::intent::Step;
 use crate::leaderworkerset::{Report, SetPlan, Snapshot, plan, report};
 use crate::model::{Lws, Pod, Revision, Service, StatefulSet, wire};
-use crate::run::{Class, Failure, Outcome, Request, Run};
+use crate::outcome::{ErrorKind, Failure, Outcome};
+use crate::runtime::executor::{Executor, Request};
 
 pub(crate) const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
@@ -284,13 +285,13 @@ pub(crate) fn pass(snapshot: &Snapshot) -> Pass {
 /// A pass in which the writes that `fails` names fail.
 pub(crate) fn pass_with(snapshot: &Snapshot, fails: impl Fn(&Request) -> Option<Failure>) -> Pass {
     let plan = plan(snapshot, NOW);
-    let mut run = Run::new(plan.plan.steps.clone());
+    let mut run = Executor::new(plan.plan.steps.clone());
     while let Some(request) = run.next_request() {
         let answer = match fails(&request) {
             Some(failure) => Err(failure),
             None => Ok(answered(snapshot, &request)),
         };
-        run.answer(answer);
+        run.handle_response(answer);
     }
     let outcome = run.finish();
     let report = report(snapshot, &plan, &outcome, NOW);
@@ -340,7 +341,7 @@ pub(crate) fn change_leader_set(
 pub(crate) fn refused(kind: &'static str) -> impl Fn(&Request) -> Option<Failure> {
     move |request| {
         let failure = Failure {
-            class: Class::Rejected,
+            class: ErrorKind::Rejected,
             message: "no".to_owned(),
             retry_after: None,
         };

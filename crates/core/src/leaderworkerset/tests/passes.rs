@@ -8,7 +8,8 @@ use super::fixture::{
 };
 use crate::intent::Intent;
 use crate::leaderworkerset::{Snapshot, plan};
-use crate::run::{Class, Failure, Request};
+use crate::outcome::{ErrorKind, Failure};
+use crate::runtime::executor::Request;
 
 #[test]
 fn ord_20_21_first_pass_creates_everything_in_order() {
@@ -115,7 +116,7 @@ fn ord_60_krs_57_after_an_apply_without_answer_nothing_is_known() {
     change_leader_set(&mut snapshot, |set| set.meta.generation += 1);
     let lost = |request: &Request| {
         matches!(request, Request::Apply { .. }).then(|| Failure {
-            class: Class::Unknown,
+            class: ErrorKind::Unknown,
             message: "no answer".to_owned(),
             retry_after: None,
         })
@@ -132,7 +133,7 @@ fn ord_60_krs_57_only_a_write_of_this_pass_is_remembered() {
     );
     let taken = |request: &Request| match request {
         Request::Create { target, .. } if target.kind.name() == "StatefulSet" => Some(Failure {
-            class: Class::Exists,
+            class: ErrorKind::AlreadyExists,
             message: "exists".to_owned(),
             retry_after: None,
         }),
@@ -163,7 +164,7 @@ fn ord_23_failures_skip_what_depends_on_them_and_freeze_no_status() {
         "Warning FailedCreate Failed to create leader statefulset demo: no"
     );
     assert!(
-        leader_set.outcome.answers[2].is_some(),
+        leader_set.outcome.responses[2].is_some(),
         "the Service is created all the same"
     );
     assert_eq!(generation(&leader_set), 3);
@@ -186,7 +187,7 @@ fn ord_23_failures_skip_what_depends_on_them_and_freeze_no_status() {
     );
 
     let revision = pass_with(&bare(set()), refused("ControllerRevision"));
-    assert!(!revision.outcome.stopped && revision.outcome.answers.iter().all(Option::is_none));
+    assert!(!revision.outcome.stopped && revision.outcome.responses.iter().all(Option::is_none));
 }
 
 #[test]

@@ -7,7 +7,8 @@ use super::fixture::{
     settled,
 };
 use crate::leaderworkerset::Snapshot;
-use crate::run::{Class, Failure, Request};
+use crate::outcome::{ErrorKind, Failure};
+use crate::runtime::executor::Request;
 
 /// Another process may have passed an edit on that this one has not seen: to it, the set seems to have gone back.
 #[test]
@@ -29,13 +30,13 @@ fn ord_36_an_earlier_template_returns_only_if_the_set_still_asks_for_it() {
     );
     let outdated = |request: &Request| {
         request.is_write().then(|| Failure {
-            class: Class::Conflict,
+            class: ErrorKind::Conflict,
             message: "the object has been modified".to_owned(),
             retry_after: None,
         })
     };
     let outcome = pass_with(&snapshot, outdated).outcome;
-    assert!(outcome.stopped && outcome.answers.last() == Some(&None));
+    assert!(outcome.stopped && outcome.responses.last() == Some(&None));
 }
 
 #[test]
@@ -99,7 +100,7 @@ fn fail_76_counts_of_scaled_away_groups_go_before_the_leader_set() {
 
     let failed = pass_with(&snapshot, refused("LeaderWorkerSet"));
     assert!(
-        failed.outcome.answers.iter().all(Option::is_none),
+        failed.outcome.responses.iter().all(Option::is_none),
         "nothing else is written"
     );
     assert_eq!(failed.follow_up(), ["patch LeaderWorkerSet status_differs"]);

@@ -7,7 +7,7 @@ use super::fixture::{
     NOW, add_group, body, demo_with, key_of, leader, pass, pass_with, refused, running, settled,
 };
 use crate::leaderworkerset::{Snapshot, plan, report};
-use crate::run::Outcome;
+use crate::outcome::Outcome;
 
 #[test]
 fn ord_45_46_123_lws_api_21_what_makes_a_group_ready_and_updated() {
@@ -113,7 +113,7 @@ fn ord_100_replicas_are_those_of_the_answer() {
     let snapshot = running(demo_with(json!({})), (2, 0), "NN");
     let replicas = |answer: Option<Value>| {
         let outcome = Outcome {
-            answers: vec![answer],
+            responses: vec![answer],
             ..Outcome::default()
         };
         let report = report(&snapshot, &plan(&snapshot, NOW), &outcome, NOW);

@@ -7,7 +7,8 @@ use super::fixture::{Pass, demo_with, key_of, pass, pass_with, running};
 use crate::conditions::{STALLED, find_true};
 use crate::intent::Why;
 use crate::leaderworkerset::Snapshot;
-use crate::run::{Class, Failure, Request};
+use crate::outcome::{ErrorKind, Failure};
+use crate::runtime::executor::Request;
 
 const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
 const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;
@@ -20,7 +21,7 @@ fn edited() -> Snapshot {
     snapshot
 }
 
-fn denied(snapshot: &Snapshot, class: Class, message: &str) -> Pass {
+fn denied(snapshot: &Snapshot, class: ErrorKind, message: &str) -> Pass {
     pass_with(snapshot, |request| {
         matches!(request, Request::DryRun { .. }).then(|| Failure {
             class,
@@ -40,12 +41,12 @@ fn record(snapshot: &mut Snapshot, pass: &Pass) -> bool {
 #[test]
 fn only_a_fault_of_the_template_stalls_the_rollout() {
     for (class, message, rolls, stalls) in [
-        (Class::Rejected, INVALID, false, true),
-        (Class::Rejected, FORBIDDEN, false, true),
-        (Class::Unknown, "timeout", false, false),
-        (Class::Exists, "already exists", true, false),
-        (Class::Rejected, "exceeded quota: gpus", true, false),
-        (Class::Rejected, "cannot create resource", true, false),
+        (ErrorKind::Rejected, INVALID, false, true),
+        (ErrorKind::Rejected, FORBIDDEN, false, true),
+        (ErrorKind::Unknown, "timeout", false, false),
+        (ErrorKind::AlreadyExists, "already exists", true, false),
+        (ErrorKind::Rejected, "exceeded quota: gpus", true, false),
+        (ErrorKind::Rejected, "cannot create resource", true, false),
     ] {
         let mut snapshot = edited();
         let pass = denied(&snapshot, class, message);
@@ -58,7 +59,7 @@ fn only_a_fault_of_the_template_stalls_the_rollout() {
 fn stalled_set_scales_on_its_previous_revision() {
     for (message, is_retried) in [(INVALID, false), (FORBIDDEN, true)] {
         let mut snapshot = edited();
-        let first = denied(&snapshot, Class::Rejected, message);
+        let first = denied(&snapshot, ErrorKind::Rejected, message);
         record(&mut snapshot, &first);
         let second = pass(&snapshot);
         let metadata = second.body("StatefulSet")["metadata"].clone();
@@ -83,7 +84,7 @@ fn annotation_turns_the_dry_run_off() {
     let metadata = json!({"annotations": {annotation::SKIP_DRY_RUN: "true"}});
     Arc::make_mut(&mut snapshot.lws).meta = demo_with(json!({"metadata": metadata})).meta;
     assert!(
-        denied(&snapshot, Class::Rejected, INVALID)
+        denied(&snapshot, ErrorKind::Rejected, INVALID)
             .outcome
             .is_complete()
     );
@@ -100,7 +101,7 @@ fn rejected_spec_does_not_promote_a_canary() {
     };
     let mut snapshot = running(set(3, 3), (4, 3), "OOON");
     snapshot.lws = Arc::new(set(4, 0));
-    let first = denied(&snapshot, Class::Rejected, INVALID);
+    let first = denied(&snapshot, ErrorKind::Rejected, INVALID);
     assert!(record(&mut snapshot, &first));
     assert_eq!(pass(&snapshot).parameters(), (3, 4));
 }
@@ -109,23 +110,23 @@ fn rejected_spec_does_not_promote_a_canary() {
 fn orphaned_leaders_get_no_stateful_set_with_a_rejected_template() {
     let mut snapshot = edited();
     snapshot.leader_set = None;
-    let first = denied(&snapshot, Class::Rejected, INVALID);
+    let first = denied(&snapshot, ErrorKind::Rejected, INVALID);
     assert!(record(&mut snapshot, &first));
-    let second = denied(&snapshot, Class::Rejected, INVALID);
+    let second = denied(&snapshot, ErrorKind::Rejected, INVALID);
     assert!(first.outcome.written.is_empty() && second.outcome.written.is_empty());
 }
 
 #[test]
 fn set_scales_while_the_dry_run_keeps_failing() {
     let mut snapshot = edited();
-    let first = denied(&snapshot, Class::Unknown, "timeout");
+    let first = denied(&snapshot, ErrorKind::Unknown, "timeout");
     assert!(!record(&mut snapshot, &first));
     for condition in &mut Arc::make_mut(&mut snapshot.lws).status.conditions {
         condition.last_transition_time.0 -= jiff::SignedDuration::from_secs(30);
     }
-    let second = denied(&snapshot, Class::Unknown, "timeout");
+    let second = denied(&snapshot, ErrorKind::Unknown, "timeout");
     assert!(record(&mut snapshot, &second));
-    let third = denied(&snapshot, Class::Unknown, "timeout");
+    let third = denied(&snapshot, ErrorKind::Unknown, "timeout");
     assert_eq!(third.parameters(), (0, 3));
     assert!(!third.outcome.written.is_empty());
     let recovered = pass(&snapshot);

@@ -13,7 +13,7 @@ use crate::leaderworkerset::tests::fixture::{
     as_stored, bare, body, demo_with, key_of, pass, pass_with, refused, revision, service,
 };
 use crate::model::{Deployment, Lws};
-use crate::run::{Class, Failure};
+use crate::outcome::{ErrorKind, Failure};
 
 fn hash_set(patch: Value) -> Lws {
     let mut object = json!({"spec": {"groupIdentity": "Hash"}});
@@ -169,7 +169,7 @@ fn hash_15_an_orphan_is_adopted() {
 fn hash_12_failures_of_the_deployment_are_told() {
     let refused = |_: &_| {
         Some(Failure {
-            class: Class::Rejected,
+            class: ErrorKind::Rejected,
             message: "no".to_owned(),
             retry_after: None,
         })

@@ -1,7 +1,7 @@
-//! The one place that writes to the API server: performs the steps of a plan, one request at a time, and says what became of each.
+//! Sends the requests of reconciles to the API server.
 //!
-//! It decides nothing: [`Run`] says which request comes next. It never repeats a request, and gives every one a time limit (KRS-14), after which the
-//! outcome counts as unknown.
+//! Requests are never retried here. After a timeout a write may have been committed, so the key is
+//! requeued and planned again.
 
 mod classify;
 mod encode;
@@ -13,26 +13,26 @@ use http::header::RETRY_AFTER;
 use http_body_util::BodyExt as _;
 use kube::Client;
 use kube::client::Body;
-use lws_core::intent::Step;
 use lws_core::model::decode;
-use lws_core::run::{Class, Failure, Outcome, Request, Run};
+use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::runtime::executor::{Executor, Request};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use crate::fence::Fence;
 use crate::limiter::Limiter;
 
-const READ_LIMIT: Duration = Duration::from_secs(10);
-const WRITE_LIMIT: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Performs plans.
-pub struct Gateway {
+/// A rate-limited client that writes only while this replica holds the Lease.
+pub struct ApiWriter {
     client: Client,
     limiter: Limiter,
     fence: Fence,
 }
 
-/// How a request is sent, as the log names it.
+/// Returns the verb for logs and error messages.
 fn verb(request: &Request) -> &'static str {
     match request {
         Request::Create { .. } => "create",
@@ -44,8 +44,8 @@ fn verb(request: &Request) -> &'static str {
     }
 }
 
-impl Gateway {
-    /// A gateway that writes while `fence` lets it.
+impl ApiWriter {
+    /// Creates a writer.
     pub fn new(client: Client, limiter: Limiter, fence: Fence) -> Self {
         Self {
             client,
@@ -54,36 +54,38 @@ impl Gateway {
         }
     }
 
-    /// Performs `steps` in order, and says what was done and what stopped it.
-    pub async fn perform(&self, steps: Vec<Step>) -> Outcome {
-        let mut run = Run::new(steps);
-        while let Some(request) = run.next_request() {
-            let answer = self.send(&request).await;
-            log(&run, &request, &answer);
-            run.answer(answer);
-        }
-        run.finish()
+    /// Sends the executor's current request, and passes the response back to it.
+    pub async fn execute(&self, request: &Request, executor: &mut Executor) {
+        let response = self.send(request).await;
+        log(executor, request, &response);
+        executor.handle_response(response);
     }
 
     async fn send(&self, request: &Request) -> Result<Value, Failure> {
-        self.limiter.take().await;
+        self.limiter.acquire(&request.target().key.namespace).await;
         let now = Instant::now();
         let deadline = if request.is_write() {
             let hard = self
                 .fence
                 .admit(now)
-                .map_err(|_| unknown("no write is started without the lease"))?;
-            hard.map_or(now + WRITE_LIMIT, |hard| hard.min(now + WRITE_LIMIT))
+                .map_err(|_| unknown("cannot write without holding the Lease"))?;
+            hard.map_or(now + WRITE_TIMEOUT, |hard| hard.min(now + WRITE_TIMEOUT))
         } else {
-            now + READ_LIMIT
+            now + READ_TIMEOUT
         };
         let encoded = encode::encode(request).map_err(|error| Failure {
-            class: Class::Rejected,
+            class: ErrorKind::Rejected,
             ..unknown(error)
         })?;
         match timeout_at(deadline, self.exchange(request, encoded)).await {
-            Ok(answer) => answer,
-            Err(_) => Err(unknown("no answer from the API server in time")),
+            Ok(response) => response,
+            Err(_) => Err(unknown(format!(
+                "{} {} {} timed out after {}s",
+                verb(request),
+                request.target().kind.name(),
+                request.target().key,
+                (deadline - now).as_secs()
+            ))),
         }
     }
 
@@ -111,7 +113,7 @@ impl Gateway {
     }
 }
 
-/// KRS-18: seconds only; the API server sends no dates.
+/// Parses `Retry-After`. The API server sends only seconds, never a date.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     headers
         .get(RETRY_AFTER)?
@@ -124,25 +126,28 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 
 fn unknown(error: impl std::fmt::Display) -> Failure {
     Failure {
-        class: Class::Unknown,
+        class: ErrorKind::Unknown,
         message: error.to_string(),
         retry_after: None,
     }
 }
 
-/// S-11: intents done at info, everything that stopped one at warn, but for what is part of the ordinary course.
-fn log(run: &Run, request: &Request, answer: &Result<Value, Failure>) {
-    let why = run.step().map_or("", |step| step.why.as_str());
+/// Logs writes at info level, expected races at debug level, and other failures as warnings.
+fn log(executor: &Executor, request: &Request, response: &Result<Value, Failure>) {
+    let why = executor.step().map_or("", |step| step.why.as_str());
     let target = request.target();
     let (verb, kind, object) = (verb(request), target.kind.name(), &target.key);
-    match answer {
+    match response {
         Ok(_) if request.is_write() => tracing::info!(why, verb, kind, %object, "done"),
         Ok(_) => tracing::debug!(why, verb, kind, %object, "read"),
         Err(failure) => match failure.class {
-            Class::Gone | Class::Conflict | Class::Exists | Class::Terminating => {
+            ErrorKind::NotFound
+            | ErrorKind::Conflict
+            | ErrorKind::AlreadyExists
+            | ErrorKind::NamespaceTerminating => {
                 tracing::debug!(why, verb, kind, %object, class = ?failure.class, error = failure.message, "not done");
             }
-            Class::Rejected | Class::Throttled | Class::Unknown => {
+            ErrorKind::Rejected | ErrorKind::Throttled | ErrorKind::Unknown => {
                 tracing::warn!(why, verb, kind, %object, class = ?failure.class, error = failure.message, "failed");
             }
         },

@@ -23,7 +23,7 @@ fn record(version: &str, holder: &str, duration: Option<i32>) -> Record {
     }
 }
 
-/// A candidate `me` that has seen `record` at time 0 and watches the Lease.
+/// Returns a watching candidate that observed `record` at time 0.
 fn candidate(record: Option<Record>, random: f64) -> Elector {
     let mut elector = Elector::new("me", timings());
     elector.watching(true, s(0), 0.0);
@@ -31,7 +31,7 @@ fn candidate(record: Option<Record>, random: f64) -> Elector {
     elector
 }
 
-/// A holder that acquired at time 0.
+/// Returns a leader that acquired the Lease at time 0.
 fn holder() -> Elector {
     let mut elector = candidate(None, 0.0);
     elector.succeeded(record("10", "me", Some(15)), s(0));
@@ -39,7 +39,7 @@ fn holder() -> Elector {
 }
 
 #[test]
-fn ops_le_4_constraints() {
+fn timings_are_validated() {
     let too_short = "leaseDuration must be greater than renewDeadline";
     let jitter = "renewDeadline must be greater than retryPeriod*JitterFactor";
     for (lease, renew, retry, error) in [
@@ -67,16 +67,16 @@ fn ops_le_4_constraints() {
 }
 
 #[test]
-fn ops_le_6_request_limit() {
-    assert_eq!(timings().request_limit(), s(5));
+fn request_timeout_is_half_the_renew_deadline() {
+    assert_eq!(timings().request_timeout(), s(5));
     assert_eq!(
-        Timings::new(s(2), ms(1500), s(1)).map(|t| t.request_limit()),
+        Timings::new(s(2), ms(1500), s(1)).map(|t| t.request_timeout()),
         Ok(s(1))
     );
 }
 
 #[test]
-fn ops_le_6_nothing_is_written_before_the_lease_was_read() {
+fn lease_is_read_before_the_first_write() {
     let mut elector = Elector::new("me", timings());
     assert_eq!(elector.decide(s(0)), Decision::Read);
     elector.read_failed(s(0));
@@ -85,15 +85,15 @@ fn ops_le_6_nothing_is_written_before_the_lease_was_read() {
 }
 
 #[test]
-fn ops_le_6_a_candidate_takes_over_when_the_record_is_free_or_expired() {
-    for (seen, random, free_at, what) in [
+fn candidate_acquires_a_free_or_expired_lease() {
+    for (observed, random, free_at, case) in [
         (None, 1.0, ms(0), "no lease"),
         (Some(record("1", "", Some(1))), 0.0, ms(0), "released"),
         (
             Some(record("1", "", Some(1))),
             1.0,
             ms(200),
-            "released, longest hesitation",
+            "released, longest jitter",
         ),
         (
             Some(record("1", "", Some(1))),
@@ -130,29 +130,29 @@ fn ops_le_6_a_candidate_takes_over_when_the_record_is_free_or_expired() {
             Some(record("1", "me", Some(15))),
             1.0,
             ms(0),
-            "ours, by a write whose answer got lost",
+            "ours, by a write whose response got lost",
         ),
     ] {
-        let elector = candidate(seen, random);
+        let elector = candidate(observed, random);
         if !free_at.is_zero() {
             assert_eq!(
                 elector.decide(free_at - ms(1)),
                 Decision::Wait(free_at),
-                "{what}"
+                "{case}"
             );
         }
-        assert_eq!(elector.decide(free_at), Decision::Acquire, "{what}");
+        assert_eq!(elector.decide(free_at), Decision::Acquire, "{case}");
     }
 }
 
 #[test]
-fn ops_le_6_every_change_of_the_record_starts_the_wait_anew() {
+fn every_change_restarts_the_expiry() {
     let other = |version| record(version, "other", Some(15));
     let renewed = Record {
         renewed: Some(Timestamp::UNIX_EPOCH + s(1)),
         ..other("1")
     };
-    for (change, free_at, what) in [
+    for (change, free_at, case) in [
         (Some(other("1")), s(15), "the same again"),
         (Some(renewed), s(25), "renewTime"),
         (Some(other("2")), s(25), "resourceVersion"),
@@ -167,13 +167,13 @@ fn ops_le_6_every_change_of_the_record_starts_the_wait_anew() {
         } else {
             Decision::Wait(free_at)
         };
-        assert_eq!(elector.decide(s(10)), expected, "{what}");
-        assert_eq!(elector.decide(free_at), Decision::Acquire, "{what}");
+        assert_eq!(elector.decide(s(10)), expected, "{case}");
+        assert_eq!(elector.decide(free_at), Decision::Acquire, "{case}");
     }
 }
 
 #[test]
-fn ops_le_6_an_older_version_is_no_news() {
+fn stale_watch_event_is_ignored() {
     let mut elector = holder();
     elector.observe(Some(record("9", "other", Some(15))), s(1), 0.0);
     assert_eq!(elector.decide(s(1)), Decision::Wait(s(2)));
@@ -182,7 +182,7 @@ fn ops_le_6_an_older_version_is_no_news() {
 }
 
 #[test]
-fn ops_le_6_a_read_counts_after_the_database_was_restored() {
+fn read_is_accepted_after_an_etcd_restore() {
     let mut elector = candidate(Some(record("1000", "other", Some(15))), 0.0);
     assert_eq!(elector.decide(s(16)), Decision::Acquire);
     elector.failed(Failed::Conflict, s(16));
@@ -194,7 +194,7 @@ fn ops_le_6_a_read_counts_after_the_database_was_restored() {
 }
 
 #[test]
-fn ops_le_6_a_failed_try_is_repeated_after_retry_period() {
+fn failed_write_is_retried_after_the_retry_period() {
     let mut elector = candidate(None, 0.0);
     elector.failed(Failed::Otherwise, s(1));
     assert_eq!(elector.decide(s(1)), Decision::Wait(s(3)));
@@ -211,7 +211,7 @@ fn ops_le_6_a_failed_try_is_repeated_after_retry_period() {
 }
 
 #[test]
-fn ops_le_6_who_wins_the_race_is_left_alone() {
+fn loser_of_a_race_waits_for_expiry() {
     let mut elector = candidate(None, 0.0);
     elector.failed(Failed::Conflict, s(0));
     elector.observe(Some(record("1", "other", Some(15))), s(1), 0.0);
@@ -219,7 +219,7 @@ fn ops_le_6_who_wins_the_race_is_left_alone() {
 }
 
 #[test]
-fn ops_le_6_without_a_watch_the_lease_is_polled() {
+fn lease_is_polled_without_a_watch() {
     for (random, interval) in [
         (0.0, ms(2000)),
         (0.5, ms(3200)),
@@ -247,7 +247,7 @@ fn ops_le_6_without_a_watch_the_lease_is_polled() {
 }
 
 #[test]
-fn ops_le_6_a_poll_that_fails_is_repeated_and_expiry_still_counts() {
+fn lease_expires_while_polls_fail() {
     let mut elector = candidate(Some(record("1", "other", Some(15))), 0.0);
     elector.watching(false, s(12), 0.0);
     assert_eq!(elector.decide(s(14)), Decision::Read);
@@ -257,7 +257,7 @@ fn ops_le_6_a_poll_that_fails_is_repeated_and_expiry_still_counts() {
 }
 
 #[test]
-fn ops_le_6_a_holder_renews_every_retry_period_counted_from_sending() {
+fn renewals_are_timed_from_the_request() {
     let mut elector = holder();
     assert_eq!(elector.decide(ms(1999)), Decision::Wait(s(2)));
     assert_eq!(elector.decide(s(2)), Decision::Renew);
@@ -274,14 +274,14 @@ fn ops_le_6_a_holder_renews_every_retry_period_counted_from_sending() {
 }
 
 #[test]
-fn ops_le_6_a_holder_waits_no_longer_than_its_deadline() {
+fn leader_wakes_at_its_renew_deadline() {
     let mut elector = holder();
     elector.failed(Failed::Otherwise, s(9));
     assert_eq!(elector.decide(s(9)), Decision::Wait(s(10)));
 }
 
 #[test]
-fn ops_le_6_another_holder_ends_it_at_once_and_for_good() {
+fn another_holder_ends_leadership_permanently() {
     let mut elector = holder();
     elector.observe(Some(record("11", "other", Some(15))), s(1), 0.0);
     assert_eq!(elector.decide(s(1)), Decision::Lost);
@@ -293,7 +293,7 @@ fn ops_le_6_another_holder_ends_it_at_once_and_for_good() {
 }
 
 #[test]
-fn ops_le_6_a_holder_that_was_erased_writes_itself_in_again() {
+fn leader_restores_a_deleted_or_cleared_lease() {
     for erased in [None, Some(record("11", "", Some(1)))] {
         let mut elector = holder();
         elector.observe(erased, s(1), 1.0);
@@ -302,7 +302,7 @@ fn ops_le_6_a_holder_that_was_erased_writes_itself_in_again() {
 }
 
 #[test]
-fn ops_le_6_a_renewal_that_met_another_version_reads_first() {
+fn conflicting_renewal_reads_the_lease() {
     let mut elector = holder();
     elector.failed(Failed::Conflict, s(2));
     assert_eq!(elector.decide(s(2)), Decision::Read);
@@ -312,16 +312,16 @@ fn ops_le_6_a_renewal_that_met_another_version_reads_first() {
 }
 
 #[test]
-fn ops_le_6_takeover_within_20_s_after_a_kill() {
+fn standby_takes_over_within_20_seconds_of_a_crash() {
     let mut elector = candidate(Some(record("1", "other", Some(15))), 1.0);
-    // The last renewal, seen half a second after it was made at second 30; then the leader dies.
+    // The leader renews at 30 s and crashes. The watch event arrives 500 ms later.
     elector.observe(Some(record("2", "other", Some(15))), ms(30_500), 1.0);
     assert_eq!(elector.decide(ms(45_499)), Decision::Wait(ms(45_500)));
     assert_eq!(elector.decide(ms(45_500)), Decision::Acquire);
 }
 
 #[test]
-fn ops_le_7_fence_follows_the_last_renewal_sent() {
+fn fence_follows_the_last_renewal() {
     let mut elector = candidate(None, 0.0);
     assert_eq!((elector.fence(), elector.is_leader()), (None, false));
     elector.succeeded(record("10", "me", Some(15)), s(3));
@@ -346,9 +346,9 @@ fn ops_le_7_fence_follows_the_last_renewal_sent() {
 }
 
 #[test]
-fn ops_le_2_what_a_claim_says() {
+fn claim_sets_holder_times_and_transitions() {
     let wall = Timestamp::UNIX_EPOCH + s(100);
-    let claim = |seen: Option<Record>| candidate(seen, 0.0).claim(wall);
+    let claim = |observed: Option<Record>| candidate(observed, 0.0).claim(wall);
     let base = Record {
         version: "1".into(),
         holder: "me".into(),
@@ -382,7 +382,7 @@ fn ops_le_2_what_a_claim_says() {
 }
 
 #[test]
-fn ops_le_8_what_a_release_says() {
+fn release_clears_the_holder() {
     let wall = Timestamp::UNIX_EPOCH + s(100);
     assert_eq!(candidate(None, 0.0).release(wall), None);
     let released = holder().release(wall).expect("the holder releases");

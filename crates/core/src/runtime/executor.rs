@@ -1,11 +1,11 @@
-//! A plan being performed: which request comes next, and what its answer means.
+//! Turns the steps of a plan into API requests and interprets the responses.
 //!
-//! One request is under way at a time. Whoever drives a [`Run`] sends what [`Run::next_request`] gives and hands the answer to [`Run::answer`]; the shell does so
-//! over HTTP, the simulator against its store. So a crash is a position in a run, and every driver treats answers alike (KRS-20).
+//! An [`Intent`] can need several [`Request`]s: for example, a create that finds the name taken is
+//! followed by a GET. One request is in flight at a time, so the simulator can inject a crash or a
+//! lost response at every point.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use k8s_openapi::api::core::v1 as core;
 use serde::Deserialize;
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::dry_run;
 use crate::intent::{Accept, IfFailed, Intent, Propagation, Step, Subresource, Target};
 use crate::model::{Meta, Service, Uid, wire};
-use crate::notice::Notice;
+use crate::outcome::{ErrorKind, Expectation, Failure, Outcome, Written};
 use crate::ownership::{Ownership, judge};
 
 /// One request to the API server.
@@ -24,16 +24,16 @@ pub enum Request {
     Create {
         /// The object.
         target: Target,
-        /// Its whole body.
+        /// The complete object.
         body: Arc<Value>,
-        /// The answer is read, and its fields are claimed.
+        /// Whether the `managedFields` of the response are needed.
         claim: bool,
     },
     /// POST with `dryRun=All`, which stores nothing.
     DryRun {
         /// The object to check.
         target: Target,
-        /// Its whole body.
+        /// The complete object.
         body: Arc<Value>,
     },
     /// GET.
@@ -52,16 +52,16 @@ pub enum Request {
     Patch {
         /// The object.
         target: Target,
-        /// Which part of it.
+        /// The subresource to patch.
         subresource: Subresource,
-        /// Body with `metadata.uid`, and `metadata.resourceVersion` where fenced.
+        /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
         body: Value,
     },
     /// PATCH of the status, `application/strategic-merge-patch+json`: lists of conditions are merged by type.
     MergeStatus {
         /// The object.
         target: Target,
-        /// Body with `metadata.uid`, and `metadata.resourceVersion` where fenced.
+        /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
         body: Value,
     },
     /// DELETE with a UID precondition.
@@ -70,15 +70,15 @@ pub enum Request {
         target: Target,
         /// The UID.
         uid: Uid,
-        /// The version, where it matters.
+        /// The optional resourceVersion precondition.
         resource_version: Option<Arc<str>>,
-        /// Propagation.
+        /// The propagation policy.
         propagation: Propagation,
     },
 }
 
 impl Request {
-    /// The object that the request goes to.
+    /// Returns the object that the request addresses.
     pub fn target(&self) -> &Target {
         match self {
             Self::Create { target, .. }
@@ -91,150 +91,70 @@ impl Request {
         }
     }
 
-    /// Whether nothing but metadata is read of the answer, which else is as long as the object.
+    /// Returns whether the metadata of the response is sufficient.
     pub fn reads_metadata_only(&self) -> bool {
         match self {
             Self::Create { claim, .. } => !claim,
             Self::Patch { .. } | Self::MergeStatus { .. } | Self::DryRun { .. } => true,
-            // A deletion may be answered with something that has no metadata.
+            // The response to a DELETE can be a `Status`.
             Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } => false,
         }
     }
 
-    /// Whether it can change anything.
+    /// Returns whether the request can change stored objects.
     pub fn is_write(&self) -> bool {
         !matches!(self, Self::Read { .. } | Self::DryRun { .. })
     }
 }
 
-/// How a request failed (KRS-20).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Class {
-    /// The object is not there.
-    Gone,
-    /// The object is not the one, or not in the version, that was decided on.
-    Conflict,
-    /// A create found the name taken.
-    Exists,
-    /// The API server will not take it until something changes.
-    Rejected,
-    /// Too many requests.
-    Throttled,
-    /// The outcome is not known.
-    Unknown,
-    /// The namespace is going away.
-    Terminating,
-}
-
-/// A failed request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
-    /// Kind of failure.
-    pub class: Class,
-    /// The API server's words.
-    pub message: String,
-    /// When the server asked to come back.
-    pub retry_after: Option<Duration>,
-}
-
-/// What a write changed, for the read-your-writes guard (KRS-36).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
-    /// The object.
-    pub target: Target,
-    /// Its UID.
-    pub uid: Uid,
-    /// What the cache must show before the key is planned again.
-    pub seen_as: SeenAs,
-}
-
-/// What the cache must show of a write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SeenAs {
-    /// This version of the object, or a newer one.
-    Version(Arc<str>),
-    /// A deletion timestamp, or no object of that UID.
-    Deleted,
-    /// Another version than this: the one that a refused write carried.
-    NotVersion(Arc<str>),
-}
-
-/// What became of a pass.
-#[derive(Clone, Debug, PartialEq, Default)]
-pub struct Outcome {
-    /// Writes that were made.
-    pub written: Vec<Written>,
-    /// Events to post.
-    pub notices: Vec<Notice>,
-    /// Objects that steps wrote or found to be theirs, by step.
-    pub answers: Vec<Option<Value>>,
-    /// The first failure.
-    pub failure: Option<Failure>,
-    /// Position of the step that failed first.
-    pub failed_at: Option<usize>,
-    /// Why the API server rejected the object of a dry run.
-    pub rejected_dry_run: Option<String>,
-    /// A write was refused because the cache was behind; plan again from a newer one.
-    pub conflict: bool,
-    /// The pass ended early: no status is written.
-    pub stopped: bool,
-}
-
-impl Outcome {
-    /// Every step was done.
-    pub fn is_complete(&self) -> bool {
-        self.failure.is_none() && !self.conflict && !self.stopped
-    }
-}
-
 #[derive(Clone, Debug, PartialEq)]
 enum State {
-    /// The next step is to be sent.
+    /// The current step has not started.
     Ready,
-    /// The step's own request is to be sent, then its answer comes.
+    /// The main request of the step is next or in flight.
     Sent,
-    /// A create found the name taken: reading what stands there.
-    Judging,
-    /// Reading an object whose fields are to be claimed before an apply.
-    ReadingClaim,
-    /// Claiming fields before an apply (`true`) or after a create.
-    Claiming { apply_follows: bool },
+    /// A create found the name taken, and the existing object is read.
+    ReadingExisting,
+    /// The `managedFields` are read so that they can be upgraded before an apply.
+    ReadingManagedFields,
+    /// The `managedFields` are upgraded, before an apply or after a create.
+    UpgradingManagedFields { apply_follows: bool },
 }
 
-/// A list of steps being performed.
+/// A list of steps in execution.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Run {
+pub struct Executor {
     steps: Vec<Arc<Step>>,
     position: usize,
     state: State,
-    /// The object whose fields are claimed.
-    claimed: Option<Value>,
+    /// The object whose `managedFields` are upgraded.
+    upgrading: Option<Value>,
     outcome: Outcome,
 }
 
-impl Run {
-    /// Starts `steps`.
+impl Executor {
+    /// Creates an executor for `steps`.
     pub fn new(steps: Vec<Step>) -> Self {
-        let answers = vec![None; steps.len()];
+        let responses = vec![None; steps.len()];
         Self {
             steps: steps.into_iter().map(Arc::new).collect(),
             position: 0,
             state: State::Ready,
-            claimed: None,
+            upgrading: None,
             outcome: Outcome {
-                answers,
+                responses,
                 ..Outcome::default()
             },
         }
     }
 
-    /// The request to send now; `None` when the run is over.
+    /// Returns the next request, or `None` when execution has finished.
     pub fn next_request(&mut self) -> Option<Request> {
         let step = self.steps.get(self.position)?;
         let target = step.intent.target().clone();
         let request = match (&self.state, &step.intent) {
             (State::Ready, Intent::Apply { claim: true, .. }) => {
-                self.state = State::ReadingClaim;
+                self.state = State::ReadingManagedFields;
                 Request::Read { target }
             }
             (State::Ready | State::Sent, intent) => {
@@ -242,70 +162,77 @@ impl Run {
                 self.state = State::Sent;
                 request
             }
-            (State::Judging | State::ReadingClaim, _) => Request::Read { target },
-            (State::Claiming { .. }, _) => Request::Patch {
+            (State::ReadingExisting | State::ReadingManagedFields, _) => Request::Read { target },
+            (State::UpgradingManagedFields { .. }, _) => Request::Patch {
                 target,
                 subresource: Subresource::None,
-                body: claim_patch(self.claimed.as_ref().unwrap_or(&Value::Null)),
+                body: managed_fields_patch(self.upgrading.as_ref().unwrap_or(&Value::Null)),
             },
         };
         Some(request)
     }
 
-    /// The step that is being performed.
+    /// Returns all steps, in order.
+    pub fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().map(|step| &**step)
+    }
+
+    /// Returns the current step.
     pub fn step(&self) -> Option<&Step> {
         self.steps.get(self.position).map(|step| &**step)
     }
 
-    /// What has become of the run so far.
+    /// Returns the outcome so far.
     pub fn outcome(&self) -> &Outcome {
         &self.outcome
     }
 
-    /// Ends the run and tells what became of it.
+    /// Consumes the executor and returns the outcome.
     pub fn finish(self) -> Outcome {
         self.outcome
     }
 
-    /// Takes the answer to the request that [`Run::next_request`] gave: the object as the server returned it, or the failure.
-    pub fn answer(&mut self, answer: Result<Value, Failure>) {
+    /// Handles the response to the last request from [`Self::next_request`].
+    pub fn handle_response(&mut self, response: Result<Value, Failure>) {
         let Some(step) = self.steps.get(self.position).cloned() else {
             return;
         };
-        match (self.state.clone(), answer) {
+        match (self.state.clone(), response) {
             (State::Ready | State::Sent, Ok(object)) => self.done(&step, object),
             (State::Ready | State::Sent, Err(failure)) => self.failed(&step, failure),
-            (State::Judging, Ok(object)) => self.judge(&step, object),
-            (State::ReadingClaim, Ok(object)) => self.start_claim(&step, object, true),
+            (State::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
+            (State::ReadingManagedFields, Ok(object)) => {
+                self.upgrade_managed_fields(&step, object, true)
+            }
             (
-                State::Claiming {
+                State::UpgradingManagedFields {
                     apply_follows: true,
                 },
                 Ok(object),
             ) => {
-                self.note_version(&step, &object);
+                self.expect_version(&step, &object);
                 self.state = State::Sent;
             }
             (
-                State::Claiming {
+                State::UpgradingManagedFields {
                     apply_follows: false,
                 },
                 Ok(object),
             ) => {
-                self.note_version(&step, &object);
+                self.expect_version(&step, &object);
                 self.advance();
             }
-            // The claim after a create can wait: the next apply makes up for it (KRS-54).
+            // A failed upgrade after a create is retried before the next apply.
             (
-                State::Claiming {
+                State::UpgradingManagedFields {
                     apply_follows: false,
                 },
                 Err(_),
             ) => self.advance(),
             (
-                State::Judging
-                | State::ReadingClaim
-                | State::Claiming {
+                State::ReadingExisting
+                | State::ReadingManagedFields
+                | State::UpgradingManagedFields {
                     apply_follows: true,
                 },
                 Err(failure),
@@ -319,34 +246,36 @@ impl Run {
                 let written = Written {
                     target: target.clone(),
                     uid: uid.clone(),
-                    seen_as: SeenAs::Deleted,
+                    expectation: Expectation::Deleted,
                 };
                 self.outcome.written.push(written);
             }
             Intent::Create { .. }
             | Intent::Apply { .. }
             | Intent::Patch { .. }
-            | Intent::SetCondition { .. } => self.note_version(step, &object),
+            | Intent::SetCondition { .. } => self.expect_version(step, &object),
             Intent::DryRun { .. } => {}
         }
         self.outcome.notices.extend(step.on_success.iter().cloned());
         if matches!(step.intent, Intent::Create { claim: true, .. }) {
-            self.store_answer(object.clone());
-            self.start_claim(step, object, false)
+            self.store_response(object.clone());
+            self.upgrade_managed_fields(step, object, false)
         } else {
-            self.store_answer(object);
+            self.store_response(object);
             self.advance()
         }
     }
 
     fn failed(&mut self, step: &Step, failure: Failure) {
         match (&step.intent, failure.class) {
-            (Intent::DryRun { .. }, Class::Rejected) if dry_run::is_rejection(&failure.message) => {
+            (Intent::DryRun { .. }, ErrorKind::Rejected)
+                if dry_run::is_rejection(&failure.message) =>
+            {
                 let doing = step.doing.as_deref().unwrap_or_default();
                 self.outcome.rejected_dry_run = Some(format!("{doing}: {}", failure.message));
                 self.report(step, failure);
             }
-            (Intent::DryRun { .. }, Class::Exists | Class::Rejected) => {
+            (Intent::DryRun { .. }, ErrorKind::AlreadyExists | ErrorKind::Rejected) => {
                 self.done(step, Value::Null)
             }
             (
@@ -356,35 +285,41 @@ impl Run {
                     resource_version,
                     ..
                 },
-                class @ (Class::Gone | Class::Conflict),
-            ) if class == Class::Gone || resource_version.is_none() => {
-                // Already done; the cache will show it.
+                class @ (ErrorKind::NotFound | ErrorKind::Conflict),
+            ) if class == ErrorKind::NotFound || resource_version.is_none() => {
+                // The object is already deleted, but the cache has yet to observe that.
                 let written = Written {
                     target: target.clone(),
                     uid: uid.clone(),
-                    seen_as: SeenAs::Deleted,
+                    expectation: Expectation::Deleted,
                 };
                 self.outcome.written.push(written);
                 self.advance();
             }
-            (Intent::Create { .. }, Class::Exists) if self.state != State::Judging => {
-                self.state = State::Judging
+            (Intent::Create { .. }, ErrorKind::AlreadyExists)
+                if self.state != State::ReadingExisting =>
+            {
+                self.state = State::ReadingExisting
             }
-            (intent, Class::Gone | Class::Conflict) => {
+            (intent, ErrorKind::NotFound | ErrorKind::Conflict) => {
                 self.outcome.conflict = true;
-                if let Some(refused) = refused_version(intent) {
-                    self.outcome.written.push(refused);
+                if let Some(conflicting) = conflicting_version(intent) {
+                    self.outcome.written.push(conflicting);
                 }
                 self.stop();
             }
-            (_, Class::Terminating) => self.stop(),
-            (_, Class::Exists | Class::Rejected | Class::Throttled | Class::Unknown) => {
-                self.report(step, failure)
-            }
+            (_, ErrorKind::NamespaceTerminating) => self.stop(),
+            (
+                _,
+                ErrorKind::AlreadyExists
+                | ErrorKind::Rejected
+                | ErrorKind::Throttled
+                | ErrorKind::Unknown,
+            ) => self.report(step, failure),
         }
     }
 
-    fn judge(&mut self, step: &Step, object: Value) {
+    fn check_existing(&mut self, step: &Step, object: Value) {
         let Intent::Create { body, accept, .. } = &step.intent else {
             return self.advance();
         };
@@ -417,9 +352,9 @@ impl Run {
                 self.outcome.notices.push((**foreign).clone());
                 self.fail(step, exists(foreign.note.clone()));
             }
-            // Without our label it may never show in the cache, so its version is not waited for.
+            // Without the name label the Service is not watched, so no expectation is recorded.
             (Accept::Serving { selector, .. }, Ownership::Foreign) if serves(&object, selector) => {
-                self.store_answer(object);
+                self.store_response(object);
                 self.advance();
             }
             (
@@ -437,10 +372,10 @@ impl Run {
         }
     }
 
-    /// Created by us before, in a pass whose answer got lost: go on, without a second event.
+    /// Accepts an object that an earlier reconcile created, without repeating its event.
     fn accept(&mut self, step: &Step, object: Value) {
-        self.note_version(step, &object);
-        self.store_answer(object);
+        self.expect_version(step, &object);
+        self.store_response(object);
         self.advance();
     }
 
@@ -453,7 +388,7 @@ impl Run {
         self.fail(step, failure);
     }
 
-    /// The step failed, and whoever should know of it is told already.
+    /// Records a failure without an event, and applies the step's error policy.
     fn fail(&mut self, step: &Step, failure: Failure) {
         if self.outcome.failure.is_none() {
             let message = match &step.doing {
@@ -476,7 +411,7 @@ impl Run {
         }
     }
 
-    fn start_claim(&mut self, step: &Step, object: Value, apply_follows: bool) {
+    fn upgrade_managed_fields(&mut self, step: &Step, object: Value, apply_follows: bool) {
         let meta = metadata(&object);
         let is_same = match &step.intent {
             Intent::Apply {
@@ -499,13 +434,13 @@ impl Run {
             self.outcome.conflict = true;
             return self.stop();
         }
-        self.claimed = Some(object);
-        self.state = State::Claiming { apply_follows };
+        self.upgrading = Some(object);
+        self.state = State::UpgradingManagedFields { apply_follows };
     }
 
-    fn note_version(&mut self, step: &Step, object: &Value) {
-        let read = |member| {
-            let value = object.get("metadata").and_then(|meta| meta.get(member));
+    fn expect_version(&mut self, step: &Step, object: &Value) {
+        let read = |field| {
+            let value = object.get("metadata").and_then(|meta| meta.get(field));
             value.and_then(Value::as_str).unwrap_or_default()
         };
         let version = read("resourceVersion");
@@ -515,12 +450,12 @@ impl Run {
         self.outcome.written.push(Written {
             target: step.intent.target().clone(),
             uid: read("uid").into(),
-            seen_as: SeenAs::Version(version.into()),
+            expectation: Expectation::Version(version.into()),
         });
     }
 
-    fn store_answer(&mut self, object: Value) {
-        if let Some(slot) = self.outcome.answers.get_mut(self.position) {
+    fn store_response(&mut self, object: Value) {
+        if let Some(slot) = self.outcome.responses.get_mut(self.position) {
             *slot = Some(object);
         }
     }
@@ -538,13 +473,13 @@ impl Run {
 
 fn exists(message: String) -> Failure {
     Failure {
-        class: Class::Exists,
+        class: ErrorKind::AlreadyExists,
         message,
         retry_after: None,
     }
 }
 
-fn refused_version(intent: &Intent) -> Option<Written> {
+fn conflicting_version(intent: &Intent) -> Option<Written> {
     let (Intent::Patch {
         target,
         uid,
@@ -569,7 +504,7 @@ fn refused_version(intent: &Intent) -> Option<Written> {
     Some(Written {
         target: target.clone(),
         uid: uid.clone(),
-        seen_as: SeenAs::NotVersion(version.clone()),
+        expectation: Expectation::NotVersion(version.clone()),
     })
 }
 
@@ -597,7 +532,7 @@ fn request(intent: &Intent) -> Request {
             claim,
         } => Request::Apply {
             target: target.clone(),
-            // A claim has checked the version already, and changed it.
+            // The `managedFields` upgrade has already checked the version, and changed it.
             body: with_identity(body, uid, resource_version.as_deref().filter(|_| !*claim)),
         },
         Intent::Patch {
@@ -650,8 +585,9 @@ fn with_identity(body: &Value, uid: &Uid, resource_version: Option<&str>) -> Val
     body
 }
 
-/// KRS-54: the entry that our POST left, turned into an entry of our apply.
-fn claim_patch(object: &Value) -> Value {
+/// Builds a patch that converts the `managedFields` entry of a POST into an apply entry. Otherwise
+/// a later apply could not remove the fields that the POST set.
+fn managed_fields_patch(object: &Value) -> Value {
     let meta = metadata(object);
     let mut entries = object
         .pointer("/metadata/managedFields")
@@ -677,8 +613,8 @@ fn claim_patch(object: &Value) -> Value {
     json!({"metadata": {"uid": meta.uid.as_str(), "resourceVersion": &*meta.resource_version, "managedFields": entries}})
 }
 
-/// Makes us the manager of the fields that a restore tool set when it created a workload.
-/// Otherwise an apply could never remove one of them, such as a renamed container.
+/// Takes ownership of the fields that a restore tool set when it created a workload. Otherwise an
+/// apply could never remove one of them, such as a renamed container.
 fn take_over_restored_fields(entries: &mut Vec<Value>) {
     let manager = lws_api::names::FIELD_MANAGER;
     let is_creator = |entry: &Value| entry.pointer("/fieldsV1/f:spec/f:selector").is_some();

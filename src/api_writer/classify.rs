@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use http::StatusCode;
 use kube::core::Status;
-use lws_core::run::{Class, Failure, Request};
+use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::runtime::executor::Request;
 
 /// KRS-18: when the server does not say.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -24,13 +25,13 @@ pub(super) fn failure(
         status.message
     };
     let retry_after = match class {
-        Class::Throttled => Some(retry_after.unwrap_or(DEFAULT_RETRY_AFTER)),
-        Class::Gone
-        | Class::Conflict
-        | Class::Exists
-        | Class::Rejected
-        | Class::Unknown
-        | Class::Terminating => retry_after,
+        ErrorKind::Throttled => Some(retry_after.unwrap_or(DEFAULT_RETRY_AFTER)),
+        ErrorKind::NotFound
+        | ErrorKind::Conflict
+        | ErrorKind::AlreadyExists
+        | ErrorKind::Rejected
+        | ErrorKind::Unknown
+        | ErrorKind::NamespaceTerminating => retry_after,
     };
     Failure {
         class,
@@ -39,39 +40,41 @@ pub(super) fn failure(
     }
 }
 
-fn class(request: &Request, code: StatusCode, status: &Status) -> Class {
+fn class(request: &Request, code: StatusCode, status: &Status) -> ErrorKind {
     let is_create = matches!(request, Request::Create { .. } | Request::DryRun { .. });
     match code {
         // A create finds no namespace; nothing else of a create's URL can be missing in a cluster that we are installed in.
-        StatusCode::NOT_FOUND if is_create && is_about(status, "namespaces") => Class::Terminating,
-        StatusCode::NOT_FOUND if is_create => Class::Rejected,
-        StatusCode::NOT_FOUND => Class::Gone,
-        StatusCode::CONFLICT if status.is_already_exists() => Class::Exists,
-        StatusCode::CONFLICT => Class::Conflict,
+        StatusCode::NOT_FOUND if is_create && is_about(status, "namespaces") => {
+            ErrorKind::NamespaceTerminating
+        }
+        StatusCode::NOT_FOUND if is_create => ErrorKind::Rejected,
+        StatusCode::NOT_FOUND => ErrorKind::NotFound,
+        StatusCode::CONFLICT if status.is_already_exists() => ErrorKind::AlreadyExists,
+        StatusCode::CONFLICT => ErrorKind::Conflict,
         // A body that carries another UID than the live object's.
         StatusCode::UNPROCESSABLE_ENTITY
             if has_cause(status, |cause| cause.field == "metadata.uid") =>
         {
-            Class::Conflict
+            ErrorKind::Conflict
         }
         StatusCode::FORBIDDEN
             if has_cause(status, |cause| cause.reason == "NamespaceTerminating") =>
         {
-            Class::Terminating
+            ErrorKind::NamespaceTerminating
         }
-        StatusCode::TOO_MANY_REQUESTS => Class::Throttled,
+        StatusCode::TOO_MANY_REQUESTS => ErrorKind::Throttled,
         // Answered with 500 though it is the body's fault: a list with two items of one key (KRS-56).
         StatusCode::INTERNAL_SERVER_ERROR
             if status
                 .message
                 .contains("failed to create typed patch object") =>
         {
-            Class::Rejected
+            ErrorKind::Rejected
         }
         // A token that has just expired is read anew for the next request.
-        StatusCode::UNAUTHORIZED | StatusCode::REQUEST_TIMEOUT => Class::Unknown,
-        code if code.is_client_error() => Class::Rejected,
-        _ => Class::Unknown,
+        StatusCode::UNAUTHORIZED | StatusCode::REQUEST_TIMEOUT => ErrorKind::Unknown,
+        code if code.is_client_error() => ErrorKind::Rejected,
+        _ => ErrorKind::Unknown,
     }
 }
 

@@ -4,7 +4,7 @@ use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
 use lws_core::intent::{Kind, Propagation, Subresource, Target};
-use lws_core::run::Request;
+use lws_core::runtime::executor::Request;
 use serde_json::{Value, json};
 
 const JSON: &str = "application/json";

@@ -2,21 +2,33 @@ use std::sync::Arc;
 
 use http::{Method, Response, StatusCode};
 use kube::client::Body;
-use lws_core::intent::{Accept, IfFailed, Intent, Kind, Propagation, Subresource, Target, Why};
+use lws_core::intent::{
+    Accept, IfFailed, Intent, Kind, Propagation, Step, Subresource, Target, Why,
+};
 use lws_core::model::ObjectKey;
+use lws_core::outcome::{Expectation, Outcome};
 use lws_core::ownership::Expected;
-use lws_core::run::SeenAs;
 use serde_json::json;
 use tower_test::mock;
 
 use super::*;
 
+impl ApiWriter {
+    async fn execute_all(&self, steps: Vec<Step>) -> Outcome {
+        let mut executor = Executor::new(steps);
+        while let Some(request) = executor.next_request() {
+            self.execute(&request, &mut executor).await;
+        }
+        executor.finish()
+    }
+}
+
 type Handle = mock::Handle<http::Request<Body>, Response<Body>>;
 
-fn gateway(fence: Fence) -> (Gateway, Handle) {
+fn writer(fence: Fence) -> (ApiWriter, Handle) {
     let (service, handle) = mock::pair::<http::Request<Body>, Response<Body>>();
     (
-        Gateway::new(
+        ApiWriter::new(
             Client::new(service, "default"),
             Limiter::new(-1.0, 1),
             fence,
@@ -85,7 +97,7 @@ async fn exchange(
     headers: &[(&str, &str)],
     body: Value,
 ) -> (http::request::Parts, Value, Outcome) {
-    let (gateway, mut handle) = gateway(Fence::open());
+    let (writer, mut handle) = writer(Fence::open());
     let server = async {
         let (request, respond) = handle.next_request().await.expect("a request");
         let (head, sent) = request.into_parts();
@@ -110,7 +122,7 @@ async fn exchange(
         )
     };
     let steps = vec![Step::new(Why::StatusDiffers, intent).if_failed(IfFailed::Continue)];
-    let ((head, sent), outcome) = tokio::join!(server, gateway.perform(steps));
+    let ((head, sent), outcome) = tokio::join!(server, writer.execute_all(steps));
     (head, sent, outcome)
 }
 
@@ -217,37 +229,61 @@ async fn krs_20_every_class() {
     let ending = json!({"causes": [{"reason": "NamespaceTerminating", "message": "m", "field": "metadata.namespace"}]});
     let namespace = json!({"kind": "namespaces", "name": "ns"});
     for (intent, code, reason, details, class) in [
-        (apply(), 404, "NotFound", &none, Class::Gone),
-        (create(), 404, "NotFound", &namespace, Class::Terminating),
-        (create(), 404, "NotFound", &none, Class::Rejected),
-        (create(), 409, "AlreadyExists", &none, Class::Exists),
-        (apply(), 409, "Conflict", &none, Class::Conflict),
+        (apply(), 404, "NotFound", &none, ErrorKind::NotFound),
+        (
+            create(),
+            404,
+            "NotFound",
+            &namespace,
+            ErrorKind::NamespaceTerminating,
+        ),
+        (create(), 404, "NotFound", &none, ErrorKind::Rejected),
+        (
+            create(),
+            409,
+            "AlreadyExists",
+            &none,
+            ErrorKind::AlreadyExists,
+        ),
+        (apply(), 409, "Conflict", &none, ErrorKind::Conflict),
         (
             delete(Propagation::Background),
             409,
             "Conflict",
             &none,
-            Class::Conflict,
+            ErrorKind::Conflict,
         ),
-        (apply(), 422, "Invalid", &uid, Class::Conflict),
-        (apply(), 422, "Invalid", &none, Class::Rejected),
-        (apply(), 400, "BadRequest", &none, Class::Rejected),
-        (apply(), 403, "Forbidden", &none, Class::Rejected),
-        (create(), 403, "Forbidden", &ending, Class::Terminating),
-        (apply(), 405, "MethodNotAllowed", &none, Class::Rejected),
+        (apply(), 422, "Invalid", &uid, ErrorKind::Conflict),
+        (apply(), 422, "Invalid", &none, ErrorKind::Rejected),
+        (apply(), 400, "BadRequest", &none, ErrorKind::Rejected),
+        (apply(), 403, "Forbidden", &none, ErrorKind::Rejected),
+        (
+            create(),
+            403,
+            "Forbidden",
+            &ending,
+            ErrorKind::NamespaceTerminating,
+        ),
+        (apply(), 405, "MethodNotAllowed", &none, ErrorKind::Rejected),
         (
             apply(),
             413,
             "RequestEntityTooLarge",
             &none,
-            Class::Rejected,
+            ErrorKind::Rejected,
         ),
-        (apply(), 401, "Unauthorized", &none, Class::Unknown),
-        (apply(), 429, "TooManyRequests", &none, Class::Throttled),
-        (apply(), 500, "InternalError", &none, Class::Unknown),
-        (apply(), 502, "", &none, Class::Unknown),
-        (apply(), 503, "ServiceUnavailable", &none, Class::Unknown),
-        (apply(), 504, "Timeout", &none, Class::Unknown),
+        (apply(), 401, "Unauthorized", &none, ErrorKind::Unknown),
+        (apply(), 429, "TooManyRequests", &none, ErrorKind::Throttled),
+        (apply(), 500, "InternalError", &none, ErrorKind::Unknown),
+        (apply(), 502, "", &none, ErrorKind::Unknown),
+        (
+            apply(),
+            503,
+            "ServiceUnavailable",
+            &none,
+            ErrorKind::Unknown,
+        ),
+        (apply(), 504, "Timeout", &none, ErrorKind::Unknown),
     ] {
         let encoded = match &intent {
             Intent::Create { target, body, .. } => Request::Create {
@@ -303,7 +339,10 @@ async fn krs_56_duplicate_keys_in_an_apply_are_rejected() {
         "failed to create typed patch object (ns/demo; apps/v1, Kind=StatefulSet): errors: duplicate entries for key"
     );
     let (_, _, outcome) = exchange(apply(), 500, &[], answer).await;
-    assert_eq!(outcome.failure.expect("a failure").class, Class::Rejected);
+    assert_eq!(
+        outcome.failure.expect("a failure").class,
+        ErrorKind::Rejected
+    );
 }
 
 #[tokio::test]
@@ -312,34 +351,40 @@ async fn krs_20_answers_that_are_not_readable_leave_the_outcome_unknown() {
     let failure = outcome.failure.expect("a failure");
     assert_eq!(
         (failure.class, failure.message.as_str()),
-        (Class::Unknown, "502 Bad Gateway")
+        (ErrorKind::Unknown, "502 Bad ApiWriter")
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn krs_14_no_answer_within_30_s_leaves_the_outcome_unknown() {
-    let (gateway, mut handle) = gateway(Fence::open());
+    let (writer, mut handle) = writer(Fence::open());
     let start = Instant::now();
     let steps = vec![Step::new(Why::LeaderSetDiffers, apply())];
-    let (held, outcome) = tokio::join!(handle.next_request(), gateway.perform(steps));
+    let (held, outcome) = tokio::join!(handle.next_request(), writer.execute_all(steps));
     assert!(held.is_some());
-    assert_eq!(outcome.failure.expect("a failure").class, Class::Unknown);
-    assert_eq!(start.elapsed(), WRITE_LIMIT);
+    assert_eq!(
+        outcome.failure.expect("a failure").class,
+        ErrorKind::Unknown
+    );
+    assert_eq!(start.elapsed(), WRITE_TIMEOUT);
 }
 
 #[tokio::test(start_paused = true)]
 async fn ops_le_7_a_write_ends_with_the_lease() {
     let fence = Fence::shut();
-    let (gateway, mut handle) = gateway(fence.clone());
+    let (writer, mut handle) = writer(fence.clone());
     let start = Instant::now();
     fence.hold(
         start + Duration::from_secs(10),
         start + Duration::from_secs(15),
     );
     let steps = vec![Step::new(Why::LeaderSetDiffers, apply())];
-    let (held, outcome) = tokio::join!(handle.next_request(), gateway.perform(steps));
+    let (held, outcome) = tokio::join!(handle.next_request(), writer.execute_all(steps));
     assert!(held.is_some());
-    assert_eq!(outcome.failure.expect("a failure").class, Class::Unknown);
+    assert_eq!(
+        outcome.failure.expect("a failure").class,
+        ErrorKind::Unknown
+    );
     assert_eq!(start.elapsed(), Duration::from_secs(15));
 }
 
@@ -347,12 +392,15 @@ async fn ops_le_7_a_write_ends_with_the_lease() {
 async fn ops_le_7_no_write_starts_without_the_lease() {
     let fence = Fence::open();
     fence.close();
-    let (gateway, mut handle) = gateway(fence);
-    let outcome = gateway
-        .perform(vec![Step::new(Why::LeaderSetDiffers, apply())])
+    let (writer, mut handle) = writer(fence);
+    let outcome = writer
+        .execute_all(vec![Step::new(Why::LeaderSetDiffers, apply())])
         .await;
-    assert_eq!(outcome.failure.expect("a failure").class, Class::Unknown);
-    drop(gateway);
+    assert_eq!(
+        outcome.failure.expect("a failure").class,
+        ErrorKind::Unknown
+    );
+    drop(writer);
     assert!(handle.next_request().await.is_none(), "nothing was sent");
 }
 
@@ -367,6 +415,6 @@ async fn krs_58_a_delete_of_what_is_gone_is_done() {
         )
         .await;
         assert!(outcome.is_complete());
-        assert_eq!(outcome.written[0].seen_as, SeenAs::Deleted);
+        assert_eq!(outcome.written[0].expectation, Expectation::Deleted);
     }
 }

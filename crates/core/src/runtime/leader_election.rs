@@ -1,22 +1,23 @@
-//! Leader election over one Lease (LE-2 … LE-8, KRS-67).
+//! Leader election with a Lease, compatible with client-go's.
 //!
-//! [`Elector::decide`] says what to do with the Lease now, from the record as last seen, from when it was last seen to change, and from the
-//! local monotonic clock alone: the times in the record are never compared with it. Every write replaces the record that was read, by its
-//! resourceVersion. It sends nothing and draws no random number.
+//! A Lease expires when it has not changed for its duration on the local monotonic clock. Its
+//! timestamps are never compared, so clock skew is harmless. Every write has a resourceVersion
+//! precondition, so only one candidate can win.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::workqueue::unit_interval;
 use crate::version;
 
-/// Longest random wait before a candidate goes for a Lease without holder (LE-6).
-pub const LONGEST_HESITATION: Duration = Duration::from_millis(200);
-/// How much longer than retryPeriod the wait between two reads gets at most, when the watch is broken (LE-6).
-const READ_SPREAD: f64 = 1.2;
+/// Maximum random delay before a candidate acquires a released Lease.
+pub const MAX_ACQUIRE_JITTER: Duration = Duration::from_millis(200);
+/// Maximum jitter of the polling interval, as a multiple of `retryPeriod`.
+const JITTER_FACTOR: f64 = 1.2;
 
-/// LE-4: settings of the election that hold together.
+/// Validated leader election timings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
     lease: Duration,
@@ -24,7 +25,7 @@ pub struct Timings {
     retry: Duration,
 }
 
-/// LE-4: why settings do not hold together.
+/// An invalid combination of timings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
     /// The next holder could take over before this one gives up.
@@ -33,16 +34,16 @@ pub enum TimingError {
     /// A single failed renewal would end leadership.
     #[error("renewDeadline must be greater than retryPeriod*JitterFactor")]
     DeadlineTooShort,
-    /// A time is zero.
+    /// A duration is zero.
     #[error("{0} must be greater than zero")]
     Zero(&'static str),
 }
 
 impl Timings {
-    /// LE-4.
+    /// Validates the timings as client-go does.
     ///
     /// # Errors
-    /// The first constraint that does not hold.
+    /// Returns the first violated constraint.
     pub fn new(
         lease_duration: Duration,
         renew_deadline: Duration,
@@ -51,7 +52,7 @@ impl Timings {
         if lease_duration <= renew_deadline {
             return Err(TimingError::LeaseTooShort);
         }
-        // The jitter factor 1.2, in whole numbers.
+        // `JITTER_FACTOR` in integer arithmetic.
         if renew_deadline.as_nanos() * 10 <= retry_period.as_nanos() * 12 {
             return Err(TimingError::DeadlineTooShort);
         }
@@ -65,18 +66,18 @@ impl Timings {
         })
     }
 
-    /// LE-6: time limit of each request of the elector.
-    pub fn request_limit(&self) -> Duration {
+    /// Returns the timeout for Lease requests.
+    pub fn request_timeout(&self) -> Duration {
         (self.renew / 2).max(Duration::from_secs(1))
     }
 }
 
-/// What the Lease says, and the version that says it (LE-2).
+/// The fields of a Lease that the election uses.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Record {
-    /// `metadata.resourceVersion`; empty: the Lease does not exist and is to be created.
+    /// `metadata.resourceVersion`, or empty if the Lease must be created.
     pub version: Arc<str>,
-    /// `holderIdentity`; empty: nobody.
+    /// `holderIdentity`, or empty if the Lease was released.
     pub holder: Arc<str>,
     /// `leaseDurationSeconds`.
     pub duration_seconds: Option<i32>,
@@ -88,36 +89,36 @@ pub struct Record {
     pub transitions: i32,
 }
 
-/// What to do now.
+/// The next action of the election loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Read the Lease and tell [`Elector::read`], or [`Elector::read_failed`].
+    /// Get the Lease, then call [`Elector::read`] or [`Elector::read_failed`].
     Read,
-    /// Write [`Elector::claim`] to become the leader, and tell [`Elector::succeeded`] or [`Elector::failed`].
+    /// Write [`Elector::claim`], then call [`Elector::succeeded`] or [`Elector::failed`].
     Acquire,
-    /// Write [`Elector::claim`] to stay the leader; tell as above.
+    /// Like [`Self::Acquire`], for the current leader.
     Renew,
-    /// Nothing before this time, unless something is observed.
+    /// Wait until this time or the next watch event.
     Wait(Duration),
-    /// Leadership is lost: the process ends (LE-7).
+    /// Exit the process, because leadership is lost.
     Lost,
 }
 
-/// How a write failed.
+/// The category of a failed Lease write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failed {
-    /// The Lease is not in the version that was read: read it again.
+    /// The Lease changed since it was read.
     Conflict,
-    /// Anything else, unknown outcomes included.
+    /// Any other error, including a timeout.
     Otherwise,
 }
 
-/// LE-7: until when the leader may write.
+/// The deadlines that keep a leader's writes from overlapping with its successor's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fence {
-    /// A write starts before this time only.
+    /// The time before which a write must start.
     pub until: Duration,
-    /// A write has ended by this time.
+    /// The time by which a write must have finished.
     pub hard: Duration,
 }
 
@@ -125,39 +126,39 @@ pub struct Fence {
 enum Role {
     Candidate,
     Holder {
-        /// When the last successful renewal was sent.
+        /// The time at which the last successful renewal was sent.
         renewed: Duration,
     },
     Lost,
 }
 
-/// One replica's part in the election.
+/// The election state of one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Elector {
-    me: Arc<str>,
+    identity: Arc<str>,
     timings: Timings,
     role: Role,
-    /// The Lease as last seen; `None`: it does not exist.
-    seen: Option<Record>,
-    /// When a candidate may take the Lease over.
+    /// The last observed Lease, or `None` if it does not exist.
+    observed: Option<Record>,
+    /// The time at which the observed Lease expires.
     free_at: Duration,
-    /// No write before this time.
+    /// The earliest time of the next write.
     write_at: Duration,
-    /// The Lease must be read before the next write: it was not seen yet, or a write found another version.
+    /// Whether the Lease must be read before the next write.
     is_stale: bool,
-    /// When the Lease is to be read.
+    /// The time of the next read.
     read_at: Option<Duration>,
     is_watched: bool,
 }
 
 impl Elector {
-    /// A candidate that has seen nothing yet. `me` is new for each process (LE-2).
-    pub fn new(me: &str, timings: Timings) -> Self {
+    /// Creates a candidate. `identity` must be unique to the process.
+    pub fn new(identity: &str, timings: Timings) -> Self {
         Self {
-            me: me.into(),
+            identity: identity.into(),
             timings,
             role: Role::Candidate,
-            seen: None,
+            observed: None,
             free_at: Duration::ZERO,
             write_at: Duration::ZERO,
             is_stale: true,
@@ -166,7 +167,7 @@ impl Elector {
         }
     }
 
-    /// What to do at `now`.
+    /// Returns the next action.
     pub fn decide(&self, now: Duration) -> Decision {
         let (write_at, write, end) = match self.role {
             Role::Lost => return Decision::Lost,
@@ -186,7 +187,7 @@ impl Elector {
         } else if is_due(self.read_at) {
             Decision::Read
         } else {
-            // One of them is set: without a version to replace, a read is planned.
+            // At least one is set, because a stale Lease always has a read scheduled.
             let times = [end, write_at, self.read_at];
             Decision::Wait(
                 times
@@ -198,36 +199,38 @@ impl Elector {
         }
     }
 
-    /// The watch of the Lease showed it; `None`: it does not exist. What is older than what was seen before is ignored, as the watch may be
-    /// behind a read. `random` is from 0 to 1.
+    /// Handles a watch event, where `None` is a deletion. Older versions are ignored, because the
+    /// watch can lag behind a read. `random` is from 0 to 1.
     pub fn observe(&mut self, record: Option<Record>, now: Duration, random: f64) {
         let is_older = |new: &Record, old: &Record| {
             version::compare(&new.version, &old.version).is_some_and(std::cmp::Ordering::is_lt)
         };
-        if !matches!((&self.seen, &record), (Some(old), Some(new)) if is_older(new, old)) {
+        if !matches!((&self.observed, &record), (Some(old), Some(new)) if is_older(new, old)) {
             self.read(record, now, random);
         }
     }
 
-    /// The Lease was read. That counts whatever its version is: after a database was restored from a copy, versions begin anew from a lower one.
+    /// Handles a GET response. Any version is accepted, because an etcd restore lowers versions.
     pub fn read(&mut self, record: Option<Record>, now: Duration, random: f64) {
-        let is_first = self.is_stale && self.seen.is_none();
-        let is_news = is_first || record != self.seen;
+        let is_first = self.is_stale && self.observed.is_none();
+        let has_changed = is_first || record != self.observed;
         self.is_stale = false;
         self.read_at = (!self.is_watched).then(|| now + self.read_interval(random));
-        if is_news {
+        if has_changed {
             self.free_at = now + self.remaining(record.as_ref(), random);
-            self.seen = record;
-            self.follow(now);
+            self.observed = record;
+            self.check_holder(now);
         }
     }
 
-    /// LE-6: how long a candidate leaves a record alone that it just saw change.
+    /// Returns how long a candidate must wait after it observed a change to `record`.
     fn remaining(&self, record: Option<&Record>, random: f64) -> Duration {
         match record {
             None => Duration::ZERO,
-            Some(record) if record.holder == self.me => Duration::ZERO,
-            Some(record) if record.holder.is_empty() => LONGEST_HESITATION.mul_f64(share(random)),
+            Some(record) if record.holder == self.identity => Duration::ZERO,
+            Some(record) if record.holder.is_empty() => {
+                MAX_ACQUIRE_JITTER.mul_f64(unit_interval(random))
+            }
             Some(record) => {
                 let stated = record
                     .duration_seconds
@@ -239,19 +242,19 @@ impl Elector {
         }
     }
 
-    /// LE-6: a holder that sees another one has lost; one that sees none writes itself in again at once.
-    fn follow(&mut self, now: Duration) {
+    /// Steps down if another replica holds the Lease, and renews immediately if none does.
+    fn check_holder(&mut self, now: Duration) {
         let Role::Holder { .. } = self.role else {
             return;
         };
-        match self.seen.as_ref().map(|record| &record.holder) {
-            Some(holder) if *holder == self.me => {}
+        match self.observed.as_ref().map(|record| &record.holder) {
+            Some(holder) if *holder == self.identity => {}
             Some(holder) if !holder.is_empty() => self.role = Role::Lost,
             Some(_) | None => self.write_at = now,
         }
     }
 
-    /// The watch of the Lease works, or does not. A candidate without it reads every retryPeriod × (1 … 2.2).
+    /// Records whether the watch is healthy. Without it, the Lease is polled.
     pub fn watching(&mut self, is_watched: bool, now: Duration, random: f64) {
         if self.is_watched == is_watched {
             return;
@@ -263,23 +266,26 @@ impl Elector {
     }
 
     fn read_interval(&self, random: f64) -> Duration {
-        self.timings.retry + self.timings.retry.mul_f64(READ_SPREAD * share(random))
+        self.timings.retry
+            + self
+                .timings
+                .retry
+                .mul_f64(JITTER_FACTOR * unit_interval(random))
     }
 
-    /// The write that was sent at `sent` succeeded, and the Lease is now `record`.
+    /// Handles the success of a write that was sent at `sent`.
     pub fn succeeded(&mut self, record: Record, sent: Duration) {
         match self.role {
             Role::Lost => return,
             Role::Candidate | Role::Holder { .. } => self.role = Role::Holder { renewed: sent },
         }
-        self.seen = Some(record);
+        self.observed = Some(record);
         self.is_stale = false;
         self.read_at = None;
         self.write_at = sent + self.timings.retry;
     }
 
-    /// The write that was sent at `sent` failed: it is tried again after retryPeriod, and if it met another version, the Lease is read
-    /// at once before (LE-6).
+    /// Schedules a retry after `retryPeriod`. After a conflict, the Lease is read first.
     pub fn failed(&mut self, failure: Failed, sent: Duration) {
         self.write_at = sent + self.timings.retry;
         match failure {
@@ -291,17 +297,17 @@ impl Elector {
         }
     }
 
-    /// The read that was sent at `sent` failed: it is tried again after retryPeriod.
+    /// Schedules another read after `retryPeriod`.
     pub fn read_failed(&mut self, sent: Duration) {
         self.read_at = Some(sent + self.timings.retry);
     }
 
-    /// Whether this replica leads, as far as it knows without looking at a clock; see [`Elector::fence`].
+    /// Returns whether this replica acquired the Lease. Use [`Self::fence`] to check for expiry.
     pub fn is_leader(&self) -> bool {
         matches!(self.role, Role::Holder { .. })
     }
 
-    /// LE-7: until when this replica may write, if it leads.
+    /// Returns the write deadlines, if this replica leads.
     pub fn fence(&self) -> Option<Fence> {
         match self.role {
             Role::Holder { renewed } => Some(Fence {
@@ -312,17 +318,17 @@ impl Elector {
         }
     }
 
-    /// LE-2: the Lease with which this replica becomes or stays the holder, in place of the one last seen.
+    /// Builds the record that acquires or renews the Lease.
     pub fn claim(&self, wall: Timestamp) -> Record {
-        let old = self.seen.clone().unwrap_or_default();
-        let is_mine = old.holder == self.me;
-        let is_new = self.seen.is_none();
+        let old = self.observed.clone().unwrap_or_default();
+        let is_holder = old.holder == self.identity;
+        let is_new = self.observed.is_none();
         Record {
-            holder: self.me.clone(),
+            holder: self.identity.clone(),
             duration_seconds: Some(i32::try_from(self.timings.lease.as_secs()).unwrap_or(i32::MAX)),
-            acquired: if is_mine { old.acquired } else { Some(wall) },
+            acquired: if is_holder { old.acquired } else { Some(wall) },
             renewed: Some(wall),
-            transitions: if is_mine || is_new {
+            transitions: if is_holder || is_new {
                 old.transitions
             } else {
                 old.transitions.saturating_add(1)
@@ -331,9 +337,9 @@ impl Elector {
         }
     }
 
-    /// LE-8: the Lease that lets a standby take over at once.
+    /// Builds the record that lets a standby take over immediately, if this replica leads.
     pub fn release(&self, wall: Timestamp) -> Option<Record> {
-        let old = self.seen.as_ref().filter(|_| self.is_leader())?;
+        let old = self.observed.as_ref().filter(|_| self.is_leader())?;
         Some(Record {
             holder: "".into(),
             duration_seconds: Some(1),
@@ -341,15 +347,6 @@ impl Elector {
             renewed: Some(wall),
             ..old.clone()
         })
-    }
-}
-
-/// A random number as a share from 0 to 1, whatever was passed in.
-fn share(random: f64) -> f64 {
-    if random.is_finite() {
-        random.clamp(0.0, 1.0)
-    } else {
-        0.0
     }
 }
 

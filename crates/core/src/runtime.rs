@@ -1,0 +1,17 @@
+//! The controller runtime, as state machines without I/O.
+//!
+//! The manager drives these types against an API server, and the simulator drives the same types
+//! against a fake one. Start with [`Runtime`]; `docs/design/runtime.md` explains the design.
+//!
+//! A `now` of type [`Duration`](std::time::Duration) is monotonic time since the process started.
+
+mod driver;
+pub mod executor;
+mod expectations;
+pub mod fair_queue;
+pub mod leader_election;
+mod reconcile;
+pub mod workqueue;
+
+pub use driver::{COOLDOWN, Config, Controller, Dequeued, Runtime};
+pub use reconcile::{Action, Completed, Observed, Planned, Reconcile, ReconcileOutcome, Snapshot};

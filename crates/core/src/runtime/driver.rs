@@ -1,0 +1,350 @@
+//! Connects the cache, the work queues and the controllers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::expectations::{ExpectationState, Expectations};
+use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
+use super::workqueue::{WorkItem, WorkQueue, unit_interval};
+use crate::cache::{Cache, Wakes};
+use crate::intent::{Kind, Target};
+use crate::leaderworkerset::Applied;
+use crate::model::{Meta, ObjectKey, Uid};
+use crate::{disaggregatedset, group, leaderworkerset};
+
+/// The manager's [`Config::cooldown`].
+pub const COOLDOWN: Duration = Duration::from_millis(200);
+
+/// One of the three controllers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Controller {
+    /// The controller of LeaderWorkerSets.
+    LeaderWorkerSet,
+    /// The controller of groups. A key is the name of the leader pod, which need not exist.
+    Group,
+    /// The controller of DisaggregatedSets.
+    DisaggregatedSet,
+}
+
+impl Controller {
+    /// All controllers.
+    pub const ALL: [Self; 3] = [Self::LeaderWorkerSet, Self::Group, Self::DisaggregatedSet];
+
+    /// Returns the name used in logs and metrics, which matches upstream's.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::LeaderWorkerSet => "leaderworkerset",
+            Self::Group => "pod",
+            Self::DisaggregatedSet => "disaggregatedset",
+        }
+    }
+}
+
+/// The settings of a [`Runtime`].
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The controllers to run, each with its maximum number of concurrent reconciles.
+    pub workers: Vec<(Controller, usize)>,
+    /// The minimum time between two reconciles of one LeaderWorkerSet. Every group triggers a
+    /// reconcile whose cost grows with the number of groups, so bursts must be coalesced.
+    pub cooldown: Duration,
+    /// The interval, ±20%, after which a key is reconciled without a trigger.
+    pub resync_period: Option<Duration>,
+}
+
+/// A result of [`Runtime::get`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Dequeued {
+    /// A key to reconcile. The caller must report back with [`Runtime::done`].
+    Item(WorkItem<ObjectKey>),
+    /// A kind to relist, because the cache did not observe a write for this key in time.
+    Relist(Kind, ObjectKey),
+}
+
+#[derive(Clone, Debug)]
+struct ControllerQueue {
+    queue: WorkQueue<ObjectKey>,
+    expectations: Expectations<ObjectKey>,
+}
+
+/// State that a controller carries from one reconcile of an object to the next. The UID keeps a
+/// recreated object from inheriting it.
+type ObjectState<T> = BTreeMap<ObjectKey, (Uid, T)>;
+
+fn state_of<T: Clone>(states: &ObjectState<T>, meta: &Meta) -> Option<T> {
+    let (uid, state) = states.get(&meta.key)?;
+    (*uid == meta.uid).then(|| state.clone())
+}
+
+/// The in-memory state of a manager replica.
+///
+/// Watches call [`apply_event`](Self::apply_event) and [`apply_list`](Self::apply_list). A worker
+/// calls [`get`](Self::get) and [`observe`](Self::observe), runs a [`Reconcile`](super::Reconcile),
+/// and calls [`done`](Self::done).
+#[derive(Clone, Debug)]
+pub struct Runtime {
+    cache: Cache,
+    queues: BTreeMap<Controller, ControllerQueue>,
+    cooldown: Duration,
+    resync_period: Option<Duration>,
+    /// A standby replica maintains its cache but enqueues nothing.
+    is_leading: bool,
+    /// The last apply of each LeaderWorkerSet's leader workload, to skip no-op applies.
+    applied: ObjectState<Applied>,
+    /// The ignored children of each DisaggregatedSet that an event has already reported.
+    ignored_children: ObjectState<Vec<Arc<str>>>,
+}
+
+impl Runtime {
+    /// Creates a standby runtime with an empty cache.
+    pub fn new(config: Config) -> Self {
+        let queues = config.workers.into_iter().map(|(controller, workers)| {
+            let (queue, expectations) = (WorkQueue::new(workers), Expectations::default());
+            (
+                controller,
+                ControllerQueue {
+                    queue,
+                    expectations,
+                },
+            )
+        });
+        Self {
+            cache: Cache::default(),
+            queues: queues.collect(),
+            cooldown: config.cooldown,
+            resync_period: config.resync_period,
+            is_leading: false,
+            applied: BTreeMap::new(),
+            ignored_children: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the cache.
+    pub fn cache(&self) -> &Cache {
+        &self.cache
+    }
+
+    /// Returns the cache for changes that trigger no reconcile.
+    pub fn cache_mut(&mut self) -> &mut Cache {
+        &mut self.cache
+    }
+
+    /// Returns the work queue of each enabled controller.
+    pub fn queues(&self) -> impl Iterator<Item = (Controller, &WorkQueue<ObjectKey>)> {
+        self.queues
+            .iter()
+            .map(|(controller, state)| (*controller, &state.queue))
+    }
+
+    /// Returns whether calling [`Self::get`] for `controller` can make progress.
+    pub fn has_work(&self, controller: Controller, now: Duration) -> bool {
+        self.queues
+            .get(&controller)
+            .is_some_and(|state| state.queue.has_work(now))
+    }
+
+    /// Returns the time at which the next delayed key of any controller becomes ready.
+    pub fn next_deadline(&self) -> Option<Duration> {
+        self.queues()
+            .filter_map(|(_, queue)| queue.next_deadline())
+            .min()
+    }
+
+    /// Starts the controllers. Every key is enqueued, because the previous leader may have stopped
+    /// at any point.
+    pub fn start_leading(&mut self, now: Duration) {
+        self.is_leading = true;
+        self.enqueue_all(now);
+    }
+
+    /// Enqueues every cached object, if this replica leads.
+    pub fn enqueue_all(&mut self, now: Duration) {
+        self.enqueue(self.cache.all(), now);
+    }
+
+    /// Discards old tombstones on a standby, which has no reconciles that would consume them.
+    pub fn expire_tombstones(&mut self, now: Duration) {
+        if !self.is_leading {
+            self.cache.expire(now);
+        }
+    }
+
+    /// Records that a LIST has been sent. Its response reflects all earlier writes.
+    pub fn list_started(&mut self, kind: Kind, now: Duration) {
+        for state in self.queues.values_mut() {
+            state.expectations.list_started(kind, now);
+        }
+    }
+
+    /// Applies a LIST response with `update` and enqueues the affected keys. `kind` is `None` for
+    /// kinds that the controllers never write.
+    pub fn apply_list(
+        &mut self,
+        kind: Option<Kind>,
+        now: Duration,
+        update: impl FnOnce(&mut Cache) -> Wakes,
+    ) {
+        let triggers = update(&mut self.cache);
+        self.enqueue(triggers, now);
+        let Some(kind) = kind else { return };
+        for state in self.queues.values_mut() {
+            let unblocked = state.expectations.observe_list(kind, &self.cache);
+            state.queue.add_all(unblocked, now);
+        }
+    }
+
+    /// Applies a watch event with `update` and enqueues the affected keys. `target` is the changed
+    /// object, or `None` for kinds that the controllers never write.
+    pub fn apply_event(
+        &mut self,
+        target: Option<Target>,
+        now: Duration,
+        update: impl FnOnce(&mut Cache) -> Wakes,
+    ) {
+        let triggers = update(&mut self.cache);
+        self.enqueue(triggers, now);
+        let Some(target) = target else { return };
+        for state in self.queues.values_mut() {
+            let unblocked = state.expectations.observe_event(&target, &self.cache);
+            state.queue.add_all(unblocked, now);
+        }
+    }
+
+    /// Enqueues the triggered keys, if this replica leads.
+    pub fn enqueue(&mut self, triggers: Wakes, now: Duration) {
+        if !self.is_leading {
+            return;
+        }
+        for (controller, keys, changed_specs) in [
+            (Controller::LeaderWorkerSet, triggers.sets, triggers.renewed),
+            (Controller::Group, triggers.groups, Default::default()),
+            (
+                Controller::DisaggregatedSet,
+                triggers.disaggregated_sets,
+                triggers.renewed_disaggregated_sets,
+            ),
+        ] {
+            if let Some(state) = self.queues.get_mut(&controller) {
+                // A new spec may fix the error, so it does not inherit the backoff.
+                changed_specs.iter().for_each(|key| state.queue.forget(key));
+                state.queue.add_all(keys, now);
+            }
+        }
+    }
+
+    /// Returns the next key that has a free worker and whose earlier writes are in the cache.
+    pub fn get(&mut self, controller: Controller, now: Duration) -> Option<Dequeued> {
+        let state = self.queues.get_mut(&controller)?;
+        loop {
+            let item = state.queue.get(now)?;
+            match state.expectations.try_start(&item.key, &self.cache, now) {
+                ExpectationState::Satisfied => return Some(Dequeued::Item(item)),
+                ExpectationState::Pending { until } => state.queue.defer(&item.key, until),
+                ExpectationState::Expired { kind, until } => {
+                    state.queue.defer(&item.key, until);
+                    return Some(Dequeued::Relist(kind, item.key));
+                }
+            }
+        }
+    }
+
+    /// Takes the snapshot for a reconcile. Returns `None` if the object is not in the cache.
+    pub fn observe(&self, controller: Controller, key: &ObjectKey) -> Option<Observed> {
+        Some(Observed(match controller {
+            Controller::LeaderWorkerSet => {
+                let mut snapshot = leaderworkerset::observe(key, &self.cache)?;
+                snapshot.applied = state_of(&self.applied, &snapshot.lws.meta);
+                Snapshot::LeaderWorkerSet(snapshot.into())
+            }
+            Controller::Group => Snapshot::Group(group::observe(key, &self.cache)?.into()),
+            Controller::DisaggregatedSet => {
+                let mut snapshot = disaggregatedset::capture(key, &self.cache)?;
+                snapshot.told_of =
+                    state_of(&self.ignored_children, &snapshot.set.meta).unwrap_or_default();
+                Snapshot::DisaggregatedSet(snapshot.into())
+            }
+        }))
+    }
+
+    /// Releases the worker of `key` and schedules its next reconcile. `jitter` is a random number
+    /// from 0 to 1.
+    pub fn done(
+        &mut self,
+        controller: Controller,
+        key: &ObjectKey,
+        outcome: &ReconcileOutcome,
+        now: Duration,
+        jitter: f64,
+    ) {
+        match outcome {
+            ReconcileOutcome::Completed(completed) => self.save_state(key, completed),
+            ReconcileOutcome::NotFound | ReconcileOutcome::Panicked => {
+                self.clear_state(controller, key)
+            }
+        }
+        let Some(ControllerQueue {
+            queue,
+            expectations,
+        }) = self.queues.get_mut(&controller)
+        else {
+            return;
+        };
+        match outcome {
+            ReconcileOutcome::NotFound => {
+                expectations.remove(key);
+                queue.remove(key);
+            }
+            // The retry is equivalent to a restart of the manager, which every plan must survive.
+            ReconcileOutcome::Panicked => expectations.remove(key),
+            ReconcileOutcome::Completed(completed) => {
+                if expectations.record(key, completed.written.clone(), now) {
+                    queue.add(key.clone(), now);
+                }
+                if controller == Controller::LeaderWorkerSet {
+                    queue.cooldown(key, self.cooldown, now);
+                }
+                if let Some(period) = self.resync_period {
+                    let delay = period.mul_f64(0.8 + 0.4 * unit_interval(jitter));
+                    queue.add_after(key.clone(), delay, now);
+                }
+            }
+        }
+        queue.done(key, &outcome.result(), now, jitter);
+    }
+
+    fn save_state(&mut self, key: &ObjectKey, completed: &Completed) {
+        match &completed.planned {
+            Planned::LeaderWorkerSet(snapshot, plan) => {
+                self.cache
+                    .note_unneeded(key, &plan.unneeded, completed.finished_at);
+                let uid = snapshot.lws.meta.uid.clone();
+                match completed.applied.clone() {
+                    Some(applied) => self.applied.insert(key.clone(), (uid, applied)),
+                    None => self.applied.remove(key),
+                };
+            }
+            Planned::Group(_, plan) => {
+                let succeeded = completed.all_steps_succeeded;
+                plan.remember(&mut self.cache, key, succeeded, completed.finished_at);
+            }
+            Planned::DisaggregatedSet(snapshot, plan) => {
+                if let Some(children) = plan.left_alone.clone() {
+                    let uid = snapshot.set.meta.uid.clone();
+                    self.ignored_children.insert(key.clone(), (uid, children));
+                }
+            }
+        }
+    }
+
+    fn clear_state(&mut self, controller: Controller, key: &ObjectKey) {
+        match controller {
+            Controller::LeaderWorkerSet => drop(self.applied.remove(key)),
+            Controller::DisaggregatedSet => drop(self.ignored_children.remove(key)),
+            Controller::Group => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,203 @@
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::*;
+use crate::cache::Change;
+use crate::disaggregatedset::tests::fixture::nginx;
+use crate::leaderworkerset::tests::fixture::demo_with;
+use crate::model::Lws;
+use crate::outcome::{ErrorKind, Expectation, Failure, Written};
+use crate::runtime::{Action, Reconcile};
+
+const LWS: Controller = Controller::LeaderWorkerSet;
+
+const fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+fn lws(uid: &str, version: &str) -> Lws {
+    let mut lws = demo_with(json!({}));
+    lws.meta.key = key();
+    (lws.meta.uid, lws.meta.resource_version) = (uid.into(), version.into());
+    lws
+}
+
+fn key() -> ObjectKey {
+    ObjectKey::new("ns", "demo")
+}
+
+fn target() -> Target {
+    Target {
+        kind: Kind::LeaderWorkerSet,
+        key: key(),
+    }
+}
+
+fn update(runtime: &mut Runtime, lws: Lws, now: Duration) {
+    runtime.apply_event(Some(target()), now, |cache| {
+        cache.apply_sets(Change::Applied(lws))
+    });
+}
+
+fn standby() -> Runtime {
+    let mut runtime = Runtime::new(Config {
+        workers: Controller::ALL.map(|controller| (controller, 1)).into(),
+        cooldown: COOLDOWN,
+        resync_period: Some(secs(600)),
+    });
+    update(&mut runtime, lws("a", "1"), secs(0));
+    runtime
+}
+
+fn dequeues(runtime: &mut Runtime, now: Duration) -> bool {
+    matches!(runtime.get(LWS, now), Some(Dequeued::Item(_)))
+}
+
+fn plan(runtime: &Runtime, controller: Controller, key: &ObjectKey) -> Reconcile {
+    Reconcile::new(
+        runtime.observe(controller, key).unwrap().into_snapshot(),
+        Timestamp::UNIX_EPOCH,
+    )
+}
+
+/// Returns a runtime after one reconcile at time 0, whose outcome `edit` has changed.
+fn reconciled(jitter: f64, edit: impl FnOnce(&mut Completed)) -> Runtime {
+    let mut runtime = standby();
+    runtime.start_leading(secs(0));
+    assert!(dequeues(&mut runtime, secs(0)));
+    let mut completed = plan(&runtime, LWS, &key()).finish(Timestamp::UNIX_EPOCH);
+    edit(&mut completed);
+    let outcome = ReconcileOutcome::Completed(completed.into());
+    runtime.done(LWS, &key(), &outcome, secs(0), jitter);
+    runtime
+}
+
+fn wrote_version_3(completed: &mut Completed) {
+    completed.result.requeue_after = Some(secs(1));
+    completed.written = vec![Written {
+        target: target(),
+        uid: "a".into(),
+        expectation: Expectation::Version("3".into()),
+    }];
+}
+
+#[test]
+fn standby_reconciles_everything_once_it_leads() {
+    let mut runtime = standby();
+    assert!(!dequeues(&mut runtime, secs(0)));
+    runtime.start_leading(secs(0));
+    assert!(dequeues(&mut runtime, secs(0)));
+}
+
+#[test]
+fn key_waits_for_its_own_writes() {
+    let mut runtime = reconciled(0.0, wrote_version_3);
+    update(&mut runtime, lws("a", "2"), secs(1));
+    assert!(!dequeues(&mut runtime, secs(1)));
+    update(&mut runtime, lws("a", "3"), secs(1));
+    assert!(dequeues(&mut runtime, secs(1)));
+}
+
+#[test]
+fn unobserved_write_causes_a_relist_that_unblocks_the_key() {
+    let (mut runtime, kind) = (reconciled(0.0, wrote_version_3), Kind::LeaderWorkerSet);
+    assert_eq!(runtime.get(LWS, secs(29)), None);
+    assert_eq!(
+        runtime.get(LWS, secs(30)),
+        Some(Dequeued::Relist(kind, key()))
+    );
+    runtime.list_started(kind, secs(30));
+    runtime.apply_list(Some(kind), secs(31), |_| Wakes::default());
+    assert!(dequeues(&mut runtime, secs(31)));
+}
+
+#[test]
+fn triggers_wait_for_the_cooldown() {
+    let mut runtime = reconciled(0.0, |_| {});
+    runtime.enqueue_all(COOLDOWN / 2);
+    assert!(!dequeues(&mut runtime, COOLDOWN / 2));
+    assert!(dequeues(&mut runtime, COOLDOWN));
+}
+
+#[test]
+fn key_is_resynced_unless_it_requeues_earlier() {
+    for (jitter, requeue, expected) in [
+        (0.0, None, 480),
+        (1.0, None, 720),
+        (0.0, Some(5), 5),
+        (0.0, Some(9999), 480),
+    ] {
+        let runtime = reconciled(jitter, |completed| {
+            completed.result.requeue_after = requeue.map(secs)
+        });
+        assert_eq!(runtime.next_deadline().unwrap().as_secs(), expected);
+    }
+}
+
+#[test]
+fn conflict_skips_the_status() {
+    let mut reconcile = plan(&standby(), LWS, &key());
+    assert!(matches!(reconcile.next_action(), Action::Send(_)));
+    reconcile.executor.handle_response(Err(Failure {
+        class: ErrorKind::Conflict,
+        message: String::new(),
+        retry_after: None,
+    }));
+    assert_eq!(reconcile.next_action(), Action::Finish);
+}
+
+#[test]
+fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
+    let has_applied = |runtime: &Runtime| matches!(runtime.observe(LWS, &key()), Some(Observed(Snapshot::LeaderWorkerSet(snapshot))) if snapshot.applied.is_some());
+    let mut runtime = reconciled(0.0, |completed| {
+        completed.applied = Some(Applied {
+            desired_hash: 1,
+            uid: "sts".into(),
+            generation: 1,
+            metadata_hash: 2,
+        });
+    });
+    update(&mut runtime, lws("a", "2"), secs(1));
+    assert!(has_applied(&runtime));
+    let aborted = plan(&runtime, LWS, &key()).finish(Timestamp::UNIX_EPOCH);
+    for outcome in [
+        ReconcileOutcome::NotFound,
+        ReconcileOutcome::Panicked,
+        ReconcileOutcome::Completed(aborted.into()),
+    ] {
+        let mut runtime = runtime.clone();
+        runtime.done(LWS, &key(), &outcome, secs(1), 0.0);
+        assert!(runtime.applied.is_empty());
+    }
+    update(&mut runtime, lws("b", "3"), secs(1));
+    assert!(!has_applied(&runtime));
+}
+
+#[test]
+fn reported_children_are_kept_until_the_disaggregated_set_is_deleted() {
+    let (ds, controller) = (nginx(json!({}), json!({})), Controller::DisaggregatedSet);
+    let mut runtime = standby();
+    runtime
+        .cache
+        .apply_disaggregated_sets(Change::Applied(ds.clone()));
+    let mut completed = plan(&runtime, controller, ds.key()).finish(Timestamp::UNIX_EPOCH);
+    if let Planned::DisaggregatedSet(_, plan) = &mut completed.planned {
+        plan.left_alone = Some(vec!["a".into()]);
+    }
+    let outcome = ReconcileOutcome::Completed(completed.into());
+    runtime.done(controller, ds.key(), &outcome, secs(0), 0.0);
+    let Some(Observed(Snapshot::DisaggregatedSet(snapshot))) =
+        runtime.observe(controller, ds.key())
+    else {
+        panic!("expected a DisaggregatedSet");
+    };
+    assert_eq!(snapshot.told_of, ["a".into()]);
+    runtime.done(
+        controller,
+        ds.key(),
+        &ReconcileOutcome::NotFound,
+        secs(0),
+        0.0,
+    );
+    assert!(runtime.ignored_children.is_empty());
+}

@@ -1,0 +1,524 @@
+//! Read-your-writes consistency for reconciles.
+//!
+//! A key is not reconciled again until the cache has observed the writes of its previous reconcile.
+//! If a write does not appear in time, the kind is relisted: planning from the stale cache could
+//! repeat a step that must happen only once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::cache::Cache;
+use crate::intent::{Kind, Target};
+use crate::outcome::{Expectation, Written};
+
+/// Time after which an unobserved write causes a relist.
+const RELIST_AFTER: Duration = Duration::from_secs(30);
+/// Maximum time that a conflict blocks a key.
+const CONFLICT_WAIT: Duration = Duration::from_secs(1);
+
+/// The state of a key's expectations.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ExpectationState {
+    /// The cache has observed all writes of the key.
+    Satisfied,
+    /// At least one write has not been observed yet.
+    Pending {
+        /// The time at which to check again.
+        until: Duration,
+    },
+    /// A write has not been observed in time, and its kind must be relisted.
+    Expired {
+        /// The kind.
+        kind: Kind,
+        /// The time at which to check again.
+        until: Duration,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct PendingWrite {
+    written: Written,
+    recorded_at: Duration,
+}
+
+impl PendingWrite {
+    /// Returns the time at which the expectation expires.
+    fn deadline(&self) -> Duration {
+        match self.written.expectation {
+            Expectation::NotVersion(_) => self.recorded_at + CONFLICT_WAIT,
+            Expectation::Version(_) | Expectation::Deleted => self.recorded_at + RELIST_AFTER,
+        }
+    }
+
+    fn is_satisfied(&self, cache: &Cache, now: Duration) -> bool {
+        let is_conflict = matches!(self.written.expectation, Expectation::NotVersion(_));
+        cache.sees(&self.written) || (is_conflict && now >= self.deadline())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Entry {
+    pending: Vec<PendingWrite>,
+    /// Whether the key must be enqueued once its expectations are satisfied.
+    blocked: bool,
+}
+
+/// The writes of each key that the cache has not observed yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Expectations<K> {
+    entries: BTreeMap<K, Entry>,
+    /// The keys that have a pending write to each object.
+    writers: BTreeMap<Target, BTreeSet<K>>,
+    /// The time of the last relist request for each kind.
+    relist_requested: BTreeMap<Kind, Duration>,
+    /// The start time of each LIST in progress.
+    listing: BTreeMap<Kind, Duration>,
+    /// The running keys, with the kinds that were listed during their reconcile.
+    running: BTreeMap<K, BTreeSet<Kind>>,
+}
+
+impl<K> Default for Expectations<K> {
+    fn default() -> Self {
+        Self {
+            entries: BTreeMap::new(),
+            writers: BTreeMap::new(),
+            relist_requested: BTreeMap::new(),
+            listing: BTreeMap::new(),
+            running: BTreeMap::new(),
+        }
+    }
+}
+
+impl<K: Ord + Clone> Expectations<K> {
+    /// Records the writes of a finished reconcile. A deletion supersedes earlier writes to the same
+    /// object, which may never be observed.
+    ///
+    /// Returns whether the key must be requeued because a written kind was listed during the
+    /// reconcile. An object that was created and deleted before that LIST produces no watch event.
+    #[must_use]
+    pub fn record(&mut self, key: &K, written: Vec<Written>, now: Duration) -> bool {
+        let listed = self.running.remove(key).unwrap_or_default();
+        let is_missed = written
+            .iter()
+            .any(|written| listed.contains(&written.target.kind));
+        for written in written {
+            let target = written.target.clone();
+            let entry = self.entries.entry(key.clone()).or_insert_with(|| Entry {
+                pending: Vec::new(),
+                blocked: false,
+            });
+            if written.expectation == Expectation::Deleted {
+                entry
+                    .pending
+                    .retain(|p| p.written.target != target || p.written.uid != written.uid);
+            }
+            entry.pending.push(PendingWrite {
+                written,
+                recorded_at: now,
+            });
+            self.writers.entry(target).or_default().insert(key.clone());
+        }
+        is_missed
+    }
+
+    /// Checks the expectations of `key`, and marks it as running if they are satisfied.
+    pub fn try_start(&mut self, key: &K, cache: &Cache, now: Duration) -> ExpectationState {
+        let state = self.state(key, cache, now);
+        if state == ExpectationState::Satisfied {
+            self.running.insert(key.clone(), BTreeSet::new());
+        }
+        state
+    }
+
+    fn state(&mut self, key: &K, cache: &Cache, now: Duration) -> ExpectationState {
+        if !self.entries.contains_key(key)
+            || self.prune(key, |pending| pending.is_satisfied(cache, now))
+        {
+            return ExpectationState::Satisfied;
+        }
+        let Some(entry) = self.entries.get_mut(key) else {
+            return ExpectationState::Satisfied;
+        };
+        entry.blocked = true;
+        let overdue = entry
+            .pending
+            .iter()
+            .find(|pending| now >= pending.deadline())
+            .map(|p| p.written.target.kind);
+        let soonest = entry
+            .pending
+            .iter()
+            .map(PendingWrite::deadline)
+            .filter(|deadline| *deadline > now)
+            .min();
+        match overdue {
+            None => ExpectationState::Pending {
+                until: soonest.unwrap_or(now + RELIST_AFTER),
+            },
+            Some(kind) => self.relist(kind, now),
+        }
+    }
+
+    fn relist(&mut self, kind: Kind, now: Duration) -> ExpectationState {
+        match self
+            .relist_requested
+            .get(&kind)
+            .map(|relist_requested| *relist_requested + RELIST_AFTER)
+        {
+            Some(until) if now < until => ExpectationState::Pending { until },
+            Some(_) | None => {
+                self.relist_requested.insert(kind, now);
+                ExpectationState::Expired {
+                    kind,
+                    until: now + RELIST_AFTER,
+                }
+            }
+        }
+    }
+
+    /// Returns the blocked keys that a cached change of `target` unblocks.
+    pub fn observe_event(&mut self, target: &Target, cache: &Cache) -> Vec<K> {
+        let writers = self.writers.get(target).cloned().unwrap_or_default();
+        self.release(writers, |pending| cache.sees(&pending.written))
+    }
+
+    /// Records the start of a LIST, whose response reflects all earlier writes.
+    pub fn list_started(&mut self, kind: Kind, now: Duration) {
+        self.listing.insert(kind, now);
+    }
+
+    /// Returns the keys to enqueue after the cache has applied a LIST.
+    ///
+    /// The LIST satisfies every earlier write, whatever it contains. The writer is enqueued even if
+    /// it was not blocked, because its object may have been deleted without a watch event.
+    pub fn observe_list(&mut self, kind: Kind, cache: &Cache) -> Vec<K> {
+        let Some(started) = self.listing.remove(&kind) else {
+            return Vec::new();
+        };
+        self.relist_requested.remove(&kind);
+        for listed in self.running.values_mut() {
+            listed.insert(kind);
+        }
+        let writers = self
+            .writers
+            .iter()
+            .filter(|(target, _)| target.kind == kind);
+        let writers: BTreeSet<K> = writers.flat_map(|(_, keys)| keys).cloned().collect();
+        let is_listed = |pending: &PendingWrite| {
+            pending.written.target.kind == kind && pending.recorded_at <= started
+        };
+        for key in &writers {
+            if let Some(entry) = self.entries.get_mut(key) {
+                entry.blocked |= entry.pending.iter().any(is_listed);
+            }
+        }
+        self.release(writers, |pending| {
+            cache.sees(&pending.written) || is_listed(pending)
+        })
+    }
+
+    /// Discards all state of `key`.
+    pub fn remove(&mut self, key: &K) {
+        self.running.remove(key);
+        self.prune(key, |_| true);
+    }
+
+    fn release(
+        &mut self,
+        keys: BTreeSet<K>,
+        is_satisfied: impl Fn(&PendingWrite) -> bool,
+    ) -> Vec<K> {
+        let blocked = |expectations: &Self, key: &K| {
+            expectations
+                .entries
+                .get(key)
+                .is_some_and(|entry| entry.blocked)
+        };
+        keys.into_iter()
+            .filter(|key| {
+                let is_blocked = blocked(self, key);
+                self.prune(key, &is_satisfied) && is_blocked
+            })
+            .collect()
+    }
+
+    /// Removes the satisfied writes of `key`, and returns whether none remain.
+    fn prune(&mut self, key: &K, is_satisfied: impl Fn(&PendingWrite) -> bool) -> bool {
+        let Some(entry) = self.entries.get_mut(key) else {
+            return true;
+        };
+        let (satisfied, remaining): (Vec<_>, Vec<_>) = std::mem::take(&mut entry.pending)
+            .into_iter()
+            .partition(is_satisfied);
+        entry.pending = remaining;
+        let is_empty = entry.pending.is_empty();
+        let kept: BTreeSet<Target> = entry
+            .pending
+            .iter()
+            .map(|pending| pending.written.target.clone())
+            .collect();
+        if is_empty {
+            self.entries.remove(key);
+        }
+        for target in satisfied
+            .into_iter()
+            .map(|pending| pending.written.target)
+            .filter(|target| !kept.contains(target))
+        {
+            self.unlink(&target, key);
+        }
+        is_empty
+    }
+
+    fn unlink(&mut self, target: &Target, key: &K) {
+        let Some(keys) = self.writers.get_mut(target) else {
+            return;
+        };
+        keys.remove(key);
+        if keys.is_empty() {
+            self.writers.remove(target);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::model::wire::Pod;
+    use serde_json::json;
+
+    use super::*;
+    use crate::cache::Change;
+    use crate::model::ObjectKey;
+
+    const fn ms(millis: u64) -> Duration {
+        Duration::from_millis(millis)
+    }
+
+    fn target(name: &str) -> Target {
+        Target {
+            kind: Kind::Pod,
+            key: ObjectKey::new("ns", name),
+        }
+    }
+
+    fn written(name: &str, expectation: Expectation) -> Written {
+        Written {
+            target: target(name),
+            uid: name.into(),
+            expectation,
+        }
+    }
+
+    fn version(name: &str, version: &str) -> Written {
+        written(name, Expectation::Version(version.into()))
+    }
+
+    fn observe_pod(cache: &mut Cache, name: &str, version: &str) {
+        let object = json!({"metadata": {"namespace": "ns", "name": name, "uid": name, "resourceVersion": version}});
+        let pod = serde_json::from_value::<Pod>(object).expect("a pod");
+        cache.apply_pods(Change::Applied(pod.into()));
+    }
+
+    #[test]
+    fn key_waits_for_all_its_writes_without_blocking_others() {
+        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
+        assert!(!expectations.record(&"x", vec![version("a", "5"), version("b", "7")], ms(100)));
+        assert_eq!(
+            expectations.try_start(&"y", &cache, ms(100)),
+            ExpectationState::Satisfied
+        );
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(100)),
+            ExpectationState::Pending { until: ms(30_100) }
+        );
+        observe_pod(&mut cache, "a", "5");
+        assert_eq!(expectations.observe_event(&target("a"), &cache), [""; 0]);
+        observe_pod(&mut cache, "b", "8");
+        assert_eq!(expectations.observe_event(&target("b"), &cache), ["x"]);
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(100)),
+            ExpectationState::Satisfied
+        );
+        for key in ["x", "y"] {
+            assert!(!expectations.record(&key, vec![], ms(100)));
+        }
+        assert_eq!(expectations, Expectations::default());
+    }
+
+    /// The pod is created and deleted before a LIST, but the create response arrives after it.
+    #[test]
+    fn write_during_a_list_requeues_the_key() {
+        let (mut expectations, cache) = (Expectations::default(), Cache::default());
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(0)),
+            ExpectationState::Satisfied
+        );
+        assert_eq!(
+            expectations.try_start(&"y", &cache, ms(0)),
+            ExpectationState::Satisfied
+        );
+        expectations.list_started(Kind::Pod, ms(1));
+        assert_eq!(expectations.observe_list(Kind::Pod, &cache), [""; 0]);
+        assert!(expectations.record(&"x", vec![version("a", "5")], ms(2)));
+        assert!(
+            !expectations.record(&"y", vec![], ms(2)),
+            "it wrote nothing"
+        );
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(3)),
+            ExpectationState::Pending { until: ms(30_002) }
+        );
+    }
+
+    #[test]
+    fn key_that_was_not_blocked_is_not_enqueued() {
+        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
+        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
+        observe_pod(&mut cache, "a", "5");
+        assert_eq!(expectations.observe_event(&target("a"), &cache), [""; 0]);
+        assert!(expectations.entries.is_empty());
+    }
+
+    #[test]
+    fn write_observed_before_its_response_does_not_block() {
+        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
+        observe_pod(&mut cache, "a", "6");
+        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(0)),
+            ExpectationState::Satisfied
+        );
+    }
+
+    #[test]
+    fn observed_write_stays_satisfied_after_a_deletion() {
+        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
+        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
+        observe_pod(&mut cache, "a", "5");
+        expectations.observe_event(&target("a"), &cache);
+        cache.apply_pods(Change::Relisted(vec![]));
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(1)),
+            ExpectationState::Satisfied
+        );
+    }
+
+    #[test]
+    fn deletion_supersedes_earlier_writes() {
+        let (mut expectations, cache) = (Expectations::default(), Cache::default());
+        assert!(!expectations.record(
+            &"x",
+            vec![version("a", "5"), written("a", Expectation::Deleted)],
+            ms(0),
+        ));
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(0)),
+            ExpectationState::Satisfied
+        );
+    }
+
+    #[test]
+    fn conflict_blocks_for_at_most_one_second() {
+        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
+        observe_pod(&mut cache, "a", "5");
+        let conflict = || vec![written("a", Expectation::NotVersion("5".into()))];
+        assert!(!expectations.record(&"x", conflict(), ms(0)));
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(999)),
+            ExpectationState::Pending { until: ms(1000) }
+        );
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(1000)),
+            ExpectationState::Satisfied
+        );
+        assert!(!expectations.record(&"x", conflict(), ms(2000)));
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(2000)),
+            ExpectationState::Pending { until: ms(3000) }
+        );
+        observe_pod(&mut cache, "a", "6");
+        assert_eq!(expectations.observe_event(&target("a"), &cache), ["x"]);
+    }
+
+    #[test]
+    fn expired_writes_share_one_relist() {
+        let (mut expectations, cache) = (Expectations::default(), Cache::default());
+        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
+        assert!(!expectations.record(&"y", vec![version("b", "5")], ms(0)));
+        let until = ms(60_000);
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(29_999)),
+            ExpectationState::Pending { until: ms(30_000) }
+        );
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(30_000)),
+            ExpectationState::Expired {
+                kind: Kind::Pod,
+                until
+            }
+        );
+        assert_eq!(
+            expectations.try_start(&"x", &cache, ms(30_001)),
+            ExpectationState::Pending { until }
+        );
+        assert_eq!(
+            expectations.try_start(&"y", &cache, ms(30_001)),
+            ExpectationState::Pending { until }
+        );
+        assert_eq!(
+            expectations.try_start(&"y", &cache, until),
+            ExpectationState::Expired {
+                kind: Kind::Pod,
+                until: ms(90_000)
+            }
+        );
+    }
+
+    #[test]
+    fn only_a_later_list_satisfies_a_write() {
+        let (mut expectations, cache) = (Expectations::default(), Cache::default());
+        expectations.list_started(Kind::Pod, ms(0));
+        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(1)));
+        expectations.try_start(&"x", &cache, ms(1));
+        assert_eq!(
+            expectations.observe_list(Kind::Pod, &cache),
+            [""; 0],
+            "it started before"
+        );
+        expectations.list_started(Kind::Service, ms(2));
+        assert_eq!(
+            expectations.observe_list(Kind::Service, &cache),
+            [""; 0],
+            "another kind"
+        );
+        assert_eq!(
+            expectations.observe_list(Kind::Pod, &cache),
+            [""; 0],
+            "no list"
+        );
+        expectations.list_started(Kind::Pod, ms(2));
+        assert_eq!(expectations.observe_list(Kind::Pod, &cache), ["x"]);
+        assert_eq!(expectations, Expectations::default());
+    }
+
+    /// The pod is created and deleted before the LIST, so the cache does not change.
+    #[test]
+    fn list_enqueues_the_keys_that_it_satisfies() {
+        let (mut expectations, mut cache) = (Expectations::default(), Cache::default());
+        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
+        assert!(!expectations.record(&"late", vec![version("b", "6")], ms(2)));
+        expectations.list_started(Kind::Pod, ms(1));
+        cache.apply_pods(Change::Relisted(Vec::new()));
+        assert_eq!(expectations.observe_list(Kind::Pod, &cache), ["x"]);
+    }
+
+    #[test]
+    fn removed_keys_leave_no_state() {
+        let mut expectations = Expectations::default();
+        assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
+        assert!(!expectations.record(&"y", vec![version("a", "5")], ms(0)));
+        expectations.remove(&"x");
+        expectations.remove(&"y");
+        assert_eq!(expectations, Expectations::default());
+    }
+}

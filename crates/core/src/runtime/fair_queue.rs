@@ -1,0 +1,184 @@
+//! A queue that shares a fixed number of workers between namespaces.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use crate::model::ObjectKey;
+use crate::notice::sink::Post;
+
+/// An item that belongs to a namespace.
+pub trait Namespaced {
+    /// Returns the namespace.
+    fn namespace(&self) -> &str;
+}
+
+impl Namespaced for ObjectKey {
+    fn namespace(&self) -> &str {
+        &self.namespace
+    }
+}
+
+impl Namespaced for Post {
+    fn namespace(&self) -> &str {
+        &self.notice.regarding.target.key.namespace
+    }
+}
+
+/// A queue that is FIFO within a namespace and fair between namespaces.
+///
+/// The namespace with the fewest running items goes first, and ties take turns, so a backlog
+/// delays only its own namespace. The last free worker is reserved for a namespace that has none,
+/// so slow items of one namespace cannot occupy all of several workers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FairQueue<T> {
+    workers: usize,
+    waiting: BTreeMap<Arc<str>, VecDeque<T>>,
+    /// The keys of `waiting`, least recently served first.
+    rotation: VecDeque<Arc<str>>,
+    running: BTreeMap<Arc<str>, usize>,
+    len: usize,
+}
+
+impl<T: Namespaced> FairQueue<T> {
+    /// Creates a queue that lets up to `workers` items run concurrently, and at least one.
+    pub fn new(workers: usize) -> Self {
+        Self {
+            workers: workers.max(1),
+            waiting: BTreeMap::new(),
+            rotation: VecDeque::new(),
+            running: BTreeMap::new(),
+            len: 0,
+        }
+    }
+
+    /// Appends an item to the backlog of its namespace.
+    pub fn push(&mut self, item: T) {
+        self.len += 1;
+        if let Some(items) = self.waiting.get_mut(item.namespace()) {
+            items.push_back(item);
+        } else {
+            let namespace: Arc<str> = item.namespace().into();
+            self.rotation.push_back(namespace.clone());
+            self.waiting.insert(namespace, [item].into());
+        }
+    }
+
+    /// Returns the next item that may run. It occupies a worker until [`Self::done`].
+    pub fn pop(&mut self) -> Option<T> {
+        let namespace = self.rotation.remove(self.next_position()?)?;
+        let items = self.waiting.get_mut(&namespace)?;
+        let item = items.pop_front()?;
+        if items.is_empty() {
+            self.waiting.remove(&namespace);
+        } else {
+            self.rotation.push_back(namespace.clone());
+        }
+        self.len -= 1;
+        *self.running.entry(namespace).or_default() += 1;
+        Some(item)
+    }
+
+    /// Releases the worker of an item that [`Self::pop`] returned.
+    pub fn done(&mut self, item: &T) {
+        match self.running.get_mut(item.namespace()) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => {
+                self.running.remove(item.namespace());
+            }
+        }
+    }
+
+    /// Removes the newest item of the namespace with the longest backlog.
+    pub fn shed(&mut self) -> Option<T> {
+        let items = self.waiting.values_mut().max_by_key(|items| items.len())?;
+        let item = items.pop_back()?;
+        if items.is_empty() {
+            self.waiting.remove(item.namespace());
+            self.rotation.retain(|other| **other != *item.namespace());
+        }
+        self.len -= 1;
+        Some(item)
+    }
+
+    /// Returns whether [`Self::pop`] would return an item.
+    pub fn can_pop(&self) -> bool {
+        self.next_position().is_some()
+    }
+
+    /// Returns the number of waiting items.
+    pub fn depth(&self) -> usize {
+        self.len
+    }
+
+    /// Returns the maximum number of running items.
+    pub fn workers(&self) -> usize {
+        self.workers
+    }
+
+    fn next_position(&self) -> Option<usize> {
+        let free = self.workers.saturating_sub(self.running.values().sum());
+        // Any prefix that is longer than `running` contains a namespace without a worker.
+        let candidates = self.rotation.iter().take(self.running.len() + 1);
+        let (position, running) = candidates
+            .map(|namespace| self.running.get(namespace).copied().unwrap_or_default())
+            .enumerate()
+            .min_by_key(|(_, running)| *running)?;
+        let reserved = usize::from(running > 0);
+        (free > reserved).then_some(position)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Namespaced for &str {
+        fn namespace(&self) -> &str {
+            self.split_once('/').map_or("", |(namespace, _)| namespace)
+        }
+    }
+
+    fn queue(workers: usize, items: &'static str) -> FairQueue<&'static str> {
+        let mut queue = FairQueue::new(workers);
+        items.split(' ').for_each(|item| queue.push(item));
+        queue
+    }
+
+    #[test]
+    fn namespaces_take_turns() {
+        let mut queue = queue(1, "a/1 a/2 a/3 b/1 b/2 c/1");
+        for expected in ["a/1", "b/1", "c/1", "a/2", "b/2", "a/3"] {
+            assert_eq!((queue.pop(), queue.pop()), (Some(expected), None));
+            queue.done(&expected);
+        }
+        assert_eq!(queue, FairQueue::new(1));
+    }
+
+    #[test]
+    fn last_worker_is_reserved_for_another_namespace() {
+        let mut queue = queue(4, "a/1 a/2 a/3 a/4 a/5");
+        assert_eq!(std::iter::from_fn(|| queue.pop()).count(), 3);
+        queue.push("b/1");
+        queue.push("c/1");
+        assert_eq!((queue.pop(), queue.pop()), (Some("b/1"), None));
+        queue.done(&"b/1");
+        assert_eq!(queue.pop(), Some("c/1"));
+    }
+
+    #[test]
+    fn namespace_with_the_fewest_workers_goes_first() {
+        let mut queue = queue(9, "a/1 a/2 a/3");
+        assert_eq!((queue.pop(), queue.pop()), (Some("a/1"), Some("a/2")));
+        queue.push("b/1");
+        queue.push("b/2");
+        assert_eq!((queue.pop(), queue.pop()), (Some("b/1"), Some("b/2")));
+    }
+
+    #[test]
+    fn sheds_from_the_longest_backlog() {
+        let mut queue = queue(1, "a/1 a/2 a/3 b/1");
+        assert_eq!((queue.shed(), queue.shed()), (Some("a/3"), Some("a/2")));
+        while queue.shed().is_some() {}
+        assert_eq!(queue, FairQueue::new(1));
+    }
+}

@@ -1,0 +1,224 @@
+//! One reconcile: plan, execute the plan, plan the status, write the status.
+//!
+//! A [`Reconcile`] owns its snapshot and never reads the cache, so it runs without a lock.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use super::executor::{Executor, Request};
+use super::workqueue::ReconcileResult;
+use crate::intent::Plan;
+use crate::leaderworkerset::{Applied, CreateFailure};
+use crate::notice::Notice;
+use crate::outcome::{Outcome, Written};
+use crate::{disaggregatedset, group, leaderworkerset};
+
+/// The cached objects that one reconcile is planned from.
+#[derive(Clone, Debug)]
+pub enum Snapshot {
+    /// A LeaderWorkerSet and its children.
+    LeaderWorkerSet(Arc<leaderworkerset::Snapshot>),
+    /// A leader pod and its workers.
+    Group(Arc<group::GroupSnapshot>),
+    /// A DisaggregatedSet and its children.
+    DisaggregatedSet(Arc<disaggregatedset::Snapshot>),
+}
+
+/// A [`Snapshot`] that lacks the parts which are too slow to compute while the cache is locked.
+#[derive(Debug)]
+pub struct Observed(pub(super) Snapshot);
+
+impl Observed {
+    /// Completes the snapshot.
+    pub fn into_snapshot(mut self) -> Snapshot {
+        if let Snapshot::DisaggregatedSet(snapshot) = &mut self.0 {
+            disaggregatedset::resolve_target(Arc::make_mut(snapshot));
+        }
+        self.0
+    }
+}
+
+/// A snapshot and the plan that its controller derived from it.
+#[derive(Clone, Debug)]
+pub enum Planned {
+    /// A plan for a LeaderWorkerSet.
+    LeaderWorkerSet(
+        Arc<leaderworkerset::Snapshot>,
+        Box<leaderworkerset::SetPlan>,
+    ),
+    /// A plan for a group.
+    Group(Arc<group::GroupSnapshot>, Box<group::GroupPlan>),
+    /// A plan for a DisaggregatedSet.
+    DisaggregatedSet(
+        Arc<disaggregatedset::Snapshot>,
+        Box<disaggregatedset::SetPlan>,
+    ),
+}
+
+impl Planned {
+    /// Returns the part of the plan that all controllers have in common.
+    pub fn plan(&self) -> &Plan {
+        match self {
+            Self::LeaderWorkerSet(_, planned) => &planned.plan,
+            Self::Group(_, planned) => &planned.plan,
+            Self::DisaggregatedSet(_, planned) => &planned.plan,
+        }
+    }
+}
+
+/// The next thing that the caller must do for a [`Reconcile`].
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// Send the request, and pass the response to [`Executor::handle_response`].
+    Send(Request),
+    /// Call [`Reconcile::plan_status`].
+    PlanStatus,
+    /// Call [`Reconcile::finish`].
+    Finish,
+}
+
+/// A reconcile in progress.
+#[derive(Clone, Debug)]
+pub struct Reconcile {
+    /// The executor of the current phase: first the plan, then the status.
+    pub executor: Executor,
+    planned: Planned,
+    planned_at: Timestamp,
+    /// The outcome of the first phase, once the second has started.
+    plan_outcome: Option<Outcome>,
+    applied: Option<Applied>,
+}
+
+impl Reconcile {
+    /// Runs the planner of the snapshot's controller.
+    pub fn new(snapshot: Snapshot, now: Timestamp) -> Self {
+        let planned = match snapshot {
+            Snapshot::LeaderWorkerSet(snapshot) => {
+                let plan = leaderworkerset::plan(&snapshot, now);
+                Planned::LeaderWorkerSet(snapshot, plan.into())
+            }
+            Snapshot::Group(snapshot) => {
+                let plan = group::plan(&snapshot, now);
+                Planned::Group(snapshot, plan.into())
+            }
+            Snapshot::DisaggregatedSet(snapshot) => {
+                let plan = disaggregatedset::plan(&snapshot, now);
+                Planned::DisaggregatedSet(snapshot, plan.into())
+            }
+        };
+        Self {
+            executor: Executor::new(planned.plan().steps.clone()),
+            planned,
+            planned_at: now,
+            plan_outcome: None,
+            applied: None,
+        }
+    }
+
+    /// Returns the snapshot and its plan.
+    pub fn planned(&self) -> &Planned {
+        &self.planned
+    }
+
+    /// Returns the next action.
+    pub fn next_action(&mut self) -> Action {
+        if let Some(request) = self.executor.next_request() {
+            return Action::Send(request);
+        }
+        let has_status = !matches!(self.planned, Planned::Group(..));
+        // After an aborted plan the snapshot may be stale, and so would a status derived from it.
+        if has_status && self.plan_outcome.is_none() && !self.executor.outcome().stopped {
+            Action::PlanStatus
+        } else {
+            Action::Finish
+        }
+    }
+
+    /// Plans the status writes from the snapshot and the responses to the plan.
+    ///
+    /// `create_failure` explains a missing child of a LeaderWorkerSet. The caller supplies it
+    /// because it comes from events, which are not cached.
+    pub fn plan_status(&mut self, create_failure: Option<CreateFailure>) {
+        let outcome = self.executor.outcome();
+        let steps = match &mut self.planned {
+            Planned::LeaderWorkerSet(snapshot, plan) => {
+                Arc::make_mut(snapshot).create_failure = create_failure;
+                let report = leaderworkerset::report(snapshot, plan, outcome, self.planned_at);
+                self.applied = report.applied;
+                report.steps
+            }
+            Planned::DisaggregatedSet(snapshot, plan) => {
+                disaggregatedset::report(snapshot, plan, outcome, self.planned_at)
+            }
+            Planned::Group(..) => Vec::new(),
+        };
+        let previous = std::mem::replace(&mut self.executor, Executor::new(steps));
+        self.plan_outcome = Some(previous.finish());
+    }
+
+    /// Combines the outcomes of both phases.
+    pub fn finish(self, now: Timestamp) -> Completed {
+        let plan = self.planned.plan();
+        let outcomes: Vec<_> = self
+            .plan_outcome
+            .iter()
+            .chain([self.executor.outcome()])
+            .collect();
+        let failure = outcomes.iter().find_map(|outcome| outcome.failure.as_ref());
+        let events = outcomes.iter().flat_map(|outcome| &outcome.notices);
+        let written = outcomes.iter().flat_map(|outcome| &outcome.written);
+        Completed {
+            result: ReconcileResult::new(plan.wake_after, &plan.errors, &outcomes),
+            error: failure
+                .map(|failure| failure.message.clone())
+                .or_else(|| plan.errors.first().map(|error| error.message.clone())),
+            events: plan.notices.iter().chain(events).cloned().collect(),
+            written: written.cloned().collect(),
+            all_steps_succeeded: outcomes.iter().all(|outcome| outcome.is_complete()),
+            planned: self.planned,
+            applied: self.applied,
+            finished_at: now,
+        }
+    }
+}
+
+/// A reconcile that ran to its end, with or without errors.
+#[derive(Clone, Debug)]
+pub struct Completed {
+    /// The requeue decision.
+    pub result: ReconcileResult,
+    /// The first error, for the log.
+    pub error: Option<String>,
+    /// The events to record.
+    pub events: Vec<Notice>,
+    /// The writes that the cache must observe before the key is reconciled again.
+    pub written: Vec<Written>,
+    /// Whether every step succeeded. Only then are the tombstones of a group discarded.
+    pub all_steps_succeeded: bool,
+    pub(super) planned: Planned,
+    pub(super) applied: Option<Applied>,
+    pub(super) finished_at: Timestamp,
+}
+
+/// The way in which a reconcile ended.
+#[derive(Clone, Debug)]
+pub enum ReconcileOutcome {
+    /// The object is not in the cache.
+    NotFound,
+    /// The reconcile ran to its end.
+    Completed(Box<Completed>),
+    /// The reconcile panicked.
+    Panicked,
+}
+
+impl ReconcileOutcome {
+    /// Returns the requeue decision.
+    pub fn result(&self) -> ReconcileResult {
+        match self {
+            Self::NotFound => ReconcileResult::default(),
+            Self::Completed(completed) => completed.result.clone(),
+            Self::Panicked => ReconcileResult::backoff(),
+        }
+    }
+}

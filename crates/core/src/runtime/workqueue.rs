@@ -1,0 +1,488 @@
+//! The work queue of one controller, modeled on client-go's rate-limiting queue.
+//!
+//! A key is queued at most once and is never reconciled concurrently. A trigger that arrives during
+//! a reconcile causes another one. Each key has one timer, and the earliest deadline wins.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::fair_queue::{FairQueue, Namespaced};
+use crate::intent::PlanError;
+use crate::outcome::{ErrorKind, Outcome};
+
+/// Initial delay of the exponential backoff, as in controller-runtime.
+const BASE_DELAY: Duration = Duration::from_millis(5);
+/// Initial delay after a rejected request, which is unlikely to succeed until something changes.
+const BASE_DELAY_REJECTED: Duration = Duration::from_secs(30);
+/// Maximum delay of the exponential backoff, as in controller-runtime.
+const MAX_DELAY: Duration = Duration::from_secs(1000);
+/// Delay while an object of another owner has a required name.
+const FOREIGN_DELAY: Duration = Duration::from_secs(30);
+/// Delay after a 429 response without `Retry-After`.
+const THROTTLED_DELAY: Duration = Duration::from_secs(1);
+/// Maximum time to wait for a cache update after a conflict.
+const CONFLICT_DELAY: Duration = Duration::from_secs(1);
+/// Maximum fraction that jitter adds to a backoff.
+const JITTER: f64 = 0.1;
+
+/// The requeue decision of a reconcile.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct ReconcileResult {
+    /// The delay until the next reconcile, unless a trigger arrives first.
+    pub requeue_after: Option<Duration>,
+    /// The reason to retry, or `None` after a success.
+    pub retry: Option<Retry>,
+}
+
+/// A reason to retry a reconcile.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Retry {
+    /// A failed request, or a plan error that is treated as [`ErrorKind::Unknown`].
+    Failed {
+        /// Kind of failure.
+        class: ErrorKind,
+        /// The server's `Retry-After`.
+        after: Option<Duration>,
+    },
+    /// A plan error with its own retry delay.
+    After(Duration),
+    /// A write conflicted because the cache was stale.
+    Conflict,
+}
+
+impl ReconcileResult {
+    /// Returns a result that retries with exponential backoff.
+    pub fn backoff() -> Self {
+        Self {
+            requeue_after: None,
+            retry: Some(Retry::Failed {
+                class: ErrorKind::Unknown,
+                after: None,
+            }),
+        }
+    }
+
+    /// Combines a plan's delay and errors with the outcomes of its execution. A failed request
+    /// takes precedence over a conflict, and a conflict over a plan error.
+    pub fn new(
+        requeue_after: Option<Duration>,
+        errors: &[PlanError],
+        outcomes: &[&Outcome],
+    ) -> Self {
+        let failure = outcomes.iter().find_map(|outcome| outcome.failure.as_ref());
+        let failed = failure.map(|failure| Retry::Failed {
+            class: failure.class,
+            after: failure.retry_after,
+        });
+        let conflict = outcomes
+            .iter()
+            .any(|outcome| outcome.conflict)
+            .then_some(Retry::Conflict);
+        let plan_error = errors.first().map(|error| match error.retry_after {
+            Some(delay) => Retry::After(delay),
+            None => Retry::Failed {
+                class: ErrorKind::Unknown,
+                after: None,
+            },
+        });
+        let requested = errors.iter().filter_map(|error| error.retry_after);
+        Self {
+            requeue_after: requested.chain(requeue_after).min(),
+            retry: failed.or(conflict).or(plan_error),
+        }
+    }
+}
+
+/// A dequeued key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkItem<K> {
+    /// The key.
+    pub key: K,
+    /// The time that the key waited for a worker.
+    pub waited: Duration,
+}
+
+/// Cumulative counters for the `workqueue_*` metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Counts {
+    /// Keys that became ready.
+    pub adds: u64,
+    /// Reconciles that requested a retry.
+    pub retries: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Idle,
+    Ready {
+        since: Duration,
+    },
+    Running {
+        since: Duration,
+        triggered: Option<Duration>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Slot {
+    phase: Phase,
+    due: Option<Duration>,
+    attempts: u32,
+    /// The end of the current backoff.
+    retry_at: Option<Duration>,
+    cooldown: Option<Cooldown>,
+}
+
+/// A period after a reconcile in which triggers are coalesced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Cooldown {
+    until: Duration,
+    /// Whether a trigger is waiting for the cooldown to end.
+    triggered: bool,
+}
+
+/// A deduplicating queue with delays, backoff and fairness between namespaces.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkQueue<K> {
+    slots: BTreeMap<K, Slot>,
+    ready: FairQueue<K>,
+    timers: BTreeSet<(Duration, K)>,
+    counts: Counts,
+}
+
+impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
+    /// Creates a queue for up to `workers` concurrent reconciles, and at least one.
+    pub fn new(workers: usize) -> Self {
+        Self {
+            slots: BTreeMap::new(),
+            ready: FairQueue::new(workers),
+            timers: BTreeSet::new(),
+            counts: Counts::default(),
+        }
+    }
+
+    /// Marks `key` as ready, after its current reconcile and cooldown if it has any.
+    pub fn add(&mut self, key: K, now: Duration) {
+        let slot = self.slot(&key);
+        match slot.phase {
+            Phase::Idle => match slot.cooldown.filter(|cooldown| cooldown.until > now) {
+                Some(cooldown) => self.add_after_cooldown(key, slot, cooldown),
+                None => self.make_ready(key, now),
+            },
+            Phase::Ready { .. } => {}
+            Phase::Running { since, triggered } => {
+                let triggered = Some(triggered.unwrap_or(now));
+                self.put(
+                    key,
+                    Slot {
+                        phase: Phase::Running { since, triggered },
+                        ..slot
+                    },
+                );
+            }
+        }
+    }
+
+    /// Calls [`Self::add`] for each key.
+    pub fn add_all(&mut self, keys: impl IntoIterator<Item = K>, now: Duration) {
+        for key in keys {
+            self.add(key, now);
+        }
+    }
+
+    /// Adds `key` after `delay`, unless it becomes ready earlier.
+    pub fn add_after(&mut self, key: K, delay: Duration, now: Duration) {
+        let due = now.saturating_add(delay);
+        let slot = self.slot(&key);
+        let is_earlier = match slot.phase {
+            Phase::Ready { .. } => false,
+            Phase::Idle | Phase::Running { .. } => slot.due.is_none_or(|planned| due < planned),
+        };
+        if is_earlier {
+            self.set_due(key, slot, Some(due));
+        }
+    }
+
+    /// Returns the next ready key for which a worker is free.
+    pub fn get(&mut self, now: Duration) -> Option<WorkItem<K>> {
+        self.fire_timers(now);
+        let key = self.ready.pop()?;
+        let slot = self.slot(&key);
+        let waited = match slot.phase {
+            Phase::Ready { since } => now.saturating_sub(since),
+            Phase::Idle | Phase::Running { .. } => Duration::ZERO,
+        };
+        self.put(
+            key.clone(),
+            Slot {
+                phase: Phase::Running {
+                    since: now,
+                    triggered: None,
+                },
+                ..slot
+            },
+        );
+        Some(WorkItem { key, waited })
+    }
+
+    /// Delays triggers of the running `key` until `duration` has passed.
+    pub fn cooldown(&mut self, key: &K, duration: Duration, now: Duration) {
+        let slot = self.slot(key);
+        let cooldown = (!duration.is_zero()).then(|| Cooldown {
+            until: now + duration,
+            triggered: false,
+        });
+        self.put(key.clone(), Slot { cooldown, ..slot });
+    }
+
+    /// Completes the reconcile of `key`. `jitter` is a random number from 0 to 1.
+    pub fn done(&mut self, key: &K, result: &ReconcileResult, now: Duration, jitter: f64) {
+        let slot = self.slot(key);
+        // A triggered reconcile that fails during a backoff does not extend it. Otherwise a burst
+        // of watch events would reach the maximum delay immediately.
+        let backing_off = slot.retry_at.filter(|at| *at > now);
+        let (attempts, delay) = match (&result.retry, backing_off) {
+            (None, _) => (0, None),
+            (Some(retry), Some(at)) if backs_off(retry) => {
+                self.counts.retries += 1;
+                (slot.attempts, Some(at.saturating_sub(now)))
+            }
+            (Some(retry), _) => {
+                self.counts.retries += 1;
+                retry_delay(retry, slot.attempts, jitter)
+            }
+        };
+        let retry = delay.map(|delay| now.saturating_add(delay));
+        let requeue = result.requeue_after.map(|delay| now.saturating_add(delay));
+        let retry_at = retry.filter(|_| attempts > 0);
+        let slot = Slot {
+            attempts,
+            retry_at,
+            ..slot
+        };
+        self.release(key, slot, earlier(retry, requeue));
+    }
+
+    /// Puts a dequeued key back until `until` or its next trigger, without changing its backoff.
+    pub fn defer(&mut self, key: &K, until: Duration) {
+        let slot = self.slot(key);
+        self.release(key, slot, Some(until));
+    }
+
+    /// Returns the time at which the next timer expires.
+    pub fn next_deadline(&self) -> Option<Duration> {
+        self.timers.first().map(|(due, _)| *due)
+    }
+
+    /// Resets the backoff of `key`.
+    pub fn forget(&mut self, key: &K) {
+        let slot = self.slot(key);
+        self.put(
+            key.clone(),
+            Slot {
+                attempts: 0,
+                retry_at: None,
+                ..slot
+            },
+        );
+    }
+
+    /// Removes the timer and backoff of a deleted object. A pending trigger is kept, because the
+    /// object may have been recreated.
+    pub fn remove(&mut self, key: &K) {
+        let slot = self.slot(key);
+        let cooldown = slot.cooldown.filter(|cooldown| cooldown.triggered);
+        self.set_due(
+            key.clone(),
+            Slot {
+                attempts: 0,
+                retry_at: None,
+                cooldown,
+                ..slot
+            },
+            cooldown.map(|cooldown| cooldown.until),
+        );
+    }
+
+    /// Returns the number of ready keys.
+    pub fn depth(&self) -> usize {
+        self.ready.depth()
+    }
+
+    /// Returns the running keys with their start times.
+    pub fn running(&self) -> impl Iterator<Item = (&K, Duration)> {
+        self.slots
+            .iter()
+            .filter_map(|(key, slot)| match slot.phase {
+                Phase::Running { since, .. } => Some((key, since)),
+                Phase::Idle | Phase::Ready { .. } => None,
+            })
+    }
+
+    /// Returns whether a key can be dequeued or a timer has expired.
+    pub fn has_work(&self, now: Duration) -> bool {
+        self.ready.can_pop() || self.next_deadline().is_some_and(|due| due <= now)
+    }
+
+    /// Returns the maximum number of concurrent reconciles.
+    pub fn workers(&self) -> usize {
+        self.ready.workers()
+    }
+
+    /// Returns the cumulative counters.
+    pub fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    fn fire_timers(&mut self, now: Duration) {
+        while let Some((due, key)) = self.timers.first().cloned() {
+            if due > now {
+                return;
+            }
+            let slot = self.slot(&key);
+            self.set_due(key.clone(), slot, None);
+            self.add(key, due);
+        }
+    }
+
+    fn release(&mut self, key: &K, slot: Slot, due: Option<Duration>) {
+        let Phase::Running { triggered, .. } = slot.phase else {
+            return;
+        };
+        self.ready.done(key);
+        let due = earlier(slot.due, due);
+        self.set_due(
+            key.clone(),
+            Slot {
+                phase: Phase::Idle,
+                ..slot
+            },
+            due,
+        );
+        if let Some(since) = triggered {
+            self.add(key.clone(), since);
+        }
+    }
+
+    fn add_after_cooldown(&mut self, key: K, slot: Slot, cooldown: Cooldown) {
+        let cooldown = Cooldown {
+            triggered: true,
+            ..cooldown
+        };
+        let slot = Slot {
+            cooldown: Some(cooldown),
+            ..slot
+        };
+        let due = earlier(slot.due, Some(cooldown.until));
+        self.set_due(key, slot, due);
+    }
+
+    fn make_ready(&mut self, key: K, since: Duration) {
+        let slot = self.slot(&key);
+        self.counts.adds += 1;
+        self.ready.push(key.clone());
+        self.set_due(
+            key,
+            Slot {
+                phase: Phase::Ready { since },
+                cooldown: None,
+                ..slot
+            },
+            None,
+        );
+    }
+
+    fn slot(&self, key: &K) -> Slot {
+        let absent = Slot {
+            phase: Phase::Idle,
+            due: None,
+            attempts: 0,
+            retry_at: None,
+            cooldown: None,
+        };
+        self.slots.get(key).copied().unwrap_or(absent)
+    }
+
+    fn set_due(&mut self, key: K, slot: Slot, due: Option<Duration>) {
+        if let Some(old) = self.slot(&key).due {
+            self.timers.remove(&(old, key.clone()));
+        }
+        if let Some(new) = due {
+            self.timers.insert((new, key.clone()));
+        }
+        self.put(key, Slot { due, ..slot });
+    }
+
+    /// Stores the slot, or removes it if it holds no state.
+    fn put(&mut self, key: K, slot: Slot) {
+        let is_empty = slot.phase == Phase::Idle
+            && slot.due.is_none()
+            && slot.attempts == 0
+            && slot.cooldown.is_none();
+        if is_empty {
+            self.slots.remove(&key);
+        } else {
+            self.slots.insert(key, slot);
+        }
+    }
+}
+
+/// Returns whether the delay grows with each failure.
+fn backs_off(retry: &Retry) -> bool {
+    match retry {
+        Retry::After(_) | Retry::Conflict => false,
+        Retry::Failed { class, .. } => matches!(class, ErrorKind::Rejected | ErrorKind::Unknown),
+    }
+}
+
+/// Returns the new number of consecutive failures and the delay before the retry.
+fn retry_delay(retry: &Retry, attempts: u32, jitter: f64) -> (u32, Option<Duration>) {
+    match retry {
+        Retry::After(delay) => (attempts, Some(*delay)),
+        Retry::Conflict => (attempts, Some(CONFLICT_DELAY)),
+        Retry::Failed { class, after } => match class {
+            ErrorKind::NotFound | ErrorKind::Conflict => (attempts, Some(CONFLICT_DELAY)),
+            ErrorKind::AlreadyExists => (attempts, Some(FOREIGN_DELAY)),
+            ErrorKind::Throttled => (
+                attempts,
+                Some(
+                    after
+                        .filter(|after| !after.is_zero())
+                        .unwrap_or(THROTTLED_DELAY),
+                ),
+            ),
+            ErrorKind::Rejected => (
+                attempts.saturating_add(1),
+                Some(backoff(BASE_DELAY_REJECTED, attempts, jitter)),
+            ),
+            ErrorKind::Unknown => (
+                attempts.saturating_add(1),
+                Some(backoff(BASE_DELAY, attempts, jitter)),
+            ),
+            ErrorKind::NamespaceTerminating => (0, None),
+        },
+    }
+}
+
+/// Returns `min(first * 2^attempts, MAX_DELAY)` plus jitter.
+fn backoff(first: Duration, attempts: u32, jitter: f64) -> Duration {
+    let factor = 2u32.checked_pow(attempts).unwrap_or(u32::MAX);
+    let delay = first.saturating_mul(factor).min(MAX_DELAY);
+    delay + delay.mul_f64(JITTER * unit_interval(jitter))
+}
+
+/// Clamps a random number to the range from 0 to 1, so that scaling a duration cannot panic.
+pub(super) fn unit_interval(random: f64) -> f64 {
+    if random.is_finite() {
+        random.clamp(0.0, 1.0)
+    } else {
+        0.0
+    }
+}
+
+fn earlier(a: Option<Duration>, b: Option<Duration>) -> Option<Duration> {
+    a.into_iter().chain(b).min()
+}
+
+#[cfg(test)]
+mod tests;

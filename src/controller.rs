@@ -1,0 +1,163 @@
+//! Runs reconciles, and supplies their I/O: requests, events, logs and metrics.
+//!
+//! Each reconcile has its own blocking thread. The operating system preempts a slow planner,
+//! whereas on an async worker it would stall every other task.
+
+mod create_failures;
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Instant;
+
+use jiff::Timestamp;
+use lws_core::leaderworkerset::incomplete_owners;
+use lws_core::model::ObjectKey;
+use lws_core::runtime::{Action, Controller, Planned, Reconcile, ReconcileOutcome, Snapshot};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::Span;
+use uuid::Uuid;
+
+pub use self::create_failures::CreateFailures;
+use crate::api_writer::ApiWriter;
+use crate::events::Notices;
+use crate::metrics::Metrics;
+use crate::runtime::SharedRuntime;
+
+/// Calls `reconcile` for each dequeued key until `shutdown`, then waits for running reconciles.
+///
+/// A panic counts as an error of its key, which is retried with backoff.
+pub async fn run(
+    runtime: Arc<SharedRuntime>,
+    metrics: Arc<Metrics>,
+    shutdown: CancellationToken,
+    reconcile: impl Fn(Controller, &ObjectKey) -> ReconcileOutcome + Send + Sync + 'static,
+) {
+    let (reconcile, running) = (Arc::new(reconcile), TaskTracker::new());
+    while let Some(items) = shutdown.run_until_cancelled(runtime.get()).await {
+        for (controller, item) in items {
+            let (runtime, metrics, reconcile) =
+                (runtime.clone(), metrics.clone(), reconcile.clone());
+            running.spawn_blocking(move || {
+                let (key, started) = (&item.key, Instant::now());
+                metrics.taken(controller, item.waited);
+                let caught = catch_unwind(AssertUnwindSafe(|| reconcile(controller, key)));
+                let outcome = caught.unwrap_or_else(|_| {
+                    tracing::error!(controller = controller.name(), %key, "reconcile panicked");
+                    metrics.panicked(controller);
+                    ReconcileOutcome::Panicked
+                });
+                metrics.reconciled(controller, &outcome.result(), started.elapsed());
+                runtime.update(|runtime, now| {
+                    runtime.done(controller, key, &outcome, now, fastrand::f64())
+                });
+            });
+        }
+        // With a backlog `get` is always ready, and the watches need this worker too.
+        tokio::task::yield_now().await;
+    }
+    running.close();
+    running.wait().await;
+}
+
+/// The dependencies of a reconcile.
+pub struct Context {
+    /// The cache and the work queues.
+    pub runtime: Arc<SharedRuntime>,
+    /// The client for planned requests.
+    pub writer: ApiWriter,
+    /// The event recorder.
+    pub notices: Notices,
+    /// The known reasons for missing children.
+    pub create_failures: CreateFailures,
+    /// The metrics of the process.
+    pub metrics: Arc<Metrics>,
+}
+
+impl Context {
+    /// Reconciles one key. Must be called on a blocking thread of a Tokio runtime.
+    pub fn reconcile(&self, controller: Controller, key: &ObjectKey) -> ReconcileOutcome {
+        let (progress, tokio) = (&self.metrics.progress, Handle::current());
+        let Some(observed) = self
+            .runtime
+            .read(|runtime| runtime.observe(controller, key))
+        else {
+            progress.record_deletion(controller, key, Timestamp::now());
+            if controller == Controller::LeaderWorkerSet {
+                self.create_failures.forget(key);
+            }
+            return ReconcileOutcome::NotFound;
+        };
+        let snapshot = observed.into_snapshot();
+        let incomplete = match &snapshot {
+            Snapshot::LeaderWorkerSet(snapshot) => self
+                .runtime
+                .read(|runtime| incomplete_owners(snapshot, runtime.cache())),
+            Snapshot::Group(_) | Snapshot::DisaggregatedSet(_) => BTreeMap::new(),
+        };
+        let mut reconcile = Reconcile::new(snapshot, Timestamp::now());
+        let _span = span(controller, key, reconcile.planned()).entered();
+        for warning in &reconcile.planned().plan().remarks {
+            tracing::error!(warning, "ignoring invalid state");
+        }
+        loop {
+            match (reconcile.next_action(), reconcile.planned()) {
+                (Action::Send(request), _) => {
+                    tokio.block_on(self.writer.execute(&request, &mut reconcile.executor))
+                }
+                (Action::PlanStatus, Planned::LeaderWorkerSet(snapshot, _)) => {
+                    let failure =
+                        tokio.block_on(self.create_failures.find(&snapshot.lws, &incomplete));
+                    reconcile.plan_status(failure);
+                }
+                (Action::PlanStatus, _) => reconcile.plan_status(None),
+                (Action::Finish, _) => break,
+            }
+        }
+        progress.record_reconcile(key, &reconcile, Timestamp::now());
+        let mut completed = reconcile.finish(Timestamp::now());
+        if let Some(error) = &completed.error {
+            tracing::warn!(error, "Reconciler error");
+        }
+        for event in completed.events.drain(..) {
+            self.notices.send(event);
+        }
+        if !incomplete.is_empty() && completed.all_steps_succeeded {
+            let delay = completed
+                .result
+                .requeue_after
+                .get_or_insert(create_failures::GRACE);
+            *delay = create_failures::GRACE.min(*delay);
+        }
+        ReconcileOutcome::Completed(completed.into())
+    }
+}
+
+/// Returns a span with the log fields that controller-runtime uses.
+fn span(controller: Controller, key: &ObjectKey, planned: &Planned) -> Span {
+    let meta = match planned {
+        Planned::LeaderWorkerSet(snapshot, _) => &snapshot.lws.meta,
+        Planned::DisaggregatedSet(snapshot, _) => &snapshot.set.meta,
+        Planned::Group(snapshot, _) => match snapshot.leader.iter().chain(&snapshot.workers).next()
+        {
+            Some(pod) if !planned.plan().is_idle() => &pod.meta,
+            // Most group reconciles log nothing.
+            _ => return Span::none(),
+        },
+    };
+    tracing::info_span!(
+        target: "lws::reconcile",
+        "reconcile",
+        controller = controller.name(),
+        namespace = %key.namespace,
+        name = %key.name,
+        uid = meta.uid.as_str(),
+        generation = meta.generation,
+        reconcileID = Uuid::new_v4().to_string(),
+    )
+}
+
+#[cfg(test)]
+mod tests;

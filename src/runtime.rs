@@ -1,0 +1,217 @@
+//! Shares the core [`Runtime`] between watches, reconciles and metrics.
+//!
+//! The lock is held to apply one change or take one snapshot, never for planning or I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use lws_core::admission::Environment;
+use lws_core::cache::{Cache, Change, Wakes};
+use lws_core::intent::{Kind, Target};
+use lws_core::model::ObjectKey;
+use lws_core::runtime::workqueue::WorkItem;
+use lws_core::runtime::{COOLDOWN, Config, Controller, Dequeued, Runtime};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout_at};
+
+/// A safety net only: the simulator shows that the controllers converge without resyncs.
+const RESYNC_PERIOD: Duration = Duration::from_secs(600);
+
+/// A watched kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Watched {
+    /// A kind that the controllers also write.
+    Written(Kind),
+    /// The ReplicaSets of leader Deployments.
+    ReplicaSet,
+    /// Nodes, of which only metadata is read.
+    Node,
+    /// Terminating Namespaces. Readiness does not wait for this watch, so the manager still starts
+    /// if its ClusterRole does not allow it.
+    Namespace,
+}
+
+impl Watched {
+    /// The kinds that must be listed before the cache is synced.
+    pub const ALL: [Self; 11] = [
+        Self::Written(Kind::LeaderWorkerSet),
+        Self::Written(Kind::StatefulSet),
+        Self::Written(Kind::Deployment),
+        Self::ReplicaSet,
+        Self::Written(Kind::ControllerRevision),
+        Self::Written(Kind::Service),
+        Self::Written(Kind::Pod),
+        Self::Written(Kind::PersistentVolumeClaim),
+        Self::Written(Kind::DisaggregatedSet),
+        Self::Written(Kind::RoleScaler),
+        Self::Node,
+    ];
+
+    /// Returns the name of the kind.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Written(kind) => kind.name(),
+            Self::ReplicaSet => "ReplicaSet",
+            Self::Node => "Node",
+            Self::Namespace => "Namespace",
+        }
+    }
+}
+
+impl From<Kind> for Watched {
+    fn from(kind: Kind) -> Self {
+        Self::Written(kind)
+    }
+}
+
+/// A [`Runtime`] with a lock, a clock and notifications.
+pub struct SharedRuntime {
+    started: Instant,
+    runtime: RwLock<Runtime>,
+    /// Wakes the task that waits in [`Self::get`].
+    queues_changed: Notify,
+    relists: Mutex<BTreeMap<Watched, Arc<Notify>>>,
+    /// The kinds whose initial LIST has not completed.
+    unsynced: watch::Sender<BTreeSet<Watched>>,
+}
+
+impl SharedRuntime {
+    /// Creates a standby runtime with the given number of workers for each controller.
+    pub fn new(lws: usize, group: usize, ds: usize) -> Self {
+        let config = Config {
+            workers: Controller::ALL.into_iter().zip([lws, group, ds]).collect(),
+            cooldown: COOLDOWN,
+            resync_period: Some(RESYNC_PERIOD),
+        };
+        Self {
+            started: Instant::now(),
+            runtime: RwLock::new(Runtime::new(config)),
+            queues_changed: Notify::new(),
+            relists: Mutex::default(),
+            unsynced: watch::Sender::new(Watched::ALL.into()),
+        }
+    }
+
+    /// Returns the time on the runtime's clock.
+    pub fn now(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    /// Reads the runtime. Readers overtake waiting writers, so a metrics scrape never waits for a
+    /// snapshot. Snapshots cannot starve writers, because starting a reconcile is itself a write.
+    pub fn read<T>(&self, read: impl FnOnce(&Runtime) -> T) -> T {
+        read(&self.runtime.read_recursive())
+    }
+
+    /// Calls `update` with the runtime and the current time.
+    pub fn update(&self, update: impl FnOnce(&mut Runtime, Duration)) {
+        let mut runtime = self.runtime.write();
+        let (now, deadline) = (self.now(), runtime.next_deadline());
+        update(&mut runtime, now);
+        let has_work = runtime.queues().any(|(_, queue)| queue.has_work(now));
+        if has_work || runtime.next_deadline() != deadline {
+            drop(runtime);
+            self.queues_changed.notify_one();
+        }
+    }
+
+    /// Waits for keys to reconcile, and returns all that have a free worker. Cancel safe.
+    pub async fn get(&self) -> Vec<(Controller, WorkItem<ObjectKey>)> {
+        loop {
+            let items = self.try_get();
+            if !items.is_empty() {
+                return items;
+            }
+            let changed = self.queues_changed.notified();
+            let deadline = self.read(Runtime::next_deadline);
+            match deadline.and_then(|deadline| self.started.checked_add(deadline)) {
+                Some(deadline) => timeout_at(deadline, changed).await.unwrap_or_default(),
+                None => changed.await,
+            }
+        }
+    }
+
+    fn try_get(&self) -> Vec<(Controller, WorkItem<ObjectKey>)> {
+        let mut runtime = self.runtime.write();
+        let mut items = Vec::new();
+        for controller in Controller::ALL {
+            while let Some(dequeued) = runtime.get(controller, self.now()) {
+                match dequeued {
+                    Dequeued::Item(item) => items.push((controller, item)),
+                    Dequeued::Relist(kind, key) => {
+                        tracing::warn!(kind = kind.name(), %key, "cache did not observe a write in time; relisting");
+                        self.relist(kind.into()).notify_one();
+                    }
+                }
+            }
+        }
+        items
+    }
+
+    /// Sets the scheduling capabilities of the cluster, and reconciles everything with them.
+    pub fn set_environment(&self, environment: Environment) {
+        self.update(|runtime, now| {
+            runtime.cache_mut().set_environment(environment);
+            runtime.enqueue_all(now);
+        });
+    }
+
+    /// Returns the notification that requests a relist of `kind`.
+    pub fn relist(&self, kind: Watched) -> Arc<Notify> {
+        self.relists.lock().entry(kind).or_default().clone()
+    }
+
+    /// Records that a LIST of `kind` is about to be sent.
+    pub fn list_started(&self, kind: Watched) {
+        if let Some(kind) = written(kind) {
+            self.update(|runtime, now| runtime.list_started(kind, now));
+        }
+    }
+
+    /// Applies a change to the cache with `apply`, and enqueues the affected keys.
+    pub fn apply<T>(
+        &self,
+        kind: Watched,
+        change: Change<T>,
+        key: fn(&T) -> &ObjectKey,
+        apply: fn(&mut Cache, Change<T>) -> Wakes,
+    ) {
+        if let Change::Applied(object) | Change::Deleted(object) = &change {
+            let key = key(object).clone();
+            let target = written(kind).map(|kind| Target { kind, key });
+            self.update(|runtime, now| {
+                runtime.apply_event(target, now, |cache| apply(cache, change))
+            });
+        } else {
+            self.update(|runtime, now| {
+                runtime.apply_list(written(kind), now, |cache| apply(cache, change))
+            });
+            self.unsynced.send_if_modified(|kinds| kinds.remove(&kind));
+        }
+    }
+
+    /// Makes [`Self::wait_for_sync`] wait for these kinds too.
+    pub fn require_sync(&self, kinds: &[Watched]) {
+        self.unsynced.send_modify(|unsynced| unsynced.extend(kinds));
+    }
+
+    /// Returns whether the initial LIST of a required kind has completed.
+    pub fn is_synced(&self, kind: Watched) -> bool {
+        !self.unsynced.borrow().contains(&kind)
+    }
+
+    /// Waits for the initial LIST of every required kind.
+    pub async fn wait_for_sync(&self) {
+        // `self` owns the sender, so this cannot fail.
+        let _ = self.unsynced.subscribe().wait_for(BTreeSet::is_empty).await;
+    }
+}
+
+fn written(kind: Watched) -> Option<Kind> {
+    match kind {
+        Watched::Written(kind) => Some(kind),
+        Watched::ReplicaSet | Watched::Node | Watched::Namespace => None,
+    }
+}
