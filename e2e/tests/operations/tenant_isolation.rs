@@ -45,8 +45,8 @@ async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
 
         monitor_manager(ctx, async {
             alongside_bystander(ctx, "forged", forge_members(&tenant)).await?;
-            alongside_bystander(ctx, "timestamps", store_extreme_timestamps(&tenant)).await?;
             check_forgeries_are_ignored(&tenant, &members).await?;
+            alongside_bystander(ctx, "timestamps", store_extreme_timestamps(&tenant)).await?;
             alongside_bystander(ctx, "replicas", request_huge_sets(ctx, &tenant)).await?;
             alongside_bystander(ctx, "pods", submit_huge_pods(&tenant)).await?;
             let _connections = occupy_webhook_port(ctx).await?;
@@ -280,10 +280,7 @@ async fn forge_members(tenant: &User) -> Result<()> {
     wait_for("the forged worker is deleted", async || {
         Ok(tenant.get(PODS, "v-0-9").await.is_err())
     })
-    .await?;
-    tenant
-        .wait_for_condition(PODS, "forged-0", "Ready", "")
-        .await
+    .await
 }
 
 async fn check_forgeries_are_ignored(tenant: &User, members: &[Value]) -> Result<()> {

@@ -1,8 +1,10 @@
 //! A PersistentVolumeClaim is deleted only when the retention policy of its set says so.
 //!
-//! Uses only the history of the set as the user sees it.
+//! Uses only the history of the set as the user sees it. For the claims of a role, that is the
+//! DisaggregatedSet, whatever happens to its children.
 
-use lws_api::names::label as labels;
+use lws_api::names::{ds_label, label as labels};
+use serde_json::Value;
 
 use super::{Invariant, Violation, violated};
 use crate::actors::{label, number, uid};
@@ -24,16 +26,27 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
         index => index,
     };
     let group: i64 = group.parse().unwrap_or_default();
+    let lws_name = label(claim, labels::NAME);
+    let child = store
+        .log()
+        .iter()
+        .find(|entry| entry.key.kind == Kind::LeaderWorkerSet && &*entry.key.name == lws_name)
+        .map(|entry| &entry.object)
+        .filter(|lws| !label(lws, ds_label::NAME).is_empty());
     let (mut exists, mut is_allowed, mut desired_by) = (false, false, None);
     for entry in store.log().iter() {
         exists |= uid(&entry.object) == uid(claim);
-        if entry.key.kind != Kind::LeaderWorkerSet || &*entry.key.name != label(claim, labels::NAME)
-        {
-            continue;
-        }
         let set = &entry.object;
-        let policy = &set["spec"]["leaderWorkerTemplate"]["persistentVolumeClaimRetentionPolicy"];
-        let is_desired = group < number(set, "/spec/replicas");
+        let spec = match (entry.key.kind, child) {
+            (Kind::LeaderWorkerSet, None) if &*entry.key.name == lws_name => &set["spec"],
+            (Kind::DisaggregatedSet, Some(child)) => role_spec(set, label(child, ds_label::ROLE)),
+            _ => continue,
+        };
+        let policy = &spec["leaderWorkerTemplate"]["persistentVolumeClaimRetentionPolicy"];
+        let has_slice = child.is_none_or(|child| {
+            label(child, ds_label::SLICE).parse().unwrap_or(0) < number(set, "/spec/slices")
+        });
+        let is_desired = has_slice && group < number(spec, "/replicas");
         if is_desired {
             desired_by = Some(uid(set));
         }
@@ -51,4 +64,11 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
         Invariant::ClaimRetention,
         format!("{} was deleted against the policy of its set", commit.key),
     ))
+}
+
+fn role_spec<'a>(ds: &'a Value, name: &str) -> &'a Value {
+    let mut roles = ds["spec"]["roles"].as_array().into_iter().flatten();
+    roles
+        .find(|role| role["name"] == name)
+        .map_or(&Value::Null, |role| &role["spec"])
 }

@@ -18,8 +18,10 @@ pub fn scenarios() -> Vec<Scenario> {
     for when_deleted in ["Retain", "Delete"] {
         for when_scaled in ["Retain", "Delete"] {
             all.extend(retention(when_deleted, when_scaled));
+            all.push(ds_retention(when_deleted, when_scaled));
         }
     }
+    all.extend(ds_retention_edits());
     for (name, case) in variants() {
         all.extend([reapplied(name, case.clone()), restored(name, case)]);
     }
@@ -69,6 +71,74 @@ fn retention(when_deleted: &str, when_scaled: &str) -> [Scenario; 3] {
         Scenario::random(&name("faults"), SEEDS, move |rng| {
             running.clone().faults(Faults::some(rng), 800)
         }),
+    ]
+}
+
+/// Builds a DisaggregatedSet with one role of two groups, which have four claims per slice.
+fn ds_with_claims(when_deleted: &str, when_scaled: &str, slices: i64) -> Value {
+    let mut ds = DsSpec::uniform(&[2], (1, 0)).manifest();
+    ds["spec"]["slices"] = json!(slices);
+    ds["spec"]["roles"][0]["spec"]["leaderWorkerTemplate"] =
+        with_claims(when_deleted, when_scaled, "1Gi").0["leaderWorkerTemplate"].take();
+    ds
+}
+
+/// Starts a DisaggregatedSet and rolls out a second revision.
+fn updated_ds(manifest: Value) -> Case {
+    Case::ds(manifest)
+        .with_ds(|ds| ds.children = ChildMode::Real)
+        .with(|setup| setup.claims = true)
+        .then([Settle, images("v2"), Settle])
+}
+
+fn ds_retention(when_deleted: &str, when_scaled: &str) -> Scenario {
+    let remaining = match (when_deleted, when_scaled) {
+        ("Delete", _) => 0,
+        // In the first slice: both groups of the old revision and one of the new.
+        (_, "Delete") => 6,
+        _ => 16,
+    };
+    updated_ds(ds_with_claims(when_deleted, when_scaled, 2))
+        .then([
+            EditDs(DsEdit::Slices(1)),
+            Settle,
+            EditDs(DsEdit::All(1)),
+            Settle,
+        ])
+        .then([delete(ds_user::key())])
+        .check(count(Kind::PersistentVolumeClaim, remaining))
+        .named(&format!("ds_claims_{when_deleted}_{when_scaled}").to_lowercase())
+}
+
+fn ds_retention_edits() -> [Scenario; 4] {
+    let updated = || updated_ds(ds_with_claims("Delete", "Delete", 1));
+    let claims = |expected| count(Kind::PersistentVolumeClaim, expected);
+    let retain = json!({"spec": ds_with_claims("Retain", "Retain", 1)["spec"]});
+    [
+        updated()
+            .then([images("v1")])
+            .check(claims(8))
+            .named("ds_claims_are_reused_by_a_rollback"),
+        updated()
+            .then([
+                Patch(ds_user::key(), retain),
+                Settle,
+                delete(ds_user::key()),
+            ])
+            .check(claims(12))
+            .named("ds_claims_of_old_revisions_follow_a_change_to_retain"),
+        updated()
+            .then([Delete(ds_user::key(), Cascade::Orphan, None), Wait(60)])
+            .then([Create(
+                ds_user::key(),
+                ds_with_claims("Delete", "Delete", 1),
+            )])
+            .check(claims(8))
+            .named("ds_claims_survive_adoption_with_a_rollout"),
+        updated()
+            .then([EditDs(DsEdit::Rename(0, "c"))])
+            .check(claims(12))
+            .named("ds_claims_survive_a_role_rename"),
     ]
 }
 

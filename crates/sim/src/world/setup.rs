@@ -90,7 +90,7 @@ impl Setup {
             Controller::Group,
         ];
         match self.ds.map(|ds| ds.children) {
-            _ if self.standalone => EnabledControllers {
+            _ if self.standalone || (self.ds.is_some() && self.claims) => EnabledControllers {
                 controllers: all,
                 watched: &[
                     DisaggregatedSet,

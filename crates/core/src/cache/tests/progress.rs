@@ -37,6 +37,10 @@ fn wakes_group(cache: &mut Cache, edits: &[Edit<'_>]) -> bool {
 #[test]
 fn ord_16_a_worker_that_comes_up_well_wakes_nothing() {
     let mut cache = group();
+    // The last worker to become ready does trigger the group, so this is the first of two.
+    let edits = [version("2"), ("/spec/replicas", 2.into())];
+    let sts = stateful_set("x-0", "s0", owner("Pod", "x-0", "l0"), &edits);
+    cache.apply_stateful_sets(Change::Applied(sts));
     for (edits, what) in [
         (vec![], "made"),
         (vec![version("2"), on("n")], "bound"),

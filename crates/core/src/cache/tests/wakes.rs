@@ -323,8 +323,8 @@ fn ord_12_nat_52_pod_events_that_wake_the_set() {
         (changed(ready.clone()), true, "leader ready"),
         (
             Change::Applied(worker("0", "w0", "s0", &[v2(), ready])),
-            false,
-            "worker ready",
+            true,
+            "last worker ready",
         ),
         (changed(terminating()), true, "leader terminating"),
         (

@@ -396,6 +396,9 @@ fn hash_61_without_a_policy_a_lost_worker_is_left_to_its_statefulset() {
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
     world.gone(Kind::Pod, "x-c6da7bcc-1");
+    world.run(LEADER);
+    assert_eq!(group_ready(&world), not_ready());
+    assert!(!world.is_terminating(Kind::Pod, LEADER));
     assert_nothing(&world.run(LEADER));
 }
 

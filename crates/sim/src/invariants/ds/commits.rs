@@ -35,6 +35,9 @@ pub fn check_commit(
     if commit.key.kind == Kind::DisaggregatedSet {
         set(history, commit, is_ours)?;
     }
+    if commit.key.kind == Kind::PersistentVolumeClaim {
+        crate::invariants::claims::check_deletion(store, commit)?;
+    }
     leader_stops_first(store, history, commit)?;
     let Some(seen) = context.seen_roles.as_deref().filter(|_| is_ours) else {
         learn(history, commit, is_ours);
@@ -195,6 +198,7 @@ fn owned(seen: &Snapshot, commit: &Commit, context: &WriteContext) -> Result<(),
     let is_ours = match commit.key.kind {
         Kind::DisaggregatedSet => uid(object) == set,
         Kind::Pod => child_lws::is_below(object),
+        Kind::PersistentVolumeClaim if controller(object).is_none() => child_lws::is_below(object),
         _ => controller(object).is_some_and(|owner| owner["uid"] == set),
     };
     if is_ours {
