@@ -351,7 +351,7 @@ async fn krs_20_answers_that_are_not_readable_leave_the_outcome_unknown() {
     let failure = outcome.failure.expect("a failure");
     assert_eq!(
         (failure.class, failure.message.as_str()),
-        (ErrorKind::Unknown, "502 Bad ApiWriter")
+        (ErrorKind::Unknown, "502 Bad Gateway")
     );
 }
 
