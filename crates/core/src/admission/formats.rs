@@ -1,4 +1,4 @@
-//! Formats of names in Kubernetes. Texts that do not follow them are refused by the API server sooner or later.
+//! The name formats that the Kubernetes API server enforces.
 
 /// `[a-z]([-a-z0-9]*[a-z0-9])?`, at most 63 characters.
 pub(super) fn is_dns1035_label(text: &str) -> bool {
@@ -45,7 +45,7 @@ fn is_name_part(text: &str) -> bool {
         )
 }
 
-/// Whether the text is not empty, has only `outer` and `inner` characters, and `outer` ones at both ends.
+/// Matches a non-empty string of `outer` and `inner` characters with `outer` ones at both ends.
 fn is_framed(text: &str, outer: impl Fn(char) -> bool, inner: impl Fn(char) -> bool) -> bool {
     text.starts_with(&outer) && text.ends_with(&outer) && text.chars().all(|c| outer(c) || inner(c))
 }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn adm_v_1_dns_formats() {
+    fn recognizes_dns_labels_and_subdomains() {
         let long = "a".repeat(64);
         let longest = "a".repeat(63);
         for (text, dns1035, dns1123, subdomain) in [
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn adm_v_1_s_15_keys_and_label_values() {
+    fn recognizes_label_keys_and_values() {
         for (text, key, value) in [
             ("a", true, true),
             ("A.b_c-9", true, true),

@@ -1,6 +1,6 @@
-//! The text that a revision value is made of (REV-1, REV-3).
+//! The revision hash of a DisaggregatedSet.
 //!
-//! Frozen: children are named after its hash. Whoever changes what is written here rolls every DisaggregatedSet.
+//! Child LeaderWorkerSets are named after this hash, so its input format must never change.
 
 use lws_api::disaggregatedset::Role;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
@@ -10,18 +10,18 @@ use sha2::{Digest as _, Sha256};
 use super::shape::Shape;
 use super::without_nulls;
 
-/// Members of a role's spec that start no rollout.
+/// Fields of a role's spec that are updated in place, without a rollout.
 const LIVE: [&str; 3] = ["replicas", "rolloutStrategy", "groupReplacementPolicy"];
-/// Members of `leaderWorkerTemplate` that start none.
+/// Fields of `leaderWorkerTemplate` that are updated in place.
 const LIVE_IN_TEMPLATE: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
 
-/// REV-1: the value that stands for what the roles want of their groups.
+/// Returns the first 8 hex digits of the SHA-256 of the canonical roles.
 pub(crate) fn hash(roles: &[Role]) -> String {
     let digest = Sha256::digest(text(roles).as_bytes());
     hex::encode(digest.get(..4).unwrap_or_default())
 }
 
-/// REV-3: one object per role, by name.
+/// Serializes the roles as JSON, sorted by name and with sorted keys.
 fn text(roles: &[Role]) -> String {
     let mut sorted: Vec<&Role> = roles.iter().collect();
     sorted.sort_by(|a, b| a.name.cmp(&b.name));
@@ -56,34 +56,34 @@ fn role(role: &Role) -> Value {
     Value::Object(object)
 }
 
-/// REV-3: a role's spec reduced to what its groups are made from.
+/// Reduces a spec to the non-default fields whose change starts a rollout.
 pub(crate) fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
-    // Plain data with text keys: it has no way not to be serialised.
+    // Serialization cannot fail, because all map keys are strings.
     canonical_json(serde_json::to_value(spec).unwrap_or_default())
 }
 
-/// The same for a spec that is JSON already.
+/// Applies [`canonical_spec`] to a serialized spec.
 pub(crate) fn canonical_json(spec: Value) -> Value {
     let mut spec = without_nulls(&spec);
-    drop_stamps(&mut spec);
+    drop_generated_fields(&mut spec);
     remove(&mut spec, &LIVE);
     if let Some(template) = spec.get_mut("leaderWorkerTemplate") {
         remove(template, &LIVE_IN_TEMPLATE);
     }
-    unify_spellings(&mut spec);
+    replace_aliases(&mut spec);
     Shape::of_role().reduce(&mut spec);
     drop_empty_objects(&mut spec);
     spec
 }
 
-fn remove(object: &mut Value, members: &[&str]) {
+fn remove(object: &mut Value, fields: &[&str]) {
     if let Some(object) = object.as_object_mut() {
-        object.retain(|name, _| !members.contains(&name.as_str()));
+        object.retain(|name, _| !fields.contains(&name.as_str()));
     }
 }
 
-/// REV-3 step 1: what serialisers of other languages leave in templates.
-fn drop_stamps(spec: &mut Value) {
+/// Removes the `creationTimestamp` and `status` fields that Go clients add to templates.
+fn drop_generated_fields(spec: &mut Value) {
     for template in templates(spec) {
         drop_creation_time(template);
     }
@@ -100,22 +100,22 @@ fn drop_creation_time(template: &mut Value) {
     }
 }
 
-/// REV-3 step 3.
-fn unify_spellings(spec: &mut Value) {
+/// Normalizes the values that the defaulting webhook rewrites in a child.
+fn replace_aliases(spec: &mut Value) {
     if let Some(policy) = spec.pointer_mut("/leaderWorkerTemplate/restartPolicy")
         && policy == "Default"
     {
         *policy = json!("None");
     }
-    let says_nothing = spec.get("networkConfig").is_some_and(|network| {
+    let is_default = spec.get("networkConfig").is_some_and(|network| {
         *network == json!({}) || *network == json!({"subdomainPolicy": "Shared"})
     });
-    if says_nothing {
+    if is_default {
         remove(spec, &["networkConfig"]);
     }
 }
 
-/// REV-3 step 5.
+/// Removes empty `metadata` and `resources`, which typed clients add.
 fn drop_empty_objects(spec: &mut Value) {
     for template in templates(spec) {
         for list in ["/spec/containers", "/spec/initContainers"] {
@@ -139,16 +139,15 @@ fn drop_empty_metadata(template: &mut Value) {
     drop_empty(template, &["metadata"]);
 }
 
-fn drop_empty(object: &mut Value, members: &[&str]) {
+fn drop_empty(object: &mut Value, fields: &[&str]) {
     if let Some(object) = object.as_object_mut() {
-        object.retain(|name, member| {
-            !members.contains(&name.as_str())
-                || member.as_object().is_none_or(|map| !map.is_empty())
+        object.retain(|name, field| {
+            !fields.contains(&name.as_str()) || field.as_object().is_none_or(|map| !map.is_empty())
         });
     }
 }
 
-/// The pod templates of a spec.
+/// Iterates over the pod templates of a spec.
 pub(crate) fn templates(spec: &mut Value) -> impl Iterator<Item = &mut Value> {
     let group = spec
         .get_mut("leaderWorkerTemplate")
@@ -174,7 +173,7 @@ mod tests {
         serde_json::from_value(role).unwrap()
     }
 
-    /// REV-8, each role with a patch.
+    /// Builds the roles `prefill` and `decode`, each with a merge patch.
     fn nginx(prefill: Value, decode: Value) -> Vec<Role> {
         vec![role_with("prefill", prefill), role_with("decode", decode)]
     }
@@ -184,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_1_rev_8_vectors() {
+    fn hash_matches_known_values() {
         let none = json!({});
         let two = json!({"spec": {"replicas": 2}});
         let text_of_vector = text(&nginx(none.clone(), two.clone()));
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_3_to_rev_5_ds_sub_3_which_changes_make_a_new_revision() {
+    fn only_changes_that_affect_groups_change_the_hash() {
         let group = |patch: Value| json!({"spec": {"leaderWorkerTemplate": patch}});
         let pod =
             |patch: Value| json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": patch}}});
@@ -283,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_3_the_order_of_roles_and_the_writing_of_quantities_are_no_change() {
+    fn role_order_and_quantity_format_do_not_change_the_hash() {
         let roles = nginx(json!({}), json!({}));
         let reversed: Vec<Role> = roles.iter().rev().cloned().collect();
         assert_eq!(hash(&roles), hash(&reversed));
@@ -300,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_3_default_reads_as_none() {
+    fn restart_policy_default_hashes_like_none() {
         let policy = |policy: &str| {
             hash(&nginx(
                 json!({}),

@@ -1,4 +1,4 @@
-//! What the published schema of a role's spec says about values: their defaults, and which of them are quantities.
+//! The defaults and quantity fields of a role's spec, read from the CRD schema.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -7,13 +7,13 @@ use serde_json::{Map, Value};
 
 use crate::model::Quantity;
 
-/// Place of a role's spec in the published CRD of DisaggregatedSet.
+/// The JSON pointer to a role's spec in the DisaggregatedSet CRD.
 const ROLE_SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/roles/items/properties/spec";
-/// How the pattern of quantities in Kubernetes' schemas begins.
+/// The prefix of the pattern that marks a quantity in Kubernetes schemas.
 const QUANTITY_PATTERN: &str = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)";
 
 static ROLE_SHAPE: LazyLock<Shape> = LazyLock::new(|| {
-    // The committed fragments are part of this program, and a test reads them.
+    // The schemas are compiled in, and a test checks that they parse.
     let crds = lws_api::crd::all().unwrap_or_default();
     let schema = crds
         .iter()
@@ -22,30 +22,30 @@ static ROLE_SHAPE: LazyLock<Shape> = LazyLock::new(|| {
     schema.flatten().unwrap_or_default()
 });
 
-/// One place of a schema. Places below which nothing is to be known are left out.
+/// A schema node. Subtrees without defaults or quantities are omitted.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Shape {
     default: Option<Value>,
     is_quantity: bool,
-    members: BTreeMap<String, Shape>,
+    fields: BTreeMap<String, Shape>,
     /// Elements of a list, or values of a map.
     elements: Option<Box<Shape>>,
 }
 
 impl Shape {
-    /// The shape of a role's spec.
+    /// Returns the shape of a role's spec.
     pub(super) fn of_role() -> &'static Self {
         &ROLE_SHAPE
     }
 
     fn of(schema: &Value) -> Option<Self> {
         let below = |keyword| schema.get(keyword).and_then(Self::of).map(Box::new);
-        let members = schema.get("properties").and_then(Value::as_object);
+        let fields = schema.get("properties").and_then(Value::as_object);
         let pattern = schema.get("pattern").and_then(Value::as_str);
         let shape = Self {
             default: schema.get("default").cloned(),
             is_quantity: pattern.is_some_and(|pattern| pattern.starts_with(QUANTITY_PATTERN)),
-            members: members
+            fields: fields
                 .into_iter()
                 .flatten()
                 .filter_map(|(name, schema)| Some((name.clone(), Self::of(schema)?)))
@@ -55,7 +55,7 @@ impl Shape {
         (shape != Self::default()).then_some(shape)
     }
 
-    /// REV-3 steps 4 and 6: takes members away that say what holds without them, and writes quantities in one way.
+    /// Removes the fields that equal their default, and converts quantities to decimals.
     pub(super) fn reduce(&self, value: &mut Value) {
         if self.is_quantity
             && let Some(quantity) = Quantity::parse(value)
@@ -63,7 +63,7 @@ impl Shape {
             *value = Value::String(quantity.into_decimal());
         }
         match value {
-            Value::Object(members) => self.reduce_members(members),
+            Value::Object(fields) => self.reduce_fields(fields),
             Value::Array(items) => {
                 for item in items {
                     self.reduce_element(item);
@@ -73,14 +73,14 @@ impl Shape {
         }
     }
 
-    fn reduce_members(&self, members: &mut Map<String, Value>) {
-        members.retain(|name, member| {
-            let Some(shape) = self.members.get(name) else {
-                self.reduce_element(member);
+    fn reduce_fields(&self, fields: &mut Map<String, Value>) {
+        fields.retain(|name, field| {
+            let Some(shape) = self.fields.get(name) else {
+                self.reduce_element(field);
                 return true;
             };
-            shape.reduce(member);
-            shape.default.as_ref() != Some(member)
+            shape.reduce(field);
+            shape.default.as_ref() != Some(field)
         });
     }
 
@@ -98,19 +98,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dsr_rev_3_the_published_schema_is_found() {
+    fn finds_the_role_schema() {
         let shape = Shape::of_role();
         assert_eq!(
-            shape.members["groupIdentity"].default,
+            shape.fields["groupIdentity"].default,
             Some(json!("Ordinal"))
         );
-        let template = &shape.members["leaderWorkerTemplate"];
-        assert_eq!(template.members["size"].default, Some(json!(1)));
-        assert_eq!(shape.members["replicas"].default, Some(json!(1)));
+        let template = &shape.fields["leaderWorkerTemplate"];
+        assert_eq!(template.fields["size"].default, Some(json!(1)));
+        assert_eq!(shape.fields["replicas"].default, Some(json!(1)));
     }
 
     #[test]
-    fn dsr_rev_3_defaults_go_at_every_depth_and_quantities_become_numbers() {
+    fn removes_nested_defaults_and_converts_quantities() {
         let mut spec = json!({
             "groupIdentity": "Ordinal",
             "startupPolicy": "LeaderReady",
