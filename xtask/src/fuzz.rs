@@ -1,6 +1,6 @@
-//! `cargo xtask fuzz`: libFuzzer on the targets of `crates/fuzz`, with stable Rust.
+//! `cargo xtask fuzz`: runs the targets of `crates/fuzz` under libFuzzer on stable Rust.
 //!
-//! The packages of this repository are compiled by `rustc-with-coverage`, everything else as ever.
+//! Workspace packages are instrumented by `rustc-with-coverage`; dependencies are not.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,38 +14,39 @@ use crate::repository::{self, cargo};
 const EXAMPLES: &str = "Examples:
   cargo xtask fuzz                          every target for a minute
   cargo xtask fuzz pod --seconds 600        one of them for longer
-  cargo xtask fuzz pod --keep               and keep in the corpus what reaches more, or breaks a promise
+  cargo xtask fuzz pod --keep               and add failures and new coverage to the corpus
 
-The targets are the folders of crates/fuzz/corpus. It needs a C++ compiler, for libFuzzer.";
+The targets are the directories of crates/fuzz/corpus. It needs a C++ compiler, for libFuzzer.";
 
 const PACKAGE: &str = "crates/fuzz";
-/// What a single input may take, in the units of libFuzzer: seconds, MiB, bytes.
-const LIMITS: [&str; 3] = ["-timeout=60", "-rss_limit_mb=2048", "-max_len=16384"];
+/// The budgets for one input: seconds, MiB of the process, MiB of one allocation, and input bytes
+/// before expansion. They include instrumentation and the fake API server.
+const LIMITS: [&str; 4] = ["-timeout=10", "-rss_limit_mb=1024", "-malloc_limit_mb=64", "-max_len=16384"];
 
 /// Arguments of `cargo xtask fuzz`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// Only this target.
+/// Run only this target.
     target: Option<String>,
-    /// For how long each.
+/// Duration of each target, in seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Keep what was found in the corpus, as few and small inputs as will do.
+/// Add minimized failures and inputs with new coverage to the corpus.
     #[arg(long)]
     keep: bool,
 }
 
 /// Runs `cargo xtask fuzz`.
 pub fn run(arguments: &Arguments) -> Result<()> {
-    let program = build()?;
+    let binary = build()?;
     for target in targets()? {
         if arguments
             .target
             .as_ref()
-            .is_none_or(|wanted| *wanted == target)
+            .is_none_or(|name| *name == target)
         {
-            Fuzzer::new(&program, &target)?.run(arguments)?;
+            Fuzzer::new(&binary, &target)?.run(arguments)?;
         }
     }
     Ok(())
@@ -60,7 +61,7 @@ pub fn all() -> Result<()> {
     })
 }
 
-/// The program around all targets.
+/// Builds the instrumented binary and returns its path.
 fn build() -> Result<PathBuf> {
     let wrapper = repository::root().join(PACKAGE).join("rustc-with-coverage");
     let mut command = cargo(&["build", "--bin=lws-fuzz", "--features=lws-fuzz/libfuzzer"]);
@@ -78,58 +79,58 @@ fn targets() -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// libFuzzer on one target.
+/// A libFuzzer session for one target.
 struct Fuzzer<'a> {
-    program: &'a Path,
+    binary: &'a Path,
     target: &'a str,
-    /// What is kept.
+/// The checked-in corpus.
     corpus: PathBuf,
-    /// What was found since the target folder was made.
+/// Inputs with new coverage from this and earlier runs.
     found: PathBuf,
-    /// Inputs that broke a promise in this run.
-    broken: PathBuf,
+/// Inputs that failed in this run.
+    failures: PathBuf,
 }
 
 impl<'a> Fuzzer<'a> {
-    fn new(program: &'a Path, target: &'a str) -> Result<Self> {
+    fn new(binary: &'a Path, target: &'a str) -> Result<Self> {
         let scratch = repository::target_folder()?.join("fuzz").join(target);
         let fuzzer = Self {
-            program,
+            binary,
             target,
             corpus: repository::root().join(PACKAGE).join("corpus").join(target),
             found: scratch.join("found"),
-            broken: scratch.join("broken"),
+            failures: scratch.join("failures"),
         };
         fs::create_dir_all(&fuzzer.found)?;
-        if fuzzer.broken.exists() {
-            fs::remove_dir_all(&fuzzer.broken)?;
+        if fuzzer.failures.exists() {
+            fs::remove_dir_all(&fuzzer.failures)?;
         }
-        fs::create_dir_all(&fuzzer.broken)?;
+        fs::create_dir_all(&fuzzer.failures)?;
         Ok(fuzzer)
     }
 
     fn run(&self, arguments: &Arguments) -> Result<()> {
         let time = format!("-max_total_time={}", arguments.seconds);
-        let broken = format!("-artifact_prefix={}/", self.broken.display());
-        let options = [time.as_str(), &broken, "-print_final_stats=1"];
+        let failures = format!("-artifact_prefix={}/", self.failures.display());
+        let options = [time.as_str(), &failures, "-print_final_stats=1"];
         let (passed, log) = self.start(&options, &[&self.found, &self.corpus])?;
-        println!("  {}: {}", self.target, figures(&log));
+        println!("  {}: {}", self.target, summary(&log));
         if arguments.keep {
             self.keep()?;
         }
         if !passed {
-            bail!("{} breaks a promise:\n{}", self.target, complaint(&log));
+            bail!("{} failed:\n{}", self.target, failure_report(&log));
         }
         Ok(())
     }
 
-    /// Adds to the corpus what reaches more than it does, and what breaks a promise.
+/// Adds failures and inputs with new coverage to the corpus.
     fn keep(&self) -> Result<()> {
         self.start(
             &["-merge=1", "-use_counters=0"],
             &[&self.corpus, &self.found],
         )?;
-        for entry in fs::read_dir(&self.broken)? {
+        for entry in fs::read_dir(&self.failures)? {
             let entry = entry?;
             let kept = self.corpus.join(entry.file_name());
             fs::copy(entry.path(), &kept)?;
@@ -141,26 +142,26 @@ impl<'a> Fuzzer<'a> {
         Ok(())
     }
 
-    /// Runs libFuzzer to its end; whether it was content, and what it said.
-    fn start(&self, options: &[&str], places: &[&Path]) -> Result<(bool, String)> {
-        let mut command = Command::new(self.program);
+/// Runs libFuzzer and returns whether it succeeded, and its log.
+    fn start(&self, options: &[&str], paths: &[&Path]) -> Result<(bool, String)> {
+        let mut command = Command::new(self.binary);
         command.env("LWS_FUZZ_TARGET", self.target);
-        command.args(LIMITS).args(options).args(places);
+        command.args(LIMITS).args(options).args(paths);
         let output = command.output().context("cannot start libFuzzer")?;
         let log = String::from_utf8_lossy(&output.stderr).into_owned();
         Ok((output.status.success(), log))
     }
 }
 
-/// What a run came to.
-fn figures(log: &str) -> String {
+/// Summarizes the statistics of a run.
+fn summary(log: &str) -> String {
     let number = |name: &str| {
         let line = log.lines().rev().find_map(|line| line.split_once(name));
         let number = line.and_then(|(_, rest)| rest.split_whitespace().next());
         number.unwrap_or("?").to_owned()
     };
     format!(
-        "{} inputs, {} a second, {} places reached, {} inputs found that reach more",
+        "{} inputs, {} per second, {} edges covered, {} new corpus entries",
         number("stat::number_of_executed_units:"),
         number("stat::average_exec_per_sec:"),
         number(" cov: "),
@@ -168,8 +169,8 @@ fn figures(log: &str) -> String {
     )
 }
 
-/// What libFuzzer says beside its progress.
-fn complaint(log: &str) -> String {
+/// Returns the log without progress lines.
+fn failure_report(log: &str) -> String {
     let lines = log.lines().filter(|line| !line.starts_with(['#', '\t']));
     let lines: Vec<_> = lines.skip_while(|line| line.starts_with("INFO")).collect();
     lines.join("\n")
@@ -190,22 +191,22 @@ stat::average_exec_per_sec:     15
 stat::new_units_added:          2";
 
     #[test]
-    fn figures_are_the_last_ones() {
+    fn summary_uses_the_final_statistics() {
         assert_eq!(
-            figures(LOG),
-            "4711 inputs, 15 a second, 12 places reached, 2 inputs found that reach more"
+            summary(LOG),
+            "4711 inputs, 15 per second, 12 edges covered, 2 new corpus entries"
         );
     }
 
     #[test]
-    fn complaint_is_told_without_progress() {
-        let complaint = complaint(LOG);
-        assert!(complaint.contains("changed again"), "{complaint}");
-        assert!(!complaint.contains("NEW"), "{complaint}");
+    fn failure_report_omits_progress() {
+        let failure_report = failure_report(LOG);
+        assert!(failure_report.contains("changed again"), "{failure_report}");
+        assert!(!failure_report.contains("NEW"), "{failure_report}");
     }
 
     #[test]
-    fn every_target_has_a_folder() {
+    fn targets_are_the_corpus_directories() {
         assert!(targets().unwrap().contains(&"pod".to_owned()));
     }
 }

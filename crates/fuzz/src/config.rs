@@ -1,9 +1,9 @@
-//! The component configuration file: what is accepted is logged as a file that says the same.
+//! Fuzzes the configuration file parser.
 
 use anyhow::{Context, Result, ensure};
 use lws::config::parse;
 
-/// The text of a file.
+/// Checks that an accepted configuration is logged as an equivalent file.
 pub(crate) fn run(bytes: &[u8]) -> Result<()> {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return Ok(());
@@ -11,14 +11,14 @@ pub(crate) fn run(bytes: &[u8]) -> Result<()> {
     let loaded = match parse(text) {
         Ok(loaded) => loaded,
         Err(error) => {
-            ensure!(!error.to_string().is_empty(), "a refusal without a reason");
+            ensure!(!error.to_string().is_empty(), "the error has no message");
             return Ok(());
         }
     };
     let logged = loaded.configuration.to_yaml();
-    let again = parse(&logged).with_context(|| format!("refused as it is logged: {logged}"))?;
+    let again = parse(&logged).with_context(|| format!("the logged file is rejected: {logged}"))?;
     let logged_again = again.configuration.to_yaml();
-    // serde-saphyr 0.0 does not quote a text for the blanks at its ends, so they are lost.
+    // The serializer does not quote a string for its trailing spaces, so they are lost.
     let same = logged
         .lines()
         .map(str::trim_end)

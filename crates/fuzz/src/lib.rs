@@ -1,56 +1,67 @@
-//! What lws reads from outside, as functions of bytes that must keep their promises whatever the bytes are.
+//! Fuzz targets for untrusted input.
 //!
-//! `cargo xtask fuzz` looks for bytes for which one does not. `corpus/` keeps, for each target, the inputs that reach what no other one reaches, and
-//! those that once broke a promise; the tests replay them.
+//! `cargo xtask fuzz` runs them under libFuzzer, which enforces the time and memory budgets.
+//! `corpus/` holds seeds and regression inputs for each target, and `cargo test` replays them.
 
 #![deny(missing_docs)]
 
 mod admission;
 mod config;
 mod controllers;
+mod expand;
 pub mod mutation;
 mod round_trip;
 
 use anyhow::Result;
 
-/// Promises about one kind of input.
+/// The invariants of one type of input.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// As it is called on the command line, and its folder in the corpus.
+/// The name on the command line and of the corpus directory.
     pub name: &'static str,
-    /// Fails when a promise is broken; that it does not panic is one of them.
-    pub run: fn(&[u8]) -> Result<()>,
+check: fn(&[u8]) -> Result<()>,
+}
+
+impl Target {
+/// Checks one input, after expanding its `$repeat` and `$nest` directives.
+///
+/// # Errors
+/// Fails if an invariant is violated. Input that the product rejects is not an error.
+pub fn run(&self, input: &[u8]) -> Result<()> {
+let expanded = expand::expand(input);
+(self.check)(expanded.as_ref().map_or(input, String::as_bytes))
+}
 }
 
 /// All targets.
 pub const TARGETS: [Target; 6] = [
     Target {
         name: "pod",
-        run: admission::pod,
+        check: admission::pod,
     },
     Target {
         name: "leaderworkerset",
-        run: admission::leader_worker_set,
+        check: admission::leader_worker_set,
     },
     Target {
         name: "disaggregatedset",
-        run: admission::disaggregated_set,
+        check: admission::disaggregated_set,
     },
     Target {
         name: "stored",
-        run: controllers::stored,
+        check: controllers::stored,
     },
     Target {
         name: "config",
-        run: config::run,
+        check: config::run,
     },
     Target {
         name: "round-trip",
-        run: round_trip::run,
+        check: round_trip::run,
     },
 ];
 
-/// The target of this name.
+/// Returns the target with this name.
 pub fn target(name: &str) -> Option<Target> {
     TARGETS.into_iter().find(|target| target.name == name)
 }

@@ -1,67 +1,50 @@
-//! Changes to JSON documents that leave them JSON, so that most inputs get past the parser.
+//! Mutations that keep a document valid JSON, so that most inputs pass the parser.
 
+use fastrand::Rng;
 use serde_json::{Map, Value, json};
 
-/// A source of chance that is the same for the same seed.
-#[derive(Clone, Debug)]
-pub struct Random(u64);
+use crate::expand::{INDEX, NEST, REPEAT};
 
-impl Random {
-    /// Seeded by libFuzzer.
-    pub fn new(seed: u32) -> Self {
-        Self(u64::from(seed) << 1 | 1)
-    }
-
-    /// A number below `bound`, which must not be 0.
-    pub fn below(&mut self, bound: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        usize::try_from(self.0 >> 16).unwrap_or_default() % bound.max(1)
-    }
-
-    fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
-        items.get(self.below(items.len()))
-    }
-}
-
-/// Changes one place of a document.
-pub fn mutate(document: &mut Value, random: &mut Random) {
-    let places = places(document);
-    let Some(place) = random.pick(&places) else {
+/// Changes one value of a document.
+pub fn mutate(document: &mut Value, rng: &mut Rng) {
+    let pointers = pointers(document);
+    let Some(pointer) = rng.choice(&pointers) else {
         return;
     };
-    let donor = random
-        .pick(&places)
-        .and_then(|place| document.pointer(place));
+    let donor = rng
+        .choice(&pointers)
+        .and_then(|pointer| document.pointer(pointer));
     let donor = donor.cloned().unwrap_or_default();
-    let Some(value) = document.pointer_mut(place) else {
+    let Some(value) = document.pointer_mut(pointer) else {
         return;
     };
-    match random.below(6) {
-        0 => *value = odd(random),
+// Large inputs are slow to check, so they are rare.
+if rng.usize(..32) == 0 { return inflate(value, rng); }
+    match rng.usize(..7) {
+        0 => *value = edge_case(rng),
         1 => *value = donor,
-        2 => remove(value, random),
-        3 => insert(value, donor, random),
-        4 => insert(value, odd(random), random),
-        _ => nudge(value, random),
+        2 => remove(value, rng),
+        3 => insert(value, donor, rng),
+        4 => insert(value, edge_case(rng), rng),
+5 => set_large_number(value, rng),
+        _ => nudge(value, rng),
     }
 }
 
-/// Puts a part of `other` into the document, where possible in the place that it has there.
-pub fn cross(document: &mut Value, other: &Value, random: &mut Random) {
-    let places = places(other);
-    let Some(place) = random.pick(&places) else {
+/// Copies a value of `other` into the document, at the same path where possible.
+pub fn cross(document: &mut Value, other: &Value, rng: &mut Rng) {
+    let pointers = pointers(other);
+    let Some(pointer) = rng.choice(&pointers) else {
         return;
     };
-    let Some(part) = other.pointer(place) else {
+    let Some(part) = other.pointer(pointer) else {
         return;
     };
-    let (parent, name) = place.rsplit_once('/').unwrap_or_default();
+    let (parent, name) = pointer.rsplit_once('/').unwrap_or_default();
     match document.pointer_mut(parent) {
-        Some(Value::Object(members)) => drop(members.insert(unescaped(name), part.clone())),
+        Some(Value::Object(fields)) => drop(fields.insert(unescaped(name), part.clone())),
         Some(Value::Array(items)) => items.push(part.clone()),
-        Some(_) | None => mutate(document, random),
+        Some(_) | None => mutate(document, rng),
     }
 }
 
@@ -69,19 +52,19 @@ fn unescaped(token: &str) -> String {
     token.replace("~1", "/").replace("~0", "~")
 }
 
-/// JSON pointers to all values below the document, and to itself.
-fn places(document: &Value) -> Vec<String> {
+/// Returns the JSON pointers of all values, including the root.
+fn pointers(document: &Value) -> Vec<String> {
     let mut found = vec![String::new()];
     let mut next = 0;
-    while let Some(place) = found.get(next).cloned() {
+    while let Some(pointer) = found.get(next).cloned() {
         next += 1;
-        match document.pointer(&place) {
-            Some(Value::Object(members)) => found.extend(members.keys().map(|name| {
+        match document.pointer(&pointer) {
+            Some(Value::Object(fields)) => found.extend(fields.keys().map(|name| {
                 let name = name.replace('~', "~0").replace('/', "~1");
-                format!("{place}/{name}")
+                format!("{pointer}/{name}")
             })),
             Some(Value::Array(items)) => {
-                found.extend((0..items.len()).map(|index| format!("{place}/{index}")));
+                found.extend((0..items.len()).map(|index| format!("{pointer}/{index}")));
             }
             Some(_) | None => {}
         }
@@ -89,14 +72,14 @@ fn places(document: &Value) -> Vec<String> {
     found
 }
 
-fn remove(value: &mut Value, random: &mut Random) {
+fn remove(value: &mut Value, rng: &mut Rng) {
     match value {
-        Value::Object(members) => {
-            let name = members.keys().nth(random.below(members.len())).cloned();
-            name.map(|name| members.remove(&name));
+        Value::Object(fields) => {
+            let name = fields.keys().nth(rng.usize(..fields.len().max(1))).cloned();
+            name.map(|name| fields.remove(&name));
         }
         Value::Array(items) if !items.is_empty() => {
-            items.remove(random.below(items.len()));
+            items.remove(rng.usize(..items.len()));
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
             *value = Value::Null
@@ -104,46 +87,72 @@ fn remove(value: &mut Value, random: &mut Random) {
     }
 }
 
-fn insert(value: &mut Value, new: Value, random: &mut Random) {
+fn insert(value: &mut Value, new: Value, rng: &mut Rng) {
     match value {
-        Value::Object(members) => {
-            let name = members.keys().nth(random.below(members.len())).cloned();
-            members.insert(name.unwrap_or_default(), new);
+        Value::Object(fields) => {
+            let name = fields.keys().nth(rng.usize(..fields.len().max(1))).cloned();
+            fields.insert(name.unwrap_or_default(), new);
         }
-        Value::Array(items) => items.insert(random.below(items.len() + 1), new),
+        Value::Array(items) => items.insert(rng.usize(..items.len() + 1), new),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => *value = new,
     }
 }
 
-/// A value that is close to this one.
-fn nudge(value: &mut Value, random: &mut Random) {
-    let step = i64::from(random.below(2) == 0) * 2 - 1;
+/// Sets a large number that can still pass validation. A label or annotation stays a string.
+fn set_large_number(value: &mut Value, rng: &mut Rng) {
+let number = rng.choice([100, 20_000, 1_000_000, i32::MAX]).unwrap_or_default();
+*value = if value.is_string() { number.to_string().into() } else { number.into() };
+}
+
+/// Wraps a value in a directive that makes it very long or deeply nested.
+fn inflate(value: &mut Value, rng: &mut Rng) {
+if rng.usize(..4) == 0 {
+// serde_json stops at 128 levels.
+*value = json!({NEST: [rng.choice([50, 110, 120, 128, 10_000]), value]});
+return;
+}
+// Unique names keep the copies from being merged or rejected as duplicates.
+match value {
+Value::Object(fields) => {
+*fields = std::mem::take(fields).into_iter().map(|(name, field)| (name + INDEX, field)).collect();
+}
+Value::Array(items) => for item in items {
+if let Some(Value::String(name)) = item.get_mut("name") { name.push_str(INDEX); }
+},
+_ => {}
+}
+*value = json!({REPEAT: [rng.choice([10, 32, 1000, 100_000]), value]});
+}
+
+/// Changes a value slightly.
+fn nudge(value: &mut Value, rng: &mut Rng) {
+    let step = i64::from(rng.bool()) * 2 - 1;
     match value {
         Value::Null => *value = json!({}),
         Value::Bool(is) => *is = !*is,
         Value::Number(number) => {
             let number = number.as_i64().unwrap_or_default();
-            *value = match random.below(3) {
+            *value = match rng.usize(..3) {
                 0 => number.saturating_add(step),
                 1 => number.saturating_mul(2),
                 _ => number.saturating_neg(),
             }
             .into();
         }
-        Value::String(text) => match random.below(4) {
+        Value::String(text) => match rng.usize(..4) {
             0 => drop(text.pop()),
             1 => text.push_str(&text.clone()),
-            2 => text.extend(random.pick(&['-', '.', '0', '%', '/', 'a', ' ', '\u{e9}'])),
+            2 => text.extend(rng.choice(&['-', '.', '0', '%', '/', 'a', ' ', '\u{e9}'])),
             _ => *value = text.parse::<i64>().map_or(Value::Null, Value::from),
         },
         Value::Array(items) => items.reverse(),
-        Value::Object(members) => *members = Map::new(),
+        Value::Object(fields) => *fields = Map::new(),
     }
 }
 
-/// What nobody expects.
-fn odd(random: &mut Random) -> Value {
-    let odd = [
+/// Returns a boundary value of any type.
+fn edge_case(rng: &mut Rng) -> Value {
+    let edge_case = [
         json!(null),
         json!(true),
         json!(0),
@@ -172,7 +181,7 @@ fn odd(random: &mut Random) -> Value {
         json!([[null]]),
         json!({"": null}),
     ];
-    random.pick(&odd).cloned().unwrap_or_default()
+    rng.choice(&edge_case).cloned().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -180,11 +189,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_always_makes_the_same_change() {
+    fn mutation_is_deterministic() {
         let document = json!({"spec": {"replicas": 3, "roles": [{"name": "a/b~c"}]}});
         let changed = |seed| {
-            let (mut changed, mut random) = (document.clone(), Random::new(seed));
-            mutate(&mut changed, &mut random);
+            let (mut changed, mut rng) = (document.clone(), Rng::with_seed(seed));
+            mutate(&mut changed, &mut rng);
             changed
         };
         assert!((0..20).all(|seed| changed(seed) == changed(seed)));
@@ -192,11 +201,11 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_another_document_come_to_the_same_place() {
+    fn crossover_keeps_the_path() {
         let other = json!({"a/b~c": {"d": 1}});
         let crossed = |seed| {
             let mut document = json!({"a/b~c": {}});
-            cross(&mut document, &other, &mut Random::new(seed));
+            cross(&mut document, &other, &mut Rng::with_seed(seed));
             document
         };
         assert!((0..20).any(|seed| crossed(seed) == other));

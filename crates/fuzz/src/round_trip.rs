@@ -1,5 +1,5 @@
-//! What is read into a type of ours and written again: every member of the spec that the CRD knows stays, templates stay to the letter, and a second
-//! time changes nothing.
+//! Checks that decoding and encoding a custom resource preserves every field of its spec that the
+//! CRD declares, and that a second round trip changes nothing.
 
 use std::fmt::Debug;
 use std::sync::OnceLock;
@@ -13,10 +13,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Kept as they are, whatever is in them (API-1).
+/// Fields that must be preserved verbatim.
 const RAW: [&str; 3] = ["leaderTemplate", "workerTemplate", "volumeClaimTemplates"];
 
-/// An object of one of our kinds; it need not say which.
+/// Decodes the input as each custom resource.
 pub(crate) fn run(bytes: &[u8]) -> Result<()> {
     let Ok(object) = serde_json::from_slice::<Value>(bytes) else {
         return Ok(());
@@ -35,26 +35,26 @@ fn check<T: DeserializeOwned + Serialize + PartialEq + Debug>(
         return Ok(());
     };
     let written = serde_json::to_value(&read)?;
-    let [given, kept] = [object, &written].map(|object| object.get("spec").unwrap_or(&Value::Null));
-    if let Some(path) = lost(given, kept, schema) {
-        bail!("spec.{path} is lost: {given} is written as {kept}");
+    let [input, kept] = [object, &written].map(|object| object.get("spec").unwrap_or(&Value::Null));
+    if let Some(path) = lost(input, kept, schema) {
+        bail!("spec.{path} is lost: {input} is written as {kept}");
     }
     let again = T::deserialize(&written)?;
     ensure!(again == read, "{read:?} is read again as {again:?}");
     Ok(())
 }
 
-/// Path of a member that is known to the schema and is not written as it was read. An empty text is as good as none.
-fn lost(given: &Value, written: &Value, schema: &Value) -> Option<String> {
-    match given {
-        Value::Object(members) => members.iter().find_map(|(name, member)| {
+/// Returns the path of a declared field that changed. An empty string equals an absent field.
+fn lost(input: &Value, written: &Value, schema: &Value) -> Option<String> {
+    match input {
+        Value::Object(fields) => fields.iter().find_map(|(name, field)| {
             let kept = written.get(name).unwrap_or(&Value::Null);
             let properties = schema.get("properties").and_then(|known| known.get(name));
             let schema = properties.or_else(|| schema.get("additionalProperties"))?;
             let below = if RAW.contains(&name.as_str()) {
-                (member != kept).then(String::new)
+                (field != kept).then(String::new)
             } else {
-                lost(member, kept, schema)
+                lost(field, kept, schema)
             };
             below.map(|path| format!("{name}.{path}"))
         }),
@@ -73,17 +73,17 @@ fn lost(given: &Value, written: &Value, schema: &Value) -> Option<String> {
             if schema
                 .get("enum")
                 .and_then(Value::as_array)
-                .is_some_and(|known| !known.contains(given)) =>
+                .is_some_and(|known| !known.contains(input)) =>
         {
             None
         }
         Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            (given != written).then(String::new)
+            (input != written).then(String::new)
         }
     }
 }
 
-/// Schemas of the specs, in the order of the CRDs.
+/// Returns the spec schemas, in the order of the CRDs.
 fn schemas() -> &'static [Value; 3] {
     static SCHEMAS: OnceLock<[Value; 3]> = OnceLock::new();
     SCHEMAS.get_or_init(|| {

@@ -1,22 +1,24 @@
-//! The kept inputs keep their promises.
+//! Replays the corpus without libFuzzer.
 
 use std::path::Path;
 
 use lws_fuzz::TARGETS;
 
 #[test]
-fn kept_inputs_break_no_promise() {
+fn corpus_passes_every_target() {
+    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
+    let mut failures = Vec::new();
     for target in TARGETS {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("corpus")
-            .join(target.name);
-        let mut count = 0;
-        for entry in std::fs::read_dir(&folder).unwrap() {
+        let entries: Vec<_> = corpus.join(target.name).read_dir().unwrap().collect();
+        assert!(!entries.is_empty(), "{} has no corpus", target.name);
+        for entry in entries {
             let path = entry.unwrap().path();
-            let outcome = (target.run)(&std::fs::read(&path).unwrap());
-            assert!(outcome.is_ok(), "{}: {outcome:?}", path.display());
-            count += 1;
+            // Identifies the input if the target panics.
+            println!("{}", path.display());
+            if let Err(error) = target.run(&std::fs::read(&path).unwrap()) {
+                failures.push(format!("{}: {error:#}", path.display()));
+            }
         }
-        assert!(count > 0, "nothing is kept for {}", target.name);
     }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
