@@ -17,7 +17,7 @@ pub(crate) const NEST: &str = "$nest";
 pub(crate) const INDEX: &str = "$i";
 
 /// The size at which directives stop adding to a document.
-const MAX_BYTES: usize = 512 * 1024;
+const MAX_BYTES: usize = 256 * 1024;
 /// The nesting limit of the API server's JSON parser.
 const MAX_DEPTH: usize = 10_000;
 

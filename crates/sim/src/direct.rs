@@ -1,0 +1,39 @@
+//! Runs whole reconciles without interleaving or a clock, for fuzz targets and benchmarks.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use lws_core::model::ObjectKey;
+use lws_core::outcome::Failure;
+use lws_core::runtime::executor::Request;
+use lws_core::runtime::{Action, COOLDOWN, Config, Controller, Reconcile, ReconcileOutcome, Runtime};
+use serde_json::Value;
+
+/// The time of every reconcile.
+pub const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+
+/// Creates a runtime with one worker for each controller.
+pub fn runtime() -> Runtime {
+    Runtime::new(Config {
+        workers: Controller::ALL.map(|controller| (controller, 1)).into(),
+        cooldown: COOLDOWN,
+        resync_period: Some(Duration::from_secs(10 * 60 * 60)),
+    })
+}
+
+/// Reconciles `key`, passing each request to `send`. Returns `None` if the object is not cached.
+pub fn reconcile(runtime: &Runtime, controller: Controller, key: &ObjectKey, mut send: impl FnMut(Request) -> Result<Value, Failure>) -> Option<Reconcile> {
+    let mut reconcile = Reconcile::new(runtime.observe(controller, key)?, NOW);
+    loop {
+        match reconcile.next_action() {
+            Action::Send(request) => reconcile.executor.handle_response(send(request)),
+            Action::PlanStatus => reconcile.plan_status(None),
+            Action::Finish => return Some(reconcile),
+        }
+    }
+}
+
+/// Converts the result of [`reconcile`] into the argument of [`Runtime::done`].
+pub fn finish(reconcile: Reconcile) -> ReconcileOutcome {
+    ReconcileOutcome::Completed(reconcile.finish(NOW).into())
+}
