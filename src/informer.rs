@@ -5,6 +5,7 @@
 
 use std::fmt::Debug;
 use std::pin::pin;
+use std::sync::Arc;
 
 use futures::{Stream, StreamExt as _};
 use kube::Api;
@@ -38,10 +39,13 @@ where
 }
 
 /// Tells every change of the kind `kind` for ever; `relist` makes it start over with a list.
+///
+/// `share` can replace a listed object with an equal cached one before it is buffered.
 pub async fn run<K, T, S>(
     kind: &str,
     open: impl Fn() -> S,
     project: impl Fn(K) -> T,
+    share: impl Fn(T) -> Arc<T>,
     mut tell: impl FnMut(Told<T>),
     relist: &Notify,
 ) where
@@ -61,7 +65,7 @@ pub async fn run<K, T, S>(
                     listed.clear();
                     tell(Told::Listing);
                 }
-                Some(Ok(Event::InitApply(object))) => listed.push(project(object)),
+                Some(Ok(Event::InitApply(object))) => listed.push(share(project(object))),
                 Some(Ok(Event::InitDone)) => {
                     tell(Told::Change(Change::Relisted(std::mem::take(&mut listed))))
                 }
@@ -115,6 +119,7 @@ mod tests {
             "Test",
             open,
             std::convert::identity,
+            Arc::new,
             move |told| keep.borrow_mut().push(told),
             &relist,
         );
@@ -142,7 +147,7 @@ mod tests {
         ];
         let wanted = [
             Told::Listing,
-            change(Change::Relisted(vec!["a", "b"])),
+            change(Change::relisted(vec!["a", "b"])),
             change(Change::Applied("c")),
             change(Change::Deleted("a")),
         ];
@@ -164,7 +169,7 @@ mod tests {
             [
                 Told::Listing,
                 Told::Listing,
-                change(Change::Relisted(vec!["b"]))
+                change(Change::relisted(vec!["b"]))
             ]
         );
     }
@@ -179,7 +184,7 @@ mod tests {
             ]
         };
         let told = told_of(vec![round("a"), round("b")]).await;
-        let listed = |name| change(Change::Relisted(vec![name]));
+        let listed = |name| change(Change::relisted(vec![name]));
         assert_eq!(
             told,
             [Told::Listing, listed("a"), Told::Listing, listed("b")]

@@ -17,7 +17,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::admission::SchedulerProvider;
-use lws_core::cache::{Cache, Change, Wakes};
+use lws_core::cache::{Cache, Change, Object, Wakes};
 use lws_core::intent::Kind;
 use lws_core::model::decode::Lenient;
 use lws_core::model::{
@@ -257,7 +257,7 @@ impl Watches<'_> {
         K: Resource<DynamicType = ()> + 'static,
         U: 'static,
         Lenient<K, U>: Clone + DeserializeOwned + Debug + Send + 'static,
-        T: Send + 'static,
+        T: Object + Send + Sync + 'static,
     {
         let kind = kind.into();
         let monitor = Arc::new(Monitor::new(
@@ -275,7 +275,16 @@ impl Watches<'_> {
                 Told::Listing => runtime.list_started(kind),
                 Told::Change(change) => runtime.apply(kind, change, key, apply),
             };
-            informer::run(kind.name(), open, project, tell, &runtime.relist(kind)).await;
+            let share = |object: T| runtime.read(|runtime| object.share(runtime.cache()));
+            informer::run(
+                kind.name(),
+                open,
+                project,
+                share,
+                tell,
+                &runtime.relist(kind),
+            )
+            .await;
         });
     }
 }

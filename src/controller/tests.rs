@@ -123,7 +123,7 @@ async fn cache_is_synced_once_every_kind_is_listed() {
     let runtime = SharedRuntime::new(1, 1, 1);
     for kind in Watched::ALL {
         assert!(runtime.wait_for_sync().now_or_never().is_none());
-        runtime.apply(kind, Change::Relisted(vec![]), Pod::key, |_, _| {
+        runtime.apply(kind, Change::relisted(vec![]), Pod::key, |_, _| {
             Wakes::default()
         });
     }

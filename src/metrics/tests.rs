@@ -155,7 +155,7 @@ fn ops_met_7_series_of_objects_come_and_go_with_them() {
         &metrics,
         "workqueue_depth{controller=\"pod\",name=\"pod\",priority=\"0\"} 0"
     ));
-    tell(Change::Relisted(Vec::new()));
+    tell(Change::relisted(Vec::new()));
     assert!(has(
         &metrics,
         "lws_cache_synced{kind=\"LeaderWorkerSet\"} 1"

@@ -21,18 +21,23 @@ The targets are the directories of crates/fuzz/corpus. It needs a C++ compiler, 
 const PACKAGE: &str = "crates/fuzz";
 /// The budgets for one input: seconds, MiB of the process, MiB of one allocation, and input bytes
 /// before expansion. They include instrumentation and the fake API server.
-const LIMITS: [&str; 4] = ["-timeout=10", "-rss_limit_mb=1024", "-malloc_limit_mb=64", "-max_len=16384"];
+const LIMITS: [&str; 4] = [
+    "-timeout=10",
+    "-rss_limit_mb=1024",
+    "-malloc_limit_mb=64",
+    "-max_len=16384",
+];
 
 /// Arguments of `cargo xtask fuzz`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-/// Run only this target.
+    /// Run only this target.
     target: Option<String>,
-/// Duration of each target, in seconds.
+    /// Duration of each target, in seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-/// Add minimized failures and inputs with new coverage to the corpus.
+    /// Add minimized failures and inputs with new coverage to the corpus.
     #[arg(long)]
     keep: bool,
 }
@@ -41,11 +46,7 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<()> {
     let binary = build()?;
     for target in targets()? {
-        if arguments
-            .target
-            .as_ref()
-            .is_none_or(|name| *name == target)
-        {
+        if arguments.target.as_ref().is_none_or(|name| *name == target) {
             Fuzzer::new(&binary, &target)?.run(arguments)?;
         }
     }
@@ -83,11 +84,11 @@ fn targets() -> Result<Vec<String>> {
 struct Fuzzer<'a> {
     binary: &'a Path,
     target: &'a str,
-/// The checked-in corpus.
+    /// The checked-in corpus.
     corpus: PathBuf,
-/// Inputs with new coverage from this and earlier runs.
+    /// Inputs with new coverage from this and earlier runs.
     found: PathBuf,
-/// Inputs that failed in this run.
+    /// Inputs that failed in this run.
     failures: PathBuf,
 }
 
@@ -124,7 +125,7 @@ impl<'a> Fuzzer<'a> {
         Ok(())
     }
 
-/// Adds failures and inputs with new coverage to the corpus.
+    /// Adds failures and inputs with new coverage to the corpus.
     fn keep(&self) -> Result<()> {
         self.start(
             &["-merge=1", "-use_counters=0"],
@@ -142,7 +143,7 @@ impl<'a> Fuzzer<'a> {
         Ok(())
     }
 
-/// Runs libFuzzer and returns whether it succeeded, and its log.
+    /// Runs libFuzzer and returns whether it succeeded, and its log.
     fn start(&self, options: &[&str], paths: &[&Path]) -> Result<(bool, String)> {
         let mut command = Command::new(self.binary);
         command.env("LWS_FUZZ_TARGET", self.target);

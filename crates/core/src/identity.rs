@@ -84,7 +84,7 @@ fn sha1_hex(text: &str) -> String {
 }
 
 /// Returns the SHA-256 digest of `text` in lower-case hex.
-pub(crate) fn sha256_hex(text: &str) -> String {
+pub fn sha256_hex(text: &str) -> String {
     hex::encode(<sha2::Sha256 as sha2::Digest>::digest(text))
 }
 

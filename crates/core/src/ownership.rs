@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::identity::short_key;
 use crate::intent::{Intent, Kind, Step, Subresource, Why};
-use crate::model::{Meta, ObjectKey, Service, StatefulSet, Uid};
+use crate::model::{Meta, ObjectKey, Pairs, Service, StatefulSet, Uid};
 
 /// Prefixes of the labels and annotations by which deployment tools track their objects.
 const TOOL_KEYS: &[&str] = &[
@@ -81,15 +81,11 @@ pub fn judge(meta: &Meta, expected: &Expected) -> Ownership {
 }
 
 /// ORD-135: a leader workload without controller that is plainly that of the set `lws` is adopted. `selector` is its `matchLabels`.
-pub fn is_orphan(
-    meta: &Meta,
-    selector: Option<&BTreeMap<String, String>>,
-    lws: &ObjectKey,
-) -> bool {
+pub fn is_orphan(meta: &Meta, selector: Option<&Pairs>, lws: &ObjectKey) -> bool {
     !meta.is_terminating()
         && meta.owner.is_none()
         && meta.label(label::NAME) == lws.name.as_ref()
-        && selector == Some(&leader_selector(lws))
+        && selector == Some(&Pairs::all(Some(&leader_selector(lws))))
 }
 
 /// Returns the name of a group's worker StatefulSet and Service, for either identity.
@@ -104,7 +100,9 @@ pub(crate) fn is_worker_set(set: &StatefulSet, lws: &ObjectKey) -> bool {
         .map(|key| (key.to_owned(), meta.label(key).to_owned()));
     let has_group_name = name == group_name(lws, meta.label(label::GROUP_INDEX))
         || name == set.template_annotations.text(annotation::LEADER_NAME);
-    has_group_name && meta.label(label::NAME) == &*lws.name && set.selector == Some(selector.into())
+    has_group_name
+        && meta.label(label::NAME) == &*lws.name
+        && set.selector == Some(Pairs::all(Some(&selector.into())))
 }
 
 /// Returns the group index if `service` is the ownerless Service of one group of `lws`.

@@ -1,4 +1,4 @@
-//! Admission of pods and sets, as the webhooks do it: decode, default, validate, mutate. What it lets in must be of use to the controllers.
+//! Fuzzes the admission of pods and sets, and checks that the controllers can run what it accepts.
 
 use anyhow::{Context, Result, ensure};
 use json_patch::Patch;
@@ -6,17 +6,20 @@ use lws_api::names::label;
 use lws_core::admission::{
     Environment, SchedulerProvider, ServedKinds, disaggregatedset, lws, pod,
 };
-use lws_core::model::{ErrorList, FieldError};
+use lws_core::model::{ErrorList, FieldError, decode};
 use serde_json::{Value, json};
 
-use crate::controllers::Cluster;
+use crate::controllers;
 
-/// Namespace of all requests.
-pub(crate) const NAMESPACE: &str = "default";
+/// The namespace of all requests.
+const NAMESPACE: &str = "default";
 
-type Rules = fn(&Value, Option<&Value>, &Environment) -> ErrorList;
+/// The budget for a patch: 1 MiB of additions, the shifted parts of the input, and JSON paths.
+const MAX_PATCH_BYTES: usize = 8 << 20;
 
-/// Without a gang scheduler, and with each of them.
+type Validator = fn(&Value, Option<&Value>, &Environment) -> ErrorList;
+
+/// Returns the configurations without a gang scheduler and with each provider.
 pub(crate) fn environments() -> [Environment; 3] {
     let with = |provider, workload| Environment {
         workload_aware_scheduling: true,
@@ -33,7 +36,7 @@ pub(crate) fn environments() -> [Environment; 3] {
     ]
 }
 
-/// A pod; anything but an object is refused before it is judged.
+/// Admits a pod.
 pub(crate) fn pod(bytes: &[u8]) -> Result<()> {
     let Some(pod) = object(bytes) else {
         return Ok(());
@@ -46,9 +49,9 @@ pub(crate) fn pod(bytes: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// The pod as it is stored, or why it is refused. To admit it again, with the same luck, changes nothing.
+/// Returns the mutated pod or the denial. Checks that the mutation is idempotent.
 pub(crate) fn admit(pod: &Value, environment: &Environment) -> Result<Result<Value, pod::Denial>> {
-    let ask = |pod| {
+    let mutate = |pod| {
         let request = pod::Request {
             pod,
             namespace: NAMESPACE,
@@ -56,32 +59,30 @@ pub(crate) fn admit(pod: &Value, environment: &Environment) -> Result<Result<Val
         };
         pod::mutate(&request, environment)
     };
-    let admitted = match ask(pod) {
+    let admitted = match mutate(pod) {
         Ok(patch) => patched(pod, patch)?,
         Err(denial) => return Ok(Err(denial)),
     };
-    let again = ask(&admitted);
-    // A pod without an index whose name ends in -0 becomes a leader (PA-4); no workload of ours makes one.
-    let leads = |pod: &Value| {
+    let again = mutate(&admitted);
+    // A pod named `*-0` without a worker index becomes a leader. The controllers create none.
+    let is_leader = |pod: &Value| {
         let labels = pod.pointer("/metadata/labels");
         labels.and_then(|labels| labels.get(label::WORKER_INDEX)) == Some(&json!("0"))
     };
     ensure!(
-        again == Ok(None) || leads(pod) != leads(&admitted),
+        again == Ok(None) || is_leader(pod) != is_leader(&admitted),
         "an admitted pod is changed again: {again:?}"
     );
     Ok(Ok(admitted))
 }
 
-/// Admission adds variables to containers, and nothing else.
+/// Checks that admission changes only the environment variables of containers.
 fn keeps_containers(pod: &Value, admitted: &Value) -> Result<()> {
     for list in ["/spec/containers", "/spec/initContainers"] {
         let without_env = |pod: &Value| {
             let mut containers = pod.pointer(list).cloned().unwrap_or_default();
             for container in containers.as_array_mut().into_iter().flatten() {
-                container
-                    .as_object_mut()
-                    .map(|members| members.remove("env"));
+                container.as_object_mut().map(|fields| fields.remove("env"));
             }
             containers
         };
@@ -93,7 +94,7 @@ fn keeps_containers(pod: &Value, admitted: &Value) -> Result<()> {
     Ok(())
 }
 
-/// A LeaderWorkerSet, or an array of one and what it was before.
+/// Admits a LeaderWorkerSet, or an update given as `[new, old]`.
 pub(crate) fn leader_worker_set(bytes: &[u8]) -> Result<()> {
     let Some((sent, old)) = request(bytes) else {
         return Ok(());
@@ -101,40 +102,37 @@ pub(crate) fn leader_worker_set(bytes: &[u8]) -> Result<()> {
     let set = patched(&sent, lws::mutate(&sent))?;
     let again = lws::mutate(&set);
     ensure!(again.is_none(), "a complete set is changed: {again:?}");
-    judge(&set, old.as_ref(), lws::validate)
+    check(&set, old.as_ref(), lws::validate)
 }
 
-/// A DisaggregatedSet, or an array of one and what it was before.
+/// Admits a DisaggregatedSet, or an update given as `[new, old]`.
 pub(crate) fn disaggregated_set(bytes: &[u8]) -> Result<()> {
     let Some((set, old)) = request(bytes) else {
         return Ok(());
     };
-    judge(&set, old.as_ref(), disaggregatedset::validate)
+    check(&set, old.as_ref(), disaggregatedset::validate)
 }
 
-/// Validates a set, and shows it to the controllers: one that is refused may be stored all the same, where the webhook is missing.
-fn judge(set: &Value, old: Option<&Value>, rules: Rules) -> Result<()> {
-    let set = &placed(set);
+/// Validates a set and reconciles it. Even an invalid set can be stored while the webhook is absent.
+fn check(set: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
+    let set = &with_identity(set);
     for environment in environments() {
-        let findings = rules(set, old, &environment);
-        let unchanged = rules(set, Some(set), &environment);
-        let is_of_metadata = |finding: &FieldError| finding.path.starts_with("metadata");
+        let errors = validate(set, old, &environment);
+        let unchanged = validate(set, Some(set), &environment);
+        let is_in_metadata = |error: &FieldError| error.path.starts_with("metadata");
         ensure!(
-            unchanged.iter().all(is_of_metadata),
-            "an update that changes nothing is refused: {unchanged}"
+            unchanged.iter().all(is_in_metadata),
+            "an update that changes nothing is denied: {unchanged}"
         );
-        let is_sound = old.is_none() && findings.is_empty();
-        let mut cluster = Cluster::new(environment);
-        if cluster.create(set.clone()) {
-            let outcome = cluster.run(is_sound);
-            outcome.with_context(|| format!("accepted: {is_sound}, {environment:?}"))?;
-        }
+        let is_accepted = old.is_none() && errors.is_empty();
+        controllers::run(std::slice::from_ref(set), environment, is_accepted)
+            .with_context(|| format!("accepted: {is_accepted}, {environment:?}"))?;
     }
     Ok(())
 }
 
-/// The set under a name and in a namespace, which the API server makes sure of.
-fn placed(set: &Value) -> Value {
+/// Sets the name and namespace, which the API server guarantees.
+fn with_identity(set: &Value) -> Value {
     let mut set = set.clone();
     let name = set.pointer("/metadata/name").and_then(Value::as_str);
     let name = name.filter(|name| !name.is_empty()).unwrap_or("x");
@@ -146,18 +144,25 @@ fn placed(set: &Value) -> Value {
 fn patched(object: &Value, patch: Option<Patch>) -> Result<Value> {
     let mut object = object.clone();
     if let Some(patch) = patch {
+        let bytes = serde_json::to_vec(&patch)?.len();
+        ensure!(bytes <= MAX_PATCH_BYTES, "the patch has {bytes} bytes");
         json_patch::patch(&mut object, &patch).context("the patch does not apply")?;
     }
     Ok(object)
 }
 
-fn object(bytes: &[u8]) -> Option<Value> {
-    serde_json::from_slice(bytes).ok().filter(Value::is_object)
+/// Parses JSON as the manager does, which truncates deep nesting.
+pub(crate) fn parse(bytes: &[u8]) -> Option<Value> {
+    decode::parse(std::str::from_utf8(bytes).ok()?).ok()
 }
 
-/// The object, and the old one of an update.
+fn object(bytes: &[u8]) -> Option<Value> {
+    parse(bytes).filter(Value::is_object)
+}
+
+/// Returns the new object and, for an update, the old one.
 fn request(bytes: &[u8]) -> Option<(Value, Option<Value>)> {
-    let sent: Value = serde_json::from_slice(bytes).ok()?;
+    let sent = parse(bytes)?;
     match sent {
         Value::Array(objects) => {
             let mut objects = objects.into_iter();

@@ -1,251 +1,233 @@
-//! The controllers beside a cache of arbitrary objects. What they create is stored, each StatefulSet gets its first pod, and that is all that happens.
+//! Runs the controllers on arbitrary objects in the simulator's API server.
+//!
+//! Each StatefulSet gets only its first pod and writes have a quota. Few objects therefore exist,
+//! and work that grows with a requested number exceeds the budgets.
 
 use anyhow::{Result, ensure};
-use jiff::Timestamp;
 use k8s_openapi::api::{apps::v1 as apps, core::v1 as core, scheduling::v1beta1 as scheduling};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::label;
+use lws_api::names::FIELD_MANAGER;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::admission::Environment;
 use lws_core::admission::pod::Denial;
-use lws_core::cache::{Cache, Change, Wakes};
-use lws_core::intent::Step;
-use lws_core::model::{Node, VolcanoGroup, wire};
-use lws_core::outcome::Outcome;
-use lws_core::runtime::executor::{Executor, Request};
-use lws_core::{disaggregatedset, group, leaderworkerset};
-use serde::Deserialize;
+use lws_core::model::decode::Lenient;
+use lws_core::outcome::Failure;
+use lws_core::runtime::executor::Request;
+use lws_core::runtime::{Controller, Runtime};
+use lws_sim::actors::stateful_set::{self, Write};
+use lws_sim::apiserver::{Key, Kind, Store, api};
+use lws_sim::{direct, replica};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::admission::{NAMESPACE, admit, environments};
+use crate::admission::{admit, environments, parse};
 
-/// Enough for a DisaggregatedSet to get the workers of its first group.
-const PASSES: usize = 4;
-/// Of what a pass creates, so much is stored: a hundred slices differ in nothing but their number.
-const STORED: usize = 16;
+/// Enough rounds for a DisaggregatedSet to get the workers of its first group.
+const ROUNDS: usize = 5;
+/// The objects that the controllers can create in one round.
+const CREATES_PER_ROUND: usize = 8;
+/// The JSON bytes after which writes are rejected. The API server keeps every version in memory.
+const STORAGE_BYTES: usize = 512 * 1024;
+/// The steps that a plan may have in addition to those for existing objects: one batch of
+/// children, their dry runs, and a scaler for each of 320 sub-roles.
+const MAX_STEPS: usize = 512;
 
-/// An array of stored objects of any kind. Whoever wrote them: no controller panics.
+/// Reconciles an array of stored objects of any kind.
 pub(crate) fn stored(bytes: &[u8]) -> Result<()> {
-    let Ok(objects) = serde_json::from_slice::<Vec<Value>>(bytes) else {
+    let Some(Value::Array(objects)) = parse(bytes) else {
         return Ok(());
     };
-    for environment in environments() {
-        let mut cluster = Cluster::new(environment);
-        for object in &objects {
-            cluster.tell(object);
+    environments()
+        .into_iter()
+        .try_for_each(|environment| run(&objects, environment, false))
+}
+
+/// Stores `objects` without admission and reconciles them. If they `passed_admission`, plans must
+/// have no errors and pods must be admitted.
+pub(crate) fn run(
+    objects: &[Value],
+    environment: Environment,
+    passed_admission: bool,
+) -> Result<()> {
+    let mut store = Store::new(direct::NOW);
+    store.set_admission(environment);
+    for object in objects {
+        if let Ok(key) = Key::try_from(object)
+            && fits_list_limits(object)
+            && let Some((object, _)) = decode(key.kind, object)
+        {
+            store.restore(key, object);
         }
-        cluster.run(false)?;
+    }
+    let mut harness = Harness {
+        store,
+        passed_admission,
+        stored_bytes: 0,
+        creates: 0,
+        new_workloads: Vec::new(),
+    };
+    let mut runtime = direct::runtime();
+    runtime.cache_mut().set_environment(environment);
+    let mut version = 0;
+    for _ in 0..ROUNDS {
+        if version == harness.store.version() {
+            break;
+        }
+        for commit in harness.store.since(version) {
+            if let Some((object, _)) = decode(commit.key.kind, &commit.object) {
+                let is_deleted = harness.store.get(&commit.key).is_none();
+                replica::apply_event(runtime.cache_mut(), commit.key.kind, &object, is_deleted);
+            }
+        }
+        version = harness.store.version();
+        harness.reconcile_all(&runtime)?;
+        for key in std::mem::take(&mut harness.new_workloads) {
+            harness.start_first_pod(&key)?;
+        }
     }
     Ok(())
 }
 
-/// See the module.
-pub(crate) struct Cluster {
-    cache: Cache,
-    /// What was created last and has not been told of.
-    created: Vec<Value>,
-    version: u64,
+struct Harness {
+    store: Store,
+    passed_admission: bool,
+    stored_bytes: usize,
+    /// The objects created in this round.
+    creates: usize,
+    /// The StatefulSets among them.
+    new_workloads: Vec<Key>,
 }
 
-impl Cluster {
-    pub(crate) fn new(environment: Environment) -> Self {
-        let mut cache = Cache::default();
-        cache.set_environment(environment);
-        Self {
-            cache,
-            created: Vec::new(),
-            version: 0,
-        }
-    }
-
-    /// Stores an object as a new one; false if its type is not what its kind says.
-    pub(crate) fn create(&mut self, mut object: Value) -> bool {
-        self.stamp(&mut object);
-        self.tell(&object)
-    }
-
-    /// Every controller plans everything, a few times. Where everything is `sound`, it is no error of anybody, and its pods are admitted.
-    pub(crate) fn run(&mut self, sound: bool) -> Result<()> {
-        for _ in 0..PASSES {
-            let errors = self.pass();
-            ensure!(!sound || errors.is_empty(), "{errors:?}");
-            let created = std::mem::take(&mut self.created);
-            if created.is_empty() {
-                break;
-            }
-            for object in created.into_iter().take(STORED) {
-                self.tell(&object);
-                if let Some(pod) = first_pod(&object) {
-                    self.start(&pod, sound)?;
-                }
+impl Harness {
+    fn reconcile_all(&mut self, runtime: &Runtime) -> Result<()> {
+        self.creates = 0;
+        let keys = runtime.cache().all();
+        let max_steps = MAX_STEPS + 2 * self.store.all().count();
+        // Children come first, so that their parents do not exhaust the quota.
+        for (controller, keys) in [
+            (Controller::Group, keys.groups),
+            (Controller::LeaderWorkerSet, keys.sets),
+            (Controller::DisaggregatedSet, keys.disaggregated_sets),
+        ] {
+            for key in keys {
+                let Some(reconcile) =
+                    direct::reconcile(runtime, controller, &key, |request| self.send(&request))
+                else {
+                    continue;
+                };
+                let plan = reconcile.planned().plan();
+                ensure!(
+                    plan.steps.len() <= max_steps,
+                    "{key}: the plan has {} steps",
+                    plan.steps.len()
+                );
+                ensure!(
+                    !self.passed_admission || plan.errors.is_empty(),
+                    "{key}: {:?}",
+                    plan.errors
+                );
             }
         }
         Ok(())
     }
 
-    fn start(&mut self, pod: &Value, sound: bool) -> Result<()> {
-        match admit(pod, &self.cache.environment())? {
-            Ok(admitted) => drop(self.create(admitted)),
-            // TPU-12: nobody knows before there are pods.
-            Err(Denial::Missing { key, .. }) if key == label::SUBGROUP_INDEX => {}
-            Err(denial) => ensure!(!sound, "a pod of an accepted set is refused: {denial}"),
+    fn send(&mut self, request: &Request) -> Result<Value, Failure> {
+        let key = Key::from(request.target());
+        let is_create = matches!(request, Request::Create { .. });
+        if self.stored_bytes > STORAGE_BYTES || (is_create && self.creates >= CREATES_PER_ROUND) {
+            return Err(api::rejected("exceeded quota".to_owned()));
         }
-        Ok(())
-    }
-
-    /// What the plans call errors.
-    fn pass(&mut self) -> Vec<String> {
-        let Wakes {
-            sets,
-            groups,
-            disaggregated_sets,
-            renewed: _,
-            renewed_disaggregated_sets: _,
-        } = self.cache.all();
-        let mut errors = Vec::new();
-        for key in disaggregated_sets {
-            let Some(snapshot) = disaggregatedset::observe(&key, &self.cache) else {
-                continue;
-            };
-            let plan = disaggregatedset::plan(&snapshot, now());
-            let outcome = self.perform(plan.plan.steps.clone());
-            self.perform(disaggregatedset::report(&snapshot, &plan, &outcome, now()));
-            errors.extend(plan.plan.errors);
-        }
-        for key in sets {
-            let Some(snapshot) = leaderworkerset::observe(&key, &self.cache) else {
-                continue;
-            };
-            let plan = leaderworkerset::plan(&snapshot, now());
-            let outcome = self.perform(plan.plan.steps.clone());
-            let report = leaderworkerset::report(&snapshot, &plan, &outcome, now());
-            self.perform(report.steps);
-            errors.extend(plan.plan.errors);
-        }
-        for key in groups {
-            let Some(snapshot) = group::observe(&key, &self.cache) else {
-                continue;
-            };
-            let plan = group::plan(&snapshot, now()).plan;
-            self.perform(plan.steps);
-            errors.extend(plan.errors);
-        }
-        errors.into_iter().map(|error| error.message).collect()
-    }
-
-    /// Every request succeeds.
-    fn perform(&mut self, steps: Vec<Step>) -> Outcome {
-        let mut run = Executor::new(steps);
-        while let Some(request) = run.next_request() {
-            let answer = match request {
-                Request::Create { body, .. } => {
-                    let mut object = (*body).clone();
-                    self.stamp(&mut object);
-                    self.created.push(object.clone());
-                    object
-                }
-                Request::Apply { body, .. }
-                | Request::Patch { body, .. }
-                | Request::MergeStatus { body, .. } => body,
-                Request::Read { .. } | Request::DryRun { .. } | Request::Delete { .. } => json!({}),
-            };
-            run.handle_response(Ok(answer));
-        }
-        run.finish()
-    }
-
-    /// What the API server adds to a new object.
-    fn stamp(&mut self, object: &mut Value) {
-        self.version += 1;
-        let version = self.version.to_string();
-        let metadata =
-            json!({"uid": format!("u-{version}"), "resourceVersion": version, "generation": 1});
-        json_patch::merge(object, &json!({"metadata": metadata}));
-    }
-
-    /// Shows an object to the cache; false if its type is not what its kind says.
-    fn tell(&mut self, object: &Value) -> bool {
-        let cache = &mut self.cache;
-        let wakes = match (text(object, "/apiVersion"), text(object, "/kind")) {
-            (_, "LeaderWorkerSet") => {
-                read::<LeaderWorkerSet, _>(object).map(|o| cache.apply_sets(o))
-            }
-            (_, "DisaggregatedSet") => {
-                read::<DisaggregatedSet, _>(object).map(|o| cache.apply_disaggregated_sets(o))
-            }
-            (_, "DisaggregatedSetRoleScaler") => {
-                read::<DisaggregatedSetRoleScaler, _>(object).map(|o| cache.apply_scalers(o))
-            }
-            (_, "StatefulSet") => {
-                read::<wire::StatefulSet, _>(object).map(|o| cache.apply_stateful_sets(o))
-            }
-            (_, "Deployment") => {
-                read::<wire::Deployment, _>(object).map(|o| cache.apply_deployments(o))
-            }
-            (_, "ReplicaSet") => {
-                read::<wire::ReplicaSet, _>(object).map(|o| cache.apply_replica_sets(o))
-            }
-            (_, "ControllerRevision") => {
-                read::<apps::ControllerRevision, _>(object).map(|o| cache.apply_revisions(o))
-            }
-            (_, "Service") => read::<core::Service, _>(object).map(|o| cache.apply_services(o)),
-            (_, "Pod") => read::<wire::Pod, _>(object).map(|o| cache.apply_pods(o)),
-            (_, "Workload") => {
-                read::<scheduling::Workload, _>(object).map(|o| cache.apply_workloads(o))
-            }
-            ("scheduling.k8s.io/v1beta1", "PodGroup") => {
-                read::<scheduling::PodGroup, _>(object).map(|o| cache.apply_pod_groups(o))
-            }
-            (_, "PodGroup") => metadata(object)
-                .map(|o| cache.apply_volcano_groups(Change::Applied(VolcanoGroup::new(&o)))),
-            (_, "Node") => {
-                metadata(object).map(|o| cache.apply_nodes(Change::Applied(Node::new(&o))))
-            }
-            (_, _) => None,
+        self.creates += usize::from(is_create);
+        let body = match request {
+            Request::Create { body, .. } => Some(&**body),
+            Request::Apply { body, .. } => Some(body),
+            _ => None,
         };
-        wakes.is_some()
+        if body.is_some_and(|body| !matches!(decode(key.kind, body), Some((_, true)))) {
+            return Err(api::rejected(
+                "the object does not match its schema".to_owned(),
+            ));
+        }
+        let response = api::perform(&mut self.store, FIELD_MANAGER, request)?;
+        self.stored_bytes += self
+            .store
+            .get(&key)
+            .map_or(0, |object| object.to_string().len());
+        if is_create && key.kind == Kind::StatefulSet {
+            self.new_workloads.push(key);
+        }
+        Ok(Value::clone(&response))
+    }
+
+    /// Runs the StatefulSet controller until it creates a pod, after a revision and some claims.
+    fn start_first_pod(&mut self, sts: &Key) -> Result<()> {
+        const ACTOR: &str = "statefulset-controller";
+        for _ in 0..CREATES_PER_ROUND {
+            let Some(Write::Create(key, body)) = stateful_set::next(&self.store, sts, true) else {
+                break;
+            };
+            if key.kind != Kind::Pod {
+                self.store.create(ACTOR, key, body).ok();
+                continue;
+            }
+            match admit(&body, &self.store.admission())? {
+                Ok(pod) => {
+                    self.store.create(ACTOR, key.clone(), pod).ok();
+                    let running = json!({"status": {"phase": "Running"}});
+                    self.store.patch("kubelet", &key, true, &running).ok();
+                }
+                // Only pod admission enforces the size limit, because it depends on the final pod.
+                Err(Denial::TooLarge { .. }) => {}
+                Err(denial) => ensure!(
+                    !self.passed_admission,
+                    "a pod of an accepted set is denied: {denial}"
+                ),
+            }
+            break;
+        }
+        Ok(())
     }
 }
 
-fn read<'a, T: Deserialize<'a>, M: From<T>>(object: &'a Value) -> Option<Change<M>> {
-    let object = T::deserialize(object).ok()?;
-    Some(Change::Applied(object.into()))
+/// Checks the CRD's `maxItems` of roles and sub-roles, which the API server always enforces.
+fn fits_list_limits(object: &Value) -> bool {
+    let length = |list: Option<&Value>| list.and_then(Value::as_array).map_or(0, Vec::len);
+    let roles = object.pointer("/spec/roles").and_then(Value::as_array);
+    roles.is_none_or(|roles| {
+        roles.len() <= 10 && roles.iter().all(|role| length(role.get("subRoles")) <= 32)
+    })
 }
 
-fn metadata(object: &Value) -> Option<ObjectMeta> {
-    ObjectMeta::deserialize(object.get("metadata")?).ok()
-}
-
-fn now() -> Timestamp {
-    Timestamp::UNIX_EPOCH
-}
-
-fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
-    let found = object.pointer(pointer).and_then(Value::as_str);
-    found.unwrap_or_default()
-}
-
-/// The pod with the lowest ordinal of a StatefulSet.
-fn first_pod(workload: &Value) -> Option<Value> {
-    if text(workload, "/kind") != "StatefulSet" {
-        return None;
+/// Returns the fields of `object` that match the schema of `kind`, and whether all did.
+fn decode(kind: Kind, object: &Value) -> Option<(Value, bool)> {
+    #[derive(Deserialize, Serialize)]
+    struct MetadataOnly {
+        metadata: ObjectMeta,
     }
-    let template = workload.pointer("/spec/template")?;
-    let set = text(workload, "/metadata/name");
-    let first = workload.pointer("/spec/ordinals/start");
-    let name = format!(
-        "{set}-{}",
-        first.and_then(Value::as_u64).unwrap_or_default()
-    );
-    let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": set, "uid": text(workload, "/metadata/uid"), "controller": true});
-    let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": template.get("metadata"), "spec": template.get("spec")});
-    let own = json!({
-        "metadata": {"name": name, "namespace": NAMESPACE, "ownerReferences": [owner]},
-        "spec": {"hostname": name, "subdomain": text(workload, "/spec/serviceName")},
-        "status": {"phase": "Running"},
-    });
-    json_patch::merge(&mut pod, &own);
-    Some(pod)
+
+    fn decode_as<K: DeserializeOwned + Serialize>(object: &Value) -> Option<(Value, bool)> {
+        let decoded: Lenient<K> = serde_json::from_str(&object.to_string()).ok()?;
+        Some((
+            serde_json::to_value(decoded.object).ok()?,
+            decoded.errors.is_empty(),
+        ))
+    }
+
+    match kind {
+        Kind::LeaderWorkerSet => decode_as::<LeaderWorkerSet>(object),
+        Kind::DisaggregatedSet => decode_as::<DisaggregatedSet>(object),
+        Kind::RoleScaler => decode_as::<DisaggregatedSetRoleScaler>(object),
+        Kind::StatefulSet => decode_as::<apps::StatefulSet>(object),
+        Kind::Deployment => decode_as::<apps::Deployment>(object),
+        Kind::ReplicaSet => decode_as::<apps::ReplicaSet>(object),
+        Kind::ControllerRevision => decode_as::<apps::ControllerRevision>(object),
+        Kind::Service => decode_as::<core::Service>(object),
+        Kind::Pod => decode_as::<core::Pod>(object),
+        Kind::Workload => decode_as::<scheduling::Workload>(object),
+        Kind::PodGroup => decode_as::<scheduling::PodGroup>(object),
+        _ => decode_as::<MetadataOnly>(object),
+    }
 }

@@ -34,7 +34,10 @@ pub(crate) fn expand(input: &[u8]) -> Option<String> {
 
 fn directive<'a>(value: &'a Value, name: &str) -> Option<(usize, &'a Value)> {
     let arguments = value.get(name)?;
-    Some((arguments.get(0)?.as_u64()?.try_into().ok()?, arguments.get(1)?))
+    Some((
+        arguments.get(0)?.as_u64()?.try_into().ok()?,
+        arguments.get(1)?,
+    ))
 }
 
 fn write(value: &Value, output: &mut String) {
@@ -42,7 +45,9 @@ fn write(value: &Value, output: &mut String) {
         return repeat(count, value, output);
     }
     if let Some((depth, value)) = directive(value, NEST) {
-        let depth = depth.min(MAX_DEPTH).min(MAX_BYTES.saturating_sub(output.len()));
+        let depth = depth
+            .min(MAX_DEPTH)
+            .min(MAX_BYTES.saturating_sub(output.len()));
         output.push_str(&r#"{"a":"#.repeat(depth));
         write(value, output);
         return output.push_str(&"}".repeat(depth));
@@ -60,7 +65,11 @@ fn write(value: &Value, output: &mut String) {
         Value::Object(fields) => {
             output.push('{');
             for (index, (name, field)) in fields.iter().enumerate() {
-                output.push_str(&format!("{}{}:", separator(index), Value::from(name.as_str())));
+                output.push_str(&format!(
+                    "{}{}:",
+                    separator(index),
+                    Value::from(name.as_str())
+                ));
                 write(field, output);
             }
             output.push('}');
@@ -105,7 +114,10 @@ mod tests {
             (json!({REPEAT: [u32::MAX, ""]}), json!("")),
             (json!({"b": {NEST: [2, 1]}}), json!({"b": {"a": {"a": 1}}})),
         ] {
-            assert_eq!(expand(input.to_string().as_bytes()), Some(expected.to_string()));
+            assert_eq!(
+                expand(input.to_string().as_bytes()),
+                Some(expected.to_string())
+            );
         }
     }
 

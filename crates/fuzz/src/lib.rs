@@ -17,20 +17,20 @@ use anyhow::Result;
 /// The invariants of one type of input.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-/// The name on the command line and of the corpus directory.
+    /// The name on the command line and of the corpus directory.
     pub name: &'static str,
-check: fn(&[u8]) -> Result<()>,
+    check: fn(&[u8]) -> Result<()>,
 }
 
 impl Target {
-/// Checks one input, after expanding its `$repeat` and `$nest` directives.
-///
-/// # Errors
-/// Fails if an invariant is violated. Input that the product rejects is not an error.
-pub fn run(&self, input: &[u8]) -> Result<()> {
-let expanded = expand::expand(input);
-(self.check)(expanded.as_ref().map_or(input, String::as_bytes))
-}
+    /// Checks one input, after expanding its `$repeat` and `$nest` directives.
+    ///
+    /// # Errors
+    /// Fails if an invariant is violated. Input that the product rejects is not an error.
+    pub fn run(&self, input: &[u8]) -> Result<()> {
+        let expanded = expand::expand(input);
+        (self.check)(expanded.as_ref().map_or(input, String::as_bytes))
+    }
 }
 
 /// All targets.

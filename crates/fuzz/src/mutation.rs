@@ -18,15 +18,17 @@ pub fn mutate(document: &mut Value, rng: &mut Rng) {
     let Some(value) = document.pointer_mut(pointer) else {
         return;
     };
-// Large inputs are slow to check, so they are rare.
-if rng.usize(..32) == 0 { return inflate(value, rng); }
+    // Large inputs are slow to check, so they are rare.
+    if rng.usize(..32) == 0 {
+        return inflate(value, rng);
+    }
     match rng.usize(..7) {
         0 => *value = edge_case(rng),
         1 => *value = donor,
         2 => remove(value, rng),
         3 => insert(value, donor, rng),
         4 => insert(value, edge_case(rng), rng),
-5 => set_large_number(value, rng),
+        5 => set_large_number(value, rng),
         _ => nudge(value, rng),
     }
 }
@@ -100,28 +102,41 @@ fn insert(value: &mut Value, new: Value, rng: &mut Rng) {
 
 /// Sets a large number that can still pass validation. A label or annotation stays a string.
 fn set_large_number(value: &mut Value, rng: &mut Rng) {
-let number = rng.choice([100, 20_000, 1_000_000, i32::MAX]).unwrap_or_default();
-*value = if value.is_string() { number.to_string().into() } else { number.into() };
+    let number = rng
+        .choice([100, 20_000, 1_000_000, i32::MAX])
+        .unwrap_or_default();
+    *value = if value.is_string() {
+        number.to_string().into()
+    } else {
+        number.into()
+    };
 }
 
 /// Wraps a value in a directive that makes it very long or deeply nested.
 fn inflate(value: &mut Value, rng: &mut Rng) {
-if rng.usize(..4) == 0 {
-// serde_json stops at 128 levels.
-*value = json!({NEST: [rng.choice([50, 110, 120, 128, 10_000]), value]});
-return;
-}
-// Unique names keep the copies from being merged or rejected as duplicates.
-match value {
-Value::Object(fields) => {
-*fields = std::mem::take(fields).into_iter().map(|(name, field)| (name + INDEX, field)).collect();
-}
-Value::Array(items) => for item in items {
-if let Some(Value::String(name)) = item.get_mut("name") { name.push_str(INDEX); }
-},
-_ => {}
-}
-*value = json!({REPEAT: [rng.choice([10, 32, 1000, 100_000]), value]});
+    if rng.usize(..4) == 0 {
+        // serde_json stops at 128 levels.
+        *value = json!({NEST: [rng.choice([50, 110, 120, 128, 10_000]), value]});
+        return;
+    }
+    // Unique names keep the copies from being merged or rejected as duplicates.
+    match value {
+        Value::Object(fields) => {
+            *fields = std::mem::take(fields)
+                .into_iter()
+                .map(|(name, field)| (name + INDEX, field))
+                .collect();
+        }
+        Value::Array(items) => {
+            for item in items {
+                if let Some(Value::String(name)) = item.get_mut("name") {
+                    name.push_str(INDEX);
+                }
+            }
+        }
+        _ => {}
+    }
+    *value = json!({REPEAT: [rng.choice([10, 32, 1000, 100_000]), value]});
 }
 
 /// Changes a value slightly.

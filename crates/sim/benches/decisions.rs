@@ -23,27 +23,56 @@ fn pod_admission(criterion: &mut Criterion) {
     pod["metadata"]["name"] = json!("vllm-0-1");
     pod["spec"]["subdomain"] = json!("vllm");
     let body = pod.to_string();
-    criterion.bench_function("admission/pod", |bencher| bencher.iter(|| {
-        let pod: Value = serde_json::from_str(&body).unwrap();
-        let request = pod::Request { pod: &pod, namespace: "default", random: 1 };
-        let patch = pod::mutate(&request, &Environment::default()).unwrap();
-        serde_json::to_vec(&patch.expect("the pod is mutated")).unwrap()
-    }));
+    criterion.bench_function("admission/pod", |bencher| {
+        bencher.iter(|| {
+            let pod: Value = serde_json::from_str(&body).unwrap();
+            let request = pod::Request {
+                pod: &pod,
+                namespace: "default",
+                random: 1,
+            };
+            let patch = pod::mutate(&request, &Environment::default()).unwrap();
+            serde_json::to_vec(&patch.expect("the pod is mutated")).unwrap()
+        })
+    });
 }
 
-fn bench_reconcile(criterion: &mut Criterion, id: &str, original: &Cluster, groups: u32, controller: Controller) {
+fn bench_reconcile(
+    criterion: &mut Criterion,
+    id: &str,
+    original: &Cluster,
+    groups: u32,
+    controller: Controller,
+) {
     let mut runtime = direct::runtime();
-    ScaledCluster { original, namespaces: 1, groups }.list_into(&mut runtime);
-    let name = if controller == Controller::Group { "vllm-0" } else { "vllm" };
+    ScaledCluster {
+        original,
+        namespaces: 1,
+        groups,
+    }
+    .list_into(&mut runtime);
+    let name = if controller == Controller::Group {
+        "vllm-0"
+    } else {
+        "vllm"
+    };
     let key = ObjectKey::new("tenant-0", name);
-    criterion.bench_function(&format!("{id}/{groups}"), |bencher| bencher.iter(|| reconcile(&runtime, controller, &key)));
+    criterion.bench_function(&format!("{id}/{groups}"), |bencher| {
+        bencher.iter(|| reconcile(&runtime, controller, &key))
+    });
 }
 
 /// Times a LeaderWorkerSet and one of its groups as the number of groups grows.
 fn leaderworkerset(criterion: &mut Criterion) {
     let cluster = converged(&vllm(8));
     for groups in [10, 100, 1000] {
-        bench_reconcile(criterion, "lws", &cluster, groups, Controller::LeaderWorkerSet);
+        bench_reconcile(
+            criterion,
+            "lws",
+            &cluster,
+            groups,
+            Controller::LeaderWorkerSet,
+        );
         bench_reconcile(criterion, "group", &cluster, groups, Controller::Group);
     }
 }
@@ -51,7 +80,8 @@ fn leaderworkerset(criterion: &mut Criterion) {
 /// Times a DisaggregatedSet of 4 roles and 10 slices, with 100 groups in each child.
 fn disaggregatedset(criterion: &mut Criterion) {
     let manifest = |size| {
-        let roles = ["a", "b", "c", "d"].map(|name| json!({"name": name, "spec": vllm(size)["spec"]}));
+        let roles =
+            ["a", "b", "c", "d"].map(|name| json!({"name": name, "spec": vllm(size)["spec"]}));
         json!({
             "apiVersion": "disaggregatedset.x-k8s.io/v1",
             "kind": "DisaggregatedSet",
@@ -60,13 +90,25 @@ fn disaggregatedset(criterion: &mut Criterion) {
         })
     };
     let mut cluster = converged(&manifest(1));
-    bench_reconcile(criterion, "ds/steady", &cluster, 100, Controller::DisaggregatedSet);
+    bench_reconcile(
+        criterion,
+        "ds/steady",
+        &cluster,
+        100,
+        Controller::DisaggregatedSet,
+    );
 
     cluster.apply(&manifest(2)).unwrap();
     while cluster.list(Kind::LeaderWorkerSet).count() < 80 {
         assert!(!cluster.run(1), "the rollout did not start");
     }
-    bench_reconcile(criterion, "ds/rollout", &cluster, 100, Controller::DisaggregatedSet);
+    bench_reconcile(
+        criterion,
+        "ds/rollout",
+        &cluster,
+        100,
+        Controller::DisaggregatedSet,
+    );
 }
 
 criterion_group!(benches, pod_admission, leaderworkerset, disaggregatedset);

@@ -4,16 +4,19 @@
 
 #[path = "support/fixture.rs"]
 mod fixture;
+#[path = "support/measure.rs"]
+mod measure;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
 use lws_core::model::ObjectKey;
-use lws_core::runtime::{Controller, Dequeued, Runtime};
+use lws_core::runtime::Controller;
 use lws_sim::direct;
 
-use self::fixture::{ScaledCluster, converged, reconcile, vllm};
+use self::fixture::{ScaledCluster, converged, vllm};
+use self::measure::{drain, resident_mib};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -35,12 +38,21 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    let Arguments { pods, groups, size, bench } = Arguments::parse();
+    let Arguments {
+        pods,
+        groups,
+        size,
+        bench,
+    } = Arguments::parse();
     if !bench {
         return ExitCode::SUCCESS;
     }
     let namespaces = pods.div_ceil(groups * size);
-    let cluster = ScaledCluster { original: &converged(&vllm(size)), namespaces, groups };
+    let cluster = ScaledCluster {
+        original: &converged(&vllm(size)),
+        namespaces,
+        groups,
+    };
     let mut runtime = direct::runtime();
     let (baseline, _) = resident_mib();
 
@@ -52,7 +64,10 @@ fn main() -> ExitCode {
     let group = drain(&mut runtime, Controller::Group);
     assert_eq!(group.len(), (namespaces * groups) as usize);
     let key = ObjectKey::new("tenant-0", "vllm");
-    assert_eq!(runtime.cache().pods_of(&key).count(), (groups * size) as usize);
+    assert_eq!(
+        runtime.cache().pods_of(&key).count(),
+        (groups * size) as usize
+    );
     let (steady, _) = resident_mib();
 
     let relist = cluster.list_into(&mut runtime);
@@ -65,9 +80,19 @@ fn main() -> ExitCode {
         ("Memory with an empty cache", baseline, None, "MiB"),
         ("Memory in steady state", steady, Some(500.0), "MiB"),
         ("Peak memory, including a relist", peak, Some(500.0), "MiB"),
-        ("Time to first reconcile", (startup + lws[0]).as_secs_f64(), Some(30.0), "s"),
+        (
+            "Time to first reconcile",
+            (startup + lws[0]).as_secs_f64(),
+            Some(30.0),
+            "s",
+        ),
         ("Time to relist", relist.as_secs_f64(), None, "s"),
-        ("LeaderWorkerSet reconcile, p99", p99_millis(lws), Some(20.0), "ms"),
+        (
+            "LeaderWorkerSet reconcile, p99",
+            p99_millis(lws),
+            Some(20.0),
+            "ms",
+        ),
         ("Group reconcile, p99", p99_millis(group), Some(20.0), "ms"),
     ] {
         if target.is_some_and(|target| result > target) {
@@ -79,33 +104,7 @@ fn main() -> ExitCode {
     exit_code
 }
 
-/// Reconciles every queued key and returns the durations.
-fn drain(runtime: &mut Runtime, controller: Controller) -> Vec<Duration> {
-    let mut durations = Vec::new();
-    while let Some(Dequeued::Item(item)) = runtime.get(controller, Duration::ZERO) {
-        let start = Instant::now();
-        let (outcome, requests) = reconcile(runtime, controller, &item.key);
-        runtime.done(controller, &item.key, &outcome, Duration::ZERO, 0.5);
-        durations.push(start.elapsed());
-        // A new manager applies each leader StatefulSet once, but healthy groups need no writes.
-        assert!(controller != Controller::Group || requests == 0, "{outcome:#?}");
-    }
-    durations
-}
-
 fn p99_millis(mut durations: Vec<Duration>) -> f64 {
     durations.sort();
     durations[(durations.len() * 99).div_ceil(100) - 1].as_secs_f64() * 1000.0
-}
-
-/// Returns the current and the peak resident memory of this process.
-#[cfg(target_os = "linux")]
-fn resident_mib() -> (f64, f64) {
-    let status = procfs::process::Process::myself().unwrap().status().unwrap();
-    [status.vmrss, status.vmhwm].map(|kib| kib.unwrap() as f64 / 1024.0).into()
-}
-
-#[cfg(not(target_os = "linux"))]
-fn resident_mib() -> (f64, f64) {
-    panic!("measuring memory requires Linux")
 }

@@ -48,7 +48,7 @@ impl Cluster {
     /// # Errors
     /// If the kind is unknown, the name is missing, or admission or validation rejects the object.
     pub fn apply(&mut self, manifest: &Value) -> Response {
-        let key = key(manifest)?;
+        let key = Key::try_from(manifest)?;
         let store = &mut self.world.store;
         match store.get(&key) {
             Some(_) => api::patch(store, "user", &key, manifest),
@@ -61,7 +61,7 @@ impl Cluster {
     /// # Errors
     /// If the kind is unknown, the name is missing, or built-in validation rejects the object.
     pub fn insert(&mut self, object: &Value) -> Response {
-        let key = key(object)?;
+        let key = Key::try_from(object)?;
         let store = &mut self.world.store;
         let stored = match store.get(&key) {
             Some(_) => store.patch("user", &key, false, object)?,
@@ -96,20 +96,24 @@ impl Cluster {
     }
 }
 
-fn key(object: &Value) -> Result<Key, Failure> {
-    let kind = Kind::iter().find(|kind| object["kind"] == kind.name());
-    let kind = match kind {
-        Some(Kind::PodGroup) if object["apiVersion"] == "scheduling.volcano.sh/v1beta1" => {
-            Kind::VolcanoPodGroup
-        }
-        Some(kind) => kind,
-        None => return Err(api::rejected(format!("unknown kind {}", object["kind"]))),
-    };
-    let name = text(object, "/metadata/name")
-        .ok_or_else(|| api::rejected("metadata.name: Required value".to_owned()))?;
-    let namespace = match kind {
-        Kind::Node | Kind::Namespace => "",
-        _ => text(object, "/metadata/namespace").unwrap_or("default"),
-    };
-    Ok(Key::new(kind, namespace, name))
+impl TryFrom<&Value> for Key {
+    type Error = Failure;
+
+    fn try_from(object: &Value) -> Result<Key, Failure> {
+        let kind = Kind::iter().find(|kind| object["kind"] == kind.name());
+        let kind = match kind {
+            Some(Kind::PodGroup) if object["apiVersion"] == "scheduling.volcano.sh/v1beta1" => {
+                Kind::VolcanoPodGroup
+            }
+            Some(kind) => kind,
+            None => return Err(api::rejected(format!("unknown kind {}", object["kind"]))),
+        };
+        let name = text(object, "/metadata/name")
+            .ok_or_else(|| api::rejected("metadata.name: Required value".to_owned()))?;
+        let namespace = match kind {
+            Kind::Node | Kind::Namespace => "",
+            _ => text(object, "/metadata/namespace").unwrap_or("default"),
+        };
+        Ok(Key::new(kind, namespace, name))
+    }
 }

@@ -6,7 +6,9 @@ use jiff::Timestamp;
 use lws_core::model::ObjectKey;
 use lws_core::outcome::Failure;
 use lws_core::runtime::executor::Request;
-use lws_core::runtime::{Action, COOLDOWN, Config, Controller, Reconcile, ReconcileOutcome, Runtime};
+use lws_core::runtime::{
+    Action, COOLDOWN, Config, Controller, Reconcile, ReconcileOutcome, Runtime,
+};
 use serde_json::Value;
 
 /// The time of every reconcile.
@@ -22,8 +24,13 @@ pub fn runtime() -> Runtime {
 }
 
 /// Reconciles `key`, passing each request to `send`. Returns `None` if the object is not cached.
-pub fn reconcile(runtime: &Runtime, controller: Controller, key: &ObjectKey, mut send: impl FnMut(Request) -> Result<Value, Failure>) -> Option<Reconcile> {
-    let mut reconcile = Reconcile::new(runtime.observe(controller, key)?, NOW);
+pub fn reconcile(
+    runtime: &Runtime,
+    controller: Controller,
+    key: &ObjectKey,
+    mut send: impl FnMut(Request) -> Result<Value, Failure>,
+) -> Option<Reconcile> {
+    let mut reconcile = Reconcile::new(runtime.observe(controller, key)?.into_snapshot(), NOW);
     loop {
         match reconcile.next_action() {
             Action::Send(request) => reconcile.executor.handle_response(send(request)),

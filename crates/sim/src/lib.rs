@@ -13,6 +13,7 @@
 //! | [`world`] | interleaves all of the above and injects faults |
 //! | [`scenarios`], [`runner`] | define and run the tests |
 //! | [`exhaustive`] | explores every interleaving up to a depth |
+//! | [`direct`] | runs single reconciles for fuzz targets and benchmarks |
 //! | [`conformance`] | compares the simulator with a real control plane |
 //!
 //! See `docs/design/testing.md` for how to add a scenario and replay a failure.
@@ -21,6 +22,7 @@ pub mod actors;
 pub mod apiserver;
 mod cluster;
 pub mod conformance;
+pub mod direct;
 pub mod exhaustive;
 pub mod fingerprint;
 pub mod invariants;

@@ -21,6 +21,7 @@ use crate::fingerprint::Fingerprint;
 use crate::mutants::Mutation;
 use crate::replica::candidate::Candidate;
 
+pub use told::apply as apply_event;
 use told::{apply, is_selected, relist, written};
 use work::Phase;
 pub use work::{Decision, Flight, Work};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use lws_api::names::label;
 
+use super::Cache;
 use crate::model::{
     Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler,
     Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
@@ -18,33 +19,61 @@ pub enum Change<T> {
     /// The object is gone, or no longer selected (KRS-37); this is its last state.
     Deleted(T),
     /// A complete list: whatever it lacks is gone (KRS-41).
-    Relisted(Vec<T>),
+    Relisted(Vec<Arc<T>>),
 }
 
 impl<T> Change<T> {
-    /// The objects that it tells of.
-    pub(super) fn objects(&self) -> &[T] {
+    /// Creates a complete list that shares no object with the cache.
+    pub fn relisted(objects: Vec<T>) -> Self {
+        Self::Relisted(objects.into_iter().map(Arc::new).collect())
+    }
+
+    /// Returns the reported objects.
+    pub(super) fn objects(&self) -> Vec<&T> {
         match self {
-            Self::Applied(object) | Self::Deleted(object) => std::slice::from_ref(object),
-            Self::Relisted(objects) => objects,
+            Self::Applied(object) | Self::Deleted(object) => vec![object],
+            Self::Relisted(objects) => objects.iter().map(Arc::as_ref).collect(),
         }
     }
 }
 
 /// An object of a kind that the cache holds.
-pub(super) trait Object: PartialEq {
+pub trait Object: PartialEq + Sized {
+    /// Returns the metadata.
     fn meta(&self) -> &Meta;
+
+    /// Returns the cached version of this object. Only kinds that dominate memory implement it.
+    fn cached<'a>(&self, _cache: &'a Cache) -> Option<&'a Arc<Self>> {
+        None
+    }
+
+    /// Returns the cached copy if it is equal, so that buffering a relist does not double memory.
+    fn share(self, cache: &Cache) -> Arc<Self> {
+        let equal = self
+            .cached(cache)
+            .filter(|cached| ***cached == self)
+            .cloned();
+        equal.unwrap_or_else(|| Arc::new(self))
+    }
 }
 
 impl Object for Lws {
     fn meta(&self) -> &Meta {
         &self.meta
     }
+
+    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
+        cache.sets.get(&self.meta.key)
+    }
 }
 
 impl Object for StatefulSet {
     fn meta(&self) -> &Meta {
         &self.meta
+    }
+
+    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
+        cache.stateful_sets.get(&self.meta.key)
     }
 }
 
@@ -64,17 +93,29 @@ impl Object for Service {
     fn meta(&self) -> &Meta {
         &self.meta
     }
+
+    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
+        cache.services.get(&self.meta.key)
+    }
 }
 
 impl Object for Revision {
     fn meta(&self) -> &Meta {
         &self.meta
     }
+
+    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
+        cache.revisions.get(&self.meta.key)
+    }
 }
 
 impl Object for VolumeClaim {
     fn meta(&self) -> &Meta {
         &self.meta
+    }
+
+    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
+        cache.claims.get(&self.meta.key)
     }
 }
 
@@ -124,6 +165,10 @@ impl Object for Pod {
     fn meta(&self) -> &Meta {
         &self.meta
     }
+
+    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
+        cache.pods.objects.get(&self.meta.key)
+    }
 }
 
 /// Objects of one kind.
@@ -156,30 +201,30 @@ impl<T> Move<T> {
 /// what did not change is no move. In a relist all goings come first, so that no pod that went meets a leader that came (FAIL-21).
 pub(super) fn moves<T: Object>(held: &Objects<T>, change: Change<T>) -> Vec<Move<T>> {
     match change {
-        Change::Applied(object) => applied(held, object),
+        Change::Applied(object) => applied(held, Arc::new(object)),
         Change::Deleted(object) => deleted(held, object),
         Change::Relisted(objects) => relisted(held, objects),
     }
 }
 
-fn applied<T: Object>(held: &Objects<T>, object: T) -> Vec<Move<T>> {
+fn applied<T: Object>(held: &Objects<T>, object: Arc<T>) -> Vec<Move<T>> {
     match held.get(&object.meta().key) {
         None => vec![Move {
             old: None,
-            new: Some(Arc::new(object)),
+            new: Some(object),
         }],
-        Some(old) if **old == object => Vec::new(),
+        Some(old) if *old == object => Vec::new(),
         Some(old) if old.meta().uid == object.meta().uid => {
             vec![Move {
                 old: Some(old.clone()),
-                new: Some(Arc::new(object)),
+                new: Some(object),
             }]
         }
         Some(old) => vec![
             Move::gone(old),
             Move {
                 old: None,
-                new: Some(Arc::new(object)),
+                new: Some(object),
             },
         ],
     }
@@ -192,7 +237,7 @@ fn deleted<T: Object>(held: &Objects<T>, object: T) -> Vec<Move<T>> {
     if let Some(old) = old.filter(|_| object.meta().labels.get(label::NAME).is_none()) {
         return vec![Move::gone(old)];
     }
-    let mut moves = applied(held, object);
+    let mut moves = applied(held, Arc::new(object));
     let last = moves
         .last()
         .and_then(|last| last.new.as_ref())
@@ -205,7 +250,7 @@ fn deleted<T: Object>(held: &Objects<T>, object: T) -> Vec<Move<T>> {
     moves
 }
 
-fn relisted<T: Object>(held: &Objects<T>, objects: Vec<T>) -> Vec<Move<T>> {
+fn relisted<T: Object>(held: &Objects<T>, objects: Vec<Arc<T>>) -> Vec<Move<T>> {
     let listed: BTreeSet<&ObjectKey> = objects.iter().map(|object| &object.meta().key).collect();
     let mut moves: Vec<_> = held
         .iter()

@@ -26,14 +26,14 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
-pub use self::change::Change;
+pub use self::change::{Change, Object};
 pub use self::gangs::PodGroups;
 pub use self::lost::Lost;
 pub(crate) use self::pods::leader_name;
 pub use self::pods::{Group, TOMBSTONE_LIFE, Tombstone};
 pub use self::wakes::Wakes;
 
-use self::change::{Move, Object, Objects, moves};
+use self::change::{Move, Objects, moves};
 use self::gangs::Gangs;
 use self::index::{Edit, Index};
 use self::lost::LostSets;

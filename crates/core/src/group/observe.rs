@@ -1,6 +1,5 @@
 //! What a run of a group looks at: its pods and everything around them, as the cache has it at one moment.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
@@ -12,7 +11,8 @@ use crate::gang::View;
 use crate::leaderworkerset::revision::by_key;
 use crate::membership;
 use crate::model::{
-    Deployment, Lws, Meta, Node, ObjectKey, Owner, Pod, ReplicaSet, Revision, Service, StatefulSet,
+    Deployment, Lws, Meta, Node, ObjectKey, Owner, Pairs, Pod, ReplicaSet, Revision, Service,
+    StatefulSet,
 };
 use crate::ownership::{is_orphan, is_worker_set, orphaned_service_group};
 
@@ -293,7 +293,7 @@ impl GroupSnapshot {
     }
 }
 
-fn is_ours(meta: &Meta, selector: Option<&BTreeMap<String, String>>, lws: &Lws) -> bool {
+fn is_ours(meta: &Meta, selector: Option<&Pairs>, lws: &Lws) -> bool {
     meta.is_controlled_by(&lws.meta.uid) || is_orphan(meta, selector, lws.key())
 }
 

@@ -135,10 +135,10 @@ mod tests {
             cache.apply_stateful_sets(Change::Applied(set.clone()));
         }
         cache.apply_services(Change::Applied(wanted.service.as_deref().unwrap().clone()));
-        cache.apply_revisions(Change::Relisted(
+        cache.apply_revisions(Change::relisted(
             wanted.revisions.iter().map(|r| (**r).clone()).collect(),
         ));
-        cache.apply_pods(Change::Relisted(
+        cache.apply_pods(Change::relisted(
             wanted.leaders.iter().map(|pod| (**pod).clone()).collect(),
         ));
         let mut observed = observe(key, &cache).unwrap();

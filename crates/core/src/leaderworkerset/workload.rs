@@ -1,7 +1,5 @@
 //! What runs the leaders of a set: a StatefulSet, or with Hash identity a Deployment. Both are judged, adopted and written alike.
 
-use std::collections::BTreeMap;
-
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
@@ -29,7 +27,7 @@ pub(super) struct Workload<'a> {
     pub meta: &'a Meta,
     pub template_annotations: &'a Pairs,
     pub template: Option<&'a Value>,
-    selector: Option<&'a BTreeMap<String, String>>,
+    selector: Option<&'a Pairs>,
     metadata_hash: u64,
     /// Fields that our POST wrote are not yet part of our apply (KRS-54).
     pub is_unclaimed: bool,

@@ -1,6 +1,5 @@
 //! Deployments that run the leaders of Hash sets, and the ReplicaSets between them and the leaders.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -20,7 +19,7 @@ pub struct Deployment {
     /// Wanted leaders (RDY-5).
     pub replicas: i32,
     /// `spec.selector.matchLabels`, or nothing when the selector has expressions.
-    pub selector: Option<BTreeMap<String, String>>,
+    pub selector: Option<Pairs>,
     /// Annotations of ours in the pod template.
     pub template_annotations: Pairs,
     /// The pod template, if these are the leaders of a set (ORD-33).

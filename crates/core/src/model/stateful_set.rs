@@ -1,6 +1,5 @@
 //! StatefulSets: the leader set and the worker sets.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::names::label;
@@ -25,7 +24,7 @@ pub struct StatefulSet {
     /// `spec.updateStrategy.type` is `OnDelete`.
     pub on_delete: bool,
     /// `spec.selector.matchLabels`, or nothing when the selector has expressions.
-    pub selector: Option<BTreeMap<String, String>>,
+    pub selector: Option<Pairs>,
     /// `spec.volumeClaimTemplates`. Not cached for workers.
     pub claim_templates: Box<[Value]>,
     /// Its retention policy deletes claims, or Kubernetes has not yet observed a change of it.
@@ -106,7 +105,7 @@ impl From<wire::StatefulSet> for StatefulSet {
         let selector = match_labels(spec.selector);
         let runs_leaders = selector
             .as_ref()
-            .is_some_and(|labels| labels.contains_key(label::WORKER_INDEX));
+            .is_some_and(|labels| labels.get(label::WORKER_INDEX).is_some());
         let claims = spec.volume_claim_templates.unwrap_or_default();
         let policy = spec
             .persistent_volume_claim_retention_policy

@@ -1,6 +1,5 @@
 //! Traits of stored workload objects that a later apply goes by.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -22,11 +21,11 @@ pub(super) fn template_annotations(template: Option<&Template>) -> Pairs {
 }
 
 /// `matchLabels`, or nothing when the selector has expressions.
-pub(super) fn match_labels(selector: Option<LabelSelector>) -> Option<BTreeMap<String, String>> {
+pub(super) fn match_labels(selector: Option<LabelSelector>) -> Option<Pairs> {
     let selector = selector.unwrap_or_default();
     match selector.match_expressions {
         Some(expressions) if !expressions.is_empty() => None,
-        Some(_) | None => Some(selector.match_labels.unwrap_or_default()),
+        Some(_) | None => Some(Pairs::all(selector.match_labels.as_ref())),
     }
 }
 

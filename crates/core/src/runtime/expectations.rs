@@ -396,7 +396,7 @@ mod tests {
         assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
         observe_pod(&mut cache, "a", "5");
         expectations.observe_event(&target("a"), &cache);
-        cache.apply_pods(Change::Relisted(vec![]));
+        cache.apply_pods(Change::relisted(vec![]));
         assert_eq!(
             expectations.try_start(&"x", &cache, ms(1)),
             ExpectationState::Satisfied
@@ -508,7 +508,7 @@ mod tests {
         assert!(!expectations.record(&"x", vec![version("a", "5")], ms(0)));
         assert!(!expectations.record(&"late", vec![version("b", "6")], ms(2)));
         expectations.list_started(Kind::Pod, ms(1));
-        cache.apply_pods(Change::Relisted(Vec::new()));
+        cache.apply_pods(Change::relisted(Vec::new()));
         assert_eq!(expectations.observe_list(Kind::Pod, &cache), ["x"]);
     }
 

@@ -195,7 +195,7 @@ where
 }
 
 fn relisted<K, T: From<K>>(found: Vec<K>) -> Change<T> {
-    Change::Relisted(found.into_iter().map(Into::into).collect())
+    Change::relisted(found.into_iter().map(Into::into).collect())
 }
 
 async fn slices(cluster: &Cluster, namespace: &str, old: &Value) -> Result<Running> {

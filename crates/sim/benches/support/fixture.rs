@@ -34,7 +34,11 @@ pub fn converged(manifest: &Value) -> Cluster {
 }
 
 /// Runs one reconcile in which every request succeeds. Also returns the number of requests.
-pub fn reconcile(runtime: &Runtime, controller: Controller, key: &ObjectKey) -> (ReconcileOutcome, usize) {
+pub fn reconcile(
+    runtime: &Runtime,
+    controller: Controller,
+    key: &ObjectKey,
+) -> (ReconcileOutcome, usize) {
     let mut requests = 0;
     let reconcile = direct::reconcile(runtime, controller, key, |request| {
         requests += 1;
@@ -43,7 +47,10 @@ pub fn reconcile(runtime: &Runtime, controller: Controller, key: &ObjectKey) -> 
             _ => json!({}),
         })
     });
-    (direct::finish(reconcile.expect("the object is cached")), requests)
+    (
+        direct::finish(reconcile.expect("the object is cached")),
+        requests,
+    )
 }
 
 /// A large cluster whose objects are generated on demand, so that they occupy no memory.
@@ -65,9 +72,17 @@ impl ScaledCluster<'_> {
     pub fn list_into(&self, runtime: &mut Runtime) -> Duration {
         let cache = runtime.cache();
         let lists = [
-            self.list::<DisaggregatedSet, _>(Kind::DisaggregatedSet, cache, Cache::apply_disaggregated_sets),
+            self.list::<DisaggregatedSet, _>(
+                Kind::DisaggregatedSet,
+                cache,
+                Cache::apply_disaggregated_sets,
+            ),
             self.list::<LeaderWorkerSet, _>(Kind::LeaderWorkerSet, cache, Cache::apply_sets),
-            self.list::<ControllerRevision, _>(Kind::ControllerRevision, cache, Cache::apply_revisions),
+            self.list::<ControllerRevision, _>(
+                Kind::ControllerRevision,
+                cache,
+                Cache::apply_revisions,
+            ),
             self.list::<Service, _>(Kind::Service, cache, Cache::apply_services),
             self.list::<wire::StatefulSet, _>(Kind::StatefulSet, cache, Cache::apply_stateful_sets),
             self.list::<wire::Pod, _>(Kind::Pod, cache, Cache::apply_pods),
@@ -80,9 +95,16 @@ impl ScaledCluster<'_> {
         decoding + start.elapsed()
     }
 
-    fn list<K: DeserializeOwned, T: Object + From<K> + 'static>(&self, kind: Kind, cache: &Cache, apply: fn(&mut Cache, Change<T>) -> Wakes) -> (Duration, CacheUpdate) {
+    fn list<K: DeserializeOwned, T: Object + From<K> + 'static>(
+        &self,
+        kind: Kind,
+        cache: &Cache,
+        apply: fn(&mut Cache, Change<T>) -> Wakes,
+    ) -> (Duration, CacheUpdate) {
         // The manager does not watch the revisions of StatefulSets.
-        let watched = self.original.list(kind).filter(|object| object["metadata"]["labels"]["controller.kubernetes.io/hash"].is_null());
+        let watched = self.original.list(kind).filter(|object| {
+            object["metadata"]["labels"]["controller.kubernetes.io/hash"].is_null()
+        });
         let templates: Vec<_> = watched.map(|object| Template::new(object, self)).collect();
         let (mut objects, mut elapsed) = (Vec::new(), Duration::ZERO);
         for namespace in 0..self.namespaces {
@@ -97,7 +119,10 @@ impl ScaledCluster<'_> {
                 }
             }
         }
-        (elapsed, Box::new(move |cache| apply(cache, Change::Relisted(objects))))
+        (
+            elapsed,
+            Box::new(move |cache| apply(cache, Change::Relisted(objects))),
+        )
     }
 }
 
@@ -114,9 +139,12 @@ impl Template {
     fn new(object: &Value, cluster: &ScaledCluster<'_>) -> Self {
         let metadata = &object["metadata"];
         let labels = &metadata["labels"];
-        let lws = labels.get(label::GROUP_INDEX).and(labels[label::NAME].as_str());
+        let lws = labels
+            .get(label::GROUP_INDEX)
+            .and(labels[label::NAME].as_str());
         let workers = cluster.original.list(Kind::Pod).filter(|pod| {
-            labels[label::WORKER_INDEX] == "0" && pod["metadata"]["ownerReferences"][0]["name"] == metadata["name"]
+            labels[label::WORKER_INDEX] == "0"
+                && pod["metadata"]["ownerReferences"][0]["name"] == metadata["name"]
         });
         let mut copy = object.clone();
         if lws.is_none() {
@@ -127,15 +155,21 @@ impl Template {
         Self {
             json: copy.to_string(),
             lws: lws.map(str::to_owned),
-            worker_uids: workers.map(|pod| pod["metadata"]["uid"].as_str().unwrap().to_owned()).collect(),
+            worker_uids: workers
+                .map(|pod| pod["metadata"]["uid"].as_str().unwrap().to_owned())
+                .collect(),
         }
     }
 
     fn render(&self, namespace: u32, group: u32) -> String {
-        let json = self.rename(&self.json, group)
+        let json = self
+            .rename(&self.json, group)
             .replace("\"default\"", &format!("\"tenant-{namespace}\""))
             .replace(".default\"", &format!(".tenant-{namespace}\""))
-            .replace("/group-index\":\"0\"", &format!("/group-index\":\"{group}\""));
+            .replace(
+                "/group-index\":\"0\"",
+                &format!("/group-index\":\"{group}\""),
+            );
 
         // UIDs are unique across namespaces, and as long as real ones.
         let unique = |uid: &str| sha256_hex(&format!("{namespace}/{uid}"))[..36].to_owned();
@@ -154,13 +188,18 @@ impl Template {
             uids.sort();
             sha256_hex(&uids.join(","))
         };
-        let uids = self.worker_uids.iter().map(|uid| unique(&self.rename(uid, group)));
+        let uids = self
+            .worker_uids
+            .iter()
+            .map(|uid| unique(&self.rename(uid, group)));
         json.replace(&digest(self.worker_uids.clone()), &digest(uids.collect()))
     }
 
     /// Replaces the name of group 0 with that of `group`.
     fn rename(&self, json: &str, group: u32) -> String {
-        let Some(lws) = &self.lws else { return json.to_owned() };
+        let Some(lws) = &self.lws else {
+            return json.to_owned();
+        };
         ['"', '-', '.'].iter().fold(json.to_owned(), |json, end| {
             json.replace(&format!("{lws}-0{end}"), &format!("{lws}-{group}{end}"))
         })
@@ -176,7 +215,9 @@ fn multiply_replicas(value: &mut Value, factor: u64) {
         let is_count = name.to_lowercase().ends_with("replicas");
         match field {
             Value::Number(count) if is_count => *count = (count.as_u64().unwrap() * factor).into(),
-            Value::String(count) if is_count => *count = (count.parse::<u64>().unwrap() * factor).to_string(),
+            Value::String(count) if is_count => {
+                *count = (count.parse::<u64>().unwrap() * factor).to_string()
+            }
             _ => multiply_replicas(field, factor),
         }
     }

@@ -202,7 +202,7 @@ fn gone(key: &Key) -> Failure {
     }
 }
 
-pub(crate) fn rejected(message: String) -> Failure {
+pub fn rejected(message: String) -> Failure {
     Failure {
         class: ErrorKind::Rejected,
         message,

@@ -363,7 +363,7 @@ impl Store {
                 .pointer("/metadata/generation")
                 .and_then(Value::as_i64)
                 .unwrap_or(0)
-                + 1;
+                .saturating_add(1);
             metadata(&mut object).insert("generation".into(), json!(generation));
         }
         let is_over =
@@ -372,6 +372,16 @@ impl Store {
             return Ok(self.remove(by, key, object));
         }
         Ok(self.commit(by, key.clone(), object, Change::Modified))
+    }
+
+    /// Stores an object with its own UID and status, without defaulting or validation.
+    pub fn restore(&mut self, key: Key, mut object: Value) {
+        let meta = metadata(&mut object);
+        meta.insert("namespace".into(), json!(key.namespace));
+        meta.entry("uid")
+            .or_insert(json!(format!("uid-restored-{}", self.version)));
+        meta.remove("managedFields");
+        self.commit("user", key, object, Change::Added);
     }
 
     fn remove(&mut self, by: &'static str, key: &Key, object: Value) -> Arc<Value> {
@@ -495,11 +505,14 @@ fn mark_deleted(object: &mut Value, now: Timestamp, grace: i64, finalizer: Optio
         .is_none_or(|old| grace < old);
     if !meta.contains_key("deletionTimestamp") {
         if let Some(generation) = meta.get("generation").and_then(Value::as_i64) {
-            meta.insert("generation".into(), json!(generation + 1));
+            meta.insert("generation".into(), json!(generation.saturating_add(1)));
         }
         meta.insert(
             "deletionTimestamp".into(),
-            json!((now + jiff::SignedDuration::from_secs(grace)).to_string()),
+            json!(
+                (now + jiff::SignedDuration::from_secs(grace.clamp(0, i32::MAX.into())))
+                    .to_string()
+            ),
         );
     }
     if shorter {

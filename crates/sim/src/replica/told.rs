@@ -79,7 +79,7 @@ fn change<T>(object: T, gone: bool) -> Change<T> {
     }
 }
 
-pub(super) fn apply(cache: &mut Cache, kind: Kind, object: &Value, gone: bool) -> Wakes {
+pub fn apply(cache: &mut Cache, kind: Kind, object: &Value, gone: bool) -> Wakes {
     match kind {
         Kind::LeaderWorkerSet => {
             cache.apply_sets(change(typed::<LeaderWorkerSet>(object).into(), gone))
@@ -123,58 +123,58 @@ pub(super) fn apply(cache: &mut Cache, kind: Kind, object: &Value, gone: bool) -
 pub(super) fn relist(cache: &mut Cache, kind: Kind, objects: &[Arc<Value>]) -> Wakes {
     let all = || objects.iter();
     match kind {
-        Kind::LeaderWorkerSet => cache.apply_sets(Change::Relisted(
+        Kind::LeaderWorkerSet => cache.apply_sets(Change::relisted(
             all().map(|o| typed::<LeaderWorkerSet>(o).into()).collect(),
         )),
-        Kind::StatefulSet => cache.apply_stateful_sets(Change::Relisted(
+        Kind::StatefulSet => cache.apply_stateful_sets(Change::relisted(
             all()
                 .map(|o| typed::<wire::StatefulSet>(o).into())
                 .collect(),
         )),
-        Kind::Deployment => cache.apply_deployments(Change::Relisted(
+        Kind::Deployment => cache.apply_deployments(Change::relisted(
             all().map(|o| typed::<wire::Deployment>(o).into()).collect(),
         )),
-        Kind::ReplicaSet => cache.apply_replica_sets(Change::Relisted(
+        Kind::ReplicaSet => cache.apply_replica_sets(Change::relisted(
             all().map(|o| typed::<wire::ReplicaSet>(o).into()).collect(),
         )),
-        Kind::ControllerRevision => cache.apply_revisions(Change::Relisted(
+        Kind::ControllerRevision => cache.apply_revisions(Change::relisted(
             all()
                 .map(|o| typed::<apps::ControllerRevision>(o).into())
                 .collect(),
         )),
-        Kind::Service => cache.apply_services(Change::Relisted(
+        Kind::Service => cache.apply_services(Change::relisted(
             all().map(|o| typed::<core::Service>(o).into()).collect(),
         )),
-        Kind::Pod => cache.apply_pods(Change::Relisted(
+        Kind::Pod => cache.apply_pods(Change::relisted(
             all().map(|o| typed::<wire::Pod>(o).into()).collect(),
         )),
-        Kind::DisaggregatedSet => cache.apply_disaggregated_sets(Change::Relisted(
+        Kind::DisaggregatedSet => cache.apply_disaggregated_sets(Change::relisted(
             all().map(|o| typed::<DisaggregatedSet>(o).into()).collect(),
         )),
-        Kind::RoleScaler => cache.apply_scalers(Change::Relisted(
+        Kind::RoleScaler => cache.apply_scalers(Change::relisted(
             all()
                 .map(|o| typed::<DisaggregatedSetRoleScaler>(o).into())
                 .collect(),
         )),
-        Kind::Workload => cache.apply_workloads(Change::Relisted(
+        Kind::Workload => cache.apply_workloads(Change::relisted(
             all()
                 .map(|o| typed::<scheduling::Workload>(o).into())
                 .collect(),
         )),
-        Kind::PodGroup => cache.apply_pod_groups(Change::Relisted(
+        Kind::PodGroup => cache.apply_pod_groups(Change::relisted(
             all()
                 .map(|o| typed::<scheduling::PodGroup>(o).into())
                 .collect(),
         )),
         Kind::VolcanoPodGroup => {
-            cache.apply_volcano_groups(Change::Relisted(all().map(|o| volcano_group(o)).collect()))
+            cache.apply_volcano_groups(Change::relisted(all().map(|o| volcano_group(o)).collect()))
         }
-        Kind::Node => cache.apply_nodes(Change::Relisted(all().map(|o| node(o)).collect())),
+        Kind::Node => cache.apply_nodes(Change::relisted(all().map(|o| node(o)).collect())),
         Kind::PersistentVolumeClaim => {
-            cache.apply_claims(Change::Relisted(all().map(|o| claim(o)).collect()))
+            cache.apply_claims(Change::relisted(all().map(|o| claim(o)).collect()))
         }
         Kind::Namespace => {
-            cache.apply_namespaces(Change::Relisted(all().map(|o| namespace(o)).collect()))
+            cache.apply_namespaces(Change::relisted(all().map(|o| namespace(o)).collect()))
         }
         Kind::Lease => Wakes::default(),
     }

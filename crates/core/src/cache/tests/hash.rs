@@ -45,7 +45,7 @@ fn three_groups() -> Cache {
     cache.apply_sets(Change::Applied(set(&[])));
     cache.apply_deployments(Change::Applied(deployment(&[])));
     cache.apply_replica_sets(Change::Applied(replica_set("rs", "d")));
-    cache.apply_pods(Change::Relisted(vec![
+    cache.apply_pods(Change::relisted(vec![
         hash_leader("a", &[]),
         hash_leader("g", &[gated()]),
         hash_leader("r", &[retained()]),
@@ -67,7 +67,7 @@ fn hash_16_deployment_events() {
             "gone",
         ),
         (
-            Change::Relisted(vec![deployment(&[])]),
+            Change::relisted(vec![deployment(&[])]),
             wakes(&[], &[]),
             "unchanged in a relist",
         ),

@@ -158,11 +158,11 @@ fn labelled(key: &'static str, value: &str) -> Edit<'static> {
 fn one_group() -> Cache {
     let mut cache = Cache::default();
     cache.apply_sets(Change::Applied(set(&[])));
-    cache.apply_stateful_sets(Change::Relisted(vec![
+    cache.apply_stateful_sets(Change::relisted(vec![
         leader_set(&[]),
         worker_set("0", "s0", "l0"),
     ]));
-    cache.apply_pods(Change::Relisted(vec![
+    cache.apply_pods(Change::relisted(vec![
         leader("0", "l0", &[]),
         worker("0", "w0", "s0", &[]),
     ]));

@@ -5,8 +5,8 @@ use super::*;
 /// The leader of group 0 and its worker set.
 fn group() -> Cache {
     let mut cache = Cache::default();
-    cache.apply_stateful_sets(Change::Relisted(vec![worker_set("0", "s0", "l0")]));
-    cache.apply_pods(Change::Relisted(vec![leader("0", "l0", &[])]));
+    cache.apply_stateful_sets(Change::relisted(vec![worker_set("0", "s0", "l0")]));
+    cache.apply_pods(Change::relisted(vec![leader("0", "l0", &[])]));
     cache
 }
 

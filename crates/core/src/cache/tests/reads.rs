@@ -1,6 +1,9 @@
 //! What the cache finds, and what it makes of writes (KRS-36).
 
+use std::sync::Arc;
+
 use super::*;
+use crate::cache::Object;
 use crate::intent::{Kind, Target};
 use crate::model::Uid;
 use crate::outcome::{Expectation, Written};
@@ -14,7 +17,7 @@ fn ord_14_lookups_follow_labels_names_and_uids() {
         "other",
         &[labelled(label::NAME, "y")],
     )));
-    cache.apply_revisions(Change::Relisted(vec![revision("x-b"), revision("x-a")]));
+    cache.apply_revisions(Change::relisted(vec![revision("x-b"), revision("x-a")]));
     let x = key("x");
     assert_eq!(
         names(cache.leaders_of(&x).map(|pod| &pod.meta)),
@@ -265,4 +268,14 @@ fn krs_36_every_written_kind_is_looked_up_in_its_own_cache() {
         assert!(seen(name, "1"), "{kind:?}");
         assert!(!seen("absent", "9999"), "{kind:?}");
     }
+}
+
+#[test]
+fn relist_shares_only_unchanged_objects_with_the_cache() {
+    let mut cache = Cache::default();
+    cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
+    let cached = cache.pod(&key("x-0")).unwrap();
+    assert!(Arc::ptr_eq(cached, &leader("0", "l0", &[]).share(&cache)));
+    let changed = leader("0", "l0", &[terminating()]);
+    assert_eq!(*changed.clone().share(&cache), changed);
 }

@@ -120,7 +120,7 @@ fn play(cache: &mut Cache, truth: &mut BTreeMap<ObjectKey, Pod>, event: Event) -
                 .iter()
                 .map(|pod| (pod.key().clone(), pod.clone()))
                 .collect();
-            cache.apply_pods(Change::Relisted(pods))
+            cache.apply_pods(Change::relisted(pods))
         }
     }
 }
@@ -143,7 +143,7 @@ proptest! {
             }
         }
         let mut listed = Cache::default();
-        listed.apply_pods(Change::Relisted(truth.into_values().collect()));
+        listed.apply_pods(Change::relisted(truth.into_values().collect()));
         // What was once the newest version is history; all else must be as if listed.
         listed.newest.clone_from(&cache.newest);
         prop_assert_eq!(cache, listed);

@@ -34,11 +34,11 @@ fn fail_20_a_worker_that_vanishes_leaves_a_tombstone() {
     for (change, what) in [
         (Change::Deleted(gone), "delete event"),
         (
-            Change::Relisted(vec![leader.clone()]),
+            Change::relisted(vec![leader.clone()]),
             "absent from a relist",
         ),
         (
-            Change::Relisted(vec![leader, successor.clone()]),
+            Change::relisted(vec![leader, successor.clone()]),
             "replaced in a relist",
         ),
         (Change::Applied(successor), "replaced under its name"),
@@ -135,11 +135,11 @@ fn fail_21_tombstones_end_with_the_leader_incarnation() {
             "no leader any more",
         ),
         (
-            Change::Relisted(vec![leader("0", "l1", &[]), same()]),
+            Change::relisted(vec![leader("0", "l1", &[]), same()]),
             "another leader in a relist",
         ),
         (
-            Change::Relisted(vec![leader("0", "l0", &[terminating()])]),
+            Change::relisted(vec![leader("0", "l0", &[terminating()])]),
             "terminating in a relist",
         ),
     ] {
@@ -194,7 +194,7 @@ fn fail_22_the_chain_is_the_one_of_the_time_of_death() {
 #[test]
 fn fail_22_a_set_that_shows_after_its_pod_completes_the_chain() {
     let mut cache = Cache::default();
-    cache.apply_pods(Change::Relisted(vec![
+    cache.apply_pods(Change::relisted(vec![
         leader("0", "l0", &[]),
         worker("0", "w0", "s0", &[]),
     ]));

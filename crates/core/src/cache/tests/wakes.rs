@@ -25,7 +25,7 @@ fn five_groups() -> Cache {
     let mut cache = Cache::default();
     cache.apply_sets(Change::Applied(set(&[])));
     cache.apply_stateful_sets(Change::Applied(leader_set(&[])));
-    cache.apply_pods(Change::Relisted(vec![
+    cache.apply_pods(Change::relisted(vec![
         leader("0", "l0", &[]),
         worker("0", "w0", "s0", &[]),
         leader("1", "l1", &[gated()]),
@@ -59,7 +59,7 @@ fn ord_18_set_events_wake_the_set_and_what_waits_for_it() {
         ),
         (Change::Applied(set(&deleted("2"))), &all, "deletion begins"),
         (Change::Deleted(set(&[])), &all, "delete"),
-        (Change::Relisted(vec![]), &all, "absent from a relist"),
+        (Change::relisted(vec![]), &all, "absent from a relist"),
         (Change::Applied(set(&[version("2")])), &only_set, "status"),
         (
             Change::Applied(set(&[version("2"), labelled("team", "a")])),
@@ -67,7 +67,7 @@ fn ord_18_set_events_wake_the_set_and_what_waits_for_it() {
             "label",
         ),
         (
-            Change::Relisted(vec![set(&[])]),
+            Change::relisted(vec![set(&[])]),
             &wakes(&[], &[]),
             "unchanged in a relist",
         ),
@@ -97,7 +97,7 @@ fn krs_50_a_new_generation_renews_the_back_off() {
         ),
         (Change::Deleted(set(&[])), true),
         (Change::Applied(set(&[version("2")])), false),
-        (Change::Relisted(vec![set(&[])]), false),
+        (Change::relisted(vec![set(&[])]), false),
     ] {
         let got = five_groups().apply_sets(change.clone());
         assert_eq!(got.renewed.contains(&key("x")), renewed, "{change:?}");
@@ -157,11 +157,11 @@ fn ord_10_11_17_19_stateful_set_events() {
             "controlled by another set than it is labelled for",
         ),
         (
-            Change::Relisted(vec![leader_set(&[])]),
+            Change::relisted(vec![leader_set(&[])]),
             wakes(&[], &[]),
             "unchanged in a relist",
         ),
-        (Change::Relisted(vec![]), of_leaders, "absent from a relist"),
+        (Change::relisted(vec![]), of_leaders, "absent from a relist"),
     ] {
         assert_eq!(
             five_groups().apply_stateful_sets(change),
@@ -260,7 +260,7 @@ fn only_an_orphaned_revision_wakes_its_set() {
     let mut owned = revision("x-b");
     owned.meta.owner = leader_set(&[]).meta.owner;
     assert!(cache.apply_revisions(Change::Applied(owned)).is_empty());
-    assert!(cache.apply_revisions(Change::Relisted(vec![])).is_empty());
+    assert!(cache.apply_revisions(Change::relisted(vec![])).is_empty());
 }
 
 #[test]
@@ -333,7 +333,7 @@ fn ord_12_nat_52_pod_events_that_wake_the_set() {
             "leader of another revision",
         ),
         (
-            Change::Relisted(vec![]),
+            Change::relisted(vec![]),
             true,
             "leaders absent from a relist",
         ),
@@ -393,9 +393,9 @@ fn ord_15_16_pod_events_wake_their_group() {
             )),
             vec!["x-0", "x-5"],
         ),
-        (Change::Relisted(vec![leader("0", "l0", &[])]), vec!["x-0"]),
+        (Change::relisted(vec![leader("0", "l0", &[])]), vec!["x-0"]),
         (
-            Change::Relisted(vec![leader("0", "l0", &[]), worker("0", "w0", "s0", &[])]),
+            Change::relisted(vec![leader("0", "l0", &[]), worker("0", "w0", "s0", &[])]),
             vec![],
         ),
     ] {
@@ -468,7 +468,7 @@ fn exclusive(topology: &str) -> Cache {
         annotation::EXCLUSIVE_TOPOLOGY,
         topology,
     )])));
-    cache.apply_pods(Change::Relisted(vec![
+    cache.apply_pods(Change::relisted(vec![
         leader("0", "l0", &[on_n1()]),
         leader("1", "l1", &[on_n1()]),
         leader("2", "l2", &[on_n1()]),
@@ -476,7 +476,7 @@ fn exclusive(topology: &str) -> Cache {
         leader("4", "l4", &[]),
         worker("5", "w5", "s5", &[on_n1()]),
     ]));
-    cache.apply_stateful_sets(Change::Relisted(vec![
+    cache.apply_stateful_sets(Change::relisted(vec![
         worker_set("1", "s1", "l1"),
         worker_set("2", "s2", "previous"),
     ]));

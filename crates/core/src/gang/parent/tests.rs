@@ -58,8 +58,8 @@ fn roles(owner: Value) -> Ds {
 
 fn cache(workloads: Vec<Workload>, sets: Vec<Ds>) -> Cache {
     let mut cache = Cache::default();
-    cache.apply_workloads(Change::Relisted(workloads));
-    cache.apply_disaggregated_sets(Change::Relisted(sets));
+    cache.apply_workloads(Change::relisted(workloads));
+    cache.apply_disaggregated_sets(Change::relisted(sets));
     cache
 }
 

@@ -1,0 +1,41 @@
+//! Measures reconcile times and memory.
+
+use std::time::{Duration, Instant};
+
+use lws_core::runtime::{Controller, Dequeued, Runtime};
+
+use crate::fixture::reconcile;
+
+/// Reconciles every queued key and returns the durations.
+pub fn drain(runtime: &mut Runtime, controller: Controller) -> Vec<Duration> {
+    let mut durations = Vec::new();
+    while let Some(Dequeued::Item(item)) = runtime.get(controller, Duration::ZERO) {
+        let start = Instant::now();
+        let (outcome, requests) = reconcile(runtime, controller, &item.key);
+        runtime.done(controller, &item.key, &outcome, Duration::ZERO, 0.5);
+        durations.push(start.elapsed());
+        // A new manager applies each leader StatefulSet once, but healthy groups need no writes.
+        assert!(
+            controller != Controller::Group || requests == 0,
+            "{outcome:#?}"
+        );
+    }
+    durations
+}
+
+/// Returns the current and the peak resident memory of this process.
+#[cfg(target_os = "linux")]
+pub fn resident_mib() -> (f64, f64) {
+    let status = procfs::process::Process::myself()
+        .unwrap()
+        .status()
+        .unwrap();
+    [status.vmrss, status.vmhwm]
+        .map(|kib| kib.unwrap() as f64 / 1024.0)
+        .into()
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn resident_mib() -> (f64, f64) {
+    panic!("measuring memory requires Linux")
+}

@@ -1,0 +1,40 @@
+//! Guards the memory target of the `scale` benchmark. It needs a process of its own.
+
+#[path = "../benches/support/fixture.rs"]
+mod fixture;
+#[path = "../benches/support/measure.rs"]
+mod measure;
+
+use std::time::Duration;
+
+use lws_core::runtime::Controller;
+use lws_sim::direct;
+
+use self::fixture::{ScaledCluster, converged, vllm};
+use self::measure::{drain, resident_mib};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
+fn memory_per_pod_is_within_the_target_even_during_a_relist() {
+    let cluster = ScaledCluster {
+        original: &converged(&vllm(2)),
+        namespaces: 20,
+        groups: 250,
+    };
+    let mut runtime = direct::runtime();
+    let (baseline, _) = resident_mib();
+
+    cluster.list_into(&mut runtime);
+    runtime.start_leading(Duration::ZERO);
+    assert_eq!(drain(&mut runtime, Controller::LeaderWorkerSet).len(), 20);
+    assert_eq!(drain(&mut runtime, Controller::Group).len(), 5000);
+    cluster.list_into(&mut runtime);
+
+    let (_, peak) = resident_mib();
+    let projected = (peak - baseline) * 15.0;
+    println!("150,000 pods would need {projected:.0} MiB");
+    assert!(projected < 500.0);
+}
