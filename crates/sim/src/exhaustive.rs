@@ -16,7 +16,7 @@ use crate::random::Random;
 use crate::world::{Setup, World};
 
 /// Every so many states at the bound one is run to its end.
-const SAMPLE: u64 = 64;
+const SAMPLE: u64 = 128;
 
 /// How far it goes.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ pub struct Bound {
 /// What was explored.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Explored {
-    /// Distinct states.
+    /// Distinct states that were expanded.
     pub states: u64,
     /// Steps between them.
     pub steps: u64,
@@ -147,7 +147,8 @@ impl Search {
             if self.found.lock().is_ok_and(|found| found.is_some()) {
                 return;
             }
-            if self.is_new(&next, crashes, left - 1) {
+            // Most states are leaves, and hashing them would save no further exploration.
+            if left == 1 || self.is_new(&next, crashes, left - 1) {
                 self.down(&next, crashes, left - 1, &way);
             }
         }

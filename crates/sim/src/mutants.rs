@@ -11,7 +11,7 @@ use lws_api::names::ds_annotation::INITIAL_REPLICAS;
 use lws_api::names::{annotation, label};
 use lws_core::group::GroupSnapshot;
 use lws_core::intent::{Intent, Kind, Propagation, Step, Subresource, Why};
-use lws_core::model::{Meta, Owner, Phase, Pod};
+use lws_core::model::{Lws, Meta, Owner, Phase, Pod};
 use lws_core::{disaggregatedset, leaderworkerset};
 use serde_json::{Value, json};
 
@@ -44,8 +44,8 @@ pub enum Mutant {
     KeepsControllerRevisions,
     /// Retains exhausted groups in a terminating namespace.
     IgnoresNamespaceDeletion,
-    /// Lets worker StatefulSets own their claims.
-    DeletesClaimsWithWorkers,
+    /// Deletes claims on scale-down regardless of the policy.
+    IgnoresRetentionPolicy,
     /// Creates one worker too many.
     ExtraWorker,
     /// Omits the revision label from workers.
@@ -86,8 +86,8 @@ pub enum Mutant {
     SkipsLastGroup,
     /// Creates workers without a PodGroup reference.
     WorkersLeaveGang,
-    /// Never updates Workloads and PodGroups.
-    KeepsMinCount,
+    /// Uses the basic scheduling policy instead of the gang policy.
+    IgnoresGangPolicy,
     /// Never deletes unused PodGroups.
     KeepsPodGroups,
     /// Creates children with one replica during a rollout.
@@ -123,7 +123,23 @@ impl Mutation {
         self.0 == Some(mutant)
     }
 
+    fn mutate_spec(self, lws: &mut Arc<Lws>) {
+        match self.0 {
+            Some(IgnoresGangPolicy) => {
+                let basic = json!({"replica": {"schedulingPolicy": {"basic": {}}}});
+                Arc::make_mut(lws).spec.scheduling = serde_json::from_value(basic).ok();
+            }
+            Some(IgnoresRetentionPolicy) => {
+                let template = &mut Arc::make_mut(lws).spec.leader_worker_template;
+                template.persistent_volume_claim_retention_policy =
+                    serde_json::from_value(json!({"whenScaled": "Delete"})).ok();
+            }
+            _ => {}
+        }
+    }
+
     pub(crate) fn mutate_lws_snapshot(self, snapshot: &mut leaderworkerset::Snapshot) {
+        self.mutate_spec(&mut snapshot.lws);
         match self.0 {
             Some(IgnoresTermination) => Arc::make_mut(&mut snapshot.lws).meta.deleted = None,
             Some(AdoptsForeignObjects) => {
@@ -147,6 +163,9 @@ impl Mutation {
     }
 
     pub(crate) fn mutate_group_snapshot(self, snapshot: &mut GroupSnapshot) {
+        if let Some(lws) = &mut snapshot.lws {
+            self.mutate_spec(lws);
+        }
         let (Some(mutant), Some(leader)) = (self.0, &mut snapshot.leader) else {
             return;
         };
@@ -272,17 +291,8 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
         | (KeepsControllerRevisions, Why::RevisionObsolete)
         | (NeverRecreates, Why::GroupFailed)
         | (SkipsCountHandover, Why::CountHandedOver)
-        | (KeepsMinCount, Why::PodGroupDiffers | Why::WorkloadDiffers)
         | (KeepsPodGroups, Why::PodGroupObsolete) => true,
         (SkipsRestartCount, Why::GroupFailed) => is_patch,
-        // The controller would otherwise repair the retention policy and the claims' owners.
-        (DeletesClaimsWithWorkers, _) => {
-            is_patch
-                && matches!(
-                    step.intent.target().kind,
-                    Kind::StatefulSet | Kind::PersistentVolumeClaim
-                )
-        }
         _ => false,
     }
 }
@@ -356,9 +366,6 @@ fn object_patch(mutant: Mutant, why: Why, object: &Value) -> Option<Value> {
         (WorkersLeaveGang, Why::WorkerSetMissing) => {
             let annotations = json!({annotation::WORKLOAD_AWARE_SCHEDULING: null});
             json!({"template": {"metadata": {"annotations": annotations}}})
-        }
-        (DeletesClaimsWithWorkers, Why::WorkerSetMissing) => {
-            json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}})
         }
         _ => return None,
     };

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_sch_3_a_group_is_bound_whole_or_not_at_all() {
+    fn a_group_is_bound_whole_or_not_at_all() {
         let mut store = cluster(&[2, 3]);
         pod_group(&mut store, "a", gang(3));
         pod_group(&mut store, "b", gang(3));
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_sch_1_pods_wait_for_their_pod_group_and_for_each_other() {
+    fn pods_wait_for_their_pod_group_and_for_each_other() {
         let mut store = cluster(&[9]);
         pods(&mut store, "a", &["a0", "a1"]);
         assert_eq!(settle(&mut store), 0, "there is no PodGroup");
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_sch_8_basic_groups_are_placed_pod_by_pod() {
+    fn basic_groups_are_placed_pod_by_pod() {
         let mut store = cluster(&[2]);
         pod_group(&mut store, "a", json!({"schedulingPolicy": {"basic": {}}}));
         pods(&mut store, "a", &["a0", "a1", "a2"]);
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_sch_9_a_constraint_keeps_a_group_in_one_domain() {
+    fn a_constraint_keeps_a_group_in_one_domain() {
         let mut store = cluster(&[2, 2]);
         let mut spec = gang(3);
         spec["schedulingConstraints"] = json!({"topology": [{"key": "rack"}]});
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_api_12_a_pod_group_is_kept_while_a_pod_names_it() {
+    fn a_pod_group_is_kept_while_a_pod_names_it() {
         let mut store = cluster(&[1]);
         pod_group(&mut store, "a", gang(1));
         pods(&mut store, "a", &["a0"]);

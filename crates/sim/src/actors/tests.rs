@@ -93,7 +93,7 @@ fn image(image: &str) -> Value {
 
 /// The table of the rule.
 #[test]
-fn hash_18_a_rollout_keeps_to_its_numbers() {
+fn a_rollout_keeps_to_its_numbers() {
     for (replicas, unavailable, surge, most, fewest) in [
         (4, json!(1), json!(0), 4, 3),
         (4, json!("25%"), json!("25%"), 5, 3),
@@ -115,7 +115,7 @@ fn hash_18_a_rollout_keeps_to_its_numbers() {
 }
 
 #[test]
-fn hash_56_the_old_template_has_its_old_replica_set() {
+fn the_old_template_has_its_old_replica_set() {
     let mut store = deployed(2, &json!(1), &json!(0));
     let first: Vec<String> = store
         .list(Kind::ReplicaSet)
@@ -134,7 +134,7 @@ fn hash_56_the_old_template_has_its_old_replica_set() {
 }
 
 #[test]
-fn hash_49_replica_sets_shrink_in_proportion() {
+fn replica_sets_shrink_in_proportion() {
     let mut store = deployed(10, &json!(0), &json!(5));
     edit(&mut store, &image("broken"));
     // Fifteen pods, five of them of the new template, and none of those ready.
@@ -166,7 +166,7 @@ fn old_replica_sets_go_but_for_the_newest() {
 
 /// The first three rows of the table of the rule.
 #[test]
-fn hash_48_the_least_useful_pod_goes_first() {
+fn the_least_useful_pod_goes_first() {
     let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
     let running = json!({"phase": "Running"});
     let mut store = Store::new(Timestamp::UNIX_EPOCH);

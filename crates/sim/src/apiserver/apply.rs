@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn krs_54_a_left_out_field_goes_only_when_the_post_was_claimed() {
+    fn a_left_out_field_goes_only_when_the_post_was_claimed() {
         let posted_body =
             json!({"metadata": {"labels": {"team": "x", "name": "demo"}}, "spec": {"replicas": 1}});
         let new = json!({"metadata": {"labels": {"name": "demo"}}, "spec": {"replicas": 2}});

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_api_4_of_a_workload_only_counts_change() {
+    fn of_a_workload_only_counts_change() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::Workload, "default", "w");
         let refused = store.create("user", key.clone(), workload(&[0]));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_api_5_of_a_pod_group_only_the_count_changes() {
+    fn of_a_pod_group_only_the_count_changes() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::PodGroup, "default", "g");
         let mut body = pod_group();
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_api_12_a_deleted_pod_group_waits_for_its_protection() {
+    fn a_deleted_pod_group_waits_for_its_protection() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::PodGroup, "default", "g");
         store.create("user", key.clone(), pod_group()).unwrap();

@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn le_8_who_leaves_lets_the_next_take_over_at_once() {
+    fn who_leaves_lets_the_next_take_over_at_once() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let mut first = Candidate::new("a".to_owned(), Mutation::default());
         assert!(until(&mut first, &mut store, 0, 1).is_some());
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn le_6_a_watch_that_breaks_begins_with_what_is_there() {
+    fn a_watch_that_breaks_begins_with_what_is_there() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let mut candidate = Candidate::new("a".to_owned(), Mutation::default());
         candidate.see(&store, Duration::ZERO);

@@ -30,13 +30,13 @@ fn one_group() -> LwsSpec {
 
 #[test]
 fn creation() {
-    check(None, &[Apply(one_group())], 0, [9, 14]);
+    check(None, &[Apply(one_group())], 0, [12, 14]);
     check(None, &[Apply(one_group())], 1, [7, 11]);
 }
 
 #[test]
 fn rollout() {
-    check(Some(LwsSpec::new(2, 1)), &[image("v2")], 0, [9, 14]);
+    check(Some(LwsSpec::new(2, 1)), &[image("v2")], 0, [12, 14]);
     let surging = LwsSpec::new(1, 1).budget(1, 0);
     check(Some(surging), &[image("v2")], 1, [7, 11]);
     check(Some(one_group()), &[image("v2"), image("v1")], 0, [8, 13]);
@@ -62,6 +62,7 @@ fn scaling() {
 
 #[test]
 fn deletion() {
-    let delete = Delete(demo(), Cascade::Foreground, None);
-    check(Some(one_group()), &[delete], 1, [7, 11]);
+    let delete = [Delete(demo(), Cascade::Foreground, None)];
+    check(Some(one_group()), &delete, 0, [7, 11]);
+    check(Some(one_group()), &delete, 1, [6, 9]);
 }

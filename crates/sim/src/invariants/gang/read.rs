@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gang_nat_6_levels_are_read_as_the_table_has_them() {
+    fn levels_are_read_as_the_table_has_them() {
         let of = |scheduling: Value| {
             let lws = json!({"spec": {"scheduling": scheduling}});
             let gangs = templates(&lws, 3, 6);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn gang_nat_42_the_whole_is_counted_as_the_table_has_it() {
+    fn the_whole_is_counted_as_the_table_has_it() {
         let table: [(i64, i64, &[i64], i64); 9] = [
             (2, 3, &[], 6),
             (3, 3, &[3, 3], 9),
