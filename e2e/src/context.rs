@@ -1,40 +1,50 @@
-//! A test's place: a namespace on a cluster, watched.
+//! Sets up a namespace for a test, watches it and waits for conditions in it.
+
+mod golden;
+mod health;
+mod kubelet;
+mod plugin;
+mod writes;
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use futures::{FutureExt, StreamExt};
 use k8s_openapi::api::core::v1::{Namespace, Node};
+use kube::Client;
 use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
-use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::runtime::{WatchStreamExt, watcher};
-use kube::{Client, Config};
-use lws_testenv::Certificates;
+use lws_testenv::{Certificates, TestEnv};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout_at;
 
-use crate::{Kind, NamespaceState, Object, TestEnv};
+pub use self::plugin::CommandOutput;
+pub use self::writes::Denial;
+use crate::cluster::{self, client_config};
+use crate::object::{Kind, Object};
+use crate::state::NamespaceState;
 
-/// How long a test waits for something. It takes seconds at most; the machine may be busy.
-const LIMIT: Duration = Duration::from_secs(90);
-/// A namespace is settled when nothing has changed for this time.
-const QUIET: Duration = Duration::from_secs(2);
-/// Taint of nodes that a test adds.
+/// The default timeout of waits. It is generous, because the machine may be busy.
+const TIMEOUT: Duration = Duration::from_secs(90);
+/// A namespace is in steady state once nothing has changed for this long.
+const IDLE_PERIOD: Duration = Duration::from_secs(2);
+/// The taint key of nodes that a test adds.
 pub const RESERVED: &str = "e2e.lws/reserved";
-/// Lines of the manager's log that are shown when a test fails.
-const SHOWN_LINES: usize = 60;
+/// The number of manager log lines that a failed test prints.
+const MAX_LOG_LINES: usize = 60;
 
-/// Clusters of their own that run at a time. Mostly they wait, but each takes a part of the machine.
-static TURNS: Semaphore = Semaphore::const_new(ALL_TURNS as usize);
-const ALL_TURNS: u32 = 4;
+/// The bound on dedicated clusters that run concurrently.
+static CLUSTER_PERMITS: Semaphore = Semaphore::const_new(MAX_CLUSTERS as usize);
+const MAX_CLUSTERS: u32 = 4;
 
-/// A namespace on a cluster, with everything in it watched.
+/// A test's namespace, its observed state and the operations on it.
 pub struct TestContext {
     client: Client,
     namespace: String,
@@ -47,43 +57,42 @@ pub struct TestContext {
 
 /// Runs a test in a namespace of the shared cluster.
 pub async fn on_shared_cluster(test: impl AsyncFnOnce(&TestContext) -> Result<()>) -> Result<()> {
-    let env = tokio::task::spawn_blocking(TestEnv::shared).await??;
-    TestContext::run(env, any_namespace(), test).await
+    let env = tokio::task::spawn_blocking(cluster::shared).await??;
+    TestContext::run(env, generated_namespace(), test).await
 }
 
-/// Metadata of a namespace whose name does not matter.
-fn any_namespace() -> Value {
+fn generated_namespace() -> Value {
     json!({"generateName": "t-"})
 }
 
-/// Runs a test on a cluster that is started for it.
+/// Runs a test on a dedicated cluster with a running manager.
 pub async fn on_own_cluster(
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(name, any_namespace(), Certificates::Folder, test).await
+    start_own_cluster(name, generated_namespace(), Certificates::Files, test).await
 }
 
-/// Runs a test on a cluster that is started for it, where certificates are to be kept in the Secret. No manager runs yet.
+/// Runs a test on a dedicated cluster with an empty certificate Secret and no manager.
 pub async fn on_new_installation(
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(name, any_namespace(), Certificates::Secret, test).await
+    start_own_cluster(name, generated_namespace(), Certificates::Secret, test).await
 }
 
-/// Runs a test on a cluster that is started for it, in a namespace of this name.
+/// Runs a test like [`on_own_cluster`], in a namespace with the given name.
 pub async fn on_own_cluster_in(
     namespace: &str,
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(name, json!({"name": namespace}), Certificates::Folder, test).await
+    start_own_cluster(name, json!({"name": namespace}), Certificates::Files, test).await
 }
 
-/// Runs a test that starts a cluster by itself, without manager and namespace, while no other cluster runs beside the shared one.
+/// Runs a blocking test that starts its own cluster, while no other dedicated cluster is running.
 pub async fn run_exclusively(test: impl FnOnce() -> Result<()> + Send + 'static) -> Result<()> {
-    let _turns = TURNS.acquire_many(ALL_TURNS).await?;
+    let _permits = CLUSTER_PERMITS.acquire_many(MAX_CLUSTERS).await?;
     tokio::task::spawn_blocking(test).await?
 }
 
@@ -93,8 +102,8 @@ async fn start_own_cluster(
     certificates: Certificates,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    let _turn = TURNS.acquire().await?;
-    let env = tokio::task::spawn_blocking(move || TestEnv::own(name, certificates)).await??;
+    let _permit = CLUSTER_PERMITS.acquire().await?;
+    let env = tokio::task::spawn_blocking(move || cluster::dedicated(name, certificates)).await??;
     TestContext::run(Arc::new(env), namespace, test).await
 }
 
@@ -112,31 +121,31 @@ impl TestContext {
         }
         let cleaned = ctx.clean_up().await;
         match outcome {
-            Ok(outcome) => outcome.and(cleaned).and(ctx.env.check_rights(start)),
+            Ok(outcome) => outcome.and(cleaned).and(ctx.env.check_rbac(start)),
             Err(panic) => resume_unwind(panic),
         }
     }
 
     async fn start(env: Arc<TestEnv>, namespace: Value) -> Result<Self> {
-        let client = client(env.target().kubeconfig()).await?;
+        let client = Client::try_from(client_config(env.target().kubeconfig()).await?)?;
         let namespaces: Api<Namespace> = Api::all(client.clone());
         let namespace = serde_json::from_value(json!({"metadata": namespace}))?;
         let created = namespaces
             .create(&PostParams::default(), &namespace)
             .await?;
-        let namespace = created.metadata.name.context("a namespace without name")?;
-        let state = Arc::new(Mutex::new(NamespaceState::new()));
+        let namespace = created.metadata.name.context("the namespace has no name")?;
+        let state = Arc::new(Mutex::new(NamespaceState::default()));
         let (sender, changes) = watch::channel(());
         let sender = Arc::new(sender);
-        let (listed, mut lists) = mpsc::channel(Kind::ALL.len());
+        let (listed, mut lists) = mpsc::channel(Kind::served().count());
         let mut watches = JoinSet::new();
         for kind in Kind::served() {
-            let api = Api::namespaced_with(client.clone(), &namespace, &kind.resource());
+            let api = kind.api(client.clone(), &namespace);
             let (state, sender, listed) = (state.clone(), sender.clone(), listed.clone());
             watches.spawn(observe(kind, api, state, sender, listed));
         }
         for _ in Kind::served() {
-            lists.recv().await.context("a watch ended")?;
+            lists.recv().await.context("a watch stopped")?;
         }
         Ok(Self {
             client,
@@ -149,63 +158,63 @@ impl TestContext {
         })
     }
 
-    /// The namespace goes in the background; nothing waits for it.
+    /// Deletes the test's nodes and namespace without waiting for their removal.
     async fn clean_up(&self) -> Result<()> {
-        let now = DeleteParams::default();
+        let params = DeleteParams::default();
         let nodes: Api<Node> = Api::all(self.client.clone());
-        let names = std::mem::take(&mut *lock(&self.nodes));
+        let names = std::mem::take(&mut *self.nodes.lock());
         for name in names {
-            nodes.delete(&name, &now).await?;
+            nodes.delete(&name, &params).await?;
         }
         let namespaces: Api<Namespace> = Api::all(self.client.clone());
         if namespaces.get_opt(&self.namespace).await?.is_some() {
-            namespaces.delete(&self.namespace, &now).await?;
+            namespaces.delete(&self.namespace, &params).await?;
         }
         Ok(())
     }
 
-    /// The namespace.
+    /// Returns the name of the namespace.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// The cluster and its manager.
+    /// Returns the cluster and its manager.
     pub fn env(&self) -> &TestEnv {
         &self.env
     }
 
-    /// A client of the cluster.
+    /// Returns a client with administrator permissions.
     pub fn client(&self) -> Client {
         self.client.clone()
     }
 
-    /// What is in the namespace now. Not to be held while waiting.
+    /// Locks the observed state. Holding the guard across an `await` blocks the watches.
     pub fn state(&self) -> MutexGuard<'_, NamespaceState> {
-        lock(&self.state)
+        self.state.lock()
     }
 
-    /// Number of changes so far, as a mark for what comes after.
+    /// Returns the current length of the history, for use as a `since` argument.
     pub fn mark(&self) -> usize {
         self.state().history().len()
     }
 
-    /// Waits until a condition holds. It must cope with objects that are not there.
+    /// Waits until `condition` holds. It is also called before the expected objects exist.
     pub async fn wait_for(
         &self,
-        what: &str,
+        description: &str,
         condition: impl Fn(&NamespaceState) -> bool,
     ) -> Result<()> {
-        self.wait_for_within(LIMIT, what, condition).await
+        self.wait_for_within(TIMEOUT, description, condition).await
     }
 
-    /// As [`TestContext::wait_for`], with a limit of its own.
+    /// Waits like [`TestContext::wait_for`], with a custom timeout.
     pub async fn wait_for_within(
         &self,
-        limit: Duration,
-        what: &str,
+        timeout: Duration,
+        description: &str,
         condition: impl Fn(&NamespaceState) -> bool,
     ) -> Result<()> {
-        let deadline = tokio::time::Instant::now() + limit;
+        let deadline = tokio::time::Instant::now() + timeout;
         let mut changes = self.changes.clone();
         loop {
             changes.borrow_and_update();
@@ -213,69 +222,80 @@ impl TestContext {
                 return Ok(());
             }
             if timeout_at(deadline, changes.changed()).await.is_err() {
-                bail!("not within {limit:?}: {what}");
+                bail!("timed out after {timeout:?} waiting until {description}");
             }
         }
     }
 
-    /// Waits until the set is available as it is written now.
-    pub async fn wait_for_available(&self, set: &str) -> Result<()> {
-        let what = format!("{set} is available");
-        self.wait_for(&what, |state| state.is_available(set)).await
+    /// Waits until the current generation of a LeaderWorkerSet is fully available.
+    pub async fn wait_for_available(&self, name: &str) -> Result<()> {
+        let description = format!("{name} is available");
+        self.wait_for(&description, |state| state.is_available(name))
+            .await
     }
 
-    /// Waits until nothing has changed for a while, counted from now on.
+    /// Waits until the current generation of a DisaggregatedSet is fully available.
+    pub async fn wait_for_ds_available(&self, name: &str) -> Result<()> {
+        let description = format!("all roles of {name} are available");
+        self.wait_for(&description, |state| state.is_ds_available(name))
+            .await
+    }
+
+    /// Waits until no object other than an Event has changed for 2 seconds.
     pub async fn wait_for_steady_state(&self) -> Result<()> {
-        self.wait_for_idle(QUIET).await
+        self.wait_for_idle(IDLE_PERIOD).await
     }
 
-    /// Waits until nothing has changed for a time, counted from now on.
-    pub async fn wait_for_idle(&self, quiet: Duration) -> Result<()> {
+    /// Waits for at least `period`, until no object other than an Event has changed for that long.
+    pub async fn wait_for_idle(&self, period: Duration) -> Result<()> {
         let start = Instant::now();
         loop {
-            let since = self.state().last_change().max(start);
-            let left = quiet.saturating_sub(since.elapsed());
-            if left.is_zero() {
+            let since = self.state().last_change().unwrap_or(start).max(start);
+            let remaining = period.saturating_sub(since.elapsed());
+            if remaining.is_zero() {
                 return Ok(());
             }
-            if start.elapsed() > LIMIT {
-                bail!("the namespace does not settle");
+            if start.elapsed() > TIMEOUT {
+                bail!("the namespace is still changing after {TIMEOUT:?}");
             }
-            tokio::time::sleep(left).await;
+            tokio::time::sleep(remaining).await;
         }
     }
 
-    /// Lets time pass in which something must not happen, or does happen.
+    /// Sleeps, to check afterwards that something did not happen.
     pub async fn sleep(&self, time: Duration) {
         tokio::time::sleep(time).await;
     }
 
-    /// Adds a node to the cluster until the test ends. Only pods that tolerate [`RESERVED`] are scheduled to it, so that
-    /// no other test loses pods with the node.
+    /// Adds a node for the duration of the test. The [`RESERVED`] taint keeps the pods of other
+    /// tests off it.
     pub async fn add_node(&self, name: &str, labels: Value) -> Result<()> {
         self.add_node_with(name, labels, json!({})).await
     }
 
-    /// As [`TestContext::add_node`], with more to give than CPU, memory and pods.
-    pub async fn add_node_with(&self, name: &str, labels: Value, more: Value) -> Result<()> {
+    /// Adds a node like [`TestContext::add_node`], with additional allocatable resources.
+    pub async fn add_node_with(
+        &self,
+        name: &str,
+        labels: Value,
+        extended_resources: Value,
+    ) -> Result<()> {
         let mut resources = json!({"cpu": "1000", "memory": "1Ti", "pods": "1000"});
-        for (resource, amount) in more.as_object().into_iter().flatten() {
-            resources[resource] = amount.clone();
-        }
+        json_patch::merge(&mut resources, &extended_resources);
         let node = json!({
             "metadata": {"name": name, "labels": labels},
             "spec": {"taints": [{"key": RESERVED, "effect": "NoSchedule"}]},
             "status": {"capacity": resources, "allocatable": resources},
         });
         let nodes: Api<Node> = Api::all(self.client());
-        lock(&self.nodes).push(name.to_owned());
+        self.nodes.lock().push(name.to_owned());
         nodes
             .create(&PostParams::default(), &serde_json::from_value(node)?)
             .await?;
         Ok(())
     }
 
-    /// Changes what a node has to give of a resource.
+    /// Sets a node's capacity for one resource.
     pub async fn resize_node(&self, name: &str, resource: &str, amount: &str) -> Result<()> {
         let amounts = json!({resource: amount});
         let patch = json!({"status": {"capacity": amounts, "allocatable": amounts}});
@@ -288,13 +308,13 @@ impl TestContext {
 
     /// Runs kubectl in the namespace.
     pub async fn kubectl(&self, arguments: &[&str]) -> Result<String> {
-        let words = [&["-n", self.namespace()], arguments].concat();
-        let words: Vec<String> = words.into_iter().map(str::to_owned).collect();
+        let arguments = [&["-n", self.namespace()], arguments].concat();
+        let arguments: Vec<String> = arguments.into_iter().map(str::to_owned).collect();
         let target = self.env.target().clone();
-        Ok(tokio::task::spawn_blocking(move || target.kubectl(&words)).await??)
+        tokio::task::spawn_blocking(move || target.kubectl(&arguments)).await?
     }
 
-    /// Lines of the manager's log that name the namespace.
+    /// Returns the lines of the manager's log that mention the namespace.
     pub fn manager_log(&self) -> Vec<String> {
         let log = self.env.manager_log();
         let lines = log.lines().filter(|line| line.contains(&self.namespace));
@@ -303,9 +323,9 @@ impl TestContext {
 
     fn describe(&self) -> String {
         let log = self.manager_log();
-        let skipped = log.len().saturating_sub(SHOWN_LINES);
+        let skipped = log.len().saturating_sub(MAX_LOG_LINES);
         let mut text = format!("namespace {}\n{}", self.namespace, self.state().describe());
-        text.push_str("log of the manager:\n");
+        text.push_str("manager log:\n");
         for line in log.iter().skip(skipped) {
             text.push_str(&format!("  {line}\n"));
         }
@@ -313,35 +333,23 @@ impl TestContext {
     }
 }
 
-/// Waits until something holds that no watch tells of.
-///
-/// # Errors
-/// It does not hold in time, or cannot be found out.
-pub async fn wait_for(what: &str, mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
-    let waited = async {
-        while !holds().await? {
+/// Polls a condition that does not depend on watched objects. Fails after 90 seconds.
+pub async fn wait_for(
+    description: &str,
+    mut condition: impl AsyncFnMut() -> Result<bool>,
+) -> Result<()> {
+    let poll = async {
+        while !condition().await? {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         Ok(())
     };
-    tokio::time::timeout(LIMIT, waited)
+    tokio::time::timeout(TIMEOUT, poll)
         .await
-        .with_context(|| format!("not in time: {what}"))?
+        .with_context(|| format!("timed out after {TIMEOUT:?} waiting until {description}"))?
 }
 
-/// The world stays usable when a condition panics.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-async fn client(kubeconfig: &std::path::Path) -> Result<Client> {
-    let kubeconfig = Kubeconfig::read_from(kubeconfig)?;
-    let options = KubeConfigOptions::default();
-    let config = Config::from_custom_kubeconfig(kubeconfig, &options).await?;
-    Ok(Client::try_from(config)?)
-}
-
-/// Keeps the objects of a kind in the world up to date.
+/// Copies the watch events of one kind into `state`.
 async fn observe(
     kind: Kind,
     api: Api<DynamicObject>,
@@ -355,38 +363,30 @@ async fn observe(
         match event {
             Ok(watcher::Event::Init) => present.clear(),
             Ok(watcher::Event::InitApply(object)) => {
-                let object = plain(kind, &object);
+                let object = Object::from_dynamic(kind, object);
                 present.insert(object.name().to_owned());
-                lock(&state).apply(kind, object);
+                state.lock().apply(kind, object);
             }
             Ok(watcher::Event::InitDone) => {
-                let mut state = lock(&state);
+                let mut state = state.lock();
                 let names = state.names(kind).into_iter().map(str::to_owned);
-                let gone: Vec<String> = names.filter(|name| !present.contains(name)).collect();
-                for name in gone {
+                let deleted: Vec<String> = names.filter(|name| !present.contains(name)).collect();
+                for name in deleted {
                     state.delete(kind, &name);
                 }
-                // Only the first list is waited for.
+                // The receiver is dropped after the initial LIST.
                 let _ = listed.try_send(());
             }
-            Ok(watcher::Event::Apply(object)) => lock(&state).apply(kind, plain(kind, &object)),
+            Ok(watcher::Event::Apply(object)) => {
+                state.lock().apply(kind, Object::from_dynamic(kind, object))
+            }
             Ok(watcher::Event::Delete(object)) => {
-                lock(&state).delete(kind, &object.metadata.name.unwrap_or_default());
+                state
+                    .lock()
+                    .delete(kind, &object.metadata.name.unwrap_or_default());
             }
             Err(error) => println!("watch of {kind:?}: {error}"),
         }
         changes.send_replace(());
     }
-}
-
-/// The object without its managed fields, which no test looks at here.
-fn plain(kind: Kind, object: &DynamicObject) -> Object {
-    let mut value = serde_json::to_value(object).unwrap_or_default();
-    if let Some(metadata) = value["metadata"].as_object_mut() {
-        metadata.remove("managedFields");
-    }
-    let resource = kind.resource();
-    value["apiVersion"] = resource.api_version.into();
-    value["kind"] = resource.kind.into();
-    Object::new(value)
 }

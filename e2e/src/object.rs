@@ -1,17 +1,19 @@
-//! Objects as the API server has them, and the questions that tests ask about one of them.
+//! Untyped Kubernetes objects with accessors for tests.
 
 use std::fmt;
 use std::ops::Index;
 use std::sync::Arc;
 
-use kube::api::ApiResource;
+use kube::Client;
+use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, TypeMeta};
 use lws_api::names::label;
 use serde_json::Value;
+use strum::{EnumIter, IntoEnumIterator};
 
 use crate::cluster::kubernetes;
 
 /// A watched kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter)]
 pub enum Kind {
     /// LeaderWorkerSet.
     Lws,
@@ -38,151 +40,123 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All of them.
-    pub const ALL: [Self; 11] = [
-        Self::Lws,
-        Self::StatefulSet,
-        Self::Deployment,
-        Self::Pod,
-        Self::Service,
-        Self::Revision,
-        Self::Event,
-        Self::DisaggregatedSet,
-        Self::Scaler,
-        Self::Workload,
-        Self::PodGroup,
-    ];
-
-    /// Those that the API server of the clusters has.
+    /// Returns the kinds that the Kubernetes version under test serves.
     pub(crate) fn served() -> impl Iterator<Item = Self> {
         let gangs = kubernetes().has_gang_scheduling();
-        let all = Self::ALL.into_iter();
+        let all = Self::iter();
         all.filter(move |kind| gangs || !matches!(kind, Self::Workload | Self::PodGroup))
     }
 
-    /// Group, version, kind and plural.
+    /// Returns a client for this kind in a namespace.
+    pub fn api(self, client: Client, namespace: &str) -> Api<DynamicObject> {
+        Api::namespaced_with(client, namespace, &self.resource())
+    }
+
     pub(crate) fn resource(self) -> ApiResource {
-        let (group, version, kind, plural) = match self {
-            Self::Lws => (
-                "leaderworkerset.x-k8s.io",
-                "v1",
-                "LeaderWorkerSet",
-                "leaderworkersets",
-            ),
-            Self::StatefulSet => ("apps", "v1", "StatefulSet", "statefulsets"),
-            Self::Deployment => ("apps", "v1", "Deployment", "deployments"),
-            Self::Pod => ("", "v1", "Pod", "pods"),
-            Self::Service => ("", "v1", "Service", "services"),
-            Self::Revision => ("apps", "v1", "ControllerRevision", "controllerrevisions"),
-            Self::Event => ("events.k8s.io", "v1", "Event", "events"),
-            Self::DisaggregatedSet => (
-                "disaggregatedset.x-k8s.io",
-                "v1",
-                "DisaggregatedSet",
-                "disaggregatedsets",
-            ),
-            Self::Scaler => (
-                "disaggregatedset.x-k8s.io",
-                "v1",
-                "DisaggregatedSetRoleScaler",
-                "disaggregatedsetrolescalers",
-            ),
-            Self::Workload => ("scheduling.k8s.io", "v1beta1", "Workload", "workloads"),
-            Self::PodGroup => ("scheduling.k8s.io", "v1beta1", "PodGroup", "podgroups"),
+        const DS_GROUP: &str = "disaggregatedset.x-k8s.io";
+        let (group, version, kind) = match self {
+            Self::Lws => ("leaderworkerset.x-k8s.io", "v1", "LeaderWorkerSet"),
+            Self::StatefulSet => ("apps", "v1", "StatefulSet"),
+            Self::Deployment => ("apps", "v1", "Deployment"),
+            Self::Pod => ("", "v1", "Pod"),
+            Self::Service => ("", "v1", "Service"),
+            Self::Revision => ("apps", "v1", "ControllerRevision"),
+            Self::Event => ("events.k8s.io", "v1", "Event"),
+            Self::DisaggregatedSet => (DS_GROUP, "v1", "DisaggregatedSet"),
+            Self::Scaler => (DS_GROUP, "v1", "DisaggregatedSetRoleScaler"),
+            Self::Workload => ("scheduling.k8s.io", "v1beta1", "Workload"),
+            Self::PodGroup => ("scheduling.k8s.io", "v1beta1", "PodGroup"),
         };
-        resource(group, version, kind, plural)
+        ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind))
     }
 }
 
-/// A kind of the API by its names.
-pub(crate) fn resource(group: &str, version: &str, kind: &str, plural: &str) -> ApiResource {
-    ApiResource {
-        group: group.to_owned(),
-        version: version.to_owned(),
-        api_version: if group.is_empty() {
-            version.to_owned()
-        } else {
-            format!("{group}/{version}")
-        },
-        kind: kind.to_owned(),
-        plural: plural.to_owned(),
-    }
-}
-
-/// One state of an object.
+/// A snapshot of an object. Cloning it is cheap.
 #[derive(Clone)]
 pub struct Object(Arc<Value>);
 
-impl Object {
-    pub(crate) fn new(value: Value) -> Self {
+impl From<Value> for Object {
+    fn from(value: Value) -> Self {
         Self(Arc::new(value))
     }
+}
 
-    /// Its name.
+impl Object {
+    /// Converts a listed or watched object: restores its kind and drops its `managedFields`.
+    pub(crate) fn from_dynamic(kind: Kind, mut object: DynamicObject) -> Self {
+        let ApiResource {
+            api_version, kind, ..
+        } = kind.resource();
+        object.types = Some(TypeMeta { api_version, kind });
+        object.metadata.managed_fields = None;
+        serde_json::json!(object).into()
+    }
+
+    /// Returns the name.
     pub fn name(&self) -> &str {
         self.str_at("/metadata/name")
     }
 
-    /// Its UID.
+    /// Returns the UID.
     pub fn uid(&self) -> &str {
         self.str_at("/metadata/uid")
     }
 
-    /// Its resource version as a number.
+    /// Returns the resource version as a number.
     pub(crate) fn version(&self) -> u64 {
         self.str_at("/metadata/resourceVersion")
             .parse()
             .unwrap_or(0)
     }
 
-    /// What stands at a JSON pointer; null if nothing does.
+    /// Returns the value at a JSON pointer, or null.
     pub fn at(&self, pointer: &str) -> &Value {
         self.0.pointer(pointer).unwrap_or(&Value::Null)
     }
 
-    /// The text at a JSON pointer; empty if there is none.
+    /// Returns the string at a JSON pointer, or an empty string.
     pub fn str_at(&self, pointer: &str) -> &str {
         self.at(pointer).as_str().unwrap_or_default()
     }
 
-    /// The number at a JSON pointer; 0 if there is none, as the API leaves zeros out.
+    /// Returns the integer at a JSON pointer, or 0, because the API omits zero values.
     pub fn int_at(&self, pointer: &str) -> i64 {
         self.at(pointer).as_i64().unwrap_or_default()
     }
 
-    /// Value of a label.
+    /// Returns the value of a label.
     pub fn label(&self, key: &str) -> Option<&str> {
         self.at("/metadata/labels").get(key)?.as_str()
     }
 
-    /// Value of an annotation.
+    /// Returns the value of an annotation.
     pub fn annotation(&self, key: &str) -> Option<&str> {
         self.at("/metadata/annotations").get(key)?.as_str()
     }
 
-    /// Whether it is being deleted.
+    /// Returns whether the object has a deletion timestamp.
     pub fn is_terminating(&self) -> bool {
         !self.at("/metadata/deletionTimestamp").is_null()
     }
 
-    /// Its controller owner reference.
+    /// Returns the controller owner reference.
     pub fn controller(&self) -> Option<&Value> {
         let owners = self.at("/metadata/ownerReferences").as_array()?;
         owners.iter().find(|owner| owner["controller"] == true)
     }
 
-    /// Whether its controller is that object.
+    /// Returns whether `owner` is the object's controller.
     pub fn is_controlled_by(&self, owner: &Object) -> bool {
         self.controller()
             .is_some_and(|reference| reference["uid"] == owner.uid())
     }
 
-    /// Status of a condition: `True`, `False` or `Unknown`.
+    /// Returns the status of a condition: `True`, `False` or `Unknown`.
     pub fn condition(&self, name: &str) -> Option<&str> {
         self.condition_entry(name)?.get("status")?.as_str()
     }
 
-    /// A condition.
+    /// Returns the condition with this type.
     pub fn condition_entry(&self, name: &str) -> Option<&Value> {
         let conditions = self.at("/status/conditions").as_array()?;
         conditions
@@ -190,12 +164,12 @@ impl Object {
             .find(|condition| condition["type"] == name)
     }
 
-    /// Whether a condition is True.
+    /// Returns whether a condition is True.
     pub fn is(&self, condition: &str) -> bool {
         self.condition(condition) == Some("True")
     }
 
-    /// Names of the conditions that are True, of a set without those that are about failures, sorted.
+    /// Returns the sorted types of the conditions that are True.
     pub fn true_conditions(&self) -> Vec<&str> {
         let conditions = self.at("/status/conditions").as_array();
         let mut names: Vec<&str> = conditions
@@ -208,27 +182,33 @@ impl Object {
         names
     }
 
-    /// Whether this pod is Ready.
+    /// Returns whether this pod is Ready.
     pub fn is_ready(&self) -> bool {
         self.is("Ready")
     }
 
-    /// Whether this pod is a leader.
+    /// Returns whether this pod has the named scheduling gate.
+    pub fn has_scheduling_gate(&self, name: &str) -> bool {
+        let gates = self.at("/spec/schedulingGates").as_array();
+        gates.is_some_and(|gates| gates.iter().any(|gate| gate["name"] == name))
+    }
+
+    /// Returns whether this pod is a leader.
     pub fn is_leader(&self) -> bool {
         self.label(label::WORKER_INDEX) == Some("0")
     }
 
-    /// A container or init container of this pod.
+    /// Returns a container or init container of this pod.
     pub fn container(&self, name: &str) -> &Value {
         container(self.at("/spec"), name)
     }
 
-    /// A container or init container of the pod template of this workload object.
+    /// Returns a container or init container of the pod template of this workload object.
     pub fn template_container(&self, name: &str) -> &Value {
         container(self.at("/spec/template/spec"), name)
     }
 
-    /// The variables of a container of this pod as `NAME=value`, in order.
+    /// Returns the environment of a container of this pod as `NAME=value`, in order.
     pub fn env_vars(&self, container: &str) -> Vec<String> {
         let variables = self.container(container)["env"].as_array();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -239,7 +219,7 @@ impl Object {
             .collect()
     }
 
-    /// The whole object.
+    /// Returns the whole object.
     pub fn json(&self) -> &Value {
         &self.0
     }

@@ -1,24 +1,20 @@
-//! The metrics of a manager, read as Prometheus would.
+//! Scrapes the manager's metrics endpoint.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
+use kube::client::Body;
+use kube::{Client, Config};
 use lws_testenv::Target;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::tls::connect_to_anyone;
-
-/// A service account whose token may, or may not, read metrics.
+/// A ServiceAccount that scrapes metrics.
 #[derive(Clone, Debug)]
 pub struct Scraper {
     token: String,
 }
 
-/// Status code and text of an answer.
-pub type Scraped = (u16, String);
-
 impl Scraper {
-    /// A service account that may read metrics.
+    /// Creates a ServiceAccount that is bound to a role for reading metrics.
     pub fn bound(target: &Target) -> Result<Self> {
         let scraper = Self::unbound(target, "scraper")?;
         let role = "--verb=get --non-resource-url=/metrics";
@@ -34,7 +30,7 @@ impl Scraper {
         Ok(scraper)
     }
 
-    /// A service account that may do nothing.
+    /// Creates a ServiceAccount without permissions.
     pub fn unbound(target: &Target, name: &str) -> Result<Self> {
         target.kubectl(&["-n", "default", "create", "serviceaccount", name])?;
         let token = target.kubectl(&["-n", "default", "create", "token", name])?;
@@ -43,36 +39,30 @@ impl Scraper {
         })
     }
 
-    /// Samples by name and labels, as they are written.
+    /// Returns the samples, keyed by `name{labels}` as in the exposition format.
     pub async fn samples(&self, port: u16) -> Result<BTreeMap<String, f64>> {
         let (code, text) = scrape(port, Some(self)).await?;
         ensure!(code == 200, "{code} {text}");
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         lines
             .map(|line| {
-                let (name, value) = line.rsplit_once(' ').context("a line without value")?;
+                let (name, value) = line.rsplit_once(' ').context("sample has no value")?;
                 Ok((name.to_owned(), value.parse()?))
             })
             .collect()
     }
 }
 
-/// Asks the manager that serves metrics on a port of loopback.
-pub async fn scrape(port: u16, as_who: Option<&Scraper>) -> Result<Scraped> {
-    let mut stream = connect_to_anyone(port).await?;
-    let authorization = as_who.map_or_else(String::new, |scraper| {
-        format!("authorization: Bearer {}\r\n", scraper.token)
-    });
-    let request = format!(
-        "GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n{authorization}\r\n"
-    );
-    stream.write_all(request.as_bytes()).await?;
-    stream.flush().await?;
-    let mut answer = Vec::new();
-    // The server may close without the last words of TLS.
-    let _ = stream.read_to_end(&mut answer).await;
-    let answer = String::from_utf8(answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").context("half an answer")?;
-    let code = head.split(' ').nth(1).context("no status")?.parse()?;
-    Ok((code, body.to_owned()))
+/// Requests `/metrics` on a loopback port, and returns the status code and the body.
+pub async fn scrape(port: u16, scraper: Option<&Scraper>) -> Result<(u16, String)> {
+    let mut config = Config::new(format!("https://127.0.0.1:{port}").parse()?);
+    config.root_cert = Some(Vec::new());
+    config.accept_invalid_certs = true;
+    config.default_retry = false;
+    config.auth_info.token = scraper.map(|scraper| scraper.token.clone().into());
+    let request = http::Request::get("/metrics").body(Body::empty())?;
+    let response = Client::try_from(config)?.send(request).await?;
+    let code = response.status().as_u16();
+    let body = response.into_body().collect_bytes().await?;
+    Ok((code, String::from_utf8(body.into())?))
 }

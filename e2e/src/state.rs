@@ -1,85 +1,92 @@
-//! Everything in one namespace, as watched, with its whole history.
+//! The observed objects of a namespace and their history.
+//!
+//! A `since` argument is an index into the history, as returned by `TestContext::mark`.
+
+mod ds;
+mod rollout;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::time::Instant;
 
-use crate::{Kind, Object};
+use anyhow::Result;
+use kube::Client;
+use kube::api::ListParams;
+use lws_api::names::label::{GROUP_INDEX, NAME, REVISION};
 
-/// Label of everything that belongs to a set.
-const NAME: &str = "leaderworkerset.sigs.k8s.io/name";
-const GROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/group-index";
+pub use self::ds::RoleCounts;
+pub use self::rollout::GroupStep;
+use crate::object::{Kind, Object};
 
-/// What happened to an object.
+/// The type of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// It appeared.
+    /// The object was created.
     Added,
-    /// It changed.
+    /// The object was updated.
     Modified,
-    /// It is gone.
+    /// The object was removed.
     Deleted,
 }
 
 /// One observed change.
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// When it was seen.
+    /// The time at which the change was observed.
     pub at: Instant,
     /// The kind of the object.
     pub kind: Kind,
-    /// What happened.
+    /// The type of the change.
     pub verb: Verb,
-    /// The object after it; when deleted, the last state.
+    /// The object after the change, or its last version if it was removed.
     pub object: Object,
 }
 
 /// The objects of a namespace and all changes so far.
+#[derive(Default)]
 pub struct NamespaceState {
-    start: Instant,
     objects: BTreeMap<(Kind, String), Object>,
     history: Vec<Change>,
-    last_change: Instant,
 }
 
 impl NamespaceState {
-    pub(crate) fn new() -> Self {
-        let start = Instant::now();
-        Self {
-            start,
-            objects: BTreeMap::new(),
-            history: Vec::new(),
-            last_change: start,
+    /// Takes a snapshot of some kinds without watching them.
+    pub async fn list(client: &Client, namespace: &str, kinds: &[Kind]) -> Result<Self> {
+        let mut state = Self::default();
+        for &kind in kinds {
+            let api = kind.api(client.clone(), namespace);
+            for object in api.list(&ListParams::default()).await? {
+                state.apply(kind, Object::from_dynamic(kind, object));
+            }
         }
+        Ok(state)
     }
 
-    pub(crate) fn apply(&mut self, kind: Kind, object: Object) {
+    /// Records a version of an object. A different UID is recorded as a deletion and an addition.
+    pub fn apply(&mut self, kind: Kind, object: Object) {
         let key = (kind, object.name().to_owned());
         let verb = match self.objects.get(&key) {
             None => Verb::Added,
             Some(known) if known.version() == object.version() => return,
             Some(known) if known.uid() == object.uid() => Verb::Modified,
             Some(known) => {
-                let gone = known.clone();
-                self.note(kind, Verb::Deleted, gone);
+                let replaced = known.clone();
+                self.record(kind, Verb::Deleted, replaced);
                 Verb::Added
             }
         };
         self.objects.insert(key, object.clone());
-        self.note(kind, verb, object);
+        self.record(kind, verb, object);
     }
 
     pub(crate) fn delete(&mut self, kind: Kind, name: &str) {
         if let Some(object) = self.objects.remove(&(kind, name.to_owned())) {
-            self.note(kind, Verb::Deleted, object);
+            self.record(kind, Verb::Deleted, object);
         }
     }
 
-    fn note(&mut self, kind: Kind, verb: Verb, object: Object) {
+    fn record(&mut self, kind: Kind, verb: Verb, object: Object) {
         let at = Instant::now();
-        if kind != Kind::Event {
-            self.last_change = at;
-        }
         self.history.push(Change {
             at,
             kind,
@@ -88,98 +95,99 @@ impl NamespaceState {
         });
     }
 
-    /// When an object other than an event changed last.
-    pub(crate) fn last_change(&self) -> Instant {
-        self.last_change
+    /// Returns the time of the last change to an object other than an Event.
+    pub(crate) fn last_change(&self) -> Option<Instant> {
+        let mut changes = self.history.iter();
+        Some(changes.rfind(|change| change.kind != Kind::Event)?.at)
     }
 
-    /// All changes, oldest first.
+    /// Returns all changes, oldest first.
     pub fn history(&self) -> &[Change] {
         &self.history
     }
 
-    /// Objects of a kind, by name.
+    /// Returns the objects of a kind, sorted by name.
     pub fn all(&self, kind: Kind) -> impl Iterator<Item = &Object> {
         self.objects
-            .iter()
-            .filter(move |((other, _), _)| *other == kind)
+            .range((kind, String::new())..)
+            .take_while(move |((other, _), _)| *other == kind)
             .map(|(_, object)| object)
     }
 
-    /// Names of the objects of a kind.
+    /// Returns the sorted names of the objects of a kind.
     pub fn names(&self, kind: Kind) -> Vec<&str> {
         self.all(kind).map(Object::name).collect()
     }
 
-    /// An object if it is there.
+    /// Returns an object if it exists.
     pub fn find(&self, kind: Kind, name: &str) -> Option<&Object> {
         self.objects.get(&(kind, name.to_owned()))
     }
 
-    /// Whether an object is there.
+    /// Returns whether an object exists.
     pub fn has(&self, kind: Kind, name: &str) -> bool {
         self.find(kind, name).is_some()
     }
 
-    /// An object that must be there.
+    /// Returns an object. Panics if it does not exist.
     pub fn get(&self, kind: Kind, name: &str) -> &Object {
         self.find(kind, name)
-            .unwrap_or_else(|| panic!("there is no {kind:?} {name}"))
+            .unwrap_or_else(|| panic!("{kind:?} {name} does not exist"))
     }
 
-    /// A pod that must be there.
+    /// Returns a pod. Panics if it does not exist.
     pub fn pod(&self, name: &str) -> &Object {
         self.get(Kind::Pod, name)
     }
 
-    /// A StatefulSet that must be there.
+    /// Returns a StatefulSet. Panics if it does not exist.
     pub fn stateful_set(&self, name: &str) -> &Object {
         self.get(Kind::StatefulSet, name)
     }
 
-    /// A LeaderWorkerSet that must be there.
+    /// Returns a LeaderWorkerSet. Panics if it does not exist.
     pub fn lws(&self, name: &str) -> &Object {
         self.get(Kind::Lws, name)
     }
 
-    /// Pods of a set, by name.
-    pub fn pods_of(&self, set: &str) -> impl Iterator<Item = &Object> {
+    /// Returns the pods of a LeaderWorkerSet, sorted by name.
+    pub fn pods_of(&self, lws: &str) -> impl Iterator<Item = &Object> {
         self.all(Kind::Pod)
-            .filter(move |pod| pod.label(NAME) == Some(set))
+            .filter(move |pod| pod.label(NAME) == Some(lws))
     }
 
-    /// Pods of one group, leader first.
-    pub fn group(&self, set: &str, index: i64) -> Vec<&Object> {
+    /// Returns the pods of a group, leader first.
+    pub fn group(&self, lws: &str, index: i64) -> Vec<&Object> {
         let index = index.to_string();
-        self.pods_of(set)
+        self.pods_of(lws)
             .filter(|pod| pod.label(GROUP_INDEX) == Some(index.as_str()))
             .collect()
     }
 
-    /// Indexes of the groups that have a pod.
-    pub fn groups(&self, set: &str) -> BTreeSet<i64> {
-        self.pods_of(set).filter_map(group_index).collect()
+    /// Returns the indexes of the groups that have a pod.
+    pub fn groups(&self, lws: &str) -> BTreeSet<i64> {
+        self.pods_of(lws).filter_map(group_index).collect()
     }
 
-    /// Revisions that are controlled by the set.
-    pub fn revisions_of(&self, set: &str) -> Vec<&Object> {
-        let owner = self.lws(set);
+    /// Returns the ControllerRevisions of a LeaderWorkerSet.
+    pub fn revisions_of(&self, lws: &str) -> Vec<&Object> {
+        let owner = self.lws(lws);
         self.all(Kind::Revision)
             .filter(|revision| revision.is_controlled_by(owner))
             .collect()
     }
 
-    /// UIDs by pod name of one group.
-    pub fn uids(&self, set: &str, group: i64) -> BTreeMap<String, String> {
-        uids(self.group(set, group).into_iter())
+    /// Returns the UIDs of a group's pods, by name.
+    pub fn uids(&self, lws: &str, group: i64) -> BTreeMap<String, String> {
+        uids(self.group(lws, group).into_iter())
     }
 
-    /// UIDs by pod name of a whole set.
-    pub fn all_uids(&self, set: &str) -> BTreeMap<String, String> {
-        uids(self.pods_of(set))
+    /// Returns the UIDs of a LeaderWorkerSet's pods, by name.
+    pub fn all_uids(&self, lws: &str) -> BTreeMap<String, String> {
+        uids(self.pods_of(lws))
     }
 
-    /// All UIDs that were ever seen under a name.
+    /// Returns every UID that was observed under a name.
     pub fn observed_uids(&self, kind: Kind, name: &str) -> BTreeSet<String> {
         self.history
             .iter()
@@ -188,28 +196,28 @@ impl NamespaceState {
             .collect()
     }
 
-    /// Whether the set has been seen in its newest form and all groups are ready and updated.
-    pub fn is_available(&self, set: &str) -> bool {
-        self.find(Kind::Lws, set).is_some_and(|set| {
-            let wanted = set.int_at("/spec/replicas");
-            is_observed(set)
-                && set.is("Available")
-                && set.int_at("/status/readyReplicas") == wanted
-                && set.int_at("/status/updatedReplicas") == wanted
-                && set.int_at("/status/replicas") == wanted
+    /// Returns whether the status is current and reports all groups as ready and updated.
+    pub fn is_available(&self, lws: &str) -> bool {
+        self.find(Kind::Lws, lws).is_some_and(|lws| {
+            let desired = lws.int_at("/spec/replicas");
+            is_observed(lws)
+                && lws.is("Available")
+                && lws.int_at("/status/readyReplicas") == desired
+                && lws.int_at("/status/updatedReplicas") == desired
+                && lws.int_at("/status/replicas") == desired
         })
     }
 
-    /// Whether all pods of the group exist, are ready and none of them has one of these UIDs.
-    pub fn is_replaced(&self, set: &str, group: i64, old: &BTreeMap<String, String>) -> bool {
-        let new = self.uids(set, group);
+    /// Returns whether the group has the same pod names as `old`, each with a different UID.
+    pub fn is_replaced(&self, lws: &str, group: i64, old: &BTreeMap<String, String>) -> bool {
+        let new = self.uids(lws, group);
         new.len() == old.len()
             && new
                 .iter()
                 .all(|(name, uid)| old.get(name).is_some_and(|old| old != uid))
     }
 
-    /// Texts of the events with a reason, each as often as it was sent.
+    /// Returns the messages of the events with this reason, once per occurrence.
     pub fn events(&self, reason: &str) -> Vec<&str> {
         self.all(Kind::Event)
             .filter(|event| event["reason"] == reason)
@@ -220,27 +228,27 @@ impl NamespaceState {
             .collect()
     }
 
-    /// Whether an event with that type, reason and part of a text was sent.
-    pub fn has_event(&self, kind: &str, reason: &str, part: &str) -> bool {
+    /// Returns whether an event has this type and reason, and a message containing `substring`.
+    pub fn has_event(&self, kind: &str, reason: &str, substring: &str) -> bool {
         self.all(Kind::Event).any(|event| {
             event["type"] == kind
                 && event["reason"] == reason
-                && event.str_at("/note").contains(part)
+                && event.str_at("/note").contains(substring)
         })
     }
 
-    /// All objects in short, the latest changes, for a person who looks for a failure.
+    /// Formats the objects, events and latest changes for the output of a failed test.
     pub fn describe(&self) -> String {
-        let mut text = String::from("objects:\n");
+        let mut output = String::from("objects:\n");
         for ((kind, _), object) in &self.objects {
             if *kind != Kind::Event {
-                let _ = writeln!(text, "  {}", summary(*kind, object));
+                let _ = writeln!(output, "  {}", summary(*kind, object));
             }
         }
-        text.push_str("events:\n");
+        output.push_str("events:\n");
         for event in self.all(Kind::Event) {
             let _ = writeln!(
-                text,
+                output,
                 "  {} {} {}/{}: {}",
                 event.str_at("/type"),
                 event.str_at("/reason"),
@@ -249,31 +257,30 @@ impl NamespaceState {
                 event.str_at("/note")
             );
         }
-        text.push_str("history:\n");
-        let skipped = self.history.len().saturating_sub(SHOWN_CHANGES);
+        output.push_str("history:\n");
+        let skipped = self.history.len().saturating_sub(MAX_PRINTED_CHANGES);
         for change in self.history.iter().skip(skipped) {
             if change.kind != Kind::Event {
                 let _ = writeln!(
-                    text,
+                    output,
                     "  {:>7.2} {:?} {}",
-                    change.at.duration_since(self.start).as_secs_f64(),
+                    change.at.duration_since(self.history[0].at).as_secs_f64(),
                     change.verb,
                     summary(change.kind, &change.object)
                 );
             }
         }
-        text
+        output
     }
 }
 
-const SHOWN_CHANGES: usize = 150;
+const MAX_PRINTED_CHANGES: usize = 150;
 
-/// Whether the controller has seen the newest form of this set.
-pub(crate) fn is_observed(set: &Object) -> bool {
-    set.int_at("/status/observedGeneration") == set.int_at("/metadata/generation")
+/// Returns whether the status describes the current generation.
+pub(crate) fn is_observed(lws: &Object) -> bool {
+    lws.int_at("/status/observedGeneration") == lws.int_at("/metadata/generation")
 }
 
-/// Group of a pod.
 pub(crate) fn group_index(pod: &Object) -> Option<i64> {
     pod.label(GROUP_INDEX)?.parse().ok()
 }
@@ -285,86 +292,33 @@ fn uids<'a>(pods: impl Iterator<Item = &'a Object>) -> BTreeMap<String, String> 
 
 fn summary(kind: Kind, object: &Object) -> String {
     let uid = object.uid().get(..8).unwrap_or_default();
-    let mut text = format!("{kind:?} {} ({uid})", object.name());
+    let mut output = format!("{kind:?} {} ({uid})", object.name());
     if object.is_terminating() {
-        let _ = write!(text, " terminating {}", object.at("/metadata/finalizers"));
+        let _ = write!(output, " terminating {}", object.at("/metadata/finalizers"));
     }
-    match kind {
-        Kind::Pod => {
-            let _ = write!(
-                text,
-                " {} ready={} node={} image={}",
-                object.str_at("/status/phase"),
-                object.condition("Ready").unwrap_or("-"),
-                object.str_at("/spec/nodeName"),
-                object.str_at("/spec/containers/0/image"),
-            );
+    // Each kind has only some of these fields.
+    for pointer in [
+        "/metadata/generation",
+        "/spec/replicas",
+        "/spec/updateStrategy/rollingUpdate/partition",
+        "/spec/nodeName",
+        "/spec/containers/0/image",
+        "/spec/schedulingPolicy/gang/minCount",
+    ] {
+        if let (Some(value), Some((_, field))) =
+            (object.json().pointer(pointer), pointer.rsplit_once('/'))
+        {
+            let _ = write!(output, " {field}={value}");
         }
-        Kind::StatefulSet => {
-            let _ = write!(
-                text,
-                " replicas={} partition={} status={}/{} revision={}",
-                object.int_at("/spec/replicas"),
-                object.int_at("/spec/updateStrategy/rollingUpdate/partition"),
-                object.int_at("/status/availableReplicas"),
-                object.int_at("/status/replicas"),
-                object
-                    .label("leaderworkerset.sigs.k8s.io/template-revision-hash")
-                    .unwrap_or("-"),
-            );
-        }
-        Kind::Deployment => {
-            let _ = write!(
-                text,
-                " replicas={} status={}/{}/{}",
-                object.int_at("/spec/replicas"),
-                object.int_at("/status/readyReplicas"),
-                object.int_at("/status/updatedReplicas"),
-                object.int_at("/status/replicas"),
-            );
-        }
-        Kind::Lws => {
-            let _ = write!(
-                text,
-                " replicas={} generation={} status={}/{}/{} observed={} {:?}",
-                object.int_at("/spec/replicas"),
-                object.int_at("/metadata/generation"),
-                object.int_at("/status/readyReplicas"),
-                object.int_at("/status/updatedReplicas"),
-                object.int_at("/status/replicas"),
-                object.int_at("/status/observedGeneration"),
-                object.true_conditions(),
-            );
-        }
-        Kind::DisaggregatedSet => {
-            let _ = write!(
-                text,
-                " generation={} observed={} {:?} {}",
-                object.int_at("/metadata/generation"),
-                object.int_at("/status/observedGeneration"),
-                object.true_conditions(),
-                object.at("/status/roleStatuses"),
-            );
-        }
-        Kind::Scaler => {
-            let _ = write!(
-                text,
-                " replicas={} status={}",
-                object.int_at("/spec/replicas"),
-                object.int_at("/status/replicas"),
-            );
-        }
-        Kind::PodGroup => {
-            let _ = write!(
-                text,
-                " minCount={} initially scheduled={}",
-                object.at("/spec/schedulingPolicy/gang/minCount"),
-                object
-                    .condition("PodGroupInitiallyScheduled")
-                    .unwrap_or("-"),
-            );
-        }
-        Kind::Service | Kind::Revision | Kind::Event | Kind::Workload => {}
     }
-    text
+    if let Some(revision) = object.label(REVISION) {
+        let _ = write!(output, " revision={revision}");
+    }
+    let _ = write!(output, " status: {:?}", object.true_conditions());
+    for (field, value) in object["status"].as_object().into_iter().flatten() {
+        if value.is_number() || field == "phase" || field == "roleStatuses" {
+            let _ = write!(output, " {field}={value}");
+        }
+    }
+    output
 }

@@ -1,4 +1,4 @@
-//! A look at the certificate that a server of this machine shows.
+//! TLS connections to servers on loopback.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// The certificate of the server on a port of loopback. It must be one of `name` that an authority of this PEM text vouches for.
-pub async fn served_certificate(port: u16, name: &str, authority: &[u8]) -> Result<Vec<u8>> {
+/// Returns the DER certificate served on `port`. Fails unless `ca_pem` issued it for `name`.
+pub async fn served_certificate(port: u16, name: &str, ca_pem: &[u8]) -> Result<Vec<u8>> {
     let mut roots = RootCertStore::empty();
-    for root in CertificateDer::pem_slice_iter(authority) {
+    for root in CertificateDer::pem_slice_iter(ca_pem) {
         roots.add(root?)?;
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -28,8 +28,8 @@ pub async fn served_certificate(port: u16, name: &str, authority: &[u8]) -> Resu
     Ok(leaf.to_vec())
 }
 
-/// A connection to whoever listens on a port of loopback, as a scraper with `insecureSkipVerify` makes it.
-pub async fn connect_to_anyone(port: u16) -> Result<TlsStream<TcpStream>> {
+/// Connects to `port` without verifying the server's certificate.
+pub async fn connect_insecure(port: u16) -> Result<TlsStream<TcpStream>> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()?

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use lws_testenv::{Cluster, Error, Health, Kubernetes, Options, Progress};
+use lws_testenv::{Cluster, Health, Interrupt, Kubernetes, Options, Progress};
 
-use crate::{interrupt, repository};
+use crate::repository;
 
 const EXAMPLES: &str = "Examples:
   cargo xtask cluster up
@@ -101,7 +101,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         Command::Down { name, all: false } => down(&name.name),
         Command::Status => status(),
         Command::Kubeconfig(name) => {
-            println!("{}", Cluster::find(&name.name)?.kubeconfig().display());
+            println!("{}", Cluster::get(&name.name)?.kubeconfig().display());
             Ok(())
         }
         Command::Env(name) => env(&name.name),
@@ -117,7 +117,7 @@ fn kubernetes(name: &str) -> Result<Kubernetes, String> {
 
 fn up(mut options: Options) -> Result<()> {
     options.progress = Progress::stderr();
-    options.interrupt = interrupt::on_signal()?;
+    options.interrupt = Interrupt::on_signal()?;
     let cluster = Cluster::up(&options)?;
     let (name, kubeconfig) = (cluster.name(), cluster.kubeconfig().display());
     println!("cluster {name} runs (kubeconfig: {kubeconfig}); talk to it with\n");
@@ -128,7 +128,7 @@ fn up(mut options: Options) -> Result<()> {
 
 /// Nothing but the lines that a shell evaluates goes to stdout.
 fn env(name: &str) -> Result<()> {
-    let cluster = Cluster::find(name)?;
+    let cluster = Cluster::get(name)?;
     let kubectl = cluster.kubectl_path();
     let tools = kubectl.parent().context("kubectl has no folder")?;
     let plugin = repository::build_plugin()?;
@@ -143,36 +143,31 @@ fn env(name: &str) -> Result<()> {
 }
 
 fn down(name: &str) -> Result<()> {
-    match Cluster::find(name) {
-        Ok(cluster) => {
+    match Cluster::find(name)? {
+        Some(cluster) => {
             cluster.down()?;
             println!("cluster {name} stopped");
-            Ok(())
         }
-        Err(Error::NoCluster(_)) => {
-            println!("no cluster {name} runs");
-            Ok(())
-        }
-        Err(error) => Err(error.into()),
-    }
-}
-
-fn down_all() -> Result<()> {
-    for name in Cluster::names()? {
-        down(&name)?;
+        None => println!("cluster {name} is not running"),
     }
     Ok(())
 }
 
+fn down_all() -> Result<()> {
+    Cluster::list()?
+        .iter()
+        .try_for_each(|cluster| down(cluster.name()))
+}
+
 fn status() -> Result<()> {
     let mut broken = Vec::new();
-    let names = Cluster::names()?;
-    if names.is_empty() {
+    let clusters = Cluster::list()?;
+    if clusters.is_empty() {
         println!("no cluster runs; `cargo xtask cluster up` starts one");
     }
-    for name in names {
-        let cluster = Cluster::find(&name)?;
-        match cluster.health()? {
+    for cluster in &clusters {
+        let name = cluster.name();
+        match cluster.health() {
             Health::Absent => continue,
             Health::Healthy => println!("{name}: healthy"),
             Health::Broken(reason) => {

@@ -13,7 +13,7 @@ use lws_testenv::{
 };
 
 use crate::demo::uids::{GROUP_LABEL, Uids};
-use crate::{interrupt, repository};
+use crate::repository;
 
 mod rollout;
 mod uids;
@@ -63,7 +63,7 @@ impl Arguments {
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {
-    let interrupt = interrupt::on_signal()?;
+    let interrupt = Interrupt::on_signal()?;
     let outcome = if arguments.is_guest() {
         on_guest_cluster(arguments, &interrupt)
     } else {
@@ -98,11 +98,13 @@ fn on_local_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
 /// Someone's cluster is left as it was found.
 fn on_guest_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
     heading("1. Your cluster");
-    let target = Target::guest(
+    let target = Target::external(
         arguments.kubeconfig.as_deref(),
         arguments.context.as_deref(),
         Progress::stderr(),
     )?;
+    // A demo that was killed may have left its manager running.
+    Manager::stop_all(&target)?;
     let server = target.kubectl(&[
         "config",
         "view",
@@ -179,10 +181,7 @@ fn play(
 }
 
 fn wait_until_ready(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()> {
-    let what = format!(
-        "{SET} does not get ready (log of the manager: {})",
-        manager.log().display()
-    );
+    let what = format!("{SET} is ready (manager log: {})", manager.log().display());
     interrupt.wait_until(&what, READY_LIMIT, || {
         manager.check_running()?;
         is_ready(target)
@@ -190,7 +189,7 @@ fn wait_until_ready(target: &Target, manager: &Manager, interrupt: &Interrupt) -
     Ok(())
 }
 
-fn is_ready(target: &Target) -> lws_testenv::Result<bool> {
+fn is_ready(target: &Target) -> Result<bool> {
     let path = "jsonpath={.status.readyReplicas} {.status.replicas} {.spec.replicas}";
     let counts = target.kubectl(&["get", "lws", SET, "-o", path])?;
     let mut counts = counts.split_whitespace();
@@ -206,7 +205,7 @@ fn wait_until_replaced(
     before: &Uids,
 ) -> Result<()> {
     let what = format!(
-        "group 0 was not recreated (log of the manager: {})",
+        "group 0 is recreated (manager log: {})",
         manager.log().display()
     );
     interrupt.wait_until(&what, READY_LIMIT, || {
@@ -258,7 +257,7 @@ fn stay(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()>
 
 /// What makes a shell talk to the cluster.
 fn shell(target: &Target) -> Vec<String> {
-    if Cluster::find(CLUSTER).is_ok_and(|cluster| cluster.kubeconfig() == target.kubeconfig()) {
+    if Cluster::get(CLUSTER).is_ok_and(|cluster| cluster.kubeconfig() == target.kubeconfig()) {
         return vec![format!(
             "eval \"$(cargo xtask cluster env --name {CLUSTER})\""
         )];

@@ -12,7 +12,6 @@ mod demo;
 mod deploy;
 mod docs;
 mod fuzz;
-mod interrupt;
 mod manifests;
 mod release;
 mod repository;
@@ -33,7 +32,7 @@ enum Command {
     Demo(demo::Arguments),
     /// Runs all checks and tests; `.ci/run` calls exactly this.
     Test(test::Arguments),
-    /// Measures what the controller costs, beside bare StatefulSets.
+    /// Measures the manager on a local cluster and compares it with plain StatefulSets.
     Bench(bench::Arguments),
     /// Starts, stops and shows local clusters.
     Cluster(cluster::Arguments),

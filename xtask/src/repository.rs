@@ -74,15 +74,8 @@ pub fn build_plugin() -> Result<PathBuf> {
 
 /// Builds both, and returns their folder.
 fn build_programs() -> Result<PathBuf> {
-    run(lws_testenv::build_programs().current_dir(root()))?;
+    run(&mut lws_testenv::build_binaries())?;
     Ok(target_folder()?.join("debug"))
-}
-
-/// Builds a binary of a package as it is released, and returns its path.
-pub fn build_release(package: &str, binary: &str) -> Result<PathBuf> {
-    let build = lws_testenv::ReleaseBuild::host()?;
-    run(build.command().args(["--package", package]))?;
-    Ok(build.directory.join(binary))
 }
 
 /// Cargo's target folder: this binary was built into `<target>/<profile>`.

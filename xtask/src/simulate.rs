@@ -88,9 +88,7 @@ pub fn soak(arguments: &Soak) -> Result<()> {
 }
 
 fn soak_cluster(arguments: &Soak) -> Result<()> {
-    let manager = repository::build_release("lws", "lws-manager")?;
-    let mut command = cargo(&["run", "--quiet", "--bin", "lws-soak", "--", "--manager"]);
-    command.arg(manager);
+    let mut command = cargo(&["run", "--bin", "soak", "--"]);
     for (name, number) in [
         ("--minutes", arguments.minutes),
         ("--sets", arguments.sets),

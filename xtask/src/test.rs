@@ -4,17 +4,17 @@ mod report;
 
 use std::process::Command;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use lws_testenv::{
-    Cache, Cluster, Error, Kubernetes, Options, Progress, Tool, Tools, name_in_checkout,
+    Cache, Cluster, Interrupt, Kubernetes, Options, Progress, Tool, Tools, name_in_checkout,
     prepare_real_node,
 };
 
 use self::report::Report;
 use crate::check::CHECKS;
 use crate::repository::{self, cargo};
-use crate::{fuzz, interrupt, simulate};
+use crate::{fuzz, simulate};
 
 const EXAMPLES: &str = "Examples:
   cargo xtask test                    the default suites: lint, unit and e2e
@@ -86,7 +86,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         [] => &[Suite::Lint, Suite::Unit, Suite::E2e],
         named => named,
     };
-    let mut report = Report::new(interrupt::on_signal()?);
+    let mut report = Report::new(Interrupt::on_signal()?);
     for suite in suites {
         suite.run(&mut report);
     }
@@ -206,12 +206,12 @@ fn on_shared_cluster(report: &mut Report, version: Kubernetes, tests: &mut Comma
 
 /// Stops the cluster that a directly started test left running, so that every run starts clean.
 fn stop_leftover(name: &str) -> Result<()> {
-    match Cluster::find(name) {
-        Ok(cluster) if cluster.is_in_use()? => {
-            bail!("`cargo xtask test` is already running in this checkout")
-        }
-        Ok(cluster) => Ok(cluster.down()?),
-        Err(Error::NoCluster(_)) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
+    let Some(cluster) = Cluster::find(name)? else {
+        return Ok(());
+    };
+    ensure!(
+        !cluster.is_in_use(),
+        "`cargo xtask test` is already running in this checkout"
+    );
+    cluster.down()
 }

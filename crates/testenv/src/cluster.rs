@@ -1,4 +1,4 @@
-//! Finding and stopping a cluster, and whether one must be started.
+//! Starts, finds and stops local clusters.
 
 mod start;
 
@@ -8,42 +8,50 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::control_plane::{Component, Layout, Ports};
-use crate::process::{self, ProcessId};
-use crate::state::{Process, State};
-use crate::{Cache, Error, Image, Interrupt, Kubernetes, Progress, Result, Target, Tools};
-use crate::{cache, manager, node};
+use anyhow::{Context, Result, bail, ensure};
 
-/// How long a component may take to end by itself.
-const STOP_LIMIT: Duration = Duration::from_secs(10);
-/// How long the logs of a cluster that ended are kept.
-const LOG_AGE: Duration = Duration::from_secs(24 * 60 * 60);
-const MAX_NAME: usize = 40;
+use crate::audit::AuditLog;
+use crate::cache::Cache;
+use crate::control_plane::Component;
+use crate::files;
+use crate::interrupt::Interrupt;
+use crate::kubernetes::Kubernetes;
+use crate::layout::{Layout, Ports};
+use crate::manager::Manager;
+use crate::node::{self, Image};
+use crate::process::ProcessId;
+use crate::progress::Progress;
+use crate::state::State;
+use crate::target::Target;
+use crate::tools::Tools;
 
-/// How a cluster is started.
+/// The retention of a stopped cluster's logs.
+const LOG_TTL: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_NAME_LEN: usize = 40;
+
+/// Options for starting a [`Cluster`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Its name: lower-case letters, digits and dashes.
+    /// The name: up to 40 lowercase letters, digits and dashes.
     pub name: String,
-    /// Version of the control plane.
+    /// The version of the control plane.
     pub kubernetes: Kubernetes,
-    /// Number of fake nodes.
+    /// The number of fake nodes.
     pub nodes: usize,
-    /// Whether there is a real node, too. Beside fake nodes it takes only pods that tolerate its taint, `type=real`.
+    /// Whether to add a real node. It has the taint `type=real` if there are also fake nodes.
     pub real_node: bool,
-    /// Whether Workload and PodGroup are served and obeyed, if the version can.
+    /// Whether to enable the Workload and PodGroup APIs on versions that have them.
     pub gang_scheduling: bool,
-    /// More flags for single components.
+    /// Additional flags per component.
     pub flags: BTreeMap<Component, Vec<String>>,
-    /// Where progress is shown.
+    /// The style of progress output.
     pub progress: Progress,
-    /// What ends waiting early.
+    /// The flag that cancels waits on this cluster.
     pub interrupt: Interrupt,
 }
 
 impl Options {
-    /// Options of a usual cluster.
-    #[must_use]
+    /// Returns options for a cluster of the newest version with three fake nodes.
     pub fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -57,106 +65,84 @@ impl Options {
         }
     }
 
-    /// What must be equal for a running cluster to be used again.
+    /// Returns a string that must match for a running cluster to be reused.
     fn fingerprint(&self, tools: &Tools) -> Result<String> {
-        let Self {
-            name: _,
-            // In the keys of the tools.
-            kubernetes: _,
-            nodes,
-            real_node,
-            gang_scheduling,
-            flags,
-            progress: _,
-            interrupt: _,
-        } = self;
-        Ok(format!(
-            "{} nodes={nodes} real={real_node} gang={gang_scheduling} {flags:?}",
-            tools.fingerprint()?
-        ))
+        let settings = (self.nodes, self.real_node, self.gang_scheduling);
+        let tools = tools.fingerprint()?;
+        Ok(format!("{tools} {settings:?} {:?}", self.flags))
     }
 }
 
-/// How a cluster is.
+/// The health of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// Nothing of it is there.
+    /// The cluster does not exist.
     Absent,
-    /// All processes run and the API server is ready.
+    /// All processes are running and the API server is ready.
     Healthy,
-    /// It is there but not usable, for this reason.
+    /// The cluster exists but is unusable for the given reason.
     Broken(String),
 }
 
-/// A cluster on this machine. The value is a handle: dropping it changes nothing.
+/// A handle to a cluster on this machine. Dropping it does not stop the cluster.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     name: String,
-    layout: Layout,
     target: Target,
     interrupt: Interrupt,
 }
 
 impl Cluster {
-    /// Starts a cluster, or returns the running one of that name. One that is half-started or broken is cleaned up
-    /// first.
+    /// Starts a cluster, or reuses a healthy one with the same name. A broken one is replaced.
     ///
-    /// # Errors
-    /// When a binary cannot be built or a component does not come up; nothing is left running then.
-    /// [`Error::OtherOptions`] if one of that name runs that was started otherwise.
+    /// Fails if the running cluster has different options. A failed start leaves no processes.
     pub fn up(options: &Options) -> Result<Self> {
         Self::up_for(options, None)
     }
 
-    /// Starts a cluster that lives no longer than the returned value. Should this process be killed, the next start
-    /// of any cluster cleans it up.
+    /// Starts a cluster that is stopped when the returned value is dropped. If this process is
+    /// killed, the next start of any cluster cleans up after it.
     ///
-    /// # Errors
-    /// As [`Cluster::up`]; [`Error::InUse`] if a cluster of that name runs already.
+    /// Fails if a cluster with the same name is running.
     pub fn temporary(options: &Options) -> Result<TemporaryCluster> {
-        Self::up_for(options, ProcessId::this()).map(TemporaryCluster)
+        Self::up_for(options, ProcessId::current()).map(TemporaryCluster)
     }
 
-    /// The running cluster of this name.
-    ///
-    /// # Errors
-    /// [`Error::NoCluster`] if there is none.
-    pub fn find(name: &str) -> Result<Self> {
-        let cache = Cache::from_env()?;
-        let cluster = Self::named(&cache, name)?;
-        match cluster.state()? {
-            Some(_) => Ok(cluster),
-            None => Err(Error::NoCluster(name.to_owned())),
-        }
+    /// Returns the cluster with this name. Fails if it does not exist.
+    pub fn get(name: &str) -> Result<Self> {
+        let cluster = Self::new(&Cache::from_env()?, name)?;
+        cluster.running_state()?;
+        Ok(cluster)
     }
 
-    /// Names of all clusters that are there, in whatever health.
-    ///
-    /// # Errors
-    /// When the cache folder cannot be read.
-    pub fn names() -> Result<Vec<String>> {
-        names_in(&Cache::from_env()?)
+    /// Returns the cluster with this name if it exists.
+    pub fn find(name: &str) -> Result<Option<Self>> {
+        let cluster = Self::new(&Cache::from_env()?, name)?;
+        Ok(cluster.layout.state().exists().then_some(cluster))
     }
 
-    fn named(cache: &Cache, name: &str) -> Result<Self> {
-        let allowed = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '-');
-        if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(allowed) {
-            return Err(Error::BadName(name.to_owned()));
-        }
-        let layout = Layout {
-            folder: cache.clusters().join(name),
-        };
-        let target = Target {
-            kubectl: layout.kubectl(),
-            _lock: None,
-            kubeconfig: layout.kubeconfig("admin"),
-            has_account: true,
-            folder: layout.folder.clone(),
-        };
+    /// Returns all clusters, including broken ones, sorted by name.
+    pub fn list() -> Result<Vec<Self>> {
+        let entries = fs::read_dir(Cache::from_env()?.clusters())
+            .into_iter()
+            .flatten();
+        let mut clusters: Vec<_> = entries
+            .filter_map(|entry| Self::find(entry.ok()?.file_name().to_str()?).ok()?)
+            .collect();
+        clusters.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(clusters)
+    }
+
+    fn new(cache: &Cache, name: &str) -> Result<Self> {
+        let is_allowed = |c| matches!(c, 'a'..='z' | '0'..='9' | '-');
+        ensure!(
+            (1..=MAX_NAME_LEN).contains(&name.len()) && name.chars().all(is_allowed),
+            "invalid cluster name {name:?}: use 1 to 40 lowercase letters, digits and dashes"
+        );
+        let dir = cache.clusters().join(name);
         Ok(Self {
             name: name.to_owned(),
-            layout,
-            target,
+            target: Target::local(Layout { dir }),
             interrupt: Interrupt::default(),
         })
     }
@@ -164,281 +150,177 @@ impl Cluster {
     fn up_for(options: &Options, owner: Option<ProcessId>) -> Result<Self> {
         let cache = Cache::from_env()?;
         let tools = Tools::ensure(&cache, options.kubernetes, options.progress)?;
-        remove_orphans(&cache)?;
-        remove_old_logs(&cache.clusters(), LOG_AGE)?;
-        let mut cluster = Self::named(&cache, &options.name)?;
+        for cluster in Self::list()? {
+            if matches!(cluster.state(), Ok(Some(state)) if state.is_orphaned()) {
+                cluster.down()?;
+            }
+        }
+        remove_old_logs(&cache.clusters(), LOG_TTL)?;
+
+        let name = &options.name;
+        let mut cluster = Self::new(&cache, name)?;
         cluster.interrupt = options.interrupt.clone();
         let _lock = cluster.lock()?;
         let fingerprint = options.fingerprint(&tools)?;
-        if cluster.is_usable(&fingerprint, owner.is_some(), options.progress)? {
-            return Ok(cluster);
+        let hint = format!("stop it with `cargo xtask cluster down --name {name}`");
+        match cluster.health() {
+            Health::Absent => {}
+            Health::Broken(reason) if !cluster.is_in_use() => {
+                options
+                    .progress
+                    .step(&format!("cluster {name}: cleaning up ({reason})"));
+                cluster.tear_down()?;
+            }
+            Health::Healthy if owner.is_none() => {
+                ensure!(
+                    cluster.running_state()?.fingerprint == fingerprint,
+                    "cluster {name} is running with different options or binaries; {hint}"
+                );
+                return Ok(cluster);
+            }
+            _ => bail!("cluster {name} is already running; if no demo or test uses it, {hint}"),
         }
         let state = State {
             fingerprint,
             complete: false,
             owner,
-            ports: Ports::of([0; 5]),
+            ports: Ports::default(),
             processes: Vec::new(),
         };
         cluster.start_on_free_ports(options, &tools, &cache, state)?;
         Ok(cluster)
     }
 
-    /// Whether what is there can be used as it is; if not, it is cleaned up, unless it is somebody's.
-    fn is_usable(&self, fingerprint: &str, exclusive: bool, progress: Progress) -> Result<bool> {
-        let health = self.health()?;
-        let state = self.state().unwrap_or_default();
-        match health {
-            Health::Absent => Ok(false),
-            Health::Broken(_) if state.as_ref().is_some_and(|state| state.is_in_use()) => {
-                Err(Error::InUse(self.name.clone()))
-            }
-            Health::Broken(reason) => {
-                progress.step(&format!("cluster {}: cleaning up ({reason})", self.name));
-                self.stop_everything()?;
-                Ok(false)
-            }
-            Health::Healthy if exclusive => Err(Error::InUse(self.name.clone())),
-            Health::Healthy if state.is_some_and(|state| state.fingerprint == fingerprint) => {
-                Ok(true)
-            }
-            Health::Healthy => Err(Error::OtherOptions(self.name.clone())),
-        }
-    }
-
     fn api_server_is_ready(&self) -> bool {
-        self.target
-            .kubectl(&["get", "--raw=/readyz", "--request-timeout=5s"])
+        self.kubectl(&["get", "--raw=/readyz", "--request-timeout=5s"])
             .is_ok()
     }
 
-    /// How the cluster is.
-    ///
-    /// # Errors
-    /// When its record cannot be read from disk.
-    pub fn health(&self) -> Result<Health> {
-        let state = match self.state() {
-            Ok(None) => return Ok(Health::Absent),
-            Ok(Some(state)) => state,
-            Err(error @ Error::State { .. }) => return Ok(Health::Broken(error.to_string())),
-            Err(error) => return Err(error),
+    /// Checks the processes and the API server.
+    pub fn health(&self) -> Health {
+        let check = || {
+            let Some(state) = self.state()? else {
+                return Ok(Health::Absent);
+            };
+            ensure!(state.complete, "startup is in progress or was interrupted");
+            ensure!(!state.is_orphaned(), "the process that owned it has exited");
+            let stopped = state.stopped().join(", ");
+            ensure!(stopped.is_empty(), "not running: {stopped}");
+            ensure!(self.api_server_is_ready(), "kube-apiserver is not ready");
+            Ok(Health::Healthy)
         };
-        if !state.complete {
-            return Ok(Health::Broken(
-                "its start was cut short, or has not ended yet".to_owned(),
-            ));
-        }
-        if state.is_orphaned() {
-            return Ok(Health::Broken(
-                "the process it was started for has ended".to_owned(),
-            ));
-        }
-        let stopped: Vec<&str> = state
-            .stopped()
-            .iter()
-            .map(|component| component.name())
-            .collect();
-        if !stopped.is_empty() {
-            return Ok(Health::Broken(format!(
-                "{} does not run",
-                stopped.join(", ")
-            )));
-        }
-        if !self.api_server_is_ready() {
-            return Ok(Health::Broken("kube-apiserver is not ready".to_owned()));
-        }
-        Ok(Health::Healthy)
+        check().unwrap_or_else(|error| Health::Broken(format!("{error:#}")))
     }
 
-    /// Whether all processes run and the API server is ready.
-    #[must_use]
-    pub fn is_healthy(&self) -> bool {
-        matches!(self.health(), Ok(Health::Healthy))
+    /// Returns whether this is the temporary cluster of another running process.
+    pub fn is_in_use(&self) -> bool {
+        matches!(self.state(), Ok(Some(state)) if state.is_in_use())
     }
 
-    /// Whether another process, which still runs, started it for itself.
-    ///
-    /// # Errors
-    /// When its record cannot be read.
-    pub fn is_in_use(&self) -> Result<bool> {
-        Ok(self.state()?.is_some_and(|state| state.is_in_use()))
-    }
-
-    /// Stops the cluster and the managers in it, newest first, and removes its state; logs stay until the next
-    /// start of a cluster of that name.
-    ///
-    /// # Errors
-    /// [`Error::Stop`] if a process survives SIGKILL.
+    /// Stops the cluster and its managers, and deletes everything except the logs.
     pub fn down(&self) -> Result<()> {
         let _lock = self.lock()?;
-        self.stop_everything()
+        self.tear_down()
     }
 
-    fn stop_everything(&self) -> Result<()> {
-        manager::stop_all(&self.layout.folder)?;
-        match self.state() {
-            Ok(state) => {
-                for process in state.iter().flat_map(|state| state.processes.iter().rev()) {
-                    // The control plane's data is discarded, so it needs no graceful shutdown.
-                    if Component::ALL.contains(&process.component) {
-                        process.id.kill(process.component.name())?;
-                    } else {
-                        process.stop(STOP_LIMIT)?;
-                    }
-                }
+    fn tear_down(&self) -> Result<()> {
+        Manager::stop_all(self)?;
+        let state = match self.state() {
+            // A corrupt record identifies no process that would be safe to stop.
+            Err(error) if error.is::<serde_json::Error>() => None,
+            state => state?,
+        };
+        for process in state.iter().flat_map(|state| state.processes.iter().rev()) {
+            // The control plane's data is discarded, so it needs no graceful shutdown.
+            if Component::ALL.contains(&process.component) {
+                process.kill()?;
+            } else {
+                process.stop()?;
             }
-            // Nothing is known of its processes, so none may be stopped.
-            Err(Error::State { .. }) => {}
-            Err(error) => return Err(error),
         }
         if self.layout.node().exists() {
-            node::clean(&self.name);
+            node::remove_cgroups(&self.name);
         }
-        let entries = match fs::read_dir(&self.layout.folder) {
-            Ok(entries) => entries,
-            Err(_) => return Ok(()),
-        };
-        for path in entries.flatten().map(|entry| entry.path()) {
-            if path != self.layout.logs() {
-                cache::remove(&path)?;
+        for entry in fs::read_dir(self.dir()).into_iter().flatten().flatten() {
+            if entry.path() != self.layout.logs() {
+                files::remove(&entry.path())?;
             }
         }
         Ok(())
     }
 
-    /// Stops one component with SIGTERM, or SIGKILL after a while.
-    ///
-    /// # Errors
-    /// [`Error::NoComponent`], or [`Error::Stop`] if it survives.
+    /// Stops a component with SIGTERM, followed by SIGKILL after a grace period.
     pub fn stop_component(&self, component: Component) -> Result<()> {
-        self.process(component)?.stop(STOP_LIMIT)
+        self.running_state()?.process(component)?.stop()
     }
 
-    /// Stops one component with SIGKILL.
-    ///
-    /// # Errors
-    /// [`Error::NoComponent`], or [`Error::Stop`] if it survives.
+    /// Stops a component with SIGKILL.
     pub fn kill_component(&self, component: Component) -> Result<()> {
-        self.process(component)?.id.kill(component.name())
+        self.running_state()?.process(component)?.kill()
     }
 
-    /// Starts a stopped component again, as it was started first, and waits until it answers.
-    ///
-    /// # Errors
-    /// [`Error::NoComponent`], or when it does not come up.
+    /// Restarts a stopped component with its original arguments and waits until it is ready.
     pub fn start_component(&self, component: Component) -> Result<()> {
         let _lock = self.lock()?;
         let mut state = self.running_state()?;
-        let entry = state
-            .processes
-            .iter_mut()
-            .find(|process| process.component == component);
-        let process = entry.ok_or_else(|| self.no_component(component))?;
+        let process = state.process(component)?;
         if !process.id.is_running() {
             process.id = self.spawn(component, &process.argv, &process.env)?;
-            state.write(&self.layout.state())?;
+            self.save(&state)?;
         }
-        self.wait_for_component(component, &state)
+        self.wait_for_component(component, &mut state)
     }
 
-    /// Starts the process of a component, and says which one is to be recorded.
-    fn spawn(
-        &self,
-        component: Component,
-        argv: &[String],
-        env: &[(String, String)],
-    ) -> Result<ProcessId> {
-        let started = process::spawn(argv, env, &self.log(component))?;
-        match component {
-            Component::Node => node::first_process(started, &self.interrupt),
-            _ => Ok(started),
-        }
-    }
-
-    /// Makes an image known to the real node, which can pull none.
-    ///
-    /// # Errors
-    /// [`Error::NoRealNode`], or [`Error::Program`] with what containerd says.
+    /// Imports an image into the real node, which cannot pull images. Fails without a real node.
     pub fn import_image(&self, image: &Image) -> Result<()> {
-        if self.running_state()?.process(Component::Node).is_none() {
-            return Err(Error::NoRealNode(self.name.clone()));
-        }
+        self.running_state()?.process(Component::Node)?;
         node::import(&self.layout, image)
     }
 
-    fn process(&self, component: Component) -> Result<Process> {
-        let state = self.running_state()?;
-        state
-            .process(component)
-            .cloned()
-            .ok_or_else(|| self.no_component(component))
-    }
-
-    fn no_component(&self, component: Component) -> Error {
-        Error::NoComponent {
-            component: component.name(),
-            cluster: self.name.clone(),
-        }
-    }
-
     fn running_state(&self) -> Result<State> {
-        self.state()?
-            .ok_or_else(|| Error::NoCluster(self.name.clone()))
+        let name = &self.name;
+        self.state()?.with_context(|| {
+            format!("no cluster named {name:?} is running; `cargo xtask cluster up` starts one")
+        })
     }
 
     fn state(&self) -> Result<Option<State>> {
-        State::read(&self.layout.state())
+        files::read_json(&self.layout.state())
+    }
+
+    fn save(&self, state: &State) -> Result<()> {
+        files::write_json(&self.layout.state(), state)
     }
 
     fn lock(&self) -> Result<File> {
-        cache::lock(&self.layout.folder.with_extension("lock"))
+        files::lock(&self.dir().with_extension("lock"))
     }
 
-    /// Its name.
-    #[must_use]
+    /// Returns the name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The API server's audit log: one JSON document a line and finished request.
-    #[must_use]
-    pub fn audit_log(&self) -> PathBuf {
-        self.layout.audit_log()
+    /// Returns the flag that cancels waits on this cluster.
+    pub fn interrupt(&self) -> &Interrupt {
+        &self.interrupt
     }
 
-    /// Log of a component.
-    #[must_use]
+    /// Returns the API server's audit log.
+    pub fn audit_log(&self) -> AuditLog {
+        AuditLog(self.layout.audit_log())
+    }
+
+    /// Returns the path of a component's log.
     pub fn log(&self, component: Component) -> PathBuf {
         self.layout.log(component.name())
     }
 
-    /// Secure port of the API server, kube-controller-manager or kube-scheduler, or the client port of etcd;
-    /// `/metrics` of the middle two needs no credentials.
-    ///
-    /// # Errors
-    /// [`Error::NoCluster`], or [`Error::NoComponent`] for those that have none.
-    pub fn port(&self, component: Component) -> Result<u16> {
-        let ports = self.running_state()?.ports;
-        match component {
-            Component::Etcd => Ok(ports.etcd),
-            Component::ApiServer => Ok(ports.api_server),
-            Component::ControllerManager => Ok(ports.controller_manager),
-            Component::Scheduler => Ok(ports.scheduler),
-            Component::Kwok | Component::NodeLink | Component::Node => {
-                Err(self.no_component(component))
-            }
-        }
-    }
-
-    /// The components with their process id and whether it runs.
-    ///
-    /// # Errors
-    /// [`Error::NoCluster`].
+    /// Returns each component with its PID and whether it is running.
     pub fn processes(&self) -> Result<Vec<(Component, u32, bool)>> {
-        let state = self.running_state()?;
-        let rows = state.processes.iter();
-        Ok(rows
-            .map(|row| (row.component, row.id.pid, row.id.is_running()))
+        let processes = self.running_state()?.processes.into_iter();
+        Ok(processes
+            .map(|process| (process.component, process.id.pid, process.id.is_running()))
             .collect())
     }
 }
@@ -451,7 +333,7 @@ impl Deref for Cluster {
     }
 }
 
-/// A cluster that is stopped when this value is dropped.
+/// A cluster that is stopped on drop.
 #[derive(Debug)]
 pub struct TemporaryCluster(Cluster);
 
@@ -465,58 +347,21 @@ impl Deref for TemporaryCluster {
 
 impl Drop for TemporaryCluster {
     fn drop(&mut self) {
-        // A drop cannot fail; what is left is found at the next start of any cluster.
+        // If this fails, the next start of any cluster cleans up.
         let _ = self.0.down();
     }
 }
 
-fn names_in(cache: &Cache) -> Result<Vec<String>> {
-    let folder = cache.clusters();
-    if !folder.exists() {
-        return Ok(Vec::new());
-    }
-    let entries = fs::read_dir(&folder).map_err(Error::file("list", &folder))?;
-    let mut names: Vec<String> = entries
-        .flatten()
-        .filter(|entry| entry.path().join("state.json").exists())
-        .map(|entry| entry.file_name().to_string_lossy().into_owned())
-        .collect();
-    names.sort();
-    Ok(names)
-}
-
-/// Stops clusters whose owner was killed before it could.
-fn remove_orphans(cache: &Cache) -> Result<()> {
-    for name in names_in(cache)? {
-        let Ok(cluster) = Cluster::named(cache, &name) else {
-            continue;
-        };
-        if cluster
-            .state()
-            .is_ok_and(|state| state.is_some_and(|state| state.is_orphaned()))
-        {
-            cluster.down()?;
-        }
-    }
-    Ok(())
-}
-
-/// Removes what is left of clusters that ended more than `age` ago.
-fn remove_old_logs(clusters: &Path, age: Duration) -> Result<()> {
-    for folder in fs::read_dir(clusters).into_iter().flatten().flatten() {
-        let folder = folder.path();
-        let changed = folder.metadata().and_then(|metadata| metadata.modified());
-        let old = changed.is_ok_and(|time| time.elapsed().is_ok_and(|passed| passed >= age));
-        if folder.is_dir() && old {
-            let lock = cache::lock_file(&folder.with_extension("lock"))?;
-            if lock.try_lock().is_ok()
-                && !(Layout {
-                    folder: folder.clone(),
-                })
-                .state()
-                .exists()
-            {
-                cache::remove(&folder)?;
+/// Removes the directories of clusters that stopped at least `ttl` ago.
+fn remove_old_logs(clusters: &Path, ttl: Duration) -> Result<()> {
+    for entry in fs::read_dir(clusters).into_iter().flatten().flatten() {
+        let layout = Layout { dir: entry.path() };
+        let modified = entry.metadata().and_then(|metadata| metadata.modified());
+        let expired = modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age >= ttl));
+        if layout.dir.is_dir() && expired {
+            let lock = files::lock_file(&layout.dir.with_extension("lock"))?;
+            if lock.try_lock().is_ok() && !layout.state().exists() {
+                files::remove(&layout.dir)?;
             }
         }
     }
@@ -528,32 +373,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_logs_go_and_everything_else_stays() {
+    fn only_expired_logs_of_stopped_clusters_are_removed() {
         let clusters = tempfile::tempdir().unwrap();
-        let ended = Layout {
-            folder: clusters.path().join("ended"),
-        };
-        let running = Layout {
-            folder: clusters.path().join("running"),
-        };
-        for layout in [&ended, &running] {
-            cache::make_folder(&layout.logs()).unwrap();
-        }
-        cache::write(&running.state(), "{}").unwrap();
-        remove_old_logs(clusters.path(), LOG_AGE).unwrap();
-        assert!(ended.logs().exists(), "not old yet");
+        let [stopped, running] = ["stopped", "running"].map(|name| clusters.path().join(name));
+        files::create_dir(&stopped).unwrap();
+        files::create_dir(&running).unwrap();
+        files::write(&running.join("state.json"), "{}").unwrap();
+        remove_old_logs(clusters.path(), LOG_TTL).unwrap();
+        assert!(stopped.exists());
         remove_old_logs(clusters.path(), Duration::ZERO).unwrap();
-        assert!(!ended.folder.exists());
-        assert!(running.logs().exists());
+        assert!(!stopped.exists() && running.exists());
     }
 
     #[test]
-    fn names_that_could_leave_the_folder_are_refused() {
+    fn invalid_names_are_rejected() {
         let cache = Cache::from_env().unwrap();
-        for name in ["", "..", "a/b", "A", "a b", &"a".repeat(MAX_NAME + 1)] {
-            let refused = matches!(Cluster::named(&cache, name), Err(Error::BadName(_)));
-            assert!(refused, "{name}");
+        for name in ["", "..", "a/b", "A", "a b", &"a".repeat(MAX_NAME_LEN + 1)] {
+            assert!(Cluster::new(&cache, name).is_err(), "{name}");
         }
-        assert!(Cluster::named(&cache, "e2e-1").is_ok());
+        assert!(Cluster::new(&cache, "e2e-1").is_ok());
     }
 }

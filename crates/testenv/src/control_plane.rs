@@ -1,17 +1,20 @@
-//! The command lines and configuration files of the control plane. Pure: from a layout, ports and options.
+//! The command lines and configuration files of the cluster components.
 
 use std::path::{Path, PathBuf};
 
+use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::{Result, Tool, Tools, node};
+use crate::layout::{Layout, Ports};
+use crate::node;
+use crate::tools::{Tool, Tools};
 
-/// Cluster addresses of Services; the first is the API server's own.
+/// The Service CIDR. Its first address belongs to the `kubernetes` Service.
 const SERVICE_RANGE: &str = "10.96.0.0/16";
-/// Addresses of fake pods.
+/// The pod CIDR of the fake nodes.
 const POD_RANGE: &str = "10.244.0.0/16";
-/// Names under which clients inside and outside a cluster reach the API server.
+/// The subject alternative names of the API server's certificate.
 pub(crate) const SERVER_NAMES: [&str; 5] = [
     "127.0.0.1",
     "localhost",
@@ -19,32 +22,32 @@ pub(crate) const SERVER_NAMES: [&str; 5] = [
     "kubernetes.default.svc",
     "10.96.0.1",
 ];
-/// The defaults of 20 and 30 requests a second would hide every other cost.
+/// The client rate limit. With the defaults, benchmarks would measure only throttling.
 const REQUESTS_PER_SECOND: u32 = 2_000;
 const REQUEST_BURST: u32 = 4_000;
 
-/// A process of a cluster, in the order of start.
+/// A process of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Component {
-    /// The database.
+    /// etcd.
     Etcd,
-    /// The API server.
+    /// kube-apiserver.
     ApiServer,
-    /// The controllers of Kubernetes.
+    /// kube-controller-manager.
     ControllerManager,
-    /// The scheduler.
+    /// kube-scheduler.
     Scheduler,
-    /// The fake kubelets.
+    /// KWOK, which simulates the kubelets of the fake nodes.
     Kwok,
-    /// Leads from the real node to the API server.
+    /// The proxy through which the real node reaches the API server.
     NodeLink,
     /// The real node, with everything that runs on it.
     Node,
 }
 
 impl Component {
-    /// Those of every cluster, in the order of start.
+    /// The components of every cluster, in start order.
     pub const ALL: [Self; 5] = [
         Self::Etcd,
         Self::ApiServer,
@@ -53,11 +56,10 @@ impl Component {
         Self::Kwok,
     ];
 
-    /// Those of a real node, which come after.
+    /// The additional components of a cluster with a real node.
     pub(crate) const NODE: [Self; 2] = [Self::NodeLink, Self::Node];
 
-    /// The program that runs it; of a node, which is many programs, the one that isolates it.
-    pub(crate) fn program(self, tools: &Tools) -> Result<PathBuf> {
+    pub(crate) fn binary(self, tools: &Tools) -> Result<PathBuf> {
         match self {
             Self::Etcd => tools.path(Tool::Etcd),
             Self::ApiServer => tools.path(Tool::ApiServer),
@@ -65,12 +67,11 @@ impl Component {
             Self::Scheduler => tools.path(Tool::Scheduler),
             Self::Kwok => tools.path(Tool::Kwok),
             Self::NodeLink => tools.path(Tool::NodeNetwork),
-            Self::Node => Ok(node::PROGRAM.into()),
+            Self::Node => Ok(node::UNSHARE.into()),
         }
     }
 
-    /// Name in messages and of the log file.
-    #[must_use]
+    /// Returns the name that is used in messages and for the log file.
     pub fn name(self) -> &'static str {
         match self {
             Self::Etcd => Tool::Etcd.name(),
@@ -84,125 +85,7 @@ impl Component {
     }
 }
 
-/// Ports of one cluster, all on 127.0.0.1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Ports {
-    pub(crate) etcd: u16,
-    pub(crate) etcd_peer: u16,
-    pub(crate) api_server: u16,
-    pub(crate) controller_manager: u16,
-    pub(crate) scheduler: u16,
-}
-
-impl Ports {
-    pub(crate) fn of(ports: [u16; 5]) -> Self {
-        let [etcd, etcd_peer, api_server, controller_manager, scheduler] = ports;
-        Self {
-            etcd,
-            etcd_peer,
-            api_server,
-            controller_manager,
-            scheduler,
-        }
-    }
-
-    pub(crate) fn all(&self) -> [u16; 5] {
-        [
-            self.etcd,
-            self.etcd_peer,
-            self.api_server,
-            self.controller_manager,
-            self.scheduler,
-        ]
-    }
-
-    /// Address of the API server.
-    pub(crate) fn server(&self) -> String {
-        format!("https://127.0.0.1:{}", self.api_server)
-    }
-}
-
-/// Where the files of one cluster are.
-#[derive(Clone, Debug)]
-pub(crate) struct Layout {
-    pub(crate) folder: PathBuf,
-}
-
-impl Layout {
-    pub(crate) fn state(&self) -> PathBuf {
-        self.folder.join("state.json")
-    }
-
-    /// Returns the link to the kubectl that matches the cluster.
-    pub(crate) fn kubectl(&self) -> PathBuf {
-        self.bin().join(Tool::Kubectl.name())
-    }
-
-    fn bin(&self) -> PathBuf {
-        self.folder.join("bin")
-    }
-
-    pub(crate) fn pki(&self) -> PathBuf {
-        self.folder.join("pki")
-    }
-
-    pub(crate) fn logs(&self) -> PathBuf {
-        self.folder.join("logs")
-    }
-
-    pub(crate) fn log(&self, name: &str) -> PathBuf {
-        self.logs().join(format!("{name}.log"))
-    }
-
-    pub(crate) fn audit_log(&self) -> PathBuf {
-        self.logs().join("audit.log")
-    }
-
-    pub(crate) fn configs(&self) -> PathBuf {
-        self.folder.join("config")
-    }
-
-    pub(crate) fn config(&self, name: &str) -> PathBuf {
-        self.configs().join(name)
-    }
-
-    pub(crate) fn kubeconfigs(&self) -> PathBuf {
-        self.folder.join("kubeconfig")
-    }
-
-    /// Kubeconfig of a component or person.
-    pub(crate) fn kubeconfig(&self, user: &str) -> PathBuf {
-        self.kubeconfigs().join(format!("{user}.yaml"))
-    }
-
-    /// Folders that are made anew with each start.
-    pub(crate) fn folders(&self) -> [PathBuf; 6] {
-        [
-            self.bin(),
-            self.logs(),
-            self.pki(),
-            self.configs(),
-            self.kubeconfigs(),
-            self.etcd_data(),
-        ]
-    }
-
-    pub(crate) fn etcd_data(&self) -> PathBuf {
-        self.folder.join("etcd")
-    }
-
-    /// What the real node reads and writes.
-    pub(crate) fn node(&self) -> PathBuf {
-        self.folder.join("node")
-    }
-
-    /// A Unix socket of the real node. Paths of sockets are short: 107 bytes at most.
-    pub(crate) fn node_socket(&self, name: &str) -> PathBuf {
-        self.node().join(format!("{name}.sock"))
-    }
-}
-
-/// Arguments of a component, without the program.
+/// Returns the command line arguments of a component.
 pub(crate) fn arguments(
     component: Component,
     layout: &Layout,
@@ -249,7 +132,7 @@ fn etcd(layout: &Layout, ports: &Ports) -> Vec<String> {
         flag("listen-peer-urls", &peer),
         flag("initial-advertise-peer-urls", &peer),
         flag("initial-cluster", format!("local={peer}")),
-        // The data lives no longer than the cluster, so it need not survive a crash of the machine.
+        // The data is discarded with the cluster, so it does not need to be durable.
         flag("unsafe-no-fsync", "true"),
         flag("quota-backend-bytes", "4294967296"),
         flag("log-level", "warn"),
@@ -329,7 +212,7 @@ fn kwok(layout: &Layout) -> Vec<String> {
     vec![
         file("kubeconfig", &layout.kubeconfig(Component::Kwok.name())),
         file("config", &layout.config("kwok.yaml")),
-        // Not all nodes, so that a node with a real kubelet can join.
+        // The selector keeps KWOK from managing the real node.
         flag("manage-nodes-with-label-selector", "type=kwok"),
         flag("cidr", POD_RANGE),
         flag("node-ip", "127.0.0.1"),
@@ -337,11 +220,11 @@ fn kwok(layout: &Layout) -> Vec<String> {
     ]
 }
 
-/// Environment of a component beside the inherited one.
+/// Returns the additional environment variables of a component.
 pub(crate) fn environment(component: Component, layout: &Layout) -> Vec<(String, String)> {
     match component {
         // KWOK adds the stages of `~/.kwok/kwok.yaml` to the given ones.
-        Component::Kwok => vec![("HOME".to_owned(), layout.folder.display().to_string())],
+        Component::Kwok => vec![("HOME".to_owned(), layout.dir.display().to_string())],
         // Trades memory for CPU time, most of which the API server uses during tests.
         Component::ApiServer => vec![("GOGC".to_owned(), "250".to_owned())],
         Component::Etcd
@@ -352,7 +235,7 @@ pub(crate) fn environment(component: Component, layout: &Layout) -> Vec<(String,
     }
 }
 
-/// Audit policy: one line per finished request, so that requests can be counted by user agent.
+/// Returns an audit policy that logs one line per completed request.
 pub(crate) fn audit_policy() -> Value {
     json!({
         "apiVersion": "audit.k8s.io/v1",
@@ -362,7 +245,6 @@ pub(crate) fn audit_policy() -> Value {
     })
 }
 
-/// Configuration of the scheduler.
 pub(crate) fn scheduler_config(layout: &Layout) -> Value {
     json!({
         "apiVersion": "kubescheduler.config.k8s.io/v1",
@@ -388,14 +270,14 @@ fn file(name: &str, path: &Path) -> String {
 mod tests {
     use super::*;
 
-    fn lines(component: Component, gang_scheduling: bool) -> Vec<String> {
+    fn flags(component: Component, gang_scheduling: bool) -> Vec<String> {
         let layout = Layout {
-            folder: PathBuf::from("/c"),
+            dir: PathBuf::from("/c"),
         };
         arguments(
             component,
             &layout,
-            &Ports::of([1, 2, 3, 4, 5]),
+            &Ports::from([1, 2, 3, 4, 5]),
             gang_scheduling,
         )
     }
@@ -407,30 +289,30 @@ mod tests {
             Component::ControllerManager,
             Component::Scheduler,
         ] {
-            assert!(lines(component, true).contains(&"--bind-address=127.0.0.1".to_owned()));
+            assert!(flags(component, true).contains(&"--bind-address=127.0.0.1".to_owned()));
         }
-        let urls = lines(Component::Etcd, true);
+        let urls = flags(Component::Etcd, true);
         for url in urls.iter().filter(|flag| flag.contains("urls")) {
             assert!(url.contains("=http://127.0.0.1:"), "{url}");
         }
     }
 
     #[test]
-    fn gang_scheduling_is_on_where_it_is_read() {
+    fn gang_scheduling_gate_is_set_on_kubernetes_components() {
         let gate = "--feature-gates=GenericWorkload=true".to_owned();
         for component in Component::ALL {
-            let reads = !matches!(component, Component::Etcd | Component::Kwok);
+            let expected = !matches!(component, Component::Etcd | Component::Kwok);
             assert_eq!(
-                lines(component, true).contains(&gate),
-                reads,
+                flags(component, true).contains(&gate),
+                expected,
                 "{component:?}"
             );
-            assert!(!lines(component, false).contains(&gate));
+            assert!(!flags(component, false).contains(&gate));
         }
     }
 
     #[test]
-    fn audit_log_has_one_stage_a_request() {
+    fn audit_log_has_one_entry_per_request() {
         assert_eq!(
             audit_policy()["omitStages"],
             json!(["RequestReceived", "ResponseStarted"])
@@ -438,16 +320,11 @@ mod tests {
     }
 
     #[test]
-    fn kwok_reads_no_stages_of_the_user() {
+    fn kwok_ignores_the_home_directory() {
         let layout = Layout {
-            folder: PathBuf::from("/c"),
+            dir: PathBuf::from("/c"),
         };
         let home = ("HOME".to_owned(), "/c".to_owned());
         assert_eq!(environment(Component::Kwok, &layout), vec![home]);
-    }
-
-    #[test]
-    fn ports_are_all_different_fields() {
-        assert_eq!(Ports::of([1, 2, 3, 4, 5]).all(), [1, 2, 3, 4, 5]);
     }
 }

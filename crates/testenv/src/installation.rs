@@ -1,47 +1,49 @@
-//! This project in a cluster: CRDs, webhook configurations and the certificate of a manager that runs outside; in a local
-//! cluster its rights, too.
+//! Installs `manifests.yaml` for a manager that runs outside the cluster.
+//!
+//! CRDs, RBAC and webhook rules are the ones that users install. The Deployment is omitted, and the
+//! webhook configurations are redirected to this machine.
 
-use std::collections::BTreeSet;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::time::Duration;
 
+use anyhow::{Context, Result, bail};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use json_patch::merge;
 use serde_json::{Value, json};
 
-use crate::certificates::Authority;
-use crate::json::merge;
-use crate::webhooks::Route;
-use crate::{Error, Result, Target};
-use crate::{cache, kubeconfig, ports, rights, webhooks};
+use crate::interrupt::Interrupt;
+use crate::pki::CertificateAuthority;
+use crate::target::Target;
+use crate::workspace::workspace_root;
+use crate::{files, ports};
 
-/// Namespace of the manager's Lease (CLI-7).
+/// The manager's user name in a local cluster.
+pub const MANAGER_USER: &str = "system:serviceaccount:lws-system:lws-controller-manager";
+
 const NAMESPACE: &str = "lws-system";
-/// Label of everything that was installed from here, so that what others installed is never touched.
-const MARK: &str = "lws-local-cluster";
+/// The label on every installed object. Objects without it are never modified or deleted.
+const LABEL: &str = "lws-testenv";
 const WEBHOOK_KINDS: &str = "mutatingwebhookconfigurations,validatingwebhookconfigurations";
-/// Kinds of everything else that is in no namespace. The rest is in ours, and goes with it.
-const KINDS: &str = "crd,namespaces,clusterroles,clusterrolebindings";
-/// Kind, name and mark, one object a line.
-const LISTING: &str = "jsonpath={range .items[*]}{.kind}/{.metadata.name} {.metadata.labels.lws-local-cluster}{\"\\n\"}{end}";
+/// The other cluster-scoped kinds. Namespaced objects are deleted with the namespace.
+const CLUSTER_KINDS: &str = "crd,namespaces,clusterroles,clusterrolebindings";
+const RBAC_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Service that the webhooks are reached by with [`Certificates::Secret`], and Secret that the manager fills (CRT-1).
-const SERVICE: &str = "lws-webhook-service";
-const SECRET: &str = "lws-webhook-server-cert";
-
-/// Where the manager's certificate comes from.
+/// The source of the manager's serving certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Certificates {
-    /// From a folder that the installation fills; the webhooks are reached by a URL.
-    Folder,
-    /// From a Secret that the manager fills, as in production; the webhooks are reached by a Service that stands for the webhook host.
+    /// Files that the installation generates. The API server calls the webhooks by URL.
+    Files,
+    /// A Secret that the manager populates, as in production. The API server calls the webhooks
+    /// through an ExternalName Service.
     Secret,
 }
 
-/// How to install.
+/// Options for [`Installation::install`].
 #[derive(Clone, Debug)]
 pub struct InstallationOptions {
-    /// Host or address under which the API server reaches this machine.
+    /// The host name or address at which the API server reaches this machine.
     pub webhook_host: String,
-    /// Where the manager's certificate comes from.
+    /// The source of the serving certificate.
     pub certificates: Certificates,
 }
 
@@ -49,290 +51,236 @@ impl Default for InstallationOptions {
     fn default() -> Self {
         Self {
             webhook_host: "127.0.0.1".to_owned(),
-            certificates: Certificates::Folder,
+            certificates: Certificates::Files,
         }
     }
 }
 
-/// An installation; installing once more into the same cluster keeps port and certificates.
+/// An installation of lws in a cluster.
 #[derive(Clone, Debug)]
 pub struct Installation {
     target: Target,
-    host: String,
+    options: InstallationOptions,
     port: u16,
-    certificates: Certificates,
+    webhook_configurations: Vec<Value>,
 }
 
 impl Installation {
-    /// Installs CRDs and webhook configurations, and where the manager is a user of its own, its rights. Until a manager
-    /// serves the webhooks, writes of our objects fail.
+    /// Installs the CRDs, the webhook configurations and, in a local cluster, RBAC. Admission
+    /// fails until a manager is running. Reinstalling keeps the port and the certificates.
     ///
-    /// # Errors
-    /// [`Error::ForeignInstallation`] if any of it is there from someone else; nothing is changed then.
+    /// Fails without changing anything if lws is already installed by other means.
     pub fn install(target: &Target, options: &InstallationOptions) -> Result<Self> {
-        let mut documents = definitions(target)?;
-        documents.push(namespace());
-        if target.has_account {
-            documents.extend(rights::documents(target)?);
-        }
-        let kinds = format!("{KINDS},{WEBHOOK_KINDS}");
-        let present = target.kubectl(&["get", &kinds, "-o", LISTING])?;
-        let names = documents
-            .iter()
-            .filter_map(key)
-            .chain(webhooks::NAMES.map(str::to_owned));
-        if let Some(name) = foreign(&present, names) {
-            return Err(Error::ForeignInstallation(name));
-        }
-        let installation = Self::prepare(target, options)?;
-        if options.certificates == Certificates::Secret {
-            documents.extend([service(&options.webhook_host), secret()]);
-        }
-        installation.apply(documents)?;
-        let selector = selector();
-        let established = [
-            "wait",
-            "--for=condition=Established",
-            "--timeout=60s",
-            "crd",
-        ];
-        target.kubectl(&[&established[..], &["-l", &selector]].concat())?;
-        installation.add_webhooks()?;
-        if target.has_account {
-            rights::wait(target)?;
-        }
-        Ok(installation)
-    }
-
-    /// Port and certificates, made at the first installation into this cluster.
-    fn prepare(target: &Target, options: &InstallationOptions) -> Result<Self> {
-        let host = options.webhook_host.as_str();
-        let folder = target.folder().join("webhooks");
-        let record = folder.join("port");
-        let known = fs::read_to_string(&record)
-            .ok()
-            .and_then(|text| text.parse().ok());
-        let port = match known {
-            Some(port) => port,
-            None => {
-                let [port] = ports::pick(&BTreeSet::new())?;
-                port
+        let (mut objects, mut webhook_configurations) = (Vec::new(), Vec::new());
+        for object in target.render(&workspace_root().join("manifests.yaml"))? {
+            match field(&object, "/kind") {
+                "Namespace" | "CustomResourceDefinition" => objects.push(object),
+                "ServiceAccount" | "Role" | "RoleBinding" | "ClusterRole"
+                | "ClusterRoleBinding"
+                    if target.is_local() =>
+                {
+                    objects.push(object)
+                }
+                "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => {
+                    webhook_configurations.push(object)
+                }
+                _ => {}
             }
-        };
+        }
+        let kinds = format!("{CLUSTER_KINDS},{WEBHOOK_KINDS}");
+        let format = r#"-ojsonpath={range .items[*]}{.kind}/{.metadata.name}{"\n"}{end}"#;
+        let foreign = target.kubectl(&["get", &kinds, "-l", &format!("!{LABEL}"), format])?;
+        check_conflicts(&foreign, &objects)?;
+        check_conflicts(&foreign, &webhook_configurations)?;
+
         let installation = Self {
             target: target.clone(),
-            host: host.to_owned(),
-            port,
-            certificates: options.certificates,
+            options: options.clone(),
+            port: prepare_endpoint(target, &options.webhook_host)?,
+            webhook_configurations,
         };
-        if known.is_none() {
-            let authority = Authority::new("lws-webhooks")?;
-            let names: Vec<&str> = BTreeSet::from([host, "127.0.0.1"]).into_iter().collect();
-            authority
-                .server("lws-webhooks", &names)?
-                .write(&folder, "tls")?;
-            cache::write(&folder.join("ca.crt"), authority.certificate())?;
-            cache::write(&record, &port.to_string())?;
+        if options.certificates == Certificates::Secret {
+            objects.extend(service_and_secret(&options.webhook_host));
+        }
+        installation.apply(objects)?;
+        let established = "--for=condition=Established";
+        target.kubectl(&["wait", established, "--timeout=60s", "crd", "-l", LABEL])?;
+        installation.add_webhooks()?;
+        if target.is_local() {
+            wait_for_rbac(target)?;
         }
         Ok(installation)
     }
 
-    /// Writes the webhook configurations, also over changed ones.
-    ///
-    /// # Errors
-    /// [`Error::Kubectl`].
+    /// Creates the webhook configurations, or reverts changes to them.
     pub fn add_webhooks(&self) -> Result<()> {
-        let authority = cache::read(&self.folder().join("ca.crt"))?;
-        let base = format!("https://{}", self.webhook_address());
-        let ca_bundle = kubeconfig::encode(&authority);
-        let route = match self.certificates {
-            Certificates::Folder => Route::Url {
-                base: &base,
-                ca_bundle: &ca_bundle,
-            },
-            Certificates::Secret => Route::Service {
-                namespace: NAMESPACE,
-                name: SERVICE,
-                port: self.port,
-            },
-        };
-        self.apply(webhooks::documents(&route).into())
-    }
-
-    /// Removes the webhook configurations.
-    ///
-    /// # Errors
-    /// [`Error::Kubectl`].
-    pub fn remove_webhooks(&self) -> Result<()> {
-        delete_marked(&self.target, WEBHOOK_KINDS)
-    }
-
-    /// Removes everything that an installation put into a cluster, and with the CRDs all of our objects. What others
-    /// installed under the same names is left alone.
-    ///
-    /// # Errors
-    /// [`Error::Kubectl`].
-    pub fn remove_from(target: &Target) -> Result<()> {
-        delete_marked(target, WEBHOOK_KINDS)?;
-        delete_marked(target, KINDS)?;
-        cache::remove(&target.folder().join("webhooks"))
-    }
-
-    /// Proves, with a dry run, that the API server reaches the webhooks.
-    ///
-    /// # Errors
-    /// [`Error::WebhooksUnreachable`] with what the API server says.
-    pub fn check_webhooks(&self) -> Result<()> {
-        let arguments = ["create", "--dry-run=server", "-f", "-"];
-        match self.target.kubectl_with(&arguments, &probe().to_string()) {
-            Ok(_) => Ok(()),
-            Err(Error::Kubectl { message, .. }) => Err(Error::WebhooksUnreachable {
-                address: self.webhook_address(),
-                message,
-            }),
-            Err(error) => Err(error),
+        let ca = files::read(&cert_dir(&self.target).join("ca.crt"))?;
+        let mut configurations = self.webhook_configurations.clone();
+        let lists = configurations
+            .iter_mut()
+            .filter_map(|configuration| configuration.get_mut("webhooks")?.as_array_mut());
+        for webhook in lists.flatten() {
+            let client_config = match self.options.certificates {
+                Certificates::Files => json!({
+                    "service": null,
+                    "url": self.webhook_url() + field(webhook, "/clientConfig/service/path"),
+                    "caBundle": BASE64_STANDARD.encode(&ca),
+                }),
+                // The manager injects the caBundle.
+                Certificates::Secret => json!({"service": {"port": self.port}}),
+            };
+            merge(webhook, &json!({"clientConfig": client_config}));
         }
+        self.apply(configurations)
     }
 
-    fn apply(&self, documents: Vec<Value>) -> Result<()> {
-        let documents: Vec<Value> = documents.into_iter().map(marked).collect();
-        let list = json!({"apiVersion": "v1", "kind": "List", "items": documents});
-        let arguments = ["apply", "--server-side", "--force-conflicts", "-f", "-"];
-        self.target.kubectl_with(&arguments, &list.to_string())?;
+    /// Deletes the webhook configurations.
+    pub fn remove_webhooks(&self) -> Result<()> {
+        delete_installed(&self.target, WEBHOOK_KINDS)
+    }
+
+    /// Deletes everything that [`Installation::install`] created. Deleting the CRDs also deletes
+    /// their custom resources.
+    pub fn remove_from(target: &Target) -> Result<()> {
+        delete_installed(target, WEBHOOK_KINDS)?;
+        delete_installed(target, CLUSTER_KINDS)?;
+        files::remove(&cert_dir(target))
+    }
+
+    /// Verifies with a dry run that the API server can call the webhooks.
+    pub fn check_webhooks(&self) -> Result<()> {
+        let pod = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+        let lws = json!({
+            "apiVersion": "leaderworkerset.x-k8s.io/v1",
+            "kind": "LeaderWorkerSet",
+            "metadata": {"name": "webhook-probe", "namespace": "default"},
+            "spec": {"leaderWorkerTemplate": {"workerTemplate": pod}},
+        });
+        let url = self.webhook_url();
+        self.target
+            .kubectl_with(&["create", "--dry-run=server", "-f", "-"], &lws.to_string())
+            .with_context(|| format!("the API server cannot reach the webhooks at {url}"))?;
         Ok(())
     }
 
-    /// The cluster it is in.
-    #[must_use]
+    /// Returns the path of a kubeconfig for the named manager.
+    ///
+    /// In a local cluster, each call issues a new ServiceAccount token, which identifies that
+    /// manager in the audit log. In an external cluster, the manager uses the user's credentials.
+    pub fn manager_kubeconfig(&self, name: &str) -> Result<PathBuf> {
+        let target = &self.target;
+        if !target.is_local() {
+            return Ok(target.kubeconfig().to_owned());
+        }
+        let (account, ttl) = ("lws-controller-manager", "--duration=8760h");
+        let token = target.kubectl(&["create", "token", account, "-n", NAMESPACE, ttl])?;
+        let mut kubeconfig: Value = serde_json::from_str(&files::read(target.kubeconfig())?)?;
+        let user = kubeconfig.pointer_mut("/users/0/user");
+        *user.context("the kubeconfig has no user")? = json!({"token": token.trim()});
+        let path = target.layout.kubeconfig(&format!("manager-{name}"));
+        files::write_secret(&path, &kubeconfig.to_string())?;
+        Ok(path)
+    }
+
+    /// Returns the cluster.
     pub fn target(&self) -> &Target {
         &self.target
     }
 
-    /// Port that the webhook configurations lead to.
-    #[must_use]
+    /// Returns the port in the webhook configurations.
     pub fn webhook_port(&self) -> u16 {
         self.port
     }
 
-    /// Folder with `tls.crt`, `tls.key` of the webhooks and `ca.crt`.
-    fn folder(&self) -> PathBuf {
-        self.target.folder().join("webhooks")
+    /// Returns the webhook and certificate settings for the manager's configuration file.
+    pub(crate) fn manager_config(&self) -> Value {
+        let host = match self.options.webhook_host.as_str() {
+            "127.0.0.1" | "localhost" | "::1" => "127.0.0.1",
+            // The API server is on another machine, so listen on all interfaces.
+            _ => "",
+        };
+        let uses_files = self.options.certificates == Certificates::Files;
+        json!({
+            "webhook": {"host": host, "certDir": uses_files.then(|| cert_dir(&self.target))},
+            "internalCertManagement": {"enable": !uses_files},
+        })
     }
 
-    /// What the manager's configuration says about certificates.
-    pub(crate) fn certificate_config(&self) -> Value {
-        match self.certificates {
-            Certificates::Folder => json!({
-                "webhook": {"certDir": self.folder()},
-                "internalCertManagement": {"enable": false},
-            }),
-            Certificates::Secret => json!({"internalCertManagement": {"enable": true}}),
+    fn apply(&self, mut objects: Vec<Value>) -> Result<()> {
+        for object in &mut objects {
+            merge(object, &json!({"metadata": {"labels": {LABEL: "true"}}}));
+        }
+        self.target.apply(&objects)
+    }
+
+    fn webhook_url(&self) -> String {
+        format!("https://{}:{}", self.options.webhook_host, self.port)
+    }
+}
+
+fn field<'a>(object: &'a Value, pointer: &str) -> &'a str {
+    object
+        .pointer(pointer)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+}
+
+/// Fails if one of `objects` is listed in `foreign`, which has one `Kind/name` per line.
+fn check_conflicts(foreign: &str, objects: &[Value]) -> Result<()> {
+    for object in objects {
+        let key = [field(object, "/kind"), field(object, "/metadata/name")].join("/");
+        if foreign.lines().any(|line| line == key) {
+            bail!("{key} already exists and belongs to another installation; nothing was changed");
         }
     }
-
-    /// Address the manager listens on: loopback, unless the API server is elsewhere.
-    pub(crate) fn webhook_bind_address(&self) -> &'static str {
-        let loopback = matches!(self.host.as_str(), "127.0.0.1" | "localhost" | "::1");
-        if loopback { "127.0.0.1" } else { "" }
-    }
-
-    fn webhook_address(&self) -> String {
-        format!("{}:{}", self.host, self.port)
-    }
-}
-
-/// The committed CRDs.
-fn definitions(target: &Target) -> Result<Vec<Value>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crds");
-    let entries = fs::read_dir(&folder).map_err(Error::file("list", &folder))?;
-    let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-    files.retain(|file| is_definition(file));
-    files.sort();
-    files.iter().map(|file| definition(target, file)).collect()
-}
-
-fn is_definition(file: &Path) -> bool {
-    file.extension()
-        .is_some_and(|extension| extension == "yaml")
-        && file.file_stem().is_some_and(|stem| stem != "kustomization")
-}
-
-/// A YAML file as JSON; kubectl converts it, so that no YAML library is needed here.
-fn definition(target: &Target, file: &Path) -> Result<Value> {
-    let file = file.display().to_string();
-    let arguments = [
-        "create",
-        "--dry-run=client",
-        "--validate=false",
-        "-f",
-        &file,
-    ];
-    target.kubectl_json(&arguments)
-}
-
-fn namespace() -> Value {
-    json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
-}
-
-/// Leads the API server, which resolves names itself, to the host of the webhooks.
-fn service(host: &str) -> Value {
-    json!({
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": {"name": SERVICE, "namespace": NAMESPACE},
-        "spec": {"type": "ExternalName", "externalName": host},
-    })
-}
-
-fn secret() -> Value {
-    json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET, "namespace": NAMESPACE}})
-}
-
-/// Kind and name, as in [`LISTING`].
-fn key(document: &Value) -> Option<String> {
-    let kind = document.get("kind")?.as_str()?;
-    let name = document.pointer("/metadata/name")?.as_str()?;
-    Some(format!("{kind}/{name}"))
-}
-
-/// The first of `names` that a listing has without our mark.
-fn foreign(listing: &str, names: impl Iterator<Item = String>) -> Option<String> {
-    let wanted: BTreeSet<String> = names.collect();
-    let rows = listing.lines().filter_map(|line| line.split_once(' '));
-    let mut foreign = rows
-        .filter(|(_, mark)| mark.trim() != "true")
-        .map(|(name, _)| name);
-    foreign
-        .find(|name| wanted.contains(*name))
-        .map(str::to_owned)
-}
-
-fn marked(mut document: Value) -> Value {
-    merge(
-        &mut document,
-        &json!({"metadata": {"labels": {MARK: "true"}}}),
-    );
-    document
-}
-
-fn delete_marked(target: &Target, kinds: &str) -> Result<()> {
-    target.kubectl(&["delete", kinds, "-l", &selector()])?;
     Ok(())
 }
 
-fn selector() -> String {
-    format!("{MARK}=true")
+fn cert_dir(target: &Target) -> PathBuf {
+    target.dir().join("webhooks")
 }
 
-/// The smallest LeaderWorkerSet.
-fn probe() -> Value {
-    let container = json!({"name": "c", "image": "nginx:1.27"});
-    json!({
-        "apiVersion": "leaderworkerset.x-k8s.io/v1",
-        "kind": "LeaderWorkerSet",
-        "metadata": {"name": "webhook-probe", "namespace": "default"},
-        "spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [container]}}}},
+/// Returns the webhook port. The first call for a cluster picks it and generates the certificates.
+fn prepare_endpoint(target: &Target, host: &str) -> Result<u16> {
+    let dir = cert_dir(target);
+    if let Some(port) = files::read_json(&dir.join("port"))? {
+        return Ok(port);
+    }
+    let ca = CertificateAuthority::new("lws-webhooks")?;
+    ca.server("lws-webhooks", &[host, "127.0.0.1"])?
+        .write(&dir, "tls")?;
+    files::write(&dir.join("ca.crt"), ca.certificate())?;
+    let port = ports::free_port()?;
+    files::write_json(&dir.join("port"), &port)?;
+    Ok(port)
+}
+
+fn service_and_secret(host: &str) -> [Value; 2] {
+    let metadata = |name| json!({"name": name, "namespace": NAMESPACE});
+    let service = json!({
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": metadata("lws-webhook-service"),
+        "spec": {"type": "ExternalName", "externalName": host},
+    });
+    let metadata = metadata("lws-webhook-server-cert");
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata});
+    [service, secret]
+}
+
+/// Waits until the authorizer has observed both the ClusterRoleBinding and the RoleBinding.
+fn wait_for_rbac(target: &Target) -> Result<()> {
+    let can = |verb, resource, scope| {
+        let arguments = ["auth", "can-i", verb, resource, scope, "--as", MANAGER_USER];
+        target.kubectl(&arguments).is_ok()
+    };
+    Interrupt::default().wait_until("the manager's roles take effect", RBAC_TIMEOUT, || {
+        Ok(can("list", "pods", "-A") && can("create", "leases", "--namespace=lws-system"))
     })
+}
+
+fn delete_installed(target: &Target, kinds: &str) -> Result<()> {
+    target.kubectl(&["delete", kinds, "-l", LABEL]).map(drop)
 }
 
 #[cfg(test)]
@@ -340,40 +288,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_definitions_are_taken_from_the_folder() {
-        assert!(is_definition(Path::new("crds/a.yaml")));
-        assert!(!is_definition(Path::new("crds/kustomization.yaml")));
-        assert!(!is_definition(Path::new("crds/README.md")));
-    }
-
-    #[test]
-    fn only_what_others_installed_under_our_names_is_foreign() {
-        let names = || ["CRD/a".to_owned(), "Namespace/b".to_owned()].into_iter();
-        assert_eq!(
-            foreign("CRD/a true\nNamespace/b true\nCRD/c \n", names()),
-            None
-        );
-        assert_eq!(
-            foreign("CRD/a true\nNamespace/b \n", names()).as_deref(),
-            Some("Namespace/b")
-        );
-        assert_eq!(foreign("", names()), None);
-    }
-
-    #[test]
-    fn listing_asks_for_the_mark() {
-        assert!(LISTING.contains(&format!(".labels.{MARK}}}")));
-        assert_eq!(key(&namespace()).as_deref(), Some("Namespace/lws-system"));
-    }
-
-    #[test]
-    fn mark_is_added_to_the_labels() {
-        let bare = marked(json!({"metadata": {"name": "a"}}));
-        assert_eq!(bare["metadata"]["labels"], json!({MARK: "true"}));
-        let labelled = marked(json!({"metadata": {"labels": {"x": "y"}}}));
-        assert_eq!(
-            labelled["metadata"]["labels"],
-            json!({"x": "y", MARK: "true"})
-        );
+    fn only_foreign_objects_with_the_same_kind_and_name_conflict() {
+        let objects = [json!({"kind": "Namespace", "metadata": {"name": "a"}})];
+        assert!(check_conflicts("ClusterRole/a\nNamespace/ab\n", &objects).is_ok());
+        assert!(check_conflicts("Namespace/b\nNamespace/a\n", &objects).is_err());
     }
 }

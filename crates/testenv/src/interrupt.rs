@@ -1,57 +1,63 @@
-//! A wish to stop, checked wherever this crate waits.
+//! Polling that Ctrl-C can cancel, so that callers still stop the processes they started.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::{Error, Result};
+use anyhow::{Context, Result, ensure};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::flag;
 
-/// How often a condition is looked at while waiting for it.
-const POLL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A flag that ends every wait of this crate with [`Error::Interrupted`]. By default it is never set.
+/// A cancellation flag. The default value is never set.
 #[derive(Clone, Debug, Default)]
 pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
-    /// The flag itself, for a signal handler.
-    #[must_use]
-    pub fn flag(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.0)
+    /// Returns a flag that the first SIGINT or SIGTERM sets. A second signal exits the process.
+    pub fn on_signal() -> Result<Self> {
+        let interrupt = Self::default();
+        for signal in [SIGINT, SIGTERM] {
+            flag::register_conditional_shutdown(signal, 1, interrupt.0.clone())
+                .and_then(|_| flag::register(signal, interrupt.0.clone()))
+                .context("failed to register a signal handler")?;
+        }
+        Ok(interrupt)
     }
 
-    /// Whether the flag is set.
-    #[must_use]
+    /// Returns whether the flag is set.
     pub fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Looks at `condition` until it holds.
+    /// Fails if the flag is set.
+    pub fn check(&self) -> Result<()> {
+        ensure!(!self.is_set(), "interrupted");
+        Ok(())
+    }
+
+    /// Polls `condition` until it returns true. `description` is a clause such as "etcd is ready".
     ///
-    /// # Errors
-    /// [`Error::Interrupted`], [`Error::Timeout`] with `what` after `limit`, or the error of `condition`.
+    /// Fails if the flag is set, `timeout` expires or `condition` fails.
     pub fn wait_until(
         &self,
-        what: &str,
-        limit: Duration,
+        description: &str,
+        timeout: Duration,
         mut condition: impl FnMut() -> Result<bool>,
     ) -> Result<()> {
         let start = Instant::now();
         loop {
-            if self.is_set() {
-                return Err(Error::Interrupted);
-            }
+            self.check()?;
             if condition()? {
                 return Ok(());
             }
-            if start.elapsed() > limit {
-                return Err(Error::Timeout {
-                    what: what.to_owned(),
-                    limit,
-                });
-            }
-            thread::sleep(POLL);
+            ensure!(
+                start.elapsed() < timeout,
+                "timed out after {timeout:?} waiting until {description}"
+            );
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -61,27 +67,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waiting_ends_when_the_condition_holds() {
-        let mut looks = 0;
-        let outcome = Interrupt::default().wait_until("third look", Duration::from_secs(5), || {
-            looks += 1;
-            Ok(looks == 3)
-        });
-        assert!(outcome.is_ok());
-        assert_eq!(looks, 3);
-    }
-
-    #[test]
-    fn waiting_ends_with_the_limit() {
-        let outcome = Interrupt::default().wait_until("rain", Duration::ZERO, || Ok(false));
-        assert!(matches!(outcome, Err(Error::Timeout { what, .. }) if what == "rain"));
-    }
-
-    #[test]
-    fn waiting_ends_with_an_interrupt() {
+    fn wait_returns_on_success_timeout_or_interrupt() {
         let interrupt = Interrupt::default();
-        interrupt.flag().store(true, Ordering::Relaxed);
-        let outcome = interrupt.wait_until("rain", Duration::from_secs(60), || Ok(false));
-        assert!(matches!(outcome, Err(Error::Interrupted)));
+        let wait = |timeout| {
+            let mut polls = [false, true].into_iter();
+            let result =
+                interrupt.wait_until("etcd is ready", timeout, || Ok(polls.next().unwrap()));
+            result.map_err(|error| error.to_string())
+        };
+        assert_eq!(wait(Duration::MAX), Ok(()));
+        assert!(wait(Duration::ZERO).unwrap_err().ends_with("etcd is ready"));
+        interrupt.0.store(true, Ordering::Relaxed);
+        assert_eq!(wait(Duration::MAX).unwrap_err(), "interrupted");
     }
 }

@@ -1,4 +1,4 @@
-//! The versions of Kubernetes that a control plane can be of.
+//! The supported control plane versions.
 
 /// A minor version of Kubernetes. The patch release is pinned in `xtask/tools`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -15,11 +15,10 @@ pub enum Kubernetes {
 }
 
 impl Kubernetes {
-    /// All of them, the oldest first.
+    /// All versions, oldest first.
     pub const ALL: [Self; 4] = [Self::V1_34, Self::V1_35, Self::V1_36, Self::V1_37];
 
-    /// As people write it.
-    #[must_use]
+    /// Returns the version as a string such as `1.37`.
     pub fn name(self) -> &'static str {
         match self {
             Self::V1_34 => "1.34",
@@ -29,20 +28,18 @@ impl Kubernetes {
         }
     }
 
-    /// The version of that name.
-    #[must_use]
+    /// Parses a string such as `1.37`.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|version| version.name() == name)
     }
 
-    /// Whether Workload and PodGroup are served in the version that this project speaks.
-    #[must_use]
+    /// Returns whether the version can serve the `v1beta1` Workload and PodGroup APIs.
     pub fn has_gang_scheduling(self) -> bool {
         self == Self::V1_37
     }
 
-    /// Whether the feature `MaxUnavailableStatefulSet` is on by default: without it the API server drops the field.
-    #[must_use]
+    /// Returns whether `MaxUnavailableStatefulSet` is enabled by default. Without that feature
+    /// gate, the API server drops `maxUnavailable` from StatefulSets.
     pub fn has_max_unavailable(self) -> bool {
         self == Self::V1_37
     }

@@ -1,12 +1,8 @@
-# How fake nodes and pods behave. KWOK's own stages are not used: its pod stage sets every readiness gate to True, which
-# would hide a controller that never sets its gate, and its delete stage knows no delay.
+# The lifecycle of fake nodes and pods. KWOK's default stages are unsuitable: they set every
+# readiness gate to True, which would hide a controller that never sets its gate, and they cannot
+# delay a deletion. kwok.rs describes the e2e.lws/* annotations.
 #
-# Annotations that tests steer pods with (crate docs of lws-testenv):
-#   e2e.lws/manual-status   nothing of the pod's status is set here; the test patches it
-#   e2e.lws/delete-after    a deletion finishes after this time ("3s"), or after the grace period ("grace")
-#   e2e.lws/hold-deletion   a deletion does not finish before this annotation is removed
-#
-# Every status patch carries the uid: a pod that was replaced under the same name refuses it.
+# Every status patch includes the UID, so it cannot apply to a replacement pod with the same name.
 apiVersion: config.kwok.x-k8s.io/v1alpha1
 kind: KwokConfiguration
 options:
@@ -57,7 +53,7 @@ spec:
           osImage: ""
           systemUUID: ""
 ---
-# A pod starts once: one whose status was set back to Pending by a test stays so.
+# A pod starts only once, so it stays Pending if a test resets its phase.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata:
@@ -137,7 +133,7 @@ spec:
           podIPs:
           - ip: {{ $ip | Quote }}
 ---
-# Only pods with readiness gates follow their conditions; other Running pods are left alone, so that tests can patch them.
+# Ready is recomputed only for pods with readiness gates, so tests can patch it on other pods.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata:
@@ -199,7 +195,8 @@ spec:
             reason: ReadinessGatesNotReady
             lastTransitionTime: {{ Now | Quote }}
 ---
-# A delete with grace 0 was already sent when deletionGracePeriodSeconds is 0; a second could hit a pod of the same name.
+# If deletionGracePeriodSeconds is 0, the final DELETE was already sent. A second one could delete a
+# replacement pod.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata:

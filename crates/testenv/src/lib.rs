@@ -1,58 +1,54 @@
-//! A real control plane with fake nodes on one machine, and a real node where containers can be run.
+//! A real Kubernetes control plane on one machine, for tests, benchmarks and the demo.
 //!
-//! [`Cluster::up`] starts etcd, kube-apiserver, kube-controller-manager, kube-scheduler and KWOK as
-//! local processes, from binaries that [`Tools`] downloads or builds once. Each cluster has a
-//! name and a state folder of its own below a per-user cache folder, so that several can run at once.
-//! [`Installation`] puts this project's CRDs and webhooks into a cluster, [`Manager`] runs the manager there as
-//! a local process.
+//! - [`Cluster`] runs etcd, kube-apiserver, kube-controller-manager, kube-scheduler and KWOK (fake
+//!   nodes) as local processes, and optionally one node with a real kubelet. [`Tools`] downloads or
+//!   builds their binaries once. Each cluster has its own directory, so several can run together.
+//! - [`Installation`] installs the CRDs, RBAC and webhook configurations of `manifests.yaml`.
+//! - [`Manager`] runs `lws-manager` as a local process.
+//! - [`TestEnv`] combines all three, and [`AuditLog`] lists the requests that clients sent.
 //!
-//! Everything listens on loopback only. Processes are stopped by the id and start time recorded when they were
-//! started, never by name. A kubeconfig of the environment is never read.
+//! A local cluster listens on loopback only and ignores `$KUBECONFIG`. Processes are stopped by
+//! their recorded PID and start time, never by name.
 #![deny(missing_docs)]
 
+mod audit;
 mod cache;
-mod cargo;
-mod certificates;
-mod checkout;
 mod cluster;
 mod control_plane;
-mod error;
-mod http;
+mod env;
+mod files;
 mod installation;
 mod interrupt;
-mod json;
-mod kubeconfig;
 mod kubernetes;
+mod kwok;
+mod layout;
 mod manager;
 mod node;
-mod nodes;
+mod pki;
 mod ports;
 mod process;
 mod progress;
 mod release;
-mod rights;
 mod state;
 mod target;
 mod tools;
-mod webhooks;
+mod workspace;
 
+pub use audit::{AuditLog, Request};
 pub use cache::Cache;
-pub use cargo::{build_programs, cargo, forget_package};
-pub use checkout::name_in_checkout;
 pub use cluster::{Cluster, Health, Options, TemporaryCluster};
 pub use control_plane::Component;
-pub use error::Error;
-pub use installation::{Certificates, Installation, InstallationOptions};
+pub use env::TestEnv;
+pub use installation::{Certificates, Installation, InstallationOptions, MANAGER_USER};
 pub use interrupt::Interrupt;
 pub use kubernetes::Kubernetes;
+pub use kwok::{DELETE_AFTER, HOLD_DELETION, MANUAL_STATUS};
 pub use manager::{Manager, ManagerOptions};
-pub use node::{Image, Packages, REAL_NODE, Wheels, can_run_containers, prepare_real_node};
-pub use nodes::{DELETE_AFTER, HOLD_DELETION, MANUAL_STATUS};
+pub use node::{Image, Packages, Wheels, can_run_containers, prepare_real_node};
+pub use ports::free_port;
+pub use process::ResourceUsage;
 pub use progress::Progress;
 pub use release::ReleaseBuild;
-pub use rights::MANAGER_USER;
 pub use target::Target;
 pub use tools::{Tool, Tools};
-
-/// Result of this crate's operations.
-pub type Result<T> = std::result::Result<T, Error>;
+pub use workspace::{build_binaries, cargo, clear_package_env, name_in_checkout, workspace_root};

@@ -1,43 +1,46 @@
-//! The manager as a local process.
+//! Runs the manager as a local process.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::{Result, ensure};
+use json_patch::merge;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::json::merge;
-use crate::process::{self, ProcessId};
-use crate::{Error, Installation, Interrupt, Result, cache, http, ports};
+use crate::installation::Installation;
+use crate::interrupt::Interrupt;
+use crate::process::{self, ProcessId, ResourceUsage};
+use crate::target::Target;
+use crate::{files, ports};
 
-/// The manager ends within 8 s (SHD-2).
-const STOP_LIMIT: Duration = Duration::from_secs(12);
+/// The time between SIGTERM and SIGKILL. It exceeds the manager's own shutdown deadline.
+const GRACE_PERIOD: Duration = Duration::from_secs(12);
 
-/// How a manager is started.
+/// Options for [`Manager::start`].
 #[derive(Clone, Debug)]
 pub struct ManagerOptions {
-    /// Name of its log and its other files; two managers of one cluster need two names.
+    /// The base name of its log and other files. Concurrent managers need different names.
     pub name: String,
-    /// The binary `lws-manager`.
+    /// The path of the binary.
     pub binary: PathBuf,
-    /// Merged over the configuration that [`Manager::start`] writes.
+    /// A JSON merge patch for the generated configuration file.
     pub config: Value,
-    /// More arguments.
+    /// Additional command line arguments.
     pub arguments: Vec<String>,
-    /// More environment.
+    /// Additional environment variables.
     pub environment: Vec<(String, String)>,
-    /// Port of its webhooks, when not the one that the webhook configurations lead to.
+    /// The webhook port. Defaults to [`Installation::webhook_port`].
     pub webhook_port: Option<u16>,
-    /// Its kubeconfig, when something is to stand between it and the API server.
+    /// The kubeconfig. Defaults to [`Installation::manager_kubeconfig`].
     pub kubeconfig: Option<PathBuf>,
 }
 
 impl ManagerOptions {
-    /// Options of a single manager.
-    #[must_use]
+    /// Returns the default options for a binary.
     pub fn new(binary: &Path) -> Self {
         Self {
             name: "lws-manager".to_owned(),
@@ -51,7 +54,7 @@ impl ManagerOptions {
     }
 }
 
-/// What is recorded of a running manager.
+/// The on-disk record through which other processes find a manager.
 #[derive(Debug, Serialize, Deserialize)]
 struct Record {
     id: ProcessId,
@@ -59,181 +62,165 @@ struct Record {
     metrics_port: u16,
 }
 
-/// A running manager. One that this process started is killed when dropped.
+/// A manager process, which is killed on drop.
 #[derive(Debug)]
 pub struct Manager {
     name: String,
     record: Record,
     log: PathBuf,
-    left_running: bool,
+    detached: bool,
 }
 
 impl Manager {
-    /// Starts a manager on free ports of loopback; [`Manager::wait_until_ready`] waits for it.
+    /// Starts a manager on free loopback ports without waiting for readiness.
     ///
-    /// # Errors
-    /// When the binary cannot be started; [`Error::ManagerRuns`] if one of that name runs in the cluster.
+    /// Fails if a manager with the same name is running in the cluster.
     pub fn start(installation: &Installation, options: &ManagerOptions) -> Result<Self> {
-        let target = installation.target();
-        let folder = folder(target.folder());
-        cache::make_folder(&folder)?;
-        cache::make_folder(&target.folder().join("logs"))?;
-        if Self::find(installation, &options.name)?.is_some() {
-            return Err(Error::ManagerRuns(options.name.clone()));
-        }
-        let [health_port, metrics_port] = ports::pick(&BTreeSet::new())?;
-        let config = config(installation, options, health_port, metrics_port);
-        let config_file = folder.join(format!("{}.json", options.name));
-        cache::write(&config_file, &config.to_string())?;
+        let (target, name) = (installation.target(), &options.name);
+        ensure!(
+            Self::find(target, name)?.is_none(),
+            "manager {name} is already running in this cluster"
+        );
+        files::create_dir(&target.layout.managers())?;
+        files::create_dir(&target.layout.logs())?;
+
+        let [health_port, metrics_port] =
+            ports::pick(&BTreeSet::from([installation.webhook_port()]))?;
+        let mut config = json!({
+            "apiVersion": "config.lws.x-k8s.io/v1",
+            "kind": "Configuration",
+            "webhook": {"port": options.webhook_port.unwrap_or(installation.webhook_port())},
+            "health": {"healthProbeBindAddress": format!("127.0.0.1:{health_port}")},
+            "metrics": {"bindAddress": format!("127.0.0.1:{metrics_port}")},
+            "leaderElection": {"leaderElect": true},
+        });
+        merge(&mut config, &installation.manager_config());
+        merge(&mut config, &options.config);
+        let config_path = target.layout.managers().join(format!("{name}.json"));
+        files::write_json(&config_path, &config)?;
+
         let kubeconfig = match &options.kubeconfig {
-            Some(file) => file.clone(),
-            None => target.manager_kubeconfig(&options.name)?,
+            Some(path) => path.clone(),
+            None => installation.manager_kubeconfig(name)?,
         };
         let mut argv = vec![
             options.binary.display().to_string(),
-            format!("--config={}", config_file.display()),
+            format!("--config={}", config_path.display()),
             format!("--kubeconfig={}", kubeconfig.display()),
         ];
         argv.extend(options.arguments.iter().cloned());
-        let log = log_file(target.folder(), &options.name);
+        let log = target.layout.log(name);
         let id = process::spawn(&argv, &options.environment, &log)?;
-        let record = Record {
-            id,
-            health_port,
-            metrics_port,
-        };
-        // Made before the record is written, so that a failure there ends the process.
+        // Construct the manager first, so that it is killed if the record cannot be written.
         let manager = Self {
-            name: options.name.clone(),
-            record,
+            name: name.clone(),
+            record: Record {
+                id,
+                health_port,
+                metrics_port,
+            },
             log,
-            left_running: false,
+            detached: false,
         };
-        manager
-            .record
-            .write(&record_file(target.folder(), &options.name))?;
+        files::write_json(&record_path(target, name), &manager.record)?;
         Ok(manager)
     }
 
-    /// The running manager of this name, started by this or another process. It runs on when the value is dropped.
-    ///
-    /// # Errors
-    /// [`Error::State`] if its record is damaged.
-    pub fn find(installation: &Installation, name: &str) -> Result<Option<Self>> {
-        let cluster = installation.target().folder();
-        let Some(record) = Record::read(&record_file(cluster, name))? else {
-            return Ok(None);
-        };
-        let found = Self {
+    /// Returns the running manager with this name. It is not killed on drop.
+    pub fn find(target: &Target, name: &str) -> Result<Option<Self>> {
+        let manager = files::read_json(&record_path(target, name))?.map(|record| Self {
             name: name.to_owned(),
             record,
-            log: log_file(cluster, name),
-            left_running: true,
-        };
-        Ok(found.is_running().then_some(found))
+            log: target.layout.log(name),
+            detached: true,
+        });
+        Ok(manager.filter(Self::is_running))
     }
 
-    /// Whether its readiness check succeeds (HLT-4).
-    #[must_use]
+    /// Stops every manager that any process started for the cluster.
+    pub fn stop_all(target: &Target) -> Result<()> {
+        let entries = fs::read_dir(target.layout.managers()).into_iter().flatten();
+        for path in entries.flatten().map(|entry| entry.path()) {
+            if path.extension() == Some("process".as_ref()) {
+                if let Ok(Some(Record { id, .. })) = files::read_json(&path) {
+                    id.stop("lws-manager", GRACE_PERIOD)?;
+                }
+                files::remove(&path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether `/readyz` succeeds.
     pub fn is_ready(&self) -> bool {
-        http::get(self.record.health_port, "/readyz").is_some_and(|(code, _)| code == 200)
+        ports::http_probe(self.record.health_port, "/readyz")
     }
 
-    /// Whether its process runs.
-    #[must_use]
+    /// Returns whether the process is running.
     pub fn is_running(&self) -> bool {
         self.record.id.is_running()
     }
 
-    /// Waits until it is ready.
-    ///
-    /// # Errors
-    /// [`Error::Ended`] with the end of its log, or [`Error::Timeout`].
-    pub fn wait_until_ready(&self, limit: Duration, interrupt: &Interrupt) -> Result<()> {
-        let what = format!(
-            "{} does not get ready (log: {})",
-            self.name,
-            self.log.display()
-        );
-        interrupt.wait_until(&what, limit, || {
+    /// Waits until `/readyz` succeeds. Fails early if the process exits.
+    pub fn wait_until_ready(&self, timeout: Duration, interrupt: &Interrupt) -> Result<()> {
+        let description = format!("{} is ready (log: {})", self.name, self.log.display());
+        interrupt.wait_until(&description, timeout, || {
             self.check_running()?;
             Ok(self.is_ready())
         })
     }
 
-    /// Fails if its process ended.
-    ///
-    /// # Errors
-    /// [`Error::Ended`] with the end of its log.
+    /// Fails with the last lines of the log if the process has exited.
     pub fn check_running(&self) -> Result<()> {
-        if self.is_running() {
-            return Ok(());
-        }
-        let (name, log, tail) = (
-            self.name.clone(),
-            self.log.clone(),
-            process::tail(&self.log),
-        );
-        Err(Error::Ended { name, log, tail })
+        self.record.id.check_running(&self.name, &self.log)
     }
 
-    /// Stops it with SIGTERM, as a rollout of its Deployment would.
-    ///
-    /// # Errors
-    /// [`Error::Stop`].
+    /// Stops the process with SIGTERM, as a rollout of its Deployment would.
     pub fn terminate(self) -> Result<()> {
-        self.record.id.stop(&self.name, STOP_LIMIT)
+        self.record.id.stop(&self.name, GRACE_PERIOD)
     }
 
-    /// Stops it with SIGKILL, as a crash would.
-    ///
-    /// # Errors
-    /// [`Error::Stop`].
+    /// Stops the process with SIGKILL to simulate a crash.
     pub fn kill(self) -> Result<()> {
         self.record.id.kill(&self.name)
     }
 
-    /// Stops it for a while with SIGSTOP, as a machine that hangs would.
-    ///
-    /// # Errors
-    /// [`Error::Signal`].
+    /// Suspends the process with SIGSTOP to simulate a frozen node.
     pub fn pause(&self) -> Result<()> {
         self.record.id.send(&self.name, Signal::STOP)
     }
 
-    /// Lets it go on after [`Manager::pause`].
-    ///
-    /// # Errors
-    /// [`Error::Signal`].
+    /// Resumes a paused process.
     pub fn resume(&self) -> Result<()> {
         self.record.id.send(&self.name, Signal::CONT)
     }
 
-    /// Lets it run on; it ends with its cluster.
-    pub fn leave_running(mut self) {
-        self.left_running = true;
+    /// Leaves the process running until its cluster is stopped.
+    pub(crate) fn detach(mut self) {
+        self.detached = true;
     }
 
-    /// Its log; a manager started under the same name appends to it.
-    #[must_use]
+    /// Returns the path of the log. Later managers with the same name append to it.
     pub fn log(&self) -> &Path {
         &self.log
     }
 
-    /// Its process id.
-    #[must_use]
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.record.id.pid
     }
 
-    /// Port of `/healthz` and `/readyz`.
-    #[must_use]
+    /// Returns the CPU and memory usage of the process. Requires Linux.
+    pub fn resource_usage(&self) -> Result<ResourceUsage> {
+        ResourceUsage::read(self.pid())
+    }
+
+    /// Returns the port of `/healthz` and `/readyz`.
     pub fn health_port(&self) -> u16 {
         self.record.health_port
     }
 
-    /// Port of `/metrics`.
-    #[must_use]
+    /// Returns the port of `/metrics`.
     pub fn metrics_port(&self) -> u16 {
         self.record.metrics_port
     }
@@ -241,107 +228,33 @@ impl Manager {
 
 impl Drop for Manager {
     fn drop(&mut self) {
-        if !self.left_running {
-            // A drop cannot fail; what is left ends with its cluster.
+        if !self.detached {
+            // If this fails, stopping the cluster tries again.
             let _ = self.record.id.kill(&self.name);
         }
     }
 }
 
-/// Stops all managers that were started for a cluster.
-pub(crate) fn stop_all(cluster: &Path) -> Result<()> {
-    let Ok(entries) = fs::read_dir(folder(cluster)) else {
-        return Ok(());
-    };
-    for path in entries.flatten().map(|entry| entry.path()) {
-        if path
-            .extension()
-            .is_some_and(|extension| extension == "process")
-        {
-            if let Ok(Some(record)) = Record::read(&path) {
-                record.id.stop("lws-manager", STOP_LIMIT)?;
-            }
-            cache::remove(&path)?;
-        }
-    }
-    Ok(())
-}
-
-impl Record {
-    /// `None` if there is none.
-    fn read(file: &Path) -> Result<Option<Self>> {
-        if !file.exists() {
-            return Ok(None);
-        }
-        let record = serde_json::from_str(&cache::read(file)?);
-        record.map(Some).map_err(Self::damaged(file))
-    }
-
-    fn damaged(file: &Path) -> impl FnOnce(serde_json::Error) -> Error {
-        let path = file.to_path_buf();
-        move |source| Error::State { path, source }
-    }
-
-    fn write(&self, file: &Path) -> Result<()> {
-        let text = serde_json::to_string(self).map_err(Self::damaged(file))?;
-        cache::write(file, &text)
-    }
-}
-
-fn record_file(cluster: &Path, name: &str) -> PathBuf {
-    folder(cluster).join(format!("{name}.process"))
-}
-
-fn log_file(cluster: &Path, name: &str) -> PathBuf {
-    cluster.join("logs").join(format!("{name}.log"))
-}
-
-pub(crate) fn folder(cluster: &Path) -> PathBuf {
-    cluster.join("managers")
-}
-
-fn config(
-    installation: &Installation,
-    options: &ManagerOptions,
-    health_port: u16,
-    metrics_port: u16,
-) -> Value {
-    let mut config = json!({
-        "apiVersion": "config.lws.x-k8s.io/v1",
-        "kind": "Configuration",
-        "webhook": {
-            "host": installation.webhook_bind_address(),
-            "port": options.webhook_port.unwrap_or(installation.webhook_port()),
-        },
-        "health": {"healthProbeBindAddress": format!("127.0.0.1:{health_port}")},
-        "metrics": {"bindAddress": format!("127.0.0.1:{metrics_port}")},
-        "leaderElection": {"leaderElect": true},
-    });
-    merge(&mut config, &installation.certificate_config());
-    merge(&mut config, &options.config);
-    config
+fn record_path(target: &Target, name: &str) -> PathBuf {
+    target.layout.managers().join(format!("{name}.process"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::layout::Layout;
 
     #[test]
     fn recorded_managers_are_stopped() {
-        let cluster = tempfile::tempdir().unwrap();
-        let managers = folder(cluster.path());
-        cache::make_folder(&managers).unwrap();
-        let argv = ["sleep".to_owned(), "600".to_owned()];
-        let id = process::spawn(&argv, &[], &cluster.path().join("log")).unwrap();
-        let file = record_file(cluster.path(), "lws-manager");
-        let record = Record {
-            id,
-            health_port: 1,
-            metrics_port: 2,
-        };
-        record.write(&file).unwrap();
-        stop_all(cluster.path()).unwrap();
-        assert!(!record.id.is_running());
-        assert!(!file.exists());
+        let dir = tempfile::tempdir().unwrap();
+        let target = Target::local(Layout {
+            dir: dir.path().into(),
+        });
+        files::create_dir(&target.layout.managers()).unwrap();
+        let (id, path) = (process::spawn_sleep(), record_path(&target, "leader"));
+        let record = json!({"id": id, "health_port": 1, "metrics_port": 2});
+        files::write_json(&path, &record).unwrap();
+        Manager::stop_all(&target).unwrap();
+        assert!(!id.is_running() && !path.exists());
     }
 }

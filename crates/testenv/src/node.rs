@@ -1,8 +1,9 @@
-//! A real node: kubelet, containerd and CoreDNS in namespaces of their own on this machine, with nothing but Unix sockets to
-//! the outside.
+//! A real node: kubelet, containerd and CoreDNS in their own Linux namespaces, connected to the
+//! host only through Unix sockets.
 //!
-//! The whole node is one process to the rest of the crate, the first of its process namespace: with it all others end, and
-//! with them their mounts, addresses and links. Only its control groups are left, which [`clean`] removes.
+//! The rest of the crate treats the node as one process, PID 1 of its PID namespace. When that
+//! process exits, the kernel removes the node's other processes, mounts and network interfaces.
+//! Only the cgroups remain, and [`remove_cgroups`] deletes them.
 
 mod config;
 mod image;
@@ -14,9 +15,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::control_plane::{Layout, Ports};
-use crate::process::ProcessId;
-use crate::{Cache, Error, Interrupt, Progress, Result, Tool, Tools, cache, process};
+use anyhow::{Context, Result, ensure};
+
+use crate::cache::Cache;
+use crate::files;
+use crate::interrupt::Interrupt;
+use crate::layout::{Layout, Ports};
+use crate::process::{self, ProcessId};
+use crate::progress::Progress;
+use crate::tools::{Tool, Tools};
 
 use config::{ADDRESS, DNS_ADDRESS};
 pub(crate) use config::{API_ADDRESS, USER};
@@ -24,16 +31,14 @@ pub use image::Image;
 pub use packages::Packages;
 pub use wheels::Wheels;
 
-/// Name of the node.
-pub const REAL_NODE: &str = "real-0";
-/// Label value and taint of the node, as KWOK's nodes have `type=kwok`.
-pub const REAL: &str = "real";
+/// The name of the Node object.
+pub(crate) const REAL_NODE: &str = "real-0";
+/// The value of the node's `type` label and taint. Fake nodes have `type=kwok`.
+const NODE_TYPE: &str = "real";
 
 const INIT: &str = include_str!("node/init.sh");
-/// What isolates a node.
-pub(crate) const PROGRAM: &str = "unshare";
-/// In what, and that the node ends with the program.
-const ISOLATION: [&str; 8] = [
+pub(crate) const UNSHARE: &str = "unshare";
+const UNSHARE_FLAGS: [&str; 8] = [
     "--net",
     "--mount",
     "--uts",
@@ -43,39 +48,34 @@ const ISOLATION: [&str; 8] = [
     "--mount-proc",
     "--kill-child",
 ];
-/// How long it may take to isolate a node.
-const START_LIMIT: Duration = Duration::from_secs(10);
-const GROUPS: &str = "/sys/fs/cgroup";
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 
-/// Whether this machine can run containers: root, all namespaces, and writable control groups.
+/// Checks that this machine can run containers.
 ///
-/// # Errors
-/// [`Error::NoContainers`] with what is missing.
+/// Fails unless this process is root on Linux and can create namespaces and cgroups.
 pub fn can_run_containers() -> Result<()> {
-    if !cfg!(target_os = "linux") || !rustix::process::geteuid().is_root() {
-        return Err(Error::NoContainers(
-            "a real node needs root on Linux".to_owned(),
-        ));
-    }
-    let mut isolated = Command::new(PROGRAM);
+    ensure!(
+        cfg!(target_os = "linux") && rustix::process::geteuid().is_root(),
+        "a real node needs root on Linux"
+    );
+    let mut isolated = Command::new(UNSHARE);
     isolated
-        .args(ISOLATION)
+        .args(UNSHARE_FLAGS)
         .args(["mount", "--no-mtab", "-t", "tmpfs", "node", "/run"]);
-    process::output(&mut isolated).map_err(|error| Error::NoContainers(error.to_string()))?;
+    process::output(&mut isolated)
+        .context("a real node needs permission to create Linux namespaces")?;
     let probe = format!("lws-probe-{}", std::process::id());
     for parent in hierarchies() {
-        let group = parent.join(&probe);
-        fs::create_dir(&group)
-            .and_then(|()| fs::remove_dir(&group))
-            .map_err(|error| Error::NoContainers(format!("{}: {error}", group.display())))?;
+        let cgroup = parent.join(&probe);
+        fs::create_dir(&cgroup)
+            .and_then(|()| fs::remove_dir(&cgroup))
+            .with_context(|| format!("a real node needs write access to {}", parent.display()))?;
     }
     Ok(())
 }
 
-/// Builds and fetches what a real node needs, so that no cluster has to.
-///
-/// # Errors
-/// As [`can_run_containers`]; [`Error::Build`] or [`Error::Packages`], which say what to install.
+/// Checks the machine and installs the missing binaries and packages of a real node.
 pub fn prepare_real_node(progress: Progress) -> Result<()> {
     can_run_containers()?;
     let cache = Cache::from_env()?;
@@ -83,8 +83,8 @@ pub fn prepare_real_node(progress: Progress) -> Result<()> {
     Packages::RUNTIME.ensure(&cache, progress).map(drop)
 }
 
-/// What the API server needs to get into the node's network: everything that is meant for nodes, pods and Services goes through
-/// a proxy there. Webhooks are reached at the addresses of their pods, since no Service has one.
+/// Returns the flags that route the API server's traffic to nodes, pods and Services through a
+/// proxy on the node. There is no kube-proxy, so webhooks are called at their pod IPs.
 pub(crate) fn api_server_flags(layout: &Layout) -> Vec<String> {
     let egress = layout.config("egress.json");
     vec![
@@ -94,7 +94,7 @@ pub(crate) fn api_server_flags(layout: &Layout) -> Vec<String> {
     ]
 }
 
-/// What a node is made of.
+/// The paths needed to start a real node.
 #[derive(Debug)]
 pub(crate) struct Node<'a> {
     layout: &'a Layout,
@@ -103,7 +103,7 @@ pub(crate) struct Node<'a> {
 }
 
 impl<'a> Node<'a> {
-    /// Fetches and builds what is missing.
+    /// Installs the missing binaries and packages.
     pub(crate) fn ensure(
         layout: &'a Layout,
         tools: &'a Tools,
@@ -120,19 +120,19 @@ impl<'a> Node<'a> {
         })
     }
 
-    /// Writes everything that the node reads. `tainted` keeps pods away that do not ask for it.
+    /// Creates the node's cgroups and writes its configuration files.
     pub(crate) fn prepare(&self, cluster: &str, tainted: bool) -> Result<()> {
         let layout = self.layout;
-        let folder = layout.node();
-        cache::remove(&folder)?;
+        let dir = layout.node();
+        files::remove(&dir)?;
         for part in ["cni", "kubelet"] {
-            cache::make_folder(&folder.join(part))?;
+            files::create_dir(&dir.join(part))?;
         }
-        let group = group(cluster);
+        let cgroup = cgroup(cluster);
         for parent in hierarchies() {
-            cache::make_folder(&parent.join(&group))?;
+            files::create_dir(&parent.join(&cgroup))?;
         }
-        let write = |name: &str, text: &str| cache::write(&layout.config(name), text);
+        let write = |name: &str, text: &str| files::write(&layout.config(name), text);
         write("egress.json", &config::egress(layout).to_string())?;
         write(
             "kubelet.json",
@@ -144,12 +144,12 @@ impl<'a> Node<'a> {
         )?;
         write("Corefile", &config::corefile(layout, cluster))?;
         let network = config::pod_network(layout).to_string();
-        cache::write(&folder.join("cni/pods.conflist"), &network)?;
-        cache::write(&folder.join("init.sh"), &self.script(group)?)?;
-        image::pause(&self.runtime).write(&folder.join("pause.tar"))
+        files::write(&dir.join("cni/pods.conflist"), &network)?;
+        files::write(&dir.join("init.sh"), &self.script(cgroup)?)?;
+        image::pause(&self.runtime).write(&dir.join("pause.tar"))
     }
 
-    /// The script that the first process runs, with what it needs to know.
+    /// Returns `init.sh`, preceded by the variables that it reads.
     fn script(&self, cgroup: String) -> Result<String> {
         let layout = self.layout;
         let text = |path: PathBuf| path.display().to_string();
@@ -184,7 +184,7 @@ impl<'a> Node<'a> {
     }
 }
 
-/// Arguments of the program that leads from the node to the API server.
+/// Returns the arguments of the proxy through which the node reaches the API server.
 pub(crate) fn link_arguments(layout: &Layout, ports: &Ports) -> Vec<String> {
     vec![
         format!("-serve-api={}", layout.node_socket("api").display()),
@@ -192,52 +192,52 @@ pub(crate) fn link_arguments(layout: &Layout, ports: &Ports) -> Vec<String> {
     ]
 }
 
-/// Arguments of [`PROGRAM`] for a node.
+/// Returns the arguments with which [`UNSHARE`] starts the node.
 pub(crate) fn arguments(layout: &Layout) -> Vec<String> {
     let script = layout.node().join("init.sh").display().to_string();
-    let mut arguments = ISOLATION.map(str::to_owned).to_vec();
+    let mut arguments = UNSHARE_FLAGS.map(str::to_owned).to_vec();
     arguments.extend(["sh".to_owned(), script]);
     arguments
 }
 
-/// The first process of the node that a program isolates. It ends only when all others have ended, unlike that program.
-pub(crate) fn first_process(isolating: ProcessId, interrupt: &Interrupt) -> Result<ProcessId> {
-    let children = format!("/proc/{0}/task/{0}/children", isolating.pid);
-    let mut first = None;
-    interrupt.wait_until("the node does not start", START_LIMIT, || {
+/// Returns the node's PID 1. Unlike `unshare`, it exits only after all of the node's processes.
+pub(crate) fn init_process(unshare: ProcessId, interrupt: &Interrupt) -> Result<ProcessId> {
+    let children = format!("/proc/{0}/task/{0}/children", unshare.pid);
+    let mut init = None;
+    interrupt.wait_until("the node has started", START_TIMEOUT, || {
         let text = fs::read_to_string(&children).unwrap_or_default();
-        first = text.trim().parse().ok().and_then(ProcessId::of);
-        Ok(first.is_some() || !isolating.is_running())
+        init = text.trim().parse().ok().and_then(ProcessId::find);
+        Ok(init.is_some() || !unshare.is_running())
     })?;
-    Ok(first.unwrap_or(isolating))
+    Ok(init.unwrap_or(unshare))
 }
 
-/// Removes the control groups that a node of the cluster had. It must have ended.
-pub(crate) fn clean(cluster: &str) {
+/// Removes the cgroups of a cluster's stopped node.
+pub(crate) fn remove_cgroups(cluster: &str) {
     for parent in hierarchies() {
-        remove_groups(&parent.join(group(cluster)));
+        remove_cgroup_tree(&parent.join(cgroup(cluster)));
     }
 }
 
-/// A control group goes when nothing is below it; its files go with it.
-fn remove_groups(folder: &Path) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+/// Removes cgroups from the bottom up. The kernel removes their control files.
+fn remove_cgroup_tree(dir: &Path) {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            remove_groups(&entry.path());
+            remove_cgroup_tree(&entry.path());
         }
     }
-    // One that is not empty is one of a process that was not started here.
-    let _ = fs::remove_dir(folder);
+    // This fails only if the cgroup holds a process that was not started here.
+    let _ = fs::remove_dir(dir);
 }
 
-/// Control group of the node, below which those of its pods are.
-fn group(cluster: &str) -> String {
+/// Returns the name of the node's cgroup, which is the parent of its pods' cgroups.
+fn cgroup(cluster: &str) -> String {
     format!("lws-{cluster}")
 }
 
-/// Where control groups are made: with version 2 in one place, with version 1 once a controller.
+/// Returns the cgroup mount points: one for cgroup v2, or one per controller for v1.
 fn hierarchies() -> Vec<PathBuf> {
-    let root = Path::new(GROUPS);
+    let root = Path::new(CGROUP_ROOT);
     if root.join("cgroup.controllers").exists() {
         return vec![root.to_path_buf()];
     }
@@ -252,7 +252,7 @@ fn hierarchies() -> Vec<PathBuf> {
 pub(crate) fn import(layout: &Layout, image: &Image) -> Result<()> {
     let archive = layout.node().join("import.tar");
     image.write(&archive)?;
-    let runtime = Packages::RUNTIME.folder(&Cache::from_env()?);
+    let runtime = Packages::RUNTIME.dir(&Cache::from_env()?);
     let mut command = Command::new(runtime.join("usr/bin/ctr"));
     command
         .arg("--address")
@@ -260,5 +260,5 @@ pub(crate) fn import(layout: &Layout, image: &Image) -> Result<()> {
         .args(["--namespace", "k8s.io", "images", "import"])
         .arg(&archive);
     process::output(&mut command)?;
-    cache::remove(&archive)
+    files::remove(&archive)
 }

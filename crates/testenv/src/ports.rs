@@ -1,52 +1,48 @@
-//! Free ports on loopback.
-//!
-//! Ports are taken below the range that the kernel hands out for outgoing connections, so that a component that
-//! is stopped for a while finds its port free again. A port can still be lost to a process that takes it
-//! between the pick and the start of the component: then the start is tried again with other ports.
+//! Allocates and probes loopback ports.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, Hasher, RandomState};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::ops::Range;
+use std::time::Duration;
 
-use crate::{Error, Result};
+use anyhow::{Context, Result};
 
-const FIRST: u16 = 20_000;
-const LAST: u16 = 32_000;
+/// Ports below the ephemeral range, so that no outgoing connection takes the port of a component
+/// while it is stopped.
+const RANGE: Range<u16> = 20_000..32_000;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Picks `N` different ports that are free now and not in `taken`.
-pub(crate) fn pick<const N: usize>(taken: &BTreeSet<u16>) -> Result<[u16; N]> {
-    let mut held = Vec::new();
+/// Returns a loopback port that is currently free.
+pub fn free_port() -> Result<u16> {
+    pick(&BTreeSet::new()).map(|[port]| port)
+}
+
+/// Picks `N` distinct ports that are currently free and not in `reserved`.
+pub(crate) fn pick<const N: usize>(reserved: &BTreeSet<u16>) -> Result<[u16; N]> {
+    let start = fastrand::u16(RANGE);
+    let mut free = (start..RANGE.end)
+        .chain(RANGE.start..start)
+        .filter(|port| !reserved.contains(port))
+        .filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
     let mut ports = [0; N];
-    let span = LAST - FIRST;
-    let start = random() % span;
-    let mut offsets = (0..span).map(|step| (start + step) % span);
     for port in &mut ports {
-        // A picked port stays bound until all are picked, so that none is picked twice.
-        let (number, listener) = offsets
-            .find_map(|offset| bind(FIRST + offset, taken))
-            .ok_or(Error::NoFreePort {
-                first: FIRST,
-                last: LAST,
-            })?;
-        *port = number;
-        held.push(listener);
+        *port = free.next().context("no free port on 127.0.0.1")?;
     }
     Ok(ports)
 }
 
-fn bind(port: u16, taken: &BTreeSet<u16>) -> Option<(u16, TcpListener)> {
-    if taken.contains(&port) {
-        return None;
-    }
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        .ok()
-        .map(|listener| (port, listener))
+/// Returns whether the port accepts TCP connections.
+pub(crate) fn tcp_probe(port: u16) -> bool {
+    TcpStream::connect_timeout(&(Ipv4Addr::LOCALHOST, port).into(), PROBE_TIMEOUT).is_ok()
 }
 
-/// A number that differs from process to process and from call to call: the keys of a new hash map do.
-fn random() -> u16 {
-    let [low, high, ..] = RandomState::new().build_hasher().finish().to_le_bytes();
-    u16::from_le_bytes([low, high])
+/// Returns whether an HTTP GET of `path` succeeds.
+pub(crate) fn http_probe(port: u16, path: &str) -> bool {
+    let config = ureq::Agent::config_builder()
+        .proxy(None)
+        .timeout_global(Some(PROBE_TIMEOUT));
+    let url = format!("http://127.0.0.1:{port}{path}");
+    config.build().new_agent().get(url).call().is_ok()
 }
 
 #[cfg(test)]
@@ -54,27 +50,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn picked_ports_differ_and_are_free() {
+    fn picked_ports_are_distinct_and_unused() {
         let ports: [u16; 6] = pick(&BTreeSet::new()).unwrap();
-        assert_eq!(ports.iter().collect::<BTreeSet<_>>().len(), 6);
-        for port in ports {
-            assert!((FIRST..LAST).contains(&port));
-            assert!(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok());
-        }
+        assert_eq!(BTreeSet::from(ports).len(), 6);
+        assert!(!ports.iter().any(|port| http_probe(*port, "/readyz")));
     }
 
     #[test]
-    fn taken_and_bound_ports_are_not_picked() {
-        let [bound] = pick(&BTreeSet::new()).unwrap();
-        let _listener = TcpListener::bind((Ipv4Addr::LOCALHOST, bound)).unwrap();
-        assert!(bind(bound, &BTreeSet::new()).is_none());
-        let [free] = pick(&BTreeSet::new()).unwrap();
-        assert!(bind(free, &BTreeSet::from([free])).is_none());
-    }
-
-    #[test]
-    fn no_free_port_is_an_error() {
-        let all = (FIRST..=LAST).collect();
-        assert!(matches!(pick::<1>(&all), Err(Error::NoFreePort { .. })));
+    fn reserved_and_bound_ports_are_skipped() {
+        let bind = |port| Some((port, TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?));
+        let (bound, _listener) = RANGE.into_iter().find_map(bind).unwrap();
+        assert!(tcp_probe(bound));
+        assert!(pick::<1>(&RANGE.filter(|port| *port != bound).collect()).is_err());
     }
 }

@@ -1,34 +1,34 @@
-//! Processes that outlive the command that started them, known by id *and* start time.
-//!
-//! A PID alone is not enough, because the system reuses it after the process exits.
+//! Runs commands, and manages background processes that outlive their parent.
 
 #[cfg(target_os = "linux")]
 mod linux;
 #[cfg(any(test, not(target_os = "linux")))]
 mod portable;
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
+use anyhow::{Context, Error, Result, anyhow, ensure};
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Result};
+use crate::files;
 #[cfg(target_os = "linux")]
 use linux::{Handle, StartTime};
 #[cfg(not(target_os = "linux"))]
 use portable::{Handle, StartTime};
 
-/// How much of a log is shown when its process ended.
+/// The maximum size of a log excerpt in an error.
 const TAIL_BYTES: u64 = 4_000;
 const TAIL_LINES: usize = 12;
 
-/// A process of this boot of this machine.
+/// A PID and a start time. The PID alone is ambiguous, because the system reuses it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProcessId {
     pub(crate) pid: u32,
@@ -37,20 +37,18 @@ pub(crate) struct ProcessId {
 }
 
 impl ProcessId {
-    /// The process that has this id now; `None` if none has, or if it ended and only waits to be collected.
-    pub(crate) fn of(pid: u32) -> Option<Self> {
-        let start = StartTime::of(to_pid(pid)?)?;
+    /// Returns the process that currently has this PID, unless it is a zombie.
+    pub(crate) fn find(pid: u32) -> Option<Self> {
+        let start = StartTime::read(to_pid(pid)?)?;
         Some(Self { pid, start })
     }
 
-    /// The process that runs this code.
-    pub(crate) fn this() -> Option<Self> {
-        Self::of(std::process::id())
+    pub(crate) fn current() -> Option<Self> {
+        Self::find(std::process::id())
     }
 
-    /// Whether this very process still runs.
     pub(crate) fn is_running(&self) -> bool {
-        Self::of(self.pid).as_ref() == Some(self)
+        Self::find(self.pid).as_ref() == Some(self)
     }
 
     /// Stops the process with SIGTERM and, if that takes longer than `grace`, with SIGKILL.
@@ -63,37 +61,36 @@ impl ProcessId {
 
     /// Stops the process with SIGKILL.
     pub(crate) fn kill(&self, name: &str) -> Result<()> {
-        if self.signal_and_wait(Signal::KILL, Duration::from_secs(10)) {
-            return Ok(());
-        }
-        Err(Error::Stop {
-            name: name.to_owned(),
-            pid: self.pid,
-        })
+        let exited = self.signal_and_wait(Signal::KILL, Duration::from_secs(10));
+        ensure!(exited, "{name} (PID {}) survived SIGKILL", self.pid);
+        Ok(())
     }
 
-    /// Sends a signal that does not end the process.
+    /// Fails with the last lines of `log` if the process has exited.
+    pub(crate) fn check_running(&self, name: &str, log: &Path) -> Result<()> {
+        ensure!(
+            self.is_running(),
+            error_with_log(&format!("{name} exited"), log)
+        );
+        Ok(())
+    }
+
+    /// Sends a signal without waiting for its effect.
     pub(crate) fn send(&self, name: &str, signal: Signal) -> Result<()> {
-        let sent = self.open().map(|handle| handle.signal(signal));
-        match sent {
-            Some(Ok(())) => Ok(()),
-            Some(Err(_)) | None => Err(Error::Signal {
-                name: name.to_owned(),
-                pid: self.pid,
-            }),
-        }
+        let sent = self.open().and_then(|handle| handle.signal(signal).ok());
+        sent.with_context(|| format!("failed to signal {name} (PID {})", self.pid))
     }
 
-    /// Sends a signal and waits for the end; true if the process is gone.
-    fn signal_and_wait(&self, signal: Signal, limit: Duration) -> bool {
+    /// Sends a signal and returns whether the process exited within `timeout`.
+    fn signal_and_wait(&self, signal: Signal, timeout: Duration) -> bool {
         let Some(handle) = self.open() else {
             return true;
         };
-        // A failure means that it ended in between, which the wait finds out.
+        // An error means that the process has just exited, which the wait detects.
         let _ = handle.signal(signal);
-        let gone = handle.wait(limit);
-        self.collect();
-        gone
+        let exited = handle.wait(timeout);
+        self.reap();
+        exited
     }
 
     fn open(&self) -> Option<Handle> {
@@ -102,11 +99,43 @@ impl ProcessId {
         self.is_running().then_some(handle)
     }
 
-    /// Collects the exit status if the process is a child of this one; no zombie stays behind.
-    fn collect(&self) {
+    /// Reaps the process if it is a child of this one.
+    fn reap(&self) {
         if let Some(pid) = to_pid(self.pid) {
             let _ = waitpid(Some(pid), WaitOptions::NOHANG);
         }
+    }
+}
+
+/// The CPU and memory usage of a process.
+#[derive(Clone, Copy, Debug)]
+pub struct ResourceUsage {
+    /// The user and system CPU time of all threads since the process started.
+    pub cpu_seconds: f64,
+    /// The current resident set size.
+    pub rss_mib: f64,
+    /// The highest resident set size since the process started.
+    pub peak_rss_mib: f64,
+}
+
+impl ResourceUsage {
+    /// Reads the usage from `/proc`. Fails if the process has exited.
+    #[cfg(target_os = "linux")]
+    pub fn read(pid: u32) -> Result<Self> {
+        let process = procfs::process::Process::new(pid.try_into()?)?;
+        let (stat, status) = (process.stat()?, process.status()?);
+        let float = |value: u64| u32::try_from(value).map(f64::from);
+        Ok(Self {
+            cpu_seconds: float(stat.utime + stat.stime)? / float(procfs::ticks_per_second())?,
+            rss_mib: float(status.vmrss.context("the process has exited")?)? / 1024.0,
+            peak_rss_mib: float(status.vmhwm.context("the process has exited")?)? / 1024.0,
+        })
+    }
+
+    /// Fails, because this platform has no `/proc`.
+    #[cfg(not(target_os = "linux"))]
+    pub fn read(_pid: u32) -> Result<Self> {
+        Err(anyhow!("measuring CPU and memory requires Linux"))
     }
 }
 
@@ -114,15 +143,16 @@ fn to_pid(pid: u32) -> Option<Pid> {
     Pid::from_raw(i32::try_from(pid).ok()?)
 }
 
-/// Starts a program in a process group of its own (so that Ctrl-C does not reach it), with its output in `log`.
+/// Starts a process that appends its output to `log`. It gets its own process group, so that Ctrl-C
+/// does not reach it.
 pub(crate) fn spawn(argv: &[String], env: &[(String, String)], log: &Path) -> Result<ProcessId> {
     let output = File::options()
         .create(true)
         .append(true)
         .open(log)
-        .map_err(Error::file("open", log))?;
-    let errors = output.try_clone().map_err(Error::file("open", log))?;
-    let (program, arguments) = argv.split_first().ok_or_else(|| nothing_to_start(log))?;
+        .map_err(files::error("open", log))?;
+    let errors = output.try_clone().map_err(files::error("open", log))?;
+    let (program, arguments) = argv.split_first().context("empty command line")?;
     let mut command = Command::new(program);
     command
         .args(arguments)
@@ -132,74 +162,52 @@ pub(crate) fn spawn(argv: &[String], env: &[(String, String)], log: &Path) -> Re
         .stdout(output)
         .stderr(errors)
         .process_group(0);
-    let child = command.spawn().map_err(|source| Error::Start {
-        program: program.into(),
-        source,
-    })?;
-    ProcessId::of(child.id()).ok_or_else(|| Error::Ended {
-        name: file_name(program),
-        log: log.to_path_buf(),
-        tail: tail(log),
-    })
+    let child = command
+        .spawn()
+        .map_err(files::error("start", program.as_ref()))?;
+    ProcessId::find(child.id()).ok_or_else(|| error_with_log(&format!("{program} exited"), log))
 }
 
-/// Runs a program to its end and returns what it printed.
+/// Runs a command and returns its stdout. On failure, the error contains its stderr.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
-    output_with(command, None)
+    output_with(command, "")
 }
 
-/// As [`output`], with what the program is given to read.
-pub(crate) fn output_with(command: &mut Command, input: Option<&str>) -> Result<String> {
-    let program = Path::new(command.get_program()).to_path_buf();
-    let output = run(command, input).map_err(|source| Error::Start {
-        program: program.clone(),
-        source,
-    })?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-    }
-    Err(Error::Program {
-        program,
-        message: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-    })
-}
-
-fn run(command: &mut Command, input: Option<&str>) -> std::io::Result<Output> {
-    command.stdin(if input.is_some() {
-        Stdio::piped()
-    } else {
-        Stdio::null()
-    });
-    let mut child = command
+/// Runs a command like [`output`], with `input` on stdin.
+pub(crate) fn output_with(command: &mut Command, input: &str) -> Result<String> {
+    command
+        .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
-    let stdin = child.stdin.take();
-    thread::scope(|scope| {
-        // Beside reading: a program that cannot get rid of its output may stop reading its input.
-        if let (Some(mut stdin), Some(input)) = (stdin, input) {
-            // The program may end before it has read everything; its own message then says why.
-            scope.spawn(move || stdin.write_all(input.as_bytes()));
-        }
+        .stderr(Stdio::piped());
+    let mut child = command
+        .spawn()
+        .map_err(files::error("start", command.get_program().as_ref()))?;
+    let mut stdin = child.stdin.take().context("stdin is not a pipe")?;
+    let output = thread::scope(|scope| {
+        // Write and read concurrently, or both pipes could fill up and deadlock. A write error
+        // means that the child exited early, which its status reports.
+        scope.spawn(move || stdin.write_all(input.as_bytes()));
         child.wait_with_output()
-    })
+    })?;
+    let arguments: Vec<_> = command.get_args().map(OsStr::to_string_lossy).collect();
+    ensure!(
+        output.status.success(),
+        "{} {} failed: {}",
+        command.get_program().display(),
+        arguments.join(" "),
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn file_name(program: &str) -> String {
-    program.rsplit('/').next().unwrap_or(program).to_owned()
+/// Returns an error that consists of `message` and the last lines of `log`.
+pub(crate) fn error_with_log(message: &str, log: &Path) -> Error {
+    anyhow!("{message}; last lines of {}:\n{}", log.display(), tail(log))
 }
 
-fn nothing_to_start(log: &Path) -> Error {
-    let source = std::io::Error::from(std::io::ErrorKind::InvalidInput);
-    Error::Start {
-        program: log.to_path_buf(),
-        source,
-    }
-}
-
-/// The last lines of a log.
+/// Returns the last lines of a log, or an empty string if it is unreadable.
 pub(crate) fn tail(log: &Path) -> String {
-    let text = end_of(log).unwrap_or_default();
+    let text = read_tail(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     let skipped = lines.len().saturating_sub(TAIL_LINES);
     lines
@@ -209,7 +217,7 @@ pub(crate) fn tail(log: &Path) -> String {
         .join("\n")
 }
 
-fn end_of(log: &Path) -> std::io::Result<String> {
+fn read_tail(log: &Path) -> std::io::Result<String> {
     let mut file = File::open(log)?;
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
@@ -219,17 +227,32 @@ fn end_of(log: &Path) -> std::io::Result<String> {
 }
 
 #[cfg(test)]
+pub(crate) fn spawn_sleep() -> ProcessId {
+    spawn(&["sleep".into(), "600".into()], &[], Path::new("/dev/null")).unwrap()
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
-    fn sleeper(log: &Path) -> ProcessId {
-        spawn(&["sleep".to_owned(), "600".to_owned()], &[], log).unwrap()
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn reads_resource_usage() {
+        let usage = ResourceUsage::read(std::process::id()).unwrap();
+        assert!((1.0..=usage.peak_rss_mib).contains(&usage.rss_mib));
     }
 
     #[test]
-    fn stop_ends_the_process() {
-        let folder = tempfile::tempdir().unwrap();
-        let process = sleeper(&folder.path().join("log"));
+    fn zombie_is_not_running() {
+        let process = spawn_sleep();
+        let handle = process.open().unwrap();
+        handle.signal(Signal::KILL).unwrap();
+        assert!(handle.wait(Duration::from_secs(30)) && !process.is_running());
+    }
+
+    #[test]
+    fn stop_is_idempotent() {
+        let process = spawn_sleep();
         assert!(process.is_running());
         process.stop("sleep", Duration::from_secs(5)).unwrap();
         assert!(!process.is_running());
@@ -237,9 +260,9 @@ mod tests {
     }
 
     #[test]
-    fn kill_ends_a_process_that_ignores_sigterm() {
-        let folder = tempfile::tempdir().unwrap();
-        let log = folder.path().join("log");
+    fn stop_escalates_to_sigkill() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("log");
         let script = "trap '' TERM; echo ready; while :; do sleep 1; done";
         let argv = ["sh", "-c", script].map(str::to_owned);
         let process = spawn(&argv, &[], &log).unwrap();
@@ -252,9 +275,8 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn reused_id_is_another_process() {
-        let folder = tempfile::tempdir().unwrap();
-        let process = sleeper(&folder.path().join("log"));
+    fn reused_pid_is_not_signaled() {
+        let process = spawn_sleep();
         let (mut earlier, mut other_boot) = (process.clone(), process.clone());
         earlier.start.started -= 1;
         other_boot.start.boot = "other".to_owned();
@@ -266,33 +288,32 @@ mod tests {
         process.kill("sleep").unwrap();
     }
 
-    /// Far more than what fits into two pipes.
     #[test]
-    fn program_that_answers_while_it_reads_is_read_while_it_is_written_to() {
+    fn large_input_and_output_do_not_deadlock() {
         let input = "line\n".repeat(1_000_000);
-        let (sender, ended) = std::sync::mpsc::channel();
+        let (sender, receiver) = std::sync::mpsc::channel();
         thread::spawn(move || {
-            let printed = output_with(&mut Command::new("cat"), Some(&input));
+            let printed = output_with(&mut Command::new("cat"), &input);
             sender.send(printed.is_ok_and(|text| text == input))
         });
-        let is_whole = ended.recv_timeout(Duration::from_secs(30));
-        assert_eq!(is_whole, Ok(true));
+        let is_complete = receiver.recv_timeout(Duration::from_secs(30));
+        assert_eq!(is_complete, Ok(true));
     }
 
     #[test]
-    fn program_may_end_without_reading() {
+    fn child_may_exit_without_reading_stdin() {
         let input = "line\n".repeat(1_000_000);
-        let printed = output_with(Command::new("echo").arg("done"), Some(&input)).unwrap();
+        let printed = output_with(Command::new("echo").arg("done"), &input).unwrap();
         assert_eq!(printed, "done\n");
     }
 
     #[test]
     fn tail_keeps_the_last_lines() {
-        let folder = tempfile::tempdir().unwrap();
-        let log = folder.path().join("log");
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("log");
         let lines: Vec<String> = (0..1000).map(|line| format!("line {line}")).collect();
         std::fs::write(&log, lines.join("\n")).unwrap();
         assert_eq!(tail(&log), lines[1000 - TAIL_LINES..].join("\n"));
-        assert_eq!(tail(&folder.path().join("absent")), "");
+        assert_eq!(tail(&dir.path().join("absent")), "");
     }
 }

@@ -1,28 +1,25 @@
-//! What the person at the terminal sees while something takes long.
+//! Reports the progress of slow operations on stderr.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-/// How often a lasting step is reported when the output is no terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(15);
-/// How often it is on a terminal, where the line is written over.
 const LIVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where progress is written to: stderr, or nowhere.
+/// The style of progress output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Progress {
-    /// Nothing is written.
+    /// No output.
     #[default]
     Quiet,
-    /// One line a step on stderr, lasting steps reported now and then.
+    /// One line per step, repeated periodically for long tasks.
     Lines,
-    /// As `Lines`, with the line of a lasting step written over.
+    /// One line per step, updated in place for long tasks.
     Live,
 }
 
 impl Progress {
-    /// Lines on stderr; live when that is a terminal and `CI` is not `true`.
-    #[must_use]
+    /// Returns `Live` on a terminal outside CI, and `Lines` otherwise.
     pub fn stderr() -> Self {
         let ci = std::env::var("CI").is_ok_and(|value| value == "true");
         if io::stderr().is_terminal() && !ci {
@@ -33,37 +30,37 @@ impl Progress {
     }
 
     /// Reports a step.
-    pub fn step(self, text: &str) {
+    pub fn step(self, message: &str) {
         match self {
             Self::Quiet => {}
-            Self::Lines | Self::Live => eprintln!("  {text}"),
+            Self::Lines | Self::Live => eprintln!("  {message}"),
         }
     }
 
-    /// Starts the report of a step that lasts.
-    pub(crate) fn lasting(self, text: String) -> Lasting {
+    /// Starts reporting a long task.
+    pub(crate) fn start_task(self, message: String) -> Task {
         if self == Self::Lines {
-            eprintln!("  {text}");
+            eprintln!("  {message}");
         }
-        Lasting {
+        Task {
             progress: self,
-            text,
+            message,
             start: Instant::now(),
             last: None,
         }
     }
 }
 
-/// A step that lasts: call [`Lasting::tick`] often, [`Lasting::done`] at its end.
-pub(crate) struct Lasting {
+/// A long task. Call [`Task::tick`] while it runs and [`Task::done`] when it finishes.
+pub(crate) struct Task {
     progress: Progress,
-    text: String,
+    message: String,
     start: Instant,
     last: Option<Instant>,
 }
 
-impl Lasting {
-    /// Reports the time so far when it is due.
+impl Task {
+    /// Prints the elapsed time, at most once per interval.
     pub(crate) fn tick(&mut self) {
         let interval = match self.progress {
             Progress::Quiet => return,
@@ -77,16 +74,16 @@ impl Lasting {
         let seconds = self.start.elapsed().as_secs();
         match self.progress {
             Progress::Quiet => {}
-            Progress::Lines => eprintln!("  {} ({seconds} s so far)", self.text),
-            Progress::Live => self.overwrite(&format!("{} ({seconds} s)", self.text)),
+            Progress::Lines => eprintln!("  {} ({seconds} s so far)", self.message),
+            Progress::Live => self.overwrite(&format!("{} ({seconds} s)", self.message)),
         }
     }
 
-    /// Reports the end.
+    /// Prints the total time.
     pub(crate) fn done(self) {
         let line = format!(
             "{}: done in {} s",
-            self.text,
+            self.message,
             self.start.elapsed().as_secs()
         );
         match self.progress {
@@ -101,7 +98,7 @@ impl Lasting {
 
     fn overwrite(&self, line: &str) {
         let mut stderr = io::stderr().lock();
-        // Progress is a courtesy: a closed stderr must not stop the work.
+        // A closed stderr must not fail the task.
         let _ = write!(stderr, "\r\x1b[2K  {line}");
         let _ = stderr.flush();
     }

@@ -1,11 +1,13 @@
 //! The optimized build that releases, benchmarks and the real-node tests share.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
+use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
-use crate::{Error, Result, cargo, process};
+use crate::process;
+use crate::workspace::cargo;
 
 /// A release build of the manager and the plugin. Linux binaries are statically linked.
 #[derive(Debug)]
@@ -37,11 +39,9 @@ impl ReleaseBuild {
     /// When `cargo metadata` fails.
     pub fn for_target(target: &str) -> Result<Self> {
         let arguments = ["metadata", "--no-deps", "--format-version=1"];
-        let output = process::output(workspace_cargo().args(arguments))?;
-        let metadata: Metadata = serde_json::from_str(&output).map_err(|source| Error::Json {
-            what: "output of cargo metadata",
-            source,
-        })?;
+        let output = process::output(cargo().args(arguments))?;
+        let metadata: Metadata = serde_json::from_str(&output)
+            .context("failed to parse the output of cargo metadata")?;
         Ok(Self {
             target: target.to_owned(),
             directory: metadata.target_directory.join(target).join("release"),
@@ -49,9 +49,8 @@ impl ReleaseBuild {
     }
 
     /// Returns the command that runs the build.
-    #[must_use]
     pub fn command(&self) -> Command {
-        let mut command = workspace_cargo();
+        let mut command = cargo();
         command.args(["build", "--locked", "--release", "--target", &self.target]);
         command.args(["--package", "lws", "--package", "kubectl-lws", "--bins"]);
         if self.target.contains("-linux-") {
@@ -60,10 +59,11 @@ impl ReleaseBuild {
         }
         command
     }
-}
 
-fn workspace_cargo() -> Command {
-    let mut command = cargo();
-    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
-    command
+    /// Runs the build and returns the path of the manager.
+    pub fn build_manager(&self) -> Result<PathBuf> {
+        let status = self.command().status().context("failed to start cargo")?;
+        ensure!(status.success(), "the release build failed");
+        Ok(self.directory.join("lws-manager"))
+    }
 }

@@ -1,4 +1,4 @@
-//! A cluster as kubectl sees it: a kubeconfig file, and a folder for what belongs to it.
+//! Runs kubectl against one cluster.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -6,41 +6,49 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use serde_json::Value;
+use anyhow::{Context, Result};
+use serde_json::{Deserializer, Value, json};
 
-use crate::cache::{self, Cache};
-use crate::{Error, Progress, Result, Tool, Tools, manager, process, rights};
+use crate::cache::Cache;
+use crate::layout::Layout;
+use crate::progress::Progress;
+use crate::tools::{Tool, Tools};
+use crate::{files, process};
 
-/// A cluster that something can be installed into: a local one, or one of the user's.
+/// Administrator access to a local cluster, or to an external one that the user provides.
 #[derive(Clone, Debug)]
 pub struct Target {
-    pub(crate) kubectl: PathBuf,
-    pub(crate) kubeconfig: PathBuf,
-    /// Whether managers have an account of their own, which the installation makes: so in a local cluster.
-    pub(crate) has_account: bool,
-    pub(crate) folder: PathBuf,
-    /// Held while a cluster of the user's is in use from here.
-    pub(crate) _lock: Option<Arc<File>>,
+    kubectl: PathBuf,
+    kubeconfig: PathBuf,
+    pub(crate) layout: Layout,
+    /// The lock on the directory that all external clusters share.
+    external: Option<Arc<File>>,
 }
 
 impl Target {
-    /// A cluster of the user's, chosen on the command line. What its kubeconfig says of `context` (else of its
-    /// current context) is copied, so that a change of context cannot redirect a running demo.
+    pub(crate) fn local(layout: Layout) -> Self {
+        Self {
+            kubectl: layout.kubectl(),
+            kubeconfig: layout.kubeconfig("admin"),
+            layout,
+            external: None,
+        }
+    }
+
+    /// Selects an external cluster. Omitted arguments have kubectl's defaults.
     ///
-    /// # Errors
-    /// When kubectl cannot be built or does not find the context.
-    pub fn guest(
+    /// The context is copied, so that a later `kubectl config use-context` has no effect. Fails if
+    /// the context does not exist or another process is using an external cluster.
+    pub fn external(
         kubeconfig: Option<&Path>,
         context: Option<&str>,
         progress: Progress,
     ) -> Result<Self> {
-        let cache = Cache::from_env()?;
         let kubectl = Tools::ensure_one(Tool::Kubectl, progress)?;
-        let folder = cache.guest();
-        let lock = cache::lock_file(&folder.join("lock"))?;
-        lock.try_lock().map_err(|_| Error::GuestInUse)?;
-        // Left by a demo that was killed.
-        manager::stop_all(&folder)?;
+        let dir = Cache::from_env()?.external_cluster();
+        let lock = files::lock_file(&dir.join("lock"))?;
+        lock.try_lock()
+            .context("another demo is running on an external cluster; stop it first")?;
         let mut command = Command::new(&kubectl);
         command.args(["config", "view", "--raw", "--minify", "--flatten"]);
         if let Some(path) = kubeconfig {
@@ -49,81 +57,82 @@ impl Target {
         if let Some(context) = context {
             command.args(["--context", context]);
         }
-        let view = output_of(command, None)?;
-        let copy = folder.join("kubeconfig.yaml");
-        cache::write_secret(&copy, &view)?;
+        let kubeconfig = dir.join("kubeconfig.yaml");
+        files::write_secret(&kubeconfig, &process::output(&mut command)?)?;
         Ok(Self {
             kubectl,
-            kubeconfig: copy,
-            has_account: false,
-            folder,
-            _lock: Some(Arc::new(lock)),
+            kubeconfig,
+            layout: Layout { dir },
+            external: Some(Arc::new(lock)),
         })
     }
 
-    /// Path of the kubeconfig.
-    #[must_use]
+    pub(crate) fn is_local(&self) -> bool {
+        self.external.is_none()
+    }
+
+    /// Returns the path of the administrator's kubeconfig.
     pub fn kubeconfig(&self) -> &Path {
         &self.kubeconfig
     }
 
-    /// Path of the kubeconfig of the manager of that name. In a local cluster it is written anew, with a token of its own.
-    ///
-    /// # Errors
-    /// When there is no account yet, or the file cannot be written.
-    pub fn manager_kubeconfig(&self, name: &str) -> Result<PathBuf> {
-        let folder = manager::folder(&self.folder);
-        cache::make_folder(&folder)?;
-        rights::kubeconfig(self, folder.join(format!("{name}.kubeconfig")))
-    }
-
-    /// Path of kubectl.
-    #[must_use]
+    /// Returns the path of kubectl.
     pub fn kubectl_path(&self) -> &Path {
         &self.kubectl
     }
 
-    /// Folder for files that belong to this cluster.
-    #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    /// Returns the directory for files that belong to this cluster.
+    pub fn dir(&self) -> &Path {
+        &self.layout.dir
     }
 
-    /// Runs kubectl against the cluster and returns what it printed.
-    ///
-    /// # Errors
-    /// [`Error::Kubectl`] with its message.
+    /// Runs kubectl and returns its stdout. On failure, the error contains its stderr.
     pub fn kubectl<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<String> {
-        output_of(self.command(arguments), None)
+        self.kubectl_with(arguments, "")
     }
 
-    /// As [`Target::kubectl`], with `input` on stdin.
-    ///
-    /// # Errors
-    /// [`Error::Kubectl`] with its message.
+    /// Runs kubectl with `input` on stdin.
     pub fn kubectl_with<S: AsRef<OsStr>>(&self, arguments: &[S], input: &str) -> Result<String> {
-        output_of(self.command(arguments), Some(input))
+        process::output_with(&mut self.command(arguments), input)
     }
 
-    /// As [`Target::kubectl`] with `-o json`, parsed.
-    ///
-    /// # Errors
-    /// [`Error::Kubectl`] with its message.
+    /// Runs kubectl with `-o json` and parses its output.
     pub fn kubectl_json(&self, arguments: &[&str]) -> Result<Value> {
-        let text = self.kubectl(&[arguments, &["-o", "json"]].concat())?;
-        serde_json::from_str(&text).map_err(|source| Error::Json {
-            what: "output of kubectl",
-            source,
-        })
+        let output = self.kubectl(&[arguments, &["-o", "json"]].concat())?;
+        serde_json::from_str(&output).context("kubectl printed invalid JSON")
     }
 
-    /// A command that runs kubectl against the cluster.
-    #[must_use]
+    /// Returns the objects in a manifest file or a kustomization directory.
+    pub fn render(&self, path: &Path) -> Result<Vec<Value>> {
+        let flag = if path.is_dir() { "-k" } else { "-f" };
+        let arguments = ["create", "--dry-run=client", "--validate=false", "-ojson"];
+        let output = process::output(self.command(&arguments).arg(flag).arg(path))?;
+        let objects: Result<_, _> = Deserializer::from_str(&output).into_iter().collect();
+        objects.context("kubectl printed invalid JSON")
+    }
+
+    /// Creates objects in order.
+    pub fn create(&self, objects: &[Value]) -> Result<()> {
+        self.submit(&["create", "--validate=false"], objects)
+    }
+
+    /// Writes objects in order with server-side apply, overriding conflicts.
+    pub fn apply(&self, objects: &[Value]) -> Result<()> {
+        self.submit(&["apply", "--server-side", "--force-conflicts"], objects)
+    }
+
+    fn submit(&self, arguments: &[&str], objects: &[Value]) -> Result<()> {
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        self.kubectl_with(&[arguments, &["-f", "-"]].concat(), &list.to_string())
+            .map(drop)
+    }
+
+    /// Returns a kubectl command for the cluster.
     pub fn command<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Command {
         let mut command = Command::new(&self.kubectl);
         command
             .env_remove("KUBECONFIG")
-            .env("KUBECACHEDIR", self.folder.join("kubectl-cache"))
+            .env("KUBECACHEDIR", self.dir().join("kubectl-cache"))
             .arg("--kubeconfig")
             .arg(&self.kubeconfig)
             .args(arguments);
@@ -131,44 +140,18 @@ impl Target {
     }
 }
 
-fn output_of(mut command: Command, input: Option<&str>) -> Result<String> {
-    process::output_with(&mut command, input).map_err(|error| match error {
-        Error::Program { message, .. } => {
-            let arguments: Vec<_> = command.get_args().map(OsStr::to_string_lossy).collect();
-            Error::Kubectl {
-                arguments: arguments.join(" "),
-                message,
-            }
-        }
-        other => other,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn target(kubectl: &str) -> Target {
-        Target {
-            kubectl: kubectl.into(),
-            kubeconfig: "/k".into(),
-            has_account: true,
-            folder: "/f".into(),
-            _lock: None,
-        }
-    }
-
     #[test]
-    fn kubeconfig_is_always_given() {
-        let printed = target("echo").kubectl(&["get", "pods"]).unwrap();
-        assert_eq!(printed.trim(), "--kubeconfig /k get pods");
-    }
-
-    #[test]
-    fn failure_carries_the_message() {
-        let error = target("ls").kubectl(&["get"]).unwrap_err();
-        assert!(
-            matches!(error, Error::Kubectl { arguments, .. } if arguments == "--kubeconfig /k get")
-        );
+    fn passes_the_kubeconfig_and_reports_failed_commands() {
+        let mut target = Target::local(Layout { dir: "/c".into() });
+        let expected = "--kubeconfig /c/kubeconfig/admin.yaml get";
+        target.kubectl = "echo".into();
+        assert_eq!(target.kubectl(&["get"]).unwrap().trim(), expected);
+        target.kubectl = "false".into();
+        let error = target.kubectl(&["get"]).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }

@@ -16,10 +16,15 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
+use anyhow::{Context, Result};
+
 use self::conda::Package;
 use self::go::Module;
-use crate::cache::{self, Cache};
-use crate::{Error, Kubernetes, Progress, Result, process};
+use crate::cache::Cache;
+use crate::kubernetes::Kubernetes;
+use crate::progress::Progress;
+use crate::workspace::workspace_root;
+use crate::{files, process};
 
 /// The version of Kubernetes that is pinned in `xtask/tools/conda.lock`.
 const PREBUILT: Kubernetes = Kubernetes::V1_34;
@@ -27,34 +32,34 @@ const PREBUILT: Kubernetes = Kubernetes::V1_34;
 /// An external binary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tool {
-    /// The database.
+    /// etcd.
     Etcd,
-    /// The API server.
+    /// kube-apiserver.
     ApiServer,
-    /// The controllers of Kubernetes.
+    /// kube-controller-manager.
     ControllerManager,
-    /// The scheduler.
+    /// kube-scheduler.
     Scheduler,
-    /// The command line client.
+    /// kubectl.
     Kubectl,
-    /// The fake kubelet.
+    /// KWOK, which simulates kubelets.
     Kwok,
-    /// Renders the chart.
+    /// Helm.
     Helm,
-    /// Checks alerts.
+    /// promtool, which tests the alerting rules.
     Promtool,
-    /// Runs Argo CD's health checks.
+    /// The Lua interpreter that Argo CD uses for health checks.
     Glua,
     /// The kubelet of a real node.
     Kubelet,
-    /// DNS of a real node, and its way to the API server and back.
+    /// CoreDNS and the proxies between the real node and the API server.
     NodeNetwork,
-    /// The manager of Kueue, which runs beside ours in a test.
+    /// Kueue's controller manager.
     Kueue,
 }
 
 impl Tool {
-    /// What a cluster needs.
+    /// The tools that every cluster needs.
     const CLUSTER: [Self; 6] = [
         Self::Etcd,
         Self::ApiServer,
@@ -63,11 +68,10 @@ impl Tool {
         Self::Kubectl,
         Self::Kwok,
     ];
-    /// What a real node needs beside packages.
+    /// The additional tools that a real node needs.
     const NODE: [Self; 2] = [Self::Kubelet, Self::NodeNetwork];
 
-    /// File name of the binary.
-    #[must_use]
+    /// Returns the file name of the binary.
     pub fn name(self) -> &'static str {
         match self {
             Self::Etcd => "etcd",
@@ -107,9 +111,13 @@ impl Tool {
         };
         Ok(match self {
             Self::ApiServer | Self::ControllerManager | Self::Scheduler => {
-                let dir = version
-                    .module_dir()
-                    .ok_or(Error::NotPrebuilt(version.name()))?;
+                let dir = version.module_dir().with_context(|| {
+                    format!(
+                        "Kubernetes {} is not prebuilt for this platform; set KUBEBUILDER_ASSETS \
+                         to a directory with its binaries",
+                        version.name()
+                    )
+                })?;
                 command(dir, go::KUBERNETES)
             }
             Self::Kubectl | Self::Kubelet => command("kubernetes", go::KUBERNETES),
@@ -141,7 +149,7 @@ impl Assets {
     fn open(dir: &Path) -> Result<Self> {
         let dir = dir
             .canonicalize()
-            .map_err(Error::file("open KUBEBUILDER_ASSETS", dir))?;
+            .map_err(files::error("open KUBEBUILDER_ASSETS", dir))?;
         let server = dir.join(Tool::ApiServer.name());
         if !server.is_file() {
             return Ok(Self { dir, version: None });
@@ -150,7 +158,12 @@ impl Assets {
         let version = Kubernetes::ALL
             .into_iter()
             .find(|version| output.contains(&format!("v{}.", version.name())))
-            .ok_or_else(|| Error::UnsupportedAssets(output.trim().to_owned()))?;
+            .with_context(|| {
+                format!(
+                    "KUBEBUILDER_ASSETS holds unsupported {}; unset it or provide 1.34 to 1.37",
+                    output.trim()
+                )
+            })?;
         Ok(Self {
             dir,
             version: Some(version),
@@ -269,17 +282,17 @@ impl Tools {
 
     fn lock(&self, progress: Progress) -> Result<File> {
         let path = self.cache.binaries("lock");
-        let lock = cache::lock_file(&path)?;
+        let lock = files::lock_file(&path)?;
         if lock.try_lock().is_err() {
             progress.step("waiting for another process that is installing tools");
-            lock.lock().map_err(Error::file("lock", &path))?;
+            lock.lock().map_err(files::error("lock", &path))?;
         }
         Ok(lock)
     }
 }
 
 fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../xtask/tools")
+    workspace_root().join("xtask/tools")
 }
 
 fn is_on_path(program: &str) -> bool {
@@ -290,31 +303,25 @@ fn is_on_path(program: &str) -> bool {
 /// Runs a long command and reports its progress. The log is kept only if the command fails.
 fn run_logged(command: &mut Command, task: String, log: &Path, progress: Progress) -> Result<()> {
     if let Some(dir) = log.parent() {
-        cache::make_folder(dir)?;
+        files::create_dir(dir)?;
     }
-    let stdout = File::create(log).map_err(Error::file("create", log))?;
-    let stderr = stdout.try_clone().map_err(Error::file("open", log))?;
-    let program = PathBuf::from(command.get_program());
-    let start_error = |source| Error::Start {
-        program: program.clone(),
-        source,
-    };
+    let stdout = File::create(log).map_err(files::error("create", log))?;
+    let stderr = stdout.try_clone().map_err(files::error("open", log))?;
     command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
-    let mut child = command.spawn().map_err(start_error)?;
-    let mut report = progress.lasting(task.clone());
+    let mut child = command
+        .spawn()
+        .map_err(files::error("start", command.get_program().as_ref()))?;
+    let mut report = progress.start_task(task.clone());
     loop {
-        match child.try_wait().map_err(start_error)? {
+        match child.try_wait()? {
             Some(status) if status.success() => break,
-            Some(_) => {
-                let (log, tail) = (log.to_owned(), process::tail(log));
-                return Err(Error::Install { task, log, tail });
-            }
+            Some(_) => return Err(process::error_with_log(&format!("{task} failed"), log)),
             None => report.tick(),
         }
         thread::sleep(Duration::from_millis(200));
     }
     report.done();
-    cache::remove(log)
+    files::remove(log)
 }
 
 #[cfg(test)]

@@ -47,8 +47,7 @@ fn with_leader(name: &str, replicas: i64) -> LwsBuilder {
 }
 
 fn is_gated(pod: &Object) -> bool {
-    let gates = pod.at("/spec/schedulingGates").as_array();
-    gates.is_some_and(|gates| gates.iter().any(|gate| gate["name"] == GATE))
+    pod.has_scheduling_gate(GATE)
 }
 
 /// Groups of a set, each with the number of its pods, of those that are held, and of those that are ready.

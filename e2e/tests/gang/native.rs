@@ -143,8 +143,7 @@ async fn whole_set_gang_reschedules_a_group_while_another_is_exhausted() -> Resu
         let set = LwsBuilder::new("demo", 2, 2)
             .spec(json!({"scheduling": {"schedulingPolicy": {"gang": {}}}}))
             .group(json!({"maxGroupRestarts": 0}));
-        ctx.create(set).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set).await?;
         ctx.force_delete(Kind::Pod, "demo-1-1").await?;
         ctx.wait_for("group 1 is stopped", |state| {
             state.pod("demo-1").is_terminating()
@@ -183,8 +182,7 @@ fn named(state: &NamespaceState) -> BTreeMap<String, (i64, usize)> {
 async fn gang_nat_35_nat_44_a_recreated_group_gets_a_pod_group_of_its_own() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
-        ctx.create(set).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set).await?;
         let before = named(&ctx.state());
         let of_failed = pod_group(ctx.state().pod("demo-0")).to_owned();
         assert!(before.values().all(|of| *of == (2, 2)), "{before:?}");
@@ -216,8 +214,7 @@ async fn gang_nat_47_hash_groups_are_gangs_too() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let both = json!({"groupIdentity": "Hash", "scheduling": {}});
         let set = LwsBuilder::new("demo", 2, 3).spec(both);
-        ctx.create(set.budget(json!(1), json!(0))).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set.budget(json!(1), json!(0))).await?;
         let before = named(&ctx.state());
         assert_eq!(before.values().collect::<Vec<_>>(), [&(3, 3), &(3, 3)]);
         ctx.update_image("demo", "nginx:1.28").await?;
@@ -284,8 +281,7 @@ fn reason(state: &NamespaceState) -> Option<Value> {
 async fn gang_nat_53_api_12_a_deleted_pod_group_is_told_and_made_anew() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2).spec(json!({"scheduling": {}}));
-        ctx.create(set).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set).await?;
         let (name, workload) = {
             let state = ctx.state();
             let leader = state.pod("demo-0");

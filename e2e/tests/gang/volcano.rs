@@ -185,8 +185,7 @@ async fn a_set_with_scheduling_has_them_first(
         .await?
         .assert_mentions("spec.scheduling", "replica level");
     let set = LwsBuilder::new("typed", 2, 2).spec(json!({"scheduling": {}}));
-    ctx.create(set).await?;
-    ctx.wait_for_available("typed").await?;
+    ctx.create_and_wait(set).await?;
     let old = groups(ctx, "typed").await?;
     assert_eq!(old.len(), 2);
     for group in old.values() {
@@ -203,8 +202,8 @@ async fn a_set_with_scheduling_has_them_first(
 
 async fn hash_groups_have_theirs_too(ctx: &TestContext) -> Result<()> {
     let both = json!({"groupIdentity": "Hash", "scheduling": {}});
-    ctx.create(LwsBuilder::new("hash", 1, 2).spec(both)).await?;
-    ctx.wait_for_available("hash").await?;
+    ctx.create_and_wait(LwsBuilder::new("hash", 1, 2).spec(both))
+        .await?;
     let group = group(ctx, "hash").await?;
     let state = ctx.state();
     assert!(

@@ -50,8 +50,7 @@ async fn sample_has_the_objects_of_the_readme() -> Result<()> {
 #[tokio::test]
 async fn size_one_has_leaders_only() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("solo", 2, 1)).await?;
-        ctx.wait_for_available("solo").await?;
+        ctx.create_and_wait(LwsBuilder::new("solo", 2, 1)).await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         assert_eq!(state.names(Kind::StatefulSet), ["solo"]);
@@ -64,8 +63,7 @@ async fn size_one_has_leaders_only() -> Result<()> {
 #[tokio::test]
 async fn c01_zero_replicas_are_available() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 0, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 0, 2)).await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         let leaders = state.stateful_set("demo");
@@ -220,8 +218,7 @@ async fn c07_variables_of_the_user_follow_the_injected_ones() -> Result<()> {
             "initContainers": [container("i")],
             "containers": [container("c")],
         }}));
-        ctx.create(set).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set).await?;
         let state = ctx.state();
         let leader = format!("LWS_LEADER_ADDRESS=demo-0.demo.{}", ctx.namespace());
         for (pod, index) in [("demo-0", 0), ("demo-0-1", 1)] {

@@ -3,17 +3,12 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use lws_e2e::{Kind, LwsBuilder, TestContext, Verb, on_shared_cluster};
-
-async fn start(ctx: &TestContext, replicas: i64) -> Result<()> {
-    ctx.create(LwsBuilder::new("demo", replicas, 2)).await?;
-    ctx.wait_for_available("demo").await
-}
+use lws_e2e::{Kind, LwsBuilder, Verb, on_shared_cluster};
 
 #[tokio::test]
 async fn background_delete_leaves_nothing() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, 2).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.delete(Kind::Lws, "demo").await?;
         ctx.wait_for_deletion("demo").await
     })
@@ -23,7 +18,7 @@ async fn background_delete_leaves_nothing() -> Result<()> {
 #[tokio::test]
 async fn foreground_delete_leaves_nothing() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, 2).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.delete_foreground(Kind::Lws, "demo").await?;
         ctx.wait_for_deletion("demo").await
     })
@@ -84,7 +79,7 @@ async fn c23_nothing_is_born_while_the_set_is_deleted() -> Result<()> {
 #[tokio::test]
 async fn c23_deleted_leader_statefulset_comes_back_with_its_revision() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, 2).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.wait_for_steady_state().await?;
         let (uid, revision) = {
             let state = ctx.state();
@@ -124,7 +119,7 @@ async fn c23_deleted_leader_statefulset_comes_back_with_its_revision() -> Result
 #[tokio::test]
 async fn c23_scaled_down_group_is_gone() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, 2).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         let before = ctx.state().uids("demo", 0);
         ctx.scale("demo", 1).await?;
         ctx.wait_for("group 1 is gone", |state| {
@@ -145,7 +140,7 @@ async fn c23_scaled_down_group_is_gone() -> Result<()> {
 #[tokio::test]
 async fn c23_set_of_the_same_name_takes_nothing_over() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, 2).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         let old: Vec<String> = {
             let state = ctx.state();
             let kinds = [Kind::StatefulSet, Kind::Pod, Kind::Service, Kind::Revision];

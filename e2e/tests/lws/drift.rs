@@ -7,9 +7,8 @@ use serde_json::json;
 
 async fn start(ctx: &TestContext) -> Result<()> {
     let set = LwsBuilder::new("demo", 1, 2);
-    ctx.create(set.group(json!({"restartPolicy": "None"})))
+    ctx.create_and_wait(set.group(json!({"restartPolicy": "None"})))
         .await?;
-    ctx.wait_for_available("demo").await?;
     ctx.wait_for_steady_state().await
 }
 

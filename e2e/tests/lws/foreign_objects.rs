@@ -132,8 +132,7 @@ async fn c06_foreign_worker_set_is_waited_for() -> Result<()> {
 #[tokio::test]
 async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("a", 1, 2)).await?;
-        ctx.wait_for_available("a").await?;
+        ctx.create_and_wait(LwsBuilder::new("a", 1, 2)).await?;
         ctx.wait_for_steady_state().await?;
         let objects = |ctx: &TestContext| -> Vec<Value> {
             let state = ctx.state();
@@ -231,8 +230,7 @@ async fn leader_template_with_a_leader_name_is_denied() -> Result<()> {
 #[tokio::test]
 async fn c35_pods_that_only_look_like_leaders_get_no_chain() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         let mut impostor = stateful_set("other");
         impostor["spec"]["replicas"] = 1.into();
         let template = &mut impostor["spec"]["template"]["metadata"];

@@ -32,8 +32,7 @@ fn workers_of<'a>(
 }
 
 fn is_gated(pod: &Object) -> bool {
-    let gates = pod.at("/spec/schedulingGates").as_array();
-    gates.is_some_and(|gates| gates.iter().any(|gate| gate["name"] == REPLACEMENT_GATE))
+    pod.has_scheduling_gate(REPLACEMENT_GATE)
 }
 
 /// A worker of the first group, and its leader.

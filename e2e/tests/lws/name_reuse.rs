@@ -15,8 +15,7 @@ async fn ord_84_slow_workers_never_stand_in_the_way_of_new_ones() -> Result<()> 
             .budget(0.into(), "50%".into())
             .group(json!({"leaderTemplate": leader}))
             .pod(json!({"metadata": {"annotations": {DELETE_AFTER: "3s"}}}));
-        ctx.create(set).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set).await?;
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.wait_for_available("demo").await?;
         let state = ctx.state();

@@ -113,7 +113,7 @@ async fn apply_set_does_not_prune_children() -> Result<()> {
             workload("Deployment"),
         ];
         let target = ctx.env().target();
-        let file = target.folder().join(format!("{}.json", ctx.namespace()));
+        let file = target.dir().join(format!("{}.json", ctx.namespace()));
         std::fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string())?;
         for _ in 0..2 {
             let mut kubectl = target.command(&["apply", "-n", ctx.namespace(), "--prune", "--validate=false", "--applyset=release", "-f"]);

@@ -10,13 +10,6 @@ use serde_json::{Value, json};
 /// UIDs by pod name.
 type Uids = BTreeMap<String, String>;
 
-/// Creates a set whose pods run by themselves and waits for it.
-async fn start(ctx: &TestContext, set: LwsBuilder) -> Result<()> {
-    let name = set.name().to_owned();
-    ctx.create(set).await?;
-    ctx.wait_for_available(&name).await
-}
-
 fn uids(ctx: &TestContext) -> [Uids; 2] {
     let state = ctx.state();
     [state.uids("demo", 0), state.uids("demo", 1)]
@@ -55,7 +48,7 @@ fn incarnations(state: &NamespaceState) -> Vec<usize> {
 #[tokio::test]
 async fn deleted_worker_recreates_the_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, LwsBuilder::new("demo", 2, 3)).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
         ctx.kubectl(&["delete", "pod", "demo-0-1"]).await?;
         recreated_once(ctx, &before).await?;
@@ -68,7 +61,7 @@ async fn deleted_worker_recreates_the_group() -> Result<()> {
 #[tokio::test]
 async fn worker_deleted_by_force_recreates_the_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, LwsBuilder::new("demo", 2, 3)).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
         ctx.kubectl(&["delete", "pod", "demo-0-1", "--force", "--grace-period=0"])
             .await?;
@@ -91,7 +84,8 @@ async fn c18_restarted_container_of_the_leader_recreates_the_group() -> Result<(
 
 async fn restart_recreates(pod: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, LwsBuilder::new("demo", 2, 3).init_container()).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 3).init_container())
+            .await?;
         let before = uids(ctx);
         ctx.restart(pod, "c").await?;
         recreated_once(ctx, &before).await?;
@@ -148,7 +142,8 @@ async fn c18_restarted_init_container_recreates_the_group() -> Result<()> {
 async fn c18_restart_policy_none_leaves_the_group_alone() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 3).init_container();
-        start(ctx, set.group(json!({"restartPolicy": "None"}))).await?;
+        ctx.create_and_wait(set.group(json!({"restartPolicy": "None"})))
+            .await?;
         let before = uids(ctx);
         ctx.restart("demo-0-2", "c").await?;
         ctx.wait_for_steady_state().await?;
@@ -162,7 +157,7 @@ async fn c18_restart_policy_none_leaves_the_group_alone() -> Result<()> {
 #[tokio::test]
 async fn c19_old_workers_do_not_recreate_the_new_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         let before = ctx.state().uids("demo", 0);
         ctx.hold(&["demo-0", "demo-0-1"]).await?;
         ctx.delete(Kind::Pod, "demo-0").await?;
@@ -201,7 +196,7 @@ async fn c19_old_workers_do_not_recreate_the_new_group() -> Result<()> {
 #[tokio::test]
 async fn c19_update_replaces_each_pod_once() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, LwsBuilder::new("demo", 1, 2)).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
@@ -217,7 +212,7 @@ async fn c19_update_replaces_each_pod_once() -> Result<()> {
 #[tokio::test]
 async fn c20_evicted_worker_recreates_the_group_once() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, LwsBuilder::new("demo", 2, 3)).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
         ctx.fail("demo-0-1").await?;
         recreated_once(ctx, &before).await?;
@@ -234,7 +229,7 @@ async fn c20_evicted_worker_recreates_the_group_once() -> Result<()> {
 async fn c20_evicted_worker_is_replaced_alone_with_policy_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 3).group(json!({"restartPolicy": "None"}));
-        start(ctx, set).await?;
+        ctx.create_and_wait(set).await?;
         let before = uids(ctx);
         ctx.fail("demo-0-1").await?;
         ctx.wait_for("the worker is replaced", |state| {
@@ -310,7 +305,8 @@ async fn starting_group_is_left_alone(set: LwsBuilder) -> Result<()> {
 async fn c22_group_stays_down_when_its_restart_budget_is_used_up() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2);
-        start(ctx, set.group(json!({"maxGroupRestarts": 1}))).await?;
+        ctx.create_and_wait(set.group(json!({"maxGroupRestarts": 1})))
+            .await?;
         let before = uids(ctx);
         ctx.restart("demo-0-1", "c").await?;
         recreated_once(ctx, &before).await?;
@@ -383,7 +379,7 @@ fn assert_retained(ctx: &TestContext, before: &[Uids; 2]) {
 #[tokio::test]
 async fn c22_without_a_limit_a_group_is_recreated_again_and_again() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        start(ctx, LwsBuilder::new("demo", 2, 2)).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         for _ in 0..3 {
             let before = uids(ctx);
             ctx.restart("demo-0-1", "c").await?;
@@ -399,7 +395,8 @@ async fn c22_without_a_limit_a_group_is_recreated_again_and_again() -> Result<()
 async fn restart_backoff_delays_the_recreation() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let backoff = json!({"restartBackoff": {"baseSeconds": 12, "capSeconds": 12}});
-        start(ctx, LwsBuilder::new("demo", 2, 2).group(backoff)).await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2).group(backoff))
+            .await?;
         let before = uids(ctx);
         ctx.restart("demo-0-1", "c").await?;
         ctx.wait_for("the wait is announced", |state| {

@@ -33,8 +33,7 @@ fn fixed(ctx: &TestContext) -> Fixed {
 async fn c16_other_changes_roll_nothing() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2);
-        ctx.create(set.clone()).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set.clone()).await?;
         ctx.wait_for_steady_state().await?;
         let before = fixed(ctx);
         let budget =
@@ -101,8 +100,7 @@ async fn c16_metadata_of_the_controller_wins() -> Result<()> {
             "labels": {label::NAME: "evil", label::REVISION: "evil", label::GROUP_INDEX: "7", "team": "x"},
             "annotations": {annotation::REPLICAS: "9", "note": "a", annotation::LAST_APPLIED: "{}"},
         }));
-        ctx.create(set).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set).await?;
         let state = ctx.state();
         for name in ["demo", "demo-0"] {
             let object = state.stateful_set(name);

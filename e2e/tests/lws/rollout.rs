@@ -409,8 +409,7 @@ async fn c14_rollback_of_a_half_done_rollout_needs_no_help() -> Result<()> {
 async fn c02_budget_of_nothing_still_rolls() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 20, 1).budget(0.into(), "10%".into());
-        ctx.create(set).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set).await?;
         ctx.scale("demo", 5).await?;
         ctx.wait_for_available("demo").await?;
         ctx.update_image("demo", "nginx:1.28").await?;

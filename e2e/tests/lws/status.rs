@@ -124,8 +124,7 @@ async fn c24_conditions_follow_what_happens() -> Result<()> {
 #[tokio::test]
 async fn c24_time_of_a_condition_moves_only_with_its_status() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 1, 1)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;
         ctx.wait_for_steady_state().await?;
         let time = |ctx: &TestContext| {
             let state = ctx.state();
@@ -214,8 +213,7 @@ async fn counts_follow_each_group() -> Result<()> {
 #[tokio::test]
 async fn ten_failed_groups_have_ten_events() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 10, 1)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 10, 1)).await?;
         let pods: Vec<_> = (0..10).map(|group| format!("demo-{group}")).collect();
         try_join_all(pods.iter().map(|pod| ctx.restart(pod, "c"))).await?;
         ctx.wait_for("each group has its event", |state| {

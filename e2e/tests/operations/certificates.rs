@@ -16,6 +16,7 @@ use lws::probes::Health;
 use lws::webhooks::Webhooks;
 use lws_core::admission::Environment;
 use lws_e2e::{LwsBuilder, TestContext, on_new_installation, served_certificate, wait_for};
+use lws_testenv::free_port;
 use lws_webhook::Tls;
 use lws_webhook::certs::{CertBundle, CertSource, Lifetimes, RotatorConfig, contains_certificate};
 use serde_json::{Value, json};
@@ -147,12 +148,6 @@ async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announ
     .await
 }
 
-fn free_port() -> Result<u16> {
-    Ok(std::net::TcpListener::bind("127.0.0.1:0")?
-        .local_addr()?
-        .port())
-}
-
 async fn reset_bundles(ctx: &TestContext) -> Result<()> {
     replace(ctx, "/webhooks/0/clientConfig/caBundle", json!("")).await
 }
@@ -197,8 +192,7 @@ async fn ops_13_certificates_of_upstream_are_kept_and_missing_secret_ends_the_st
         store(ctx, serde_json::to_value(data)?).await?;
         env.start_manager()?;
         assert!(is_current(ctx, env.installation().webhook_port()).await?);
-        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         assert_eq!(stored(ctx).await?, upstream);
         env.terminate_manager()?;
 

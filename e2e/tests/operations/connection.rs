@@ -48,7 +48,7 @@ fn kubeconfig(ctx: &TestContext, host: &str, proxy_url: &str) -> Result<PathBuf>
     cluster["server"] = server.replace("127.0.0.1", host).into();
     cluster["tls-server-name"] = "localhost".into();
     cluster["proxy-url"] = proxy_url.into();
-    let path = target.folder().join("proxy.kubeconfig");
+    let path = target.dir().join("proxy.kubeconfig");
     fs::write(&path, config.to_string())?;
     Ok(path)
 }

@@ -22,7 +22,7 @@ async fn kwok_cannot_delete_a_pod_that_nobody_deleted() -> Result<()> {
             "--as-group=system:masters",
         ];
         let refusal = format!("{:#}", ctx.kubectl(&late).await.expect_err("refused"));
-        assert!(refusal.contains("nobody has deleted this pod"), "{refusal}");
+        assert!(refusal.contains("the pod is not terminating"), "{refusal}");
         ctx.kubectl(&["delete", "pod", "new"]).await?;
         Ok(())
     })

@@ -13,13 +13,9 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
 use lws_e2e::run_exclusively;
-use lws_testenv::{Cache, forget_package};
+use lws_testenv::{Cache, clear_package_env, workspace_root};
 
 const MARK: &str = "== walk ";
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
 
 /// A fenced block of a page.
 struct Block {
@@ -200,13 +196,13 @@ fn bash(commands: &str, cache: &Path) -> Command {
     let mut command = Command::new("bash");
     command
         .args(["-euo", "pipefail", "-c", commands])
-        .current_dir(root())
+        .current_dir(workspace_root())
         .env("LWS_CACHE_DIR", cache)
         .env("TMPDIR", cache)
         .env_remove("KUBECONFIG")
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
-    forget_package(&mut command);
+    clear_package_env(&mut command);
     command
 }
 
@@ -220,7 +216,7 @@ fn own_cache() -> Result<PathBuf> {
 }
 
 fn walk() -> Result<()> {
-    let page = |name: &str| fs::read_to_string(root().join(name));
+    let page = |name: &str| fs::read_to_string(workspace_root().join(name));
     let readme = blocks(&page("README.md")?);
     let demo = readme.iter().find(|block| block.info == "sh walk demo");
     let demo = demo.context("the README starts no demo")?;

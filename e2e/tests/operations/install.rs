@@ -1,20 +1,14 @@
 //! What operators apply, on a real API server. No manager runs: pods of the Deployment are fake, too.
 
-use std::path::{Path, PathBuf};
-
 use anyhow::{Result, ensure};
-use lws_testenv::{Cluster, Options, Progress, Target, Tool, Tools};
+use lws_testenv::{Cluster, Options, Progress, Target, Tool, Tools, workspace_root};
 use serde_json::Value;
 
 const APPLY: [&str; 2] = ["apply", "--filename"];
 const SERVER_SIDE: [&str; 3] = ["apply", "--server-side", "--filename"];
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
 fn kubectl(target: &Target, arguments: &[&str], file: &str) -> Result<String> {
-    Ok(target.kubectl(&[arguments, &[file]].concat())?)
+    target.kubectl(&[arguments, &[file]].concat())
 }
 
 /// The installed objects without what their controllers write.
@@ -63,7 +57,7 @@ fn chart_is_valid(target: &Target) -> Result<()> {
             "--namespace=lws-system",
             "--set=replicaCount=2",
         ])
-        .current_dir(root())
+        .current_dir(workspace_root())
         .output()?;
     ensure!(
         rendered.status.success(),
@@ -83,7 +77,10 @@ fn chart_is_valid(target: &Target) -> Result<()> {
 }
 
 fn manifests_apply_in_both_ways() -> Result<()> {
-    let file = root().join("manifests.yaml").display().to_string();
+    let file = workspace_root()
+        .join("manifests.yaml")
+        .display()
+        .to_string();
     let options = Options::new(&format!("e2e-manifests-{}", std::process::id()));
     let cluster = Cluster::temporary(&options)?;
     apply_twice(&cluster, &SERVER_SIDE, &file)?;

@@ -8,7 +8,7 @@ use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::api::events::v1::Event;
 use kube::api::{Api, ListParams};
 use lws_e2e::{Kind, LwsBuilder, NamespaceState, Request, TestContext, on_own_cluster, wait_for};
-use lws_testenv::{Component, Manager, ManagerOptions};
+use lws_testenv::{Component, Manager, ManagerOptions, free_port};
 use serde_json::{Value, json};
 
 const LEASE: &str = "b8b2488c.x-k8s.io";
@@ -29,11 +29,6 @@ async fn record(ctx: &TestContext) -> Result<LeaseSpec> {
 /// Who holds the Lease; empty when nobody does.
 async fn holder(ctx: &TestContext) -> Result<String> {
     Ok(record(ctx).await?.holder_identity.unwrap_or_default())
-}
-
-fn free_port() -> Result<u16> {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
-    Ok(listener.local_addr()?.port())
 }
 
 /// A manager that leads, and another one that serves the admission of the cluster, so that it goes on when the leader is gone.
@@ -99,9 +94,8 @@ fn updated(state: &NamespaceState) -> usize {
 /// Starts a rollout of many groups and waits until it is under way.
 async fn start_rollout(ctx: &TestContext) -> Result<()> {
     let set = LwsBuilder::new("demo", GROUPS, SIZE);
-    ctx.create(set.budget(json!(0), json!(MAX_UNAVAILABLE)))
+    ctx.create_and_wait(set.budget(json!(0), json!(MAX_UNAVAILABLE)))
         .await?;
-    ctx.wait_for_available("demo").await?;
     ctx.update_image("demo", NEW).await?;
     goes_on(ctx, 0).await
 }
@@ -166,7 +160,7 @@ async fn ops_5_leader_killed_during_a_rollout() -> Result<()> {
         wait_for_expired_and_taken_over(ctx, &killed).await?;
         rollout_ends(ctx).await?;
         assert!(record(ctx).await?.lease_transitions >= Some(1));
-        Ok(standby.terminate()?)
+        standby.terminate()
     })
     .await
 }
@@ -195,7 +189,7 @@ async fn ops_le_7_leader_paused_during_a_rollout_decides_nothing_afterwards() ->
         assert!(others.is_empty(), "{others:#?}");
         // Events are posted one at a time, so one at most was under way.
         assert!(events.len() <= 1, "{events:#?}");
-        Ok(standby.terminate()?)
+        standby.terminate()
     })
     .await
 }
@@ -227,9 +221,8 @@ async fn ops_6_le_3_le_8_leader_asked_to_stop_hands_over() -> Result<()> {
             })
             .await?;
         }
-        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.wait_for_available("demo").await?;
-        Ok(standby.terminate()?)
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
+        standby.terminate()
     })
     .await
 }
@@ -247,7 +240,7 @@ async fn ops_7_le_7_leader_without_api_server_ends() -> Result<()> {
         assert!(standby.is_running());
         ctx.env().start(Component::ApiServer)?;
         wait_for_taken_over(ctx, &before).await?;
-        Ok(standby.terminate()?)
+        standby.terminate()
     })
     .await
 }
@@ -279,7 +272,7 @@ async fn ops_17_18_flg_4_what_is_switched_off_does_not_listen() -> Result<()> {
             let connected = std::net::TcpStream::connect(("127.0.0.1", port));
             assert!(connected.is_err(), "{port}");
         }
-        Ok(manager.terminate()?)
+        manager.terminate()
     })
     .await
 }

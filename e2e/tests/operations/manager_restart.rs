@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 #[tokio::test]
 async fn c16_restart_and_reencoded_revision_roll_nothing() -> Result<()> {
     on_own_cluster("restart", async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.wait_for_steady_state().await?;
         let before = ctx.state().all_uids("demo");
         let template = ctx
@@ -79,8 +78,7 @@ fn reencoded(revision: &Value) -> Result<DynamicObject> {
 #[tokio::test]
 async fn worker_deleted_while_no_manager_runs_recreates_only_its_group_once() -> Result<()> {
     on_own_cluster("lost-worker", async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.wait_for_steady_state().await?;
         let before = [0, 1].map(|group| ctx.state().uids("demo", group));
         ctx.env().terminate_manager()?;
@@ -104,8 +102,7 @@ async fn worker_deleted_while_no_manager_runs_recreates_only_its_group_once() ->
 #[tokio::test]
 async fn failure_after_a_restart_recreates_the_group() -> Result<()> {
     on_own_cluster("takeover", async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.env().kill_manager()?;
         ctx.restart("demo-0-1", "c").await?;
         let before = ctx.state().uids("demo", 0);

@@ -132,8 +132,7 @@ fn others(samples: &Samples) -> Vec<(&'static str, Option<Vec<String>>)> {
 
 /// Things happen, so that every family has something to tell.
 async fn live(ctx: &TestContext) -> Result<()> {
-    ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
-    ctx.wait_for_available("demo").await?;
+    ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
     let before = ctx.state().uids("demo", 0);
     ctx.restart("demo-0-1", "c").await?;
     ctx.wait_for("the group is made anew", |state| {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, bail};
+use fastrand::Rng;
 use lws_e2e::{DsBuilder, GroupStep, Kind, LwsBuilder, RoleCounts, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
@@ -14,38 +15,19 @@ const IMAGE: &str = "nginx:1.28";
 /// More settled points than any of the rollouts has.
 const MAX_ROUNDS: usize = 40;
 
-/// A small generator of numbers.
-struct Draw(u64);
+/// Returns `maxSurge` and `maxUnavailable`, which are not both 0.
+fn random_limits(rng: &mut Rng, replicas: i64) -> (i64, i64) {
+    let surge = rng.i64(0..3).min(replicas);
+    let unavailable = rng.i64(0..3).min(replicas);
+    (surge, unavailable.max(i64::from(surge == 0)))
+}
 
-impl Draw {
-    /// A number from 0 to `below` − 1.
-    fn number(&mut self, below: u64) -> i64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        i64::try_from((self.0 >> 33) % below).unwrap_or_default()
-    }
-
-    /// True once in `times`.
-    fn once_in(&mut self, times: u64) -> bool {
-        self.number(times) == 0
-    }
-
-    /// maxSurge and maxUnavailable that may stand together.
-    fn budget(&mut self, replicas: i64) -> (i64, i64) {
-        let surge = self.number(3).min(replicas);
-        let unavailable = self.number(3).min(replicas);
-        (surge, unavailable.max(i64::from(surge == 0)))
-    }
-
-    /// About as many as before.
-    fn resized(&mut self, replicas: i64) -> i64 {
-        match self.number(6) {
-            0 => replicas + 1,
-            1 => (replicas - 1).max(1),
-            _ => replicas,
-        }
+/// Returns `replicas`, or occasionally one more or fewer.
+fn random_resize(rng: &mut Rng, replicas: i64) -> i64 {
+    match rng.u8(..6) {
+        0 => replicas + 1,
+        1 => (replicas - 1).max(1),
+        _ => replicas,
     }
 }
 
@@ -59,15 +41,11 @@ struct Change {
 }
 
 impl Change {
-    fn draw(numbers: &mut Draw, at: u64) -> Self {
+    fn random(rng: &mut Rng, at: u64) -> Self {
         let name = format!("s{at}");
-        let (replicas, size) = (1 + numbers.number(4), 1 + numbers.number(2));
-        let budget = numbers.budget(replicas);
-        let partition = if numbers.once_in(4) {
-            numbers.number(3)
-        } else {
-            0
-        };
+        let (replicas, size) = (1 + rng.i64(0..4), 1 + rng.i64(0..2));
+        let budget = random_limits(rng, replicas);
+        let partition = if rng.u8(..4) == 0 { rng.i64(0..3) } else { 0 };
         let set = |replicas: i64, size: i64| {
             let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
             let set = LwsBuilder::new(&name, replicas, size).manual();
@@ -75,14 +53,13 @@ impl Change {
                 .spec(json!({"rolloutStrategy": strategy}))
         };
         let before = set(replicas, size);
-        let resized = numbers.resized(replicas);
-        let after = match numbers.number(5) {
+        let resized = random_resize(rng, replicas);
+        let after = match rng.i64(0..5) {
             0 => set(resized, size),
             1 => set(resized, 3 - size),
             _ => set(resized, size).image(IMAGE),
         };
-        let broken =
-            (partition == 0 && numbers.once_in(4)).then(|| numbers.number(2).min(replicas - 1));
+        let broken = (partition == 0 && rng.u8(..4) == 0).then(|| rng.i64(0..2).min(replicas - 1));
         Self {
             before,
             after,
@@ -185,8 +162,8 @@ fn joined(steps: Vec<GroupStep>, like: &[GroupStep]) -> Vec<GroupStep> {
 #[tokio::test]
 async fn ord_50_preview_of_twenty_sets_equals_what_then_happens() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let mut numbers = Draw(9);
-        let sets: Vec<Change> = (0..20).map(|at| Change::draw(&mut numbers, at)).collect();
+        let mut rng = Rng::with_seed(9);
+        let sets: Vec<Change> = (0..20).map(|at| Change::random(&mut rng, at)).collect();
         start_all(ctx, &sets).await?;
         let (mark, before) = (ctx.mark(), generations(ctx));
         let mut previews = Vec::new();
@@ -214,20 +191,20 @@ async fn ord_50_preview_of_twenty_sets_equals_what_then_happens() -> Result<()> 
 }
 
 /// A DisaggregatedSet before and after a change.
-fn draw_roles(numbers: &mut Draw, at: u64) -> (DsBuilder, DsBuilder) {
+fn random_ds(rng: &mut Rng, at: u64) -> (DsBuilder, DsBuilder) {
     let names = ["prefill", "decode", "encode"];
-    let count = 2 + usize::try_from(numbers.number(2)).unwrap_or_default();
+    let count = 2 + usize::from(rng.bool());
     let roles: Vec<(&str, i64)> = names
         .into_iter()
         .take(count)
-        .map(|name| (name, 1 + numbers.number(4)))
+        .map(|name| (name, 1 + rng.i64(0..4)))
         .collect();
     let mut before = DsBuilder::new(&format!("d{at}"), &roles);
     let mut after = before.clone();
     for (role, replicas) in roles {
-        let (surge, unavailable) = numbers.budget(replicas);
+        let (surge, unavailable) = random_limits(rng, replicas);
         before = before.budget(role, surge.into(), unavailable.into());
-        let replicas = json!({"spec": {"replicas": numbers.resized(replicas)}});
+        let replicas = json!({"spec": {"replicas": random_resize(rng, replicas)}});
         after = after
             .budget(role, surge.into(), unavailable.into())
             .role(role, replicas);
@@ -299,9 +276,8 @@ fn follow(name: &str, seen: &[RoleCounts], steps: &[RoleCounts]) -> usize {
 #[tokio::test]
 async fn dsr_preview_of_six_sets_tells_where_they_lead_and_how_low() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let mut numbers = Draw(4);
-        let sets: Vec<(DsBuilder, DsBuilder)> =
-            (0..6).map(|at| draw_roles(&mut numbers, at)).collect();
+        let mut rng = Rng::with_seed(4);
+        let sets: Vec<(DsBuilder, DsBuilder)> = (0..6).map(|at| random_ds(&mut rng, at)).collect();
         for (before, _) in &sets {
             ctx.create(before.clone()).await?;
         }

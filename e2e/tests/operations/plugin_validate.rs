@@ -107,7 +107,7 @@ fn cases() -> Vec<(String, String)> {
 async fn verdicts_match_the_api_server() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let target = ctx.env().target();
-        let directory = target.folder().join(ctx.namespace()).display().to_string();
+        let directory = target.dir().join(ctx.namespace()).display().to_string();
         let name = |index: usize| format!("case{index:03}");
         let cases = cases();
         fs::create_dir_all(&directory)?;
@@ -160,8 +160,7 @@ async fn preview_reports_rejected_pod_templates() -> Result<()> {
         ctx.kubectl(&["label", "namespace", ctx.namespace(), baseline])
             .await?;
         let set = LwsBuilder::new("demo", 1, 2);
-        ctx.create(set.clone()).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(set.clone()).await?;
         let hash = LwsBuilder::new("hash", 1, 2).spec(json!({"groupIdentity": "Hash"}));
         let roles = DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)]);
         let mounts = json!([{"name": "missing", "mountPath": "/m"}]);

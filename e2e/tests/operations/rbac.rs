@@ -150,8 +150,7 @@ async fn lacking(ctx: &TestContext, lost: &Right, object: Value) -> Result<()> {
 #[tokio::test]
 async fn ops_15_a_missing_right_is_told_and_costs_nothing_else() -> Result<()> {
     on_own_cluster("rights", async |ctx| {
-        ctx.create(LwsBuilder::new("before", 1, 2)).await?;
-        ctx.wait_for_available("before").await?;
+        ctx.create_and_wait(LwsBuilder::new("before", 1, 2)).await?;
         let before = ctx.state().all_uids("before");
         for (number, lost) in ORDINAL.iter().enumerate() {
             let name = format!("ordinal-{number}");
@@ -197,8 +196,7 @@ async fn ops_15_what_waits_for_a_right_goes_on_once_it_is_there() -> Result<()> 
 
 async fn a_failed_group_is_made_anew(ctx: &TestContext) -> Result<()> {
     let lost = right("", "pods", "delete");
-    ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
-    ctx.wait_for_available("demo").await?;
+    ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
     let old = ctx.state().uids("demo", 0);
     let rules = take_away(ctx, &lost).await?;
     ctx.delete(Kind::Pod, "demo-0-1").await?;

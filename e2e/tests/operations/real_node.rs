@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use lws_e2e::run_exclusively;
 use lws_testenv::{
     Cache, Cluster, Image, Interrupt, Options, Packages, Progress, ReleaseBuild, Wheels,
-    can_run_containers,
+    can_run_containers, workspace_root,
 };
 use serde_json::{Value, json};
 
@@ -25,43 +25,34 @@ const PYTHON_PACKAGES: &str = "/usr/lib/python3/dist-packages";
 const WEB_SERVER: &str =
     "trap exit TERM; mkdir /www; hostname >/www/index.html; httpd -f -p 80 -h /www & wait $!";
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
 /// Applies a file or folder of the project as people do.
 fn apply(cluster: &Cluster, path: &str) -> Result<()> {
-    let path = root().join(path).display().to_string();
+    let path = workspace_root().join(path).display().to_string();
     cluster.kubectl(&["apply", "--server-side", "--filename", &path])?;
     Ok(())
 }
 
 fn packages(packages: Packages) -> Result<PathBuf> {
-    Ok(packages.ensure(&Cache::from_env()?, Progress::Quiet)?)
+    packages.ensure(&Cache::from_env()?, Progress::Quiet)
 }
 
 /// Builds the manager as a release does, unless `LWS_RELEASE_MANAGER` names a released binary.
 fn release_manager() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("LWS_RELEASE_MANAGER") {
-        return Ok(root().join(path));
+        return Ok(workspace_root().join(path));
     }
-    let build = ReleaseBuild::host()?;
-    ensure!(
-        build.command().status()?.success(),
-        "the release build failed"
-    );
-    Ok(build.directory.join("lws-manager"))
+    ReleaseBuild::host()?.build_manager()
 }
 
 /// Follows the Dockerfile's last stage on an empty base, where only a static binary can run.
 fn manager_image() -> Result<Image> {
-    let manifests = std::fs::read_to_string(root().join("manifests.yaml"))?;
+    let manifests = std::fs::read_to_string(workspace_root().join("manifests.yaml"))?;
     let mut images = manifests
         .lines()
         .filter_map(|line| line.trim().strip_prefix("image: "));
     let name = images.next().context("manifests.yaml names no image")?;
     ensure!(images.next().is_none(), "manifests.yaml names more images");
-    let dockerfile = std::fs::read_to_string(root().join("Dockerfile"))?;
+    let dockerfile = std::fs::read_to_string(workspace_root().join("Dockerfile"))?;
     let last_argument = |instruction: &str| {
         let line = dockerfile
             .lines()
@@ -93,12 +84,12 @@ fn python_image(name: &str) -> Result<Image> {
 fn ray_image(wheels: &Path) -> Result<Image> {
     Ok(python_image(RAY)?
         .with(wheels, PYTHON_PACKAGES)
-        .with(&root().join("e2e/jobs"), "/jobs")
-        .with(&root().join("e2e/jobs/ray"), "/usr/bin/ray"))
+        .with(&workspace_root().join("e2e/jobs"), "/jobs")
+        .with(&workspace_root().join("e2e/jobs/ray"), "/usr/bin/ray"))
 }
 
-fn wait_for(what: &str, condition: impl FnMut() -> lws_testenv::Result<bool>) -> Result<()> {
-    Ok(Interrupt::default().wait_until(what, LIMIT, condition)?)
+fn wait_for(what: &str, condition: impl FnMut() -> Result<bool>) -> Result<()> {
+    Interrupt::default().wait_until(what, LIMIT, condition)
 }
 
 fn selector(set: &str, index: usize) -> String {
@@ -108,11 +99,7 @@ fn selector(set: &str, index: usize) -> String {
 }
 
 /// Names and UIDs of the pods of a group.
-fn group(
-    cluster: &Cluster,
-    set: &str,
-    index: usize,
-) -> lws_testenv::Result<BTreeMap<String, String>> {
+fn group(cluster: &Cluster, set: &str, index: usize) -> Result<BTreeMap<String, String>> {
     let list = cluster.kubectl_json(&["get", "pods", "--selector", &selector(set, index)])?;
     let pods = list["items"].as_array().into_iter().flatten();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -147,7 +134,7 @@ fn wait_until_available(cluster: &Cluster, set: &str) -> Result<()> {
 }
 
 fn in_shell(cluster: &Cluster, pod: &str, script: &str) -> Result<String> {
-    Ok(cluster.kubectl(&["exec", pod, "--", "/bin/sh", "-c", script])?)
+    cluster.kubectl(&["exec", pod, "--", "/bin/sh", "-c", script])
 }
 
 /// `kubectl apply` and `kubectl wait`, as the installation guide says; the webhooks answer through their Service.

@@ -31,8 +31,7 @@ async fn ops_upg_6_what_an_older_crd_does_not_keep_is_not_written_again_and_agai
         let patch = json!([{"op": "remove", "path": format!("{status}/hpaPodSelector")}]);
         let patch = Patch::Json::<()>(serde_json::from_value(patch)?);
         crds.patch(name, &PatchParams::default(), &patch).await?;
-        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         assert_eq!(ctx.state().lws("demo").str_at("/status/hpaPodSelector"), "");
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.wait_for_available("demo").await?;

@@ -15,7 +15,7 @@ use kube::core::Request;
 use kube::{Client, Config};
 use lws_api::names::{TPU_RESOURCE, annotation, env, label};
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, TestContext, build_plugin, connect_to_anyone, on_own_cluster,
+    DsBuilder, Kind, LwsBuilder, TestContext, build_plugin, connect_insecure, on_own_cluster,
     wait_for,
 };
 use lws_testenv::{MANAGER_USER, Manager};
@@ -39,8 +39,7 @@ const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/lws-system/leases"
 async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
     on_own_cluster("tenant", async |ctx| {
         let tenant = create_tenant(ctx).await?;
-        ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         let members = start_tenant_groups(&tenant).await?;
 
         monitor_manager(ctx, async {
@@ -168,7 +167,7 @@ async fn monitor_manager(
     ctx: &TestContext,
     scenario: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let manager = Manager::find(ctx.env().installation(), "lws-manager")?;
+    let manager = Manager::find(ctx.env().target(), "lws-manager")?;
     let manager = Arc::new(manager.context("the manager is not running")?);
     let limit = [
         format!("--pid={}", manager.pid()),
@@ -212,8 +211,7 @@ async fn monitor_manager(
 /// Checks that the manager runs within its memory budget, and returns its peak RSS in MiB.
 fn check_process(manager: &Manager) -> Result<u64> {
     manager.check_running()?;
-    let status = procfs::process::Process::new(manager.pid().try_into()?)?.status()?;
-    let peak = status.vmhwm.context("the process has no peak RSS")? / 1024;
+    let peak = manager.resource_usage()?.peak_rss_mib as u64;
     ensure!(peak < MAX_RSS_MIB, "the manager used {peak} MiB");
     Ok(peak)
 }
@@ -411,7 +409,7 @@ async fn occupy_webhook_port(ctx: &TestContext) -> Result<impl Sized> {
     );
     let payloads = std::iter::repeat_n("", 1_023).chain(std::iter::repeat_n(&*unfinished, 100));
     let connections = stream::iter(payloads).map(async |payload| {
-        let mut connection = connect_to_anyone(port).await?;
+        let mut connection = connect_insecure(port).await?;
         // The server may close the connection or stop reading from it.
         let write = connection.write_all(payload.as_bytes());
         let _ = tokio::time::timeout(Duration::from_secs(5), write).await;

@@ -42,8 +42,7 @@ async fn c36_unlabelled_and_foreign_objects_cause_no_errors() -> Result<()> {
     on_own_cluster("unlabelled", async |ctx| {
         let (target, port) = (ctx.env().target(), ctx.env().metrics_port()?);
         let scraper = Scraper::bound(target)?;
-        ctx.create(LwsBuilder::new("demo", 1, 1)).await?;
-        ctx.wait_for_available("demo").await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;
         ctx.wait_for_steady_state().await?;
         let before = scraper.samples(port).await?;
         let (log, position) = (

@@ -1,8 +1,9 @@
 //! HELM-1 to HELM-7: the chart, value by value.
 
+use lws_testenv::workspace_root;
 use serde_json::{Value, json};
 
-use crate::documents::{Documents, default, root, template, with};
+use crate::documents::{Documents, default, template, with};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DEPLOYMENT: &str = "lws-controller-manager";
@@ -46,14 +47,14 @@ fn ops_helm_1_names_follow_release_and_overrides() {
 
 #[test]
 fn ops_helm_1_the_chart_has_the_definitions_of_the_tree() {
-    let chart = std::fs::read_to_string(root().join("charts/lws/Chart.yaml")).unwrap();
+    let chart = std::fs::read_to_string(workspace_root().join("charts/lws/Chart.yaml")).unwrap();
     let chart: Value = serde_saphyr::from_str(&chart).unwrap();
     assert_eq!(
         (&chart["name"], &chart["type"]),
         (&json!("lws"), &json!("application"))
     );
     let folder = |path: &str| {
-        let mut files: Vec<_> = std::fs::read_dir(root().join(path))
+        let mut files: Vec<_> = std::fs::read_dir(workspace_root().join(path))
             .unwrap()
             .map(|entry| entry.unwrap().path())
             .filter(|path| !path.ends_with("kustomization.yaml"))

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use lws_testenv::workspace_root;
 use serde_json::{Value, json};
 
-use crate::documents::{Documents, kustomize, root, template};
+use crate::documents::{Documents, kustomize, template};
 
 /// The chart as the kustomize tree has it: two replicas, metrics, in the namespace that Helm is told to create.
 fn chart() -> Documents {
@@ -67,9 +68,9 @@ fn without_incidentals(mut document: Value) -> Value {
 
 #[test]
 fn ops_21_chart_tree_and_single_file_install_the_same() {
-    let file = std::fs::read_to_string(root().join("manifests.yaml")).unwrap();
+    let file = std::fs::read_to_string(workspace_root().join("manifests.yaml")).unwrap();
     let file = essence(&Documents::parse(&file));
-    let tree = essence(&kustomize(&root().join("config/default")));
+    let tree = essence(&kustomize(&workspace_root().join("config/default")));
     assert!(file == tree, "manifests.yaml is not config/default");
     let mut chart = essence(&chart());
     // Helm does not make the namespace of its release from a template.
@@ -88,11 +89,11 @@ fn ops_21_chart_tree_and_single_file_install_the_same() {
 #[test]
 fn ops_dep_1_version_and_image_are_the_same_everywhere() {
     let version = env!("CARGO_PKG_VERSION");
-    let chart = std::fs::read_to_string(root().join("charts/lws/Chart.yaml")).unwrap();
+    let chart = std::fs::read_to_string(workspace_root().join("charts/lws/Chart.yaml")).unwrap();
     let chart: Value = serde_saphyr::from_str(&chart).unwrap();
     assert_eq!(chart["version"], version);
     assert_eq!(chart["appVersion"], format!("v{version}"));
-    let tree = kustomize(&root().join("config/default"));
+    let tree = kustomize(&workspace_root().join("config/default"));
     let image = tree.container()["image"].as_str().unwrap().to_owned();
     assert!(image.ends_with(&format!(":v{version}")), "{image}");
     assert_eq!(template("lws", &[]).container()["image"], image);

@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use lws_testenv::{Cluster, Options};
+use lws_testenv::{Cluster, Options, workspace_root};
 use tempfile::TempDir;
 
-use crate::documents::{default, root, run};
+use crate::documents::{default, run};
 
 static XTASK: LazyLock<PathBuf> = LazyLock::new(|| {
     run(lws_testenv::cargo()
         .args(["build", "--bin=xtask"])
-        .current_dir(root()));
+        .current_dir(workspace_root()));
     std::env::current_exe().unwrap().with_file_name("../xtask")
 });
 

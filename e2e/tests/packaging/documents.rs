@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use lws_testenv::{Progress, Tool, Tools};
+use lws_testenv::{Progress, Tool, Tools, workspace_root};
 use serde_json::Value;
 
 /// Documents of one installation, without the CRDs: these are long, and compared byte for byte.
@@ -79,11 +79,6 @@ fn name(document: &Value) -> String {
     parts.map(text).join("/")
 }
 
-/// Top of the checkout.
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
 /// What kustomize makes of a folder.
 pub fn kustomize(folder: &Path) -> Documents {
     Documents::parse(&run(Command::new(tool(Tool::Kubectl))
@@ -96,7 +91,7 @@ pub fn template(release: &str, arguments: &[&str]) -> Documents {
     let mut command = Command::new(tool(Tool::Helm));
     command.args(["template", release, "charts/lws", "--namespace=lws-system"]);
     command.args(["--kube-version=1.37.0"]).args(arguments);
-    Documents::parse(&run(command.current_dir(root())))
+    Documents::parse(&run(command.current_dir(workspace_root())))
 }
 
 /// The chart as a release named lws, with one value set.

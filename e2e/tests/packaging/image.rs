@@ -4,12 +4,13 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
+use lws_testenv::workspace_root;
 use serde_json::Value;
 
-use crate::documents::{Documents, default, root, run};
+use crate::documents::{Documents, default, run};
 
 fn dockerfile() -> String {
-    fs::read_to_string(root().join("Dockerfile")).expect("a Dockerfile")
+    fs::read_to_string(workspace_root().join("Dockerfile")).expect("a Dockerfile")
 }
 
 /// The arguments of an instruction, in order.
@@ -28,7 +29,8 @@ fn image_provides_the_command_and_user_that_the_deployments_need() {
     let copied = instructions(stage, "COPY")[0].rsplit(' ').next();
     assert_eq!(copied, entrypoint[0].as_str());
 
-    let manifests = Documents::parse(&fs::read_to_string(root().join("manifests.yaml")).unwrap());
+    let manifests =
+        Documents::parse(&fs::read_to_string(workspace_root().join("manifests.yaml")).unwrap());
     for documents in [&manifests, default()] {
         assert_eq!(documents.container()["command"], entrypoint);
     }
@@ -40,9 +42,9 @@ fn image_provides_the_command_and_user_that_the_deployments_need() {
 #[test]
 fn cargo_finds_the_binary_in_the_build_context() {
     let context = tempfile::tempdir().unwrap();
-    let ignore = fs::read_to_string(root().join(".dockerignore")).unwrap();
+    let ignore = fs::read_to_string(workspace_root().join(".dockerignore")).unwrap();
     for name in ignore.lines().filter_map(|line| line.strip_prefix('!')) {
-        symlink(root().join(name), context.path().join(name)).unwrap();
+        symlink(workspace_root().join(name), context.path().join(name)).unwrap();
     }
     assert!(context.path().join("Cargo.lock").exists());
     let metadata = run(lws_testenv::cargo()

@@ -6,20 +6,21 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
 
+use lws_testenv::workspace_root;
 use serde_json::{Value, json};
 
-use crate::documents::{Documents, kustomize, root, run};
+use crate::documents::{Documents, kustomize, run};
 
 /// `config/default` as it is. Rendered once.
 fn tree() -> &'static Documents {
     static TREE: OnceLock<Documents> = OnceLock::new();
-    TREE.get_or_init(|| kustomize(&root().join("config/default")))
+    TREE.get_or_init(|| kustomize(&workspace_root().join("config/default")))
 }
 
 /// A copy of the tree whose `config/default/kustomization.yaml` was edited as its comments say.
 fn switched(edit: impl FnOnce(String) -> String) -> Documents {
     let copy = tempfile::tempdir().expect("a folder");
-    let folders = ["config", "crds"].map(|folder| root().join(folder));
+    let folders = ["config", "crds"].map(|folder| workspace_root().join(folder));
     run(Command::new("cp").arg("-r").args(folders).arg(copy.path()));
     let folder = copy.path().join("config/default");
     let file = folder.join("kustomization.yaml");
@@ -505,15 +506,19 @@ fn ops_kus_1_directories() {
         "components/volcano",
         "prometheus",
     ] {
-        let file = root()
+        let file = workspace_root()
             .join("config")
             .join(folder)
             .join("kustomization.yaml");
         assert!(file.is_file(), "{folder}");
     }
-    assert!(Path::new(&root().join("config/manager/controller_manager_config.yaml")).is_file());
     assert!(
-        root().join("config/samples").is_dir() && root().join("crds/kustomization.yaml").is_file()
+        Path::new(&workspace_root().join("config/manager/controller_manager_config.yaml"))
+            .is_file()
+    );
+    assert!(
+        workspace_root().join("config/samples").is_dir()
+            && workspace_root().join("crds/kustomization.yaml").is_file()
     );
 }
 

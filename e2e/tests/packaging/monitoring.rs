@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
-use lws_testenv::Tool;
+use lws_testenv::{Tool, workspace_root};
 use serde_json::{Value, json};
 
-use crate::documents::{root, run, tool};
+use crate::documents::{run, tool};
 
 /// Each metric that is used, with its labels.
 const METRICS: [(&str, &str); 29] = [
@@ -112,7 +112,7 @@ fn check(expression: &str) {
 }
 
 fn yaml(path: &str) -> Value {
-    let text = fs::read_to_string(root().join(path)).expect(path);
+    let text = fs::read_to_string(workspace_root().join(path)).expect(path);
     serde_saphyr::from_str(&text).expect("YAML")
 }
 
@@ -145,8 +145,9 @@ fn ops_met_4_met_7_alerts_use_metrics_that_exist() {
 
 #[test]
 fn ops_met_4_met_7_dashboard_uses_metrics_that_exist() {
-    let text = fs::read_to_string(root().join("config/components/prometheus/dashboard.json"))
-        .expect("a dashboard");
+    let text =
+        fs::read_to_string(workspace_root().join("config/components/prometheus/dashboard.json"))
+            .expect("a dashboard");
     let dashboard: Value = serde_json::from_str(&text).expect("JSON");
     let panels = dashboard["panels"].as_array().expect("panels");
     let targets: Vec<_> = panels
@@ -226,14 +227,16 @@ fn recorded(dashboard: &Value) -> Vec<Value> {
 #[ignore = "suite monitoring: promtool takes minutes to build"]
 fn prometheus_understands_alerts_and_dashboard() {
     let folder = tempfile::tempdir().expect("a folder");
-    let text = fs::read_to_string(root().join("config/components/prometheus/dashboard.json"));
+    let text =
+        fs::read_to_string(workspace_root().join("config/components/prometheus/dashboard.json"));
     let dashboard: Value = serde_json::from_str(&text.expect("a dashboard")).expect("JSON");
     let mut rules = yaml("config/components/prometheus/rules.yaml")["spec"].clone();
     let groups = rules["groups"].as_array_mut().expect("groups");
     groups.push(json!({"name": "dashboard", "rules": recorded(&dashboard)}));
     // JSON is YAML.
     fs::write(folder.path().join("rules.json"), rules.to_string()).expect("a file");
-    let tests = fs::read(root().join("e2e/tests/packaging/alerts.yaml")).expect("the tests");
+    let tests =
+        fs::read(workspace_root().join("e2e/tests/packaging/alerts.yaml")).expect("the tests");
     fs::write(folder.path().join("alerts.yaml"), tests).expect("a file");
     let promtool = tool(Tool::Promtool);
     for arguments in [

@@ -30,7 +30,7 @@ pub fn show(
         print!("{}", target.kubectl_with(&["apply", "-f", "-"], &manifest)?);
         let complete = format!("decode {image} 2/2   prefill {image} 1/1");
         let mut previous = String::new();
-        interrupt.wait_until("the rollout did not finish", READY_LIMIT, || {
+        interrupt.wait_until("the rollout is complete", READY_LIMIT, || {
             manager.check_running()?;
             let current = ready_groups(target)?;
             if current != previous {
@@ -45,7 +45,7 @@ pub fn show(
 }
 
 /// Returns the role, image, and ready and desired groups of every child LeaderWorkerSet.
-fn ready_groups(target: &Target) -> lws_testenv::Result<String> {
+fn ready_groups(target: &Target) -> Result<String> {
     const TEMPLATE: &str = concat!(
         r#"go-template={{range .items}}{{index .metadata.labels "disaggregatedset.x-k8s.io/role"}} "#,
         "{{(index .spec.leaderWorkerTemplate.workerTemplate.spec.containers 0).image}} ",

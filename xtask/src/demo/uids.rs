@@ -17,7 +17,7 @@ pub struct Uids(BTreeMap<(String, String), String>);
 
 impl Uids {
     /// The pods of a set as they are now, without those that are being deleted.
-    pub fn read(target: &Target, set: &str) -> lws_testenv::Result<Self> {
+    pub fn read(target: &Target, set: &str) -> Result<Self> {
         let selector = format!("{NAME_LABEL}={set}");
         Ok(Self::of(
             &target.kubectl_json(&["get", "pods", "-l", &selector])?,

@@ -69,10 +69,7 @@ pub fn write_checksums(folder: &Path) -> Result<()> {
             .to_string_lossy()
             .into_owned();
         let content = fs::read(&path).with_context(|| format!("failed to read {name}"))?;
-        let digest: String = Sha256::digest(&content)
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect();
+        let digest = hex::encode(Sha256::digest(&content));
         lines.push(format!("{digest}  {name}\n"));
     }
     lines.sort_by(|one, other| one.get(64..).cmp(&other.get(64..)));

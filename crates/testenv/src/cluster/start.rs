@@ -1,23 +1,28 @@
-//! Starting a cluster: files, processes one after the other, nodes.
+//! The startup sequence: write the configuration, start each component, then add the nodes.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
-use super::{Cluster, Options, names_in};
-use crate::certificates::{self, Authority};
-use crate::control_plane::{self, Component, Layout, Ports, SERVER_NAMES};
-use crate::node::{self, Node, REAL_NODE};
-use crate::state::{Process, State};
-use crate::{Cache, Error, Kubernetes, Result, Tool, Tools};
-use crate::{cache, http, kubeconfig, nodes, ports, process};
+use anyhow::Result;
 
-/// How often a start is tried when another process took one of its ports.
-const ATTEMPTS: usize = 3;
-/// How long a component may take to come up. The machine may be busy with a build.
-const START_LIMIT: Duration = Duration::from_secs(120);
-/// Who gets a kubeconfig: common name, group. The components have the rights of real ones; the rest may do all. The manager
-/// gets its kubeconfig with its rights.
+use super::{Cluster, Options};
+use crate::cache::Cache;
+use crate::control_plane::{self, Component, SERVER_NAMES};
+use crate::kubernetes::Kubernetes;
+use crate::layout::Ports;
+use crate::node::{self, Node, REAL_NODE};
+use crate::pki::{self, CertificateAuthority};
+use crate::process::{self, ProcessId};
+use crate::state::{Process, State};
+use crate::tools::{Tool, Tools};
+use crate::{files, kwok, ports};
+
+/// The number of start attempts. Another process can bind a picked port before the component does.
+const MAX_ATTEMPTS: usize = 3;
+/// The startup timeout of one component, which allows for a concurrent build on the machine.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+/// The file name, user and group of each generated kubeconfig.
 const USERS: [(&str, &str, Option<&str>); 5] = [
     ("admin", "admin", Some("system:masters")),
     (
@@ -44,26 +49,25 @@ impl Cluster {
         };
         let mut attempt = 1;
         loop {
-            state.ports = Ports::of(ports::pick(&ports_in_use(cache)?)?);
+            state.ports = Ports::from(ports::pick(&reserved_ports()?)?);
             state.processes.clear();
-            let outcome = self.start(options, tools, node.as_ref(), &mut state);
-            if outcome.is_ok() {
+            let result = self.start(options, tools, node.as_ref(), &mut state);
+            if result.is_ok() {
                 return Ok(());
             }
-            let lost_port = self.lost_a_port();
-            self.stop_everything()?;
-            if !lost_port || attempt == ATTEMPTS {
-                return outcome;
+            let port_conflict = self.has_port_conflict();
+            self.tear_down()?;
+            if !port_conflict || attempt == MAX_ATTEMPTS {
+                return result;
             }
             attempt += 1;
             options
                 .progress
-                .step("another process took a port: trying again with others");
+                .step("a port is already in use; retrying with other ports");
         }
     }
 
-    /// Whether a component found its port taken.
-    fn lost_a_port(&self) -> bool {
+    fn has_port_conflict(&self) -> bool {
         Component::ALL.iter().any(|component| {
             process::tail(&self.log(*component)).contains("address already in use")
         })
@@ -81,14 +85,14 @@ impl Cluster {
             .step(&format!("cluster {}: starting", self.name));
         self.prepare(state)?;
         let kubectl = self.layout.kubectl();
-        symlink(tools.path(Tool::Kubectl)?, &kubectl).map_err(Error::file("link", &kubectl))?;
+        symlink(tools.path(Tool::Kubectl)?, &kubectl).map_err(files::error("link", &kubectl))?;
         let mut components = Component::ALL.to_vec();
         if let Some(node) = node {
             node.prepare(&self.name, options.nodes > 0)?;
             components.extend(Component::NODE);
         }
         for component in components {
-            let mut argv = vec![component.program(tools)?.display().to_string()];
+            let mut argv = vec![component.binary(tools)?.display().to_string()];
             argv.extend(control_plane::arguments(
                 component,
                 &self.layout,
@@ -111,67 +115,73 @@ impl Cluster {
                 argv,
                 env,
             });
-            state.write(&self.layout.state())?;
+            self.save(state)?;
             self.wait_for_component(component, state)?;
-            options.progress.step(&format!("{} runs", component.name()));
+            options
+                .progress
+                .step(&format!("{} is running", component.name()));
         }
         self.add_nodes(options.nodes, state)?;
         state.complete = true;
-        state.write(&self.layout.state())?;
+        self.save(state)?;
         options
             .progress
             .step(&format!("cluster {}: ready", self.name));
         Ok(())
     }
 
-    /// Writes everything that the components read. The record comes first, so that a start cut short is seen.
+    /// Writes the state record, certificates, kubeconfigs and configuration files.
     fn prepare(&self, state: &State) -> Result<()> {
         let layout = &self.layout;
-        for folder in layout.folders() {
-            cache::remove(&folder)?;
-            cache::make_folder(&folder)?;
+        for dir in layout.dirs() {
+            files::remove(&dir)?;
+            files::create_dir(&dir)?;
         }
-        state.write(&layout.state())?;
-        let authority = Authority::new("lws-testenv")?;
-        cache::write(&layout.pki().join("ca.crt"), authority.certificate())?;
-        authority
-            .server("kube-apiserver", &SERVER_NAMES)?
+        self.save(state)?;
+        let ca = CertificateAuthority::new("lws-testenv")?;
+        files::write(&layout.pki().join("ca.crt"), ca.certificate())?;
+        ca.server("kube-apiserver", &SERVER_NAMES)?
             .write(&layout.pki(), "server")?;
-        certificates::write_service_account_keys(&layout.pki())?;
+        pki::write_service_account_keys(&layout.pki())?;
         for (user, name, group) in USERS {
-            let client = authority.client(name, group)?;
+            let client = ca.client(name, group)?;
             let server = match user {
                 node::USER => format!("https://{}", node::API_ADDRESS),
                 _ => state.ports.server(),
             };
-            let document =
-                kubeconfig::document(&self.name, &server, authority.certificate(), &client);
-            cache::write_secret(&layout.kubeconfig(user), &document.to_string())?;
+            let kubeconfig = pki::kubeconfig(&self.name, &server, ca.certificate(), &client);
+            files::write_secret(&layout.kubeconfig(user), &kubeconfig.to_string())?;
         }
         let audit = control_plane::audit_policy().to_string();
-        cache::write(&layout.config("audit-policy.json"), &audit)?;
+        files::write(&layout.config("audit-policy.json"), &audit)?;
         let scheduler = control_plane::scheduler_config(layout).to_string();
-        cache::write(&layout.config("scheduler.json"), &scheduler)?;
-        cache::write(&layout.config("kwok.yaml"), nodes::STAGES)
+        files::write(&layout.config("scheduler.json"), &scheduler)?;
+        files::write(&layout.config("kwok.yaml"), kwok::STAGES)
     }
 
-    /// Waits until a component answers. KWOK has no port: its nodes are waited for.
-    pub(super) fn wait_for_component(&self, component: Component, state: &State) -> Result<()> {
-        let what = format!("{} does not come up", component.name());
-        self.interrupt.wait_until(&what, START_LIMIT, || {
-            self.check_alive(
-                state
-                    .stopped()
-                    .into_iter()
-                    .find(|stopped| *stopped == component),
-            )?;
+    pub(super) fn spawn(
+        &self,
+        component: Component,
+        argv: &[String],
+        env: &[(String, String)],
+    ) -> Result<ProcessId> {
+        let id = process::spawn(argv, env, &self.log(component))?;
+        match component {
+            Component::Node => node::init_process(id, &self.interrupt),
+            _ => Ok(id),
+        }
+    }
+
+    pub(super) fn wait_for_component(&self, component: Component, state: &mut State) -> Result<()> {
+        let description = format!("{} is ready", component.name());
+        self.interrupt.wait_until(&description, START_TIMEOUT, || {
+            self.check_running(state.process(component)?)?;
             Ok(match component {
-                Component::Etcd => {
-                    http::get(state.ports.etcd, "/health").is_some_and(|(code, _)| code == 200)
-                }
+                Component::Etcd => ports::http_probe(state.ports.etcd, "/health"),
                 Component::ApiServer => self.api_server_is_ready(),
-                Component::ControllerManager => http::is_open(state.ports.controller_manager),
-                Component::Scheduler => http::is_open(state.ports.scheduler),
+                Component::ControllerManager => ports::tcp_probe(state.ports.controller_manager),
+                Component::Scheduler => ports::tcp_probe(state.ports.scheduler),
+                // These have no port to probe. The nodes become ready only if they work.
                 Component::Kwok | Component::NodeLink => true,
                 Component::Node => self.real_node_is_ready(),
             })
@@ -179,67 +189,36 @@ impl Cluster {
     }
 
     fn real_node_is_ready(&self) -> bool {
-        let condition = "jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";
-        let arguments = ["get", "node", REAL_NODE, "-o", condition];
-        self.target
-            .kubectl(&arguments)
+        let condition = r#"jsonpath={.status.conditions[?(@.type=="Ready")].status}"#;
+        self.kubectl(&["get", "node", REAL_NODE, "-o", condition])
             .is_ok_and(|status| status.trim() == "True")
     }
 
-    /// Fails with the end of its log if a component has ended.
-    fn check_alive(&self, ended: Option<Component>) -> Result<()> {
-        match ended {
-            None => Ok(()),
-            Some(component) => {
-                let log = self.log(component);
-                let (name, tail) = (component.name().to_owned(), process::tail(&log));
-                Err(Error::Ended { name, log, tail })
-            }
-        }
+    fn check_running(&self, Process { id, component, .. }: &Process) -> Result<()> {
+        id.check_running(component.name(), &self.log(*component))
     }
 
-    /// Adds the fake nodes and waits until pods can run: nodes ready and untainted, default service account there.
+    /// Adds the fake nodes. Waits until they are untainted and the default ServiceAccount exists.
     fn add_nodes(&self, count: usize, state: &State) -> Result<()> {
         if count > 0 {
-            let documents = nodes::documents(count).to_string();
-            self.target
-                .kubectl_with(&["create", "-f", "-"], &documents)?;
+            self.create(&kwok::objects(count))?;
         }
+        let account = ["get", "sa", "default", "--ignore-not-found", "-oname"];
+        let taints = "-ojsonpath={.items[*].spec.taints[*].key}";
+        let taints = ["get", "nodes", "--selector=type=kwok", taints];
         self.interrupt
-            .wait_until("the fake nodes do not get ready", START_LIMIT, || {
-                self.check_alive(state.stopped().first().copied())?;
-                let accounts = [
-                    "get",
-                    "serviceaccount",
-                    "default",
-                    "--ignore-not-found",
-                    "-o",
-                    "name",
-                ];
-                let taints = [
-                    "get",
-                    "nodes",
-                    "--selector=type=kwok",
-                    "-o",
-                    "jsonpath={.items[*].spec.taints[*].key}",
-                ];
-                Ok(!self.target.kubectl(&accounts)?.is_empty()
-                    && self.target.kubectl(&taints)?.trim().is_empty())
+            .wait_until("the fake nodes are ready", START_TIMEOUT, || {
+                for process in &state.processes {
+                    self.check_running(process)?;
+                }
+                Ok(!self.kubectl(&account)?.is_empty() && self.kubectl(&taints)?.trim().is_empty())
             })
     }
 }
 
-/// Ports of all clusters that are there, running or not: a stopped component comes back to its port.
-fn ports_in_use(cache: &Cache) -> Result<BTreeSet<u16>> {
-    let mut ports = BTreeSet::new();
-    for name in names_in(cache)? {
-        let path = Layout {
-            folder: cache.clusters().join(name),
-        }
-        .state();
-        if let Ok(Some(state)) = State::read(&path) {
-            ports.extend(state.ports.all());
-        }
-    }
-    Ok(ports)
+/// Returns the ports of all clusters, including those that a stopped component will bind again.
+fn reserved_ports() -> Result<BTreeSet<u16>> {
+    let clusters = Cluster::list()?.into_iter();
+    let states = clusters.filter_map(|cluster| cluster.state().ok()?);
+    Ok(states.flat_map(|state| state.ports.all()).collect())
 }

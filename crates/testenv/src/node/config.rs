@@ -1,26 +1,26 @@
-//! The configuration files of a real node. Pure: from a layout.
+//! The configuration files of a real node.
 
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::REAL;
-use crate::control_plane::Layout;
+use super::NODE_TYPE;
+use crate::layout::Layout;
 
-/// Who the node is to the API server.
+/// The node's user name.
 pub(crate) const USER: &str = "node";
-/// Address of the API server in the node's network: that of the Service `kubernetes`.
+/// The API server's address in the node's network: the cluster IP of the `kubernetes` Service.
 pub(crate) const API_ADDRESS: &str = "10.96.0.1";
-/// Address of DNS, as the Service `kube-dns` usually has it.
+/// The conventional cluster IP of `kube-dns`.
 pub(super) const DNS_ADDRESS: &str = "10.96.0.10";
-/// Address of the node.
+/// The node's IP address.
 pub(super) const ADDRESS: &str = "10.245.255.1";
-/// Addresses of its pods; those of fake pods are others.
+/// The node's pod CIDR.
 const POD_RANGE: &str = "10.245.0.0/24";
-/// Image of the container that holds a pod's network.
+/// The pod sandbox image.
 pub(super) const PAUSE: &str = "lws.example/pause:local";
 
-/// Where the API server finds the proxy into the node's network.
+/// Returns the egress configuration that points the API server to the node's proxy.
 pub(super) fn egress(layout: &Layout) -> Value {
     json!({
         "apiVersion": "apiserver.k8s.io/v1beta1",
@@ -35,9 +35,10 @@ pub(super) fn egress(layout: &Layout) -> Value {
     })
 }
 
-/// The kubelet's. Everybody who reaches it may do all: only the API server and the node's own pods do.
+/// Returns the kubelet configuration. Authorization is disabled, because only the API server and
+/// the node's own pods can reach the kubelet.
 pub(super) fn kubelet(layout: &Layout, tainted: bool) -> Value {
-    let taint = json!({"key": "type", "value": REAL, "effect": "NoSchedule"});
+    let taint = json!({"key": "type", "value": NODE_TYPE, "effect": "NoSchedule"});
     let taints: Vec<Value> = tainted.then_some(taint).into_iter().collect();
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -59,15 +60,16 @@ pub(super) fn kubelet(layout: &Layout, tainted: bool) -> Value {
         "makeIPTablesUtilChains": false,
         "volumePluginDir": layout.node().join("volume-plugins"),
         "podLogsDir": layout.node().join("pods"),
-        // The disk and the memory are those of somebody's machine: the node is no judge of them.
+        // The node shares the host's disk and memory, so host usage must not cause evictions.
         "evictionHard": {"memory.available": "1Mi", "nodefs.available": "1Mi", "imagefs.available": "1Mi"},
         "imageGCHighThresholdPercent": 100,
     })
 }
 
-/// containerd's. Without `restrict_oom_score_adj` runc fails where a negative score is not permitted.
+/// Returns the containerd configuration. Without `restrict_oom_score_adj`, runc fails on hosts that
+/// do not permit negative scores.
 pub(super) fn containerd(layout: &Layout, runtime: &Path) -> String {
-    let folder = layout.node().join("containerd");
+    let dir = layout.node().join("containerd");
     let text = |path: &Path| path.display().to_string();
     format!(
         r#"version = 2
@@ -90,9 +92,9 @@ state = "{state}"
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
   BinaryName = "{runc}"
 "#,
-        root = text(&folder.join("root")),
-        state = text(&folder.join("state")),
-        opt = text(&folder.join("opt")),
+        root = text(&dir.join("root")),
+        state = text(&dir.join("state")),
+        opt = text(&dir.join("opt")),
         socket = text(&layout.node_socket("containerd")),
         plugins = text(&runtime.join("usr/lib/cni")),
         networks = text(&layout.node().join("cni")),
@@ -100,7 +102,7 @@ state = "{state}"
     )
 }
 
-/// The pods' network: a bridge, with the node as their gateway and nothing behind it.
+/// Returns the CNI configuration: a bridge without external connectivity.
 pub(super) fn pod_network(layout: &Layout) -> Value {
     json!({
         "cniVersion": "0.4.0",
@@ -119,7 +121,7 @@ pub(super) fn pod_network(layout: &Layout) -> Value {
     })
 }
 
-/// Names of Services and pods, and no others.
+/// Returns a CoreDNS configuration that resolves only cluster names.
 pub(super) fn corefile(layout: &Layout, cluster: &str) -> String {
     let kubeconfig = layout.kubeconfig(USER);
     format!(
@@ -135,27 +137,27 @@ mod tests {
 
     fn layout() -> Layout {
         Layout {
-            folder: PathBuf::from("/c"),
+            dir: PathBuf::from("/c"),
         }
     }
 
     #[test]
-    fn only_a_node_beside_others_is_tainted() {
+    fn taint_is_optional() {
         let taints = |tainted| kubelet(&layout(), tainted)["registerWithTaints"].clone();
         assert_eq!(taints(false), json!([]));
-        assert_eq!(taints(true)[0]["value"], REAL);
+        assert_eq!(taints(true)[0]["value"], NODE_TYPE);
     }
 
     #[test]
-    fn pods_have_addresses_of_their_own() {
+    fn pod_cidr_differs_from_that_of_fake_nodes() {
         let network = pod_network(&layout());
         let range = &network["plugins"][0]["ipam"]["ranges"][0][0]["subnet"];
         assert_eq!(range, POD_RANGE);
-        assert!(!POD_RANGE.starts_with("10.244."), "KWOK gives these");
+        assert!(!POD_RANGE.starts_with("10.244."), "KWOK uses this range");
     }
 
     #[test]
-    fn everything_of_the_node_is_in_the_folder_of_the_cluster() {
+    fn node_state_stays_in_the_cluster_directory() {
         let text = containerd(&layout(), Path::new("/r"));
         for line in text.lines().filter(|line| line.contains("= \"/")) {
             assert!(

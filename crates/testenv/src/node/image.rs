@@ -1,14 +1,15 @@
-//! Container images made of folders, as archives that containerd imports. Nothing is pulled from anywhere.
+//! Builds container image archives from local files, without a registry.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::config::PAUSE;
-use crate::{Error, Result, cache, process};
+use crate::{files, process};
 
-/// An image of one layer.
+/// A single-layer container image.
 #[derive(Clone, Debug)]
 pub struct Image {
     name: String,
@@ -19,7 +20,7 @@ pub struct Image {
 }
 
 impl Image {
-    /// An empty image of this name and tag.
+    /// Creates an empty image. `name` includes the tag.
     #[must_use]
     pub fn new(name: &str) -> Self {
         Self {
@@ -31,28 +32,28 @@ impl Image {
         }
     }
 
-    /// With a file of the machine, or all that is in a folder, at this absolute path.
+    /// Adds a host file, or the contents of a host directory, at the absolute `path`.
     #[must_use]
     pub fn with(mut self, source: &Path, path: &str) -> Self {
         self.content.push((source.to_path_buf(), path.to_owned()));
         self
     }
 
-    /// With the tools of BusyBox, which must be in it, by their names.
+    /// Links the BusyBox applets into `/bin`. The image must contain `/bin/busybox`.
     #[must_use]
     pub fn with_shell(mut self) -> Self {
         self.shell = true;
         self
     }
 
-    /// Run as this user.
+    /// Sets the default user.
     #[must_use]
     pub fn user(mut self, user: &str) -> Self {
         user.clone_into(&mut self.user);
         self
     }
 
-    /// Runs this program, unless a pod says otherwise.
+    /// Sets the entrypoint.
     #[must_use]
     pub fn entrypoint(mut self, argv: &[&str]) -> Self {
         self.entrypoint = argv.iter().map(|&word| word.to_owned()).collect();
@@ -61,8 +62,8 @@ impl Image {
 
     /// Writes the archive.
     pub(crate) fn write(&self, archive: &Path) -> Result<()> {
-        let work = archive.with_extension("folder");
-        cache::remove(&work)?;
+        let work = archive.with_extension("staging");
+        files::remove(&work)?;
         let root = work.join("root");
         for (source, path) in &self.content {
             copy(source, &root.join(path.trim_start_matches('/')))?;
@@ -78,19 +79,19 @@ impl Image {
         let layer = work.join("layer.tar");
         tar(&layer, &root, &["."])?;
         let config = self.config(&digest(&layer)?).to_string();
-        cache::write(&work.join("config.json"), &config)?;
+        files::write(&work.join("config.json"), &config)?;
         let manifest = json!([{
             "Config": "config.json",
             "RepoTags": [self.name],
             "Layers": ["layer.tar"],
         }]);
-        cache::write(&work.join("manifest.json"), &manifest.to_string())?;
+        files::write(&work.join("manifest.json"), &manifest.to_string())?;
         tar(
             archive,
             &work,
             &["manifest.json", "config.json", "layer.tar"],
         )?;
-        cache::remove(&work)
+        files::remove(&work)
     }
 
     fn config(&self, layer: &str) -> Value {
@@ -107,7 +108,7 @@ impl Image {
     }
 }
 
-/// The image of the container that holds a pod's network: it sleeps.
+/// Returns the pod sandbox image.
 pub(super) fn pause(runtime: &Path) -> Image {
     Image::new(PAUSE)
         .with(&runtime.join("bin/busybox"), "/bin/busybox")
@@ -122,25 +123,25 @@ fn architecture() -> &'static str {
     }
 }
 
-/// Tools that are there already stay as they are.
+/// Creates an applet link unless the path exists.
 fn link_to_busybox(path: &Path) -> Result<()> {
     match std::os::unix::fs::symlink("/bin/busybox", path) {
         Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
-            Err(Error::file("make link", path)(error))
+            Err(files::error("link", path)(error))
         }
         Ok(()) | Err(_) => Ok(()),
     }
 }
 
-/// Copies with links as links. `source/.` is the content of a folder.
+/// Copies a file or the contents of a directory, preserving symlinks.
 fn copy(source: &Path, target: &Path) -> Result<()> {
-    let folder = if source.is_dir() {
+    let dir = if source.is_dir() {
         Some(target)
     } else {
         target.parent()
     };
-    if let Some(folder) = folder {
-        cache::make_folder(folder)?;
+    if let Some(dir) = dir {
+        files::create_dir(dir)?;
     }
     let source = if source.is_dir() {
         source.join(".")
@@ -150,7 +151,7 @@ fn copy(source: &Path, target: &Path) -> Result<()> {
     process::output(Command::new("cp").arg("--archive").args([&source, target])).map(drop)
 }
 
-fn tar(archive: &Path, folder: &Path, names: &[&str]) -> Result<()> {
+fn tar(archive: &Path, dir: &Path, names: &[&str]) -> Result<()> {
     let mut command = Command::new("tar");
     command.args([
         "--create",
@@ -159,15 +160,11 @@ fn tar(archive: &Path, folder: &Path, names: &[&str]) -> Result<()> {
         "--numeric-owner",
         "--file",
     ]);
-    command
-        .arg(archive)
-        .arg("--directory")
-        .arg(folder)
-        .args(names);
+    command.arg(archive).arg("--directory").arg(dir).args(names);
     process::output(&mut command).map(drop)
 }
 
-/// By the program: layers are large, and a debug build would take long for them.
+/// Hashes a layer with `sha256sum`, which is much faster than an unoptimized Rust build.
 fn digest(file: &Path) -> Result<String> {
     let text = process::output(Command::new("sha256sum").arg(file))?;
     Ok(text
@@ -187,19 +184,19 @@ mod tests {
 
     #[test]
     #[cfg_attr(not(target_os = "linux"), ignore = "needs GNU cp and tar")]
-    fn archive_holds_what_containerd_looks_for() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("program");
+    fn archive_contains_manifest_config_and_layer() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("program");
         std::fs::write(&file, "x").unwrap();
-        let archive = folder.path().join("image.tar");
+        let archive = dir.path().join("image.tar");
         let image = Image::new("lws.example/a:b").with(&file, "/bin/program");
         image.write(&archive).unwrap();
         assert_eq!(listing(&archive), "manifest.json\nconfig.json\nlayer.tar\n");
-        assert!(!archive.with_extension("folder").exists());
+        assert!(!archive.with_extension("staging").exists());
     }
 
     #[test]
-    fn config_names_program_user_and_layer() {
+    fn config_contains_entrypoint_user_and_layer() {
         let image = Image::new("a").entrypoint(&["/b", "c"]).user("65532:65532");
         let config = image.config("00");
         assert_eq!(config["config"]["Entrypoint"], json!(["/b", "c"]));

@@ -1,6 +1,6 @@
 #!/bin/sh
-# First process of a real node, in namespaces of its own: brings up the network and
-# starts what runs on the node. The node ends when any of it does, and with the first process everything ends.
+# PID 1 of the real node. Sets up mounts and networking, then starts the daemons. If one of them
+# exits, so does this script, and the kernel kills the remaining processes.
 set -eu
 
 # Make the node's cgroup the root of a cgroup namespace, so that containers are created below it.
@@ -24,7 +24,7 @@ run() {
     shift
     (
         "$@" >>"$LOGS/$name.log" 2>&1 || true
-        echo "$name ended:"
+        echo "$name exited:"
         "$BUSYBOX" tail -n 5 "$LOGS/$name.log"
         kill -TERM 1
     ) &

@@ -1,24 +1,26 @@
-//! Debian packages, unpacked into the cache folder and not installed: what a node is made of beside Go modules, and root
-//! file systems for images.
+//! Unpacks Debian packages into the cache without installing them on the host. They provide the
+//! container runtime and the root file systems of images.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 
-use crate::{Cache, Error, Progress, Result, cache, process};
+use crate::cache::Cache;
+use crate::progress::Progress;
+use crate::{files, process};
 
-/// Packages by their names.
+/// A set of Debian packages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Packages {
     names: &'static [&'static str],
-    /// Whether everything they depend on is wanted, too.
-    whole: bool,
+    with_dependencies: bool,
 }
 
 impl Packages {
-    /// What runs containers on a machine that has the libraries.
+    /// The container runtime. It uses the host's shared libraries.
     pub(crate) const RUNTIME: Self = Self {
         names: &[
             "containerd",
@@ -26,14 +28,14 @@ impl Packages {
             "containernetworking-plugins",
             "busybox-static",
         ],
-        whole: false,
+        with_dependencies: false,
     };
     /// A shell and the usual tools, statically linked.
     pub const BUSYBOX: Self = Self {
         names: &["busybox-static"],
-        whole: true,
+        with_dependencies: true,
     };
-    /// Python with its standard library and the C++ library that packages of PyPI may need, and a shell.
+    /// Python, a shell, and the C++ library that binary wheels need.
     pub const PYTHON: Self = Self {
         names: &[
             "python3-minimal",
@@ -41,67 +43,61 @@ impl Packages {
             "libstdc++6",
             "busybox-static",
         ],
-        whole: true,
+        with_dependencies: true,
     };
 
-    /// Folder of the unpacked packages, whether it is there or not.
-    pub(crate) fn folder(self, cache: &Cache) -> PathBuf {
+    /// Returns the cache directory of these packages, whether or not it exists.
+    pub(crate) fn dir(self, cache: &Cache) -> PathBuf {
         let digest = Sha256::digest(self.names.join(" "));
-        let kind = if self.whole { "system" } else { "packages" };
-        cache.binaries(&format!("{kind}-{}", cache::hex(digest.iter().take(6))))
+        let kind = if self.with_dependencies {
+            "system"
+        } else {
+            "packages"
+        };
+        cache.binaries(&format!("{kind}-{:.12}", hex::encode(digest)))
     }
 
-    /// Downloads and unpacks them if they are not there.
+    /// Returns the directory of the unpacked packages, downloading them if necessary.
     ///
-    /// # Errors
-    /// [`Error::Packages`] where `apt-get` is absent or does not find them.
+    /// Fails if `apt-get` is missing or cannot find them.
     pub fn ensure(self, cache: &Cache, progress: Progress) -> Result<PathBuf> {
-        let folder = self.folder(cache);
-        let _lock = cache::lock(&folder.with_extension("lock"))?;
-        if folder.is_dir() {
-            return Ok(folder);
-        }
-        progress.step(&format!(
-            "fetching Debian packages {}",
-            self.names.join(", ")
-        ));
-        let partial = folder.with_extension("partial");
-        cache::remove(&partial)?;
-        self.fetch(&partial).map_err(|error| Error::Packages {
-            names: self.names.join(" "),
-            reason: error.to_string(),
+        let dir = self.dir(cache);
+        files::create_once(&dir, |partial| {
+            let names = self.names.join(", ");
+            progress.step(&format!("fetching Debian packages {names}"));
+            self.fetch(partial)
+                .with_context(|| format!("failed to fetch Debian packages {names}"))
         })?;
-        fs::rename(&partial, &folder).map_err(Error::file("rename", &partial))?;
-        Ok(folder)
+        Ok(dir)
     }
 
-    fn fetch(self, folder: &Path) -> Result<()> {
-        let downloads = folder.join("downloads");
-        cache::make_folder(&downloads)?;
-        let state = folder.join("apt");
+    fn fetch(self, dir: &Path) -> Result<()> {
+        let downloads = dir.join("downloads");
+        files::create_dir(&downloads)?;
+        let state = dir.join("apt");
         let config = configure_apt(&state)?;
         process::output(apt("apt-get", &config).args(["--quiet", "update"]))?;
         let mut names: Vec<String> = self.names.iter().map(|&name| name.to_owned()).collect();
-        if self.whole {
-            names = closure(&names, &config)?;
+        if self.with_dependencies {
+            names = dependency_closure(&names, &config)?;
         }
         let mut download = apt("apt-get", &config);
         download.args(["--quiet", "download"]);
         process::output(download.args(&names).current_dir(&downloads))?;
-        let archives = fs::read_dir(&downloads).map_err(Error::file("list", &downloads))?;
+        let archives = fs::read_dir(&downloads).map_err(files::error("list", &downloads))?;
         for archive in archives.flatten() {
             let mut unpack = Command::new("dpkg-deb");
-            process::output(unpack.arg("--extract").arg(archive.path()).arg(folder))?;
+            process::output(unpack.arg("--extract").arg(archive.path()).arg(dir))?;
         }
-        cache::remove(&state)?;
-        cache::remove(&downloads)
+        files::remove(&state)?;
+        files::remove(&downloads)
     }
 }
 
 /// Writes an APT configuration that uses the host's sources, but keeps the package lists in
 /// `directory` and runs none of the host's update hooks.
 fn configure_apt(directory: &Path) -> Result<PathBuf> {
-    cache::make_folder(&directory.join("lists/partial"))?;
+    files::create_dir(&directory.join("lists/partial"))?;
     let path = directory.join("apt.conf");
     let directory = directory.display();
     let config = format!(
@@ -112,7 +108,7 @@ Acquire::Languages "none";
 #clear APT::Update;
 "#
     );
-    cache::write(&path, &config)?;
+    files::write(&path, &config)?;
     Ok(path)
 }
 
@@ -122,13 +118,13 @@ fn apt(program: &str, config: &Path) -> Command {
     command
 }
 
-/// The packages and all that they depend on.
-fn closure(names: &[String], config: &Path) -> Result<Vec<String>> {
+/// Returns the packages and their transitive dependencies.
+fn dependency_closure(names: &[String], config: &Path) -> Result<Vec<String>> {
     let mut command = apt("apt-cache", config);
     command.args([
         "depends",
         "--recurse",
-        // Of packages that will do as well only the first.
+        // Follow only the first of several alternative dependencies.
         "--option=APT::Cache::ShowOnlyFirstOr=true",
         "--no-recommends",
         "--no-suggests",
@@ -141,7 +137,7 @@ fn closure(names: &[String], config: &Path) -> Result<Vec<String>> {
     Ok(real_packages(&text))
 }
 
-/// Package names are at the start of a line; those in brackets are virtual, and the rest is about other architectures.
+/// Parses the output of `apt-cache depends`, skipping virtual packages and other architectures.
 fn real_packages(listing: &str) -> Vec<String> {
     let lines = listing.lines();
     lines
@@ -161,11 +157,8 @@ mod tests {
     }
 
     #[test]
-    fn other_packages_are_kept_elsewhere() {
+    fn cache_directory_depends_on_the_packages() {
         let cache = Cache::from_env().unwrap();
-        assert_ne!(
-            Packages::RUNTIME.folder(&cache),
-            Packages::PYTHON.folder(&cache)
-        );
+        assert_ne!(Packages::RUNTIME.dir(&cache), Packages::PYTHON.dir(&cache));
     }
 }

@@ -1,58 +1,52 @@
-//! Python packages of PyPI, unpacked into the cache folder and not installed: what images hold beside Debian's packages.
+//! Unpacks Python wheels into the cache for use in images.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 
 use super::Packages;
-use crate::{Cache, Error, Progress, Result, cache, process};
+use crate::cache::Cache;
+use crate::progress::Progress;
+use crate::{files, process};
 
-/// Packages with their versions and all that they depend on, for the Python of [`Packages::PYTHON`].
+/// A pinned set of wheels, including dependencies, for the interpreter in [`Packages::PYTHON`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wheels {
-    /// One `name==version` a line.
+    /// One `name==version` per line.
     requirements: &'static str,
 }
 
 impl Wheels {
-    /// Ray without extras. What `pip download ray` brings is listed anew for an update.
+    /// Ray without extras. To update it, list the packages that `pip download ray` fetches.
     pub const RAY: Self = Self {
         requirements: include_str!("ray.txt"),
     };
 
-    /// Downloads and unpacks them if they are not there: the folder is one that Python looks for packages in.
+    /// Returns a `site-packages` directory with the wheels, downloading them if necessary.
     ///
-    /// # Errors
-    /// [`Error::Wheels`] where pip is absent or does not find them, [`Error::Packages`] if there is no Python for them.
+    /// Fails if pip is missing or cannot find them.
     pub fn ensure(self, cache: &Cache, progress: Progress) -> Result<PathBuf> {
         let python = version(&Packages::PYTHON.ensure(cache, progress)?)?;
-        let folder = self.folder(cache, &python);
-        let _lock = cache::lock(&folder.with_extension("lock"))?;
-        if folder.is_dir() {
-            return Ok(folder);
-        }
-        let first = self.requirements.lines().next().unwrap_or_default();
-        progress.step(&format!("fetching Python packages for {first}"));
-        let partial = folder.with_extension("partial");
-        cache::remove(&partial)?;
-        self.fetch(&partial, &python)
-            .map_err(|error| Error::Wheels {
-                name: first.to_owned(),
-                reason: error.to_string(),
-            })?;
-        fs::rename(&partial, &folder).map_err(Error::file("rename", &partial))?;
-        Ok(folder)
+        let dir = self.dir(cache, &python);
+        files::create_once(&dir, |partial| {
+            let name = self.requirements.lines().next().unwrap_or_default();
+            progress.step(&format!("fetching Python packages for {name}"));
+            self.fetch(partial, &python)
+                .with_context(|| format!("failed to fetch {name} with `python3 -m pip`"))
+        })?;
+        Ok(dir)
     }
 
-    fn folder(self, cache: &Cache, python: &str) -> PathBuf {
+    fn dir(self, cache: &Cache, python: &str) -> PathBuf {
         let digest = Sha256::digest(format!("{python} {}", self.requirements));
-        cache.binaries(&format!("wheels-{}", cache::hex(digest.iter().take(6))))
+        cache.binaries(&format!("wheels-{:.12}", hex::encode(digest)))
     }
 
-    /// The Python that runs pip may be another one than the wheels are for.
-    fn fetch(self, folder: &Path, python: &str) -> Result<()> {
+    /// Downloads wheels for the image's Python version, which may differ from the host's.
+    fn fetch(self, dir: &Path, python: &str) -> Result<()> {
         let mut pip = Command::new("python3");
         pip.args(["-m", "pip", "install", "--quiet", "--quiet"])
             .args(["--disable-pip-version-check", "--root-user-action=ignore"])
@@ -64,16 +58,16 @@ impl Wheels {
                 std::env::consts::ARCH
             ))
             .arg("--target")
-            .arg(folder)
+            .arg(dir)
             .args(self.requirements.lines());
         process::output(&mut pip).map(drop)
     }
 }
 
-/// Version of the Python of a root file system, as in `3.11`.
+/// Returns the Python version of a root file system, such as `3.11`.
 fn version(root: &Path) -> Result<String> {
     let link = root.join("usr/bin/python3");
-    let program = fs::read_link(&link).map_err(Error::file("read link", &link))?;
+    let program = fs::read_link(&link).map_err(files::error("read link", &link))?;
     let program = program.to_string_lossy();
     Ok(program.trim_start_matches("python").to_owned())
 }
@@ -91,16 +85,16 @@ mod tests {
     }
 
     #[test]
-    fn packages_for_another_python_are_kept_elsewhere() {
+    fn cache_directory_depends_on_the_python_version() {
         let cache = Cache::from_env().unwrap();
         assert_ne!(
-            Wheels::RAY.folder(&cache, "3.11"),
-            Wheels::RAY.folder(&cache, "3.13")
+            Wheels::RAY.dir(&cache, "3.11"),
+            Wheels::RAY.dir(&cache, "3.13")
         );
     }
 
     #[test]
-    fn python_of_a_root_file_system_is_known_by_its_link() {
+    fn python_version_is_read_from_the_symlink() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("usr/bin")).unwrap();
         let link = root.path().join("usr/bin/python3");

@@ -7,7 +7,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
-use crate::Interrupt;
+use crate::interrupt::Interrupt;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StartTime {
@@ -17,7 +17,7 @@ pub(super) struct StartTime {
 
 impl StartTime {
     /// Returns `None` if the process has exited.
-    pub(super) fn of(pid: Pid) -> Option<Self> {
+    pub(super) fn read(pid: Pid) -> Option<Self> {
         let mut ps = Command::new("ps");
         ps.args(["-o", "stat=", "-o", "lstart=", "-p"])
             .arg(pid.as_raw_nonzero().to_string())
@@ -37,7 +37,7 @@ pub(super) struct Handle {
 
 impl Handle {
     pub(super) fn open(pid: Pid) -> Option<Self> {
-        StartTime::of(pid).map(|start| Self { pid, start })
+        StartTime::read(pid).map(|start| Self { pid, start })
     }
 
     pub(super) fn signal(&self, signal: Signal) -> rustix::io::Result<()> {
@@ -47,15 +47,15 @@ impl Handle {
         kill_process(self.pid, signal)
     }
 
-    /// Returns whether the process exited within `limit`.
-    pub(super) fn wait(&self, limit: Duration) -> bool {
+    /// Returns whether the process exited within `timeout`.
+    pub(super) fn wait(&self, timeout: Duration) -> bool {
         Interrupt::default()
-            .wait_until("process exit", limit, || Ok(self.has_exited()))
+            .wait_until("the process exits", timeout, || Ok(self.has_exited()))
             .is_ok()
     }
 
     fn has_exited(&self) -> bool {
-        StartTime::of(self.pid).as_ref() != Some(&self.start)
+        StartTime::read(self.pid).as_ref() != Some(&self.start)
     }
 }
 

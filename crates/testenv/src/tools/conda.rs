@@ -4,15 +4,17 @@
 //! small rattler-based program outside the workspace that is compiled only when it is needed.
 
 use std::env::consts::{ARCH, OS};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::{is_on_path, run_logged, sources};
-use crate::cache::{self, Cache};
-use crate::{Error, Progress, Result, cargo};
+use crate::cache::Cache;
+use crate::files;
+use crate::progress::Progress;
+use crate::workspace::cargo;
 
 const CHANNEL: &str = "conda-forge";
 const LOCK_FILE: &str = include_str!("../../../../xtask/tools/conda.lock");
@@ -70,7 +72,7 @@ impl Package {
     /// tampered download is never used.
     pub(super) fn install(self, cache: &Cache, progress: Progress) -> Result<()> {
         let staging = cache.binaries("staging");
-        cache::remove(&staging)?;
+        files::remove(&staging)?;
         let (prefix, log) = (staging.join("prefix"), staging.join("install.log"));
         let task = format!("installing {} {} from {CHANNEL}", self.name, self.version);
         if is_on_path("micromamba") {
@@ -80,9 +82,9 @@ impl Package {
             run_logged(&mut self.rattler(cache, &prefix), task, &log, progress)?;
         }
         let dir = cache.binaries(&self.id());
-        cache::remove(&dir)?;
-        fs::rename(&prefix, dir).map_err(Error::file("rename", &prefix))?;
-        cache::remove(&staging)
+        files::remove(&dir)?;
+        files::rename(&prefix, &dir)?;
+        files::remove(&staging)
     }
 
     fn micromamba(self, cache: &Cache, prefix: &Path) -> Command {
@@ -114,16 +116,15 @@ impl Package {
 
     /// Compares the pin with the checksum against which micromamba verified the archive.
     fn verify_record(self, prefix: &Path) -> Result<()> {
-        let record = cache::read(&prefix.join(format!("conda-meta/{}.json", self.id())))?;
-        let record: Value = serde_json::from_str(&record).map_err(|source| Error::Json {
-            what: "the conda package record",
-            source,
-        })?;
-        if record.get("sha256").and_then(Value::as_str) == Some(self.sha256) {
-            Ok(())
-        } else {
-            Err(Error::Checksum(self.id()))
-        }
+        let record = files::read(&prefix.join(format!("conda-meta/{}.json", self.id())))?;
+        let record: Value =
+            serde_json::from_str(&record).context("failed to parse the conda package record")?;
+        ensure!(
+            record.get("sha256").and_then(Value::as_str) == Some(self.sha256),
+            "the SHA-256 of {} differs from the one in xtask/tools/conda.lock",
+            self.id()
+        );
+        Ok(())
     }
 }
 
@@ -133,6 +134,8 @@ fn entries() -> impl Iterator<Item = &'static str> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

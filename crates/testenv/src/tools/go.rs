@@ -7,13 +7,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::conda::Package;
 use super::{run_logged, sources};
-use crate::cache::{self, Cache};
-use crate::{Error, Progress, Result, process};
+use crate::cache::Cache;
+use crate::progress::Progress;
+use crate::{files, process};
 
 pub(super) const KUBERNETES: &str = "k8s.io/kubernetes";
 /// Build stamps without which the server reports a wrong version and feature gates misbehave.
@@ -55,22 +57,18 @@ impl Module {
             .env("GOGC", "400");
         let task = format!("building {name} (first run only)");
         run_logged(&mut command, task, &path.with_extension("log"), progress)?;
-        fs::rename(&partial, &path).map_err(Error::file("rename", &partial))
+        files::rename(&partial, &path)
     }
 
     /// Downloads the source of the dependency and returns its directory.
     pub(super) fn download(&self, cache: &Cache) -> Result<PathBuf> {
         let mut command = self.go(cache, Progress::Quiet)?;
         let output = process::output(command.args(["mod", "download", "-json", self.dependency]))?;
-        let output: Value = serde_json::from_str(&output).map_err(|source| Error::Json {
-            what: "output of go",
-            source,
-        })?;
+        let output: Value =
+            serde_json::from_str(&output).context("failed to parse the output of go")?;
         let dir = output.get("Dir").and_then(Value::as_str);
-        dir.map(PathBuf::from).ok_or_else(|| Error::GoModule {
-            path: self.dir.clone(),
-            module: self.dependency.to_owned(),
-        })
+        dir.map(PathBuf::from)
+            .with_context(|| format!("go did not download {}", self.dependency))
     }
 
     /// Returns a `go` command in the module's directory, installing Go if necessary.
@@ -87,7 +85,12 @@ impl Module {
         if installed.is_ok_and(|version| is_at_least(&version, &required)) {
             return Ok(in_module(system));
         }
-        let package = Package::pinned("go").ok_or(Error::GoMissing { required })?;
+        let package = Package::pinned("go").with_context(|| {
+            format!(
+                "install Go {required} or newer (https://go.dev/dl), or set KUBEBUILDER_ASSETS to \
+                 a directory with the control plane binaries"
+            )
+        })?;
         let program = package.binary(cache, "go");
         if !program.is_file() {
             package.install(cache, progress)?;
@@ -136,7 +139,7 @@ fn is_at_least(installed: &str, required: &str) -> bool {
     numbers(installed) >= numbers(required)
 }
 
-/// Key of a module directory: its name, the version of `module`, and a hash of all files in it.
+/// Returns the cache key of a directory: its name, the version of `module` and a hash of its files.
 fn key(dir: &Path, module: &str) -> Result<String> {
     let version = module_version(&dir.join("go.mod"), module)?;
     let name = dir
@@ -150,26 +153,24 @@ fn key(dir: &Path, module: &str) -> Result<String> {
                 .map(|entry| entry.map(|found| found.path()))
                 .collect()
         })
-        .map_err(Error::file("list", dir))?;
+        .map_err(files::error("list", dir))?;
     files.retain(|file| file.is_file());
     files.sort();
     let mut hash = Sha256::new();
     for file in files {
         hash.update(file.file_name().unwrap_or_default().as_encoded_bytes());
         hash.update([0]);
-        hash.update(fs::read(&file).map_err(Error::file("read", &file))?);
+        hash.update(fs::read(&file).map_err(files::error("read", &file))?);
         hash.update([0]);
     }
-    let digest = cache::hex(hash.finalize().iter().take(6));
-    Ok(format!("{name}-{version}-{digest}"))
+    let digest = hex::encode(hash.finalize());
+    Ok(format!("{name}-{version}-{digest:.12}"))
 }
 
-/// The version that a `go.mod` requires of `module`.
+/// Returns the version of `module` that a `go.mod` requires.
 fn module_version(go_mod: &Path, module: &str) -> Result<String> {
-    find_version(&cache::read(go_mod)?, module).ok_or_else(|| Error::GoModule {
-        path: go_mod.to_path_buf(),
-        module: module.to_owned(),
-    })
+    find_version(&files::read(go_mod)?, module)
+        .with_context(|| format!("{} does not require {module}", go_mod.display()))
 }
 
 fn find_version(go_mod: &str, module: &str) -> Option<String> {
@@ -185,7 +186,7 @@ fn find_version(go_mod: &str, module: &str) -> Option<String> {
 }
 
 fn go_version(dir: &Path) -> Result<String> {
-    let text = cache::read(&dir.join("go.mod"))?;
+    let text = files::read(&dir.join("go.mod"))?;
     let version = text.lines().find_map(|line| line.strip_prefix("go "));
     Ok(version.unwrap_or("1.26").trim().to_owned())
 }

@@ -1,0 +1,312 @@
+//! The benchmark cases and their limits.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use clap::ValueEnum;
+use jiff::Timestamp;
+use lws_testenv::{
+    Certificates, Cluster, Component, MANAGER_USER, Manager, ManagerOptions, Options, Request,
+    TestEnv,
+};
+
+use crate::lag::status_lags;
+use crate::objects::{FIRST, NAMESPACE, PodMetadata, Shape};
+use crate::recorder::{ADMIN, KWOK, Recorder, Recording, is_counted};
+use crate::report::{Limit, Measurement, Unit, median};
+
+/// The number of samples for the recreation latency.
+const DELETIONS: u32 = 11;
+/// The worker StatefulSet, the patches that remove the leader's scheduling gate and record the
+/// workers' UIDs, two events and one status update.
+const REQUESTS_PER_GROUP: u32 = 6;
+/// The revision, template dry runs, Service, leader StatefulSet, and their events and statuses.
+const REQUESTS_PER_SET: u32 = 15;
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+pub enum Case {
+    /// Create 200 groups of 4 pods.
+    #[value(name = "groups-200")]
+    Groups200,
+    /// Leave 200 groups unchanged for a minute.
+    SteadyState,
+    /// Delete single workers of 200 groups.
+    Recreate,
+    /// Roll out a new image to 200 groups with maxUnavailable 10%.
+    Rollout,
+    /// Create 50 LeaderWorkerSets with 4 groups of 4 pods.
+    #[value(name = "sets-50")]
+    Sets50,
+    /// Create 500 groups of 8 pods.
+    #[value(name = "groups-500")]
+    Groups500,
+    /// Create 1,000 groups of 8 pods.
+    #[value(name = "groups-1000")]
+    Groups1000,
+    /// Start the manager while 1,000 groups exist.
+    ColdStart,
+}
+
+impl Case {
+    /// Returns the name used on the command line.
+    pub fn name(self) -> String {
+        let value = self.to_possible_value().expect("no case is skipped");
+        value.get_name().to_owned()
+    }
+
+    /// Returns the numbers of LeaderWorkerSets, groups per set and pods per group.
+    fn size(self) -> (u32, u32, u32) {
+        match self {
+            Self::Groups200 | Self::SteadyState | Self::Recreate | Self::Rollout => (1, 200, 4),
+            Self::Sets50 => (50, 4, 4),
+            Self::Groups500 => (1, 500, 8),
+            Self::Groups1000 | Self::ColdStart => (1, 1000, 8),
+        }
+    }
+
+    fn needs_baseline(self) -> bool {
+        matches!(
+            self,
+            Self::Groups200 | Self::Rollout | Self::Sets50 | Self::Groups500
+        )
+    }
+}
+
+pub struct Benchmark {
+    pub cases: Vec<Case>,
+    /// Whether to use a tenth of the groups.
+    pub small: bool,
+    pub cluster: Options,
+    pub manager: ManagerOptions,
+}
+
+/// Recordings of the same workload as plain StatefulSets.
+struct Baseline {
+    create: Recording,
+    create_with_metadata: Recording,
+    leader_rollout: Option<Recording>,
+}
+
+impl Benchmark {
+    /// Runs the selected cases once. Cases of the same size share a cluster.
+    pub fn run(&self) -> Result<Vec<Measurement>> {
+        let mut selected = Case::value_variants().to_vec();
+        selected.retain(|case| self.cases.contains(case));
+        let mut results = Vec::new();
+        for cases in selected.chunk_by(|a, b| a.size() == b.size()) {
+            let fixture = self.set_up(cases)?;
+            for case in cases {
+                self.cluster.progress.step(&case.name());
+                for mut result in fixture.measure(*case)? {
+                    result.case = case.name();
+                    result.workload = fixture.shape.to_string();
+                    results.push(result);
+                }
+            }
+        }
+        Ok(results)
+    }
+
+    fn set_up(&self, cases: &[Case]) -> Result<Fixture> {
+        let (sets, groups, size) = match cases[0].size() {
+            (1, groups, size) if self.small => (1, groups / 10, size),
+            (sets, groups, size) if self.small => (sets / 10, groups, size),
+            full => full,
+        };
+        let shape = Shape { sets, groups, size };
+        let baseline = cases
+            .iter()
+            .any(|case| case.needs_baseline())
+            .then(|| self.baseline(shape, cases.contains(&Case::Rollout)))
+            .transpose()?;
+
+        self.cluster.progress.step(&format!("{shape}: manager"));
+        let env = TestEnv::temporary(&self.cluster, Certificates::Files, self.manager.clone())?;
+        // Another controller under test may need more permissions than config/rbac grants.
+        let (role, user) = (
+            "--clusterrole=cluster-admin",
+            format!("--user={MANAGER_USER}"),
+        );
+        env.target()
+            .kubectl(&["create", "clusterrolebinding", "bench", role, &user])?;
+        env.start_manager()?;
+        let creation = Recorder::Managed(&env).create(&shape.leader_worker_sets())?;
+        Ok(Fixture {
+            env,
+            shape,
+            baseline,
+            creation,
+        })
+    }
+
+    fn baseline(&self, shape: Shape, with_rollout: bool) -> Result<Baseline> {
+        self.cluster.progress.step(&format!("{shape}: baseline"));
+        let cluster = Cluster::temporary(&self.cluster)?;
+        let recorder = Recorder::Baseline(&cluster);
+        let create = recorder.create(&shape.baseline(PodMetadata::Minimal))?;
+        let leader_rollout = with_rollout.then(|| recorder.update_image()).transpose()?;
+        drop(cluster);
+        let cluster = Cluster::temporary(&self.cluster)?;
+        let objects = shape.baseline(PodMetadata::Full);
+        Ok(Baseline {
+            create,
+            create_with_metadata: Recorder::Baseline(&cluster).create(&objects)?,
+            leader_rollout,
+        })
+    }
+}
+
+/// A cluster whose LeaderWorkerSets are ready.
+struct Fixture {
+    env: TestEnv,
+    shape: Shape,
+    baseline: Option<Baseline>,
+    creation: Recording,
+}
+
+impl Fixture {
+    fn measure(&self, case: Case) -> Result<Vec<Measurement>> {
+        Ok(match case {
+            Case::Groups200 => [self.creation(25.0)?, self.status_lag()?].concat(),
+            Case::Sets50 => self.creation(25.0)?,
+            Case::Groups500 => self.creation(45.0)?,
+            Case::Groups1000 => self.creation(80.0)?,
+            Case::SteadyState => vec![self.steady_state()?],
+            Case::Recreate => vec![self.recreate()?],
+            Case::Rollout => self.rollout()?,
+            Case::ColdStart => vec![self.cold_start()?],
+        })
+    }
+
+    fn recorder(&self) -> Recorder<'_> {
+        Recorder::Managed(&self.env)
+    }
+
+    /// Returns the limit on requests for creating or replacing all groups.
+    fn request_limit(&self) -> Limit {
+        let Shape { sets, groups, .. } = self.shape;
+        Limit::AtMost((sets * (REQUESTS_PER_SET + groups * REQUESTS_PER_GROUP)).into())
+    }
+
+    fn creation(&self, max_rss_mib: f64) -> Result<Vec<Measurement>> {
+        let creation = &self.creation;
+        let wall = Measurement::seconds("wall time", creation.seconds);
+        let cluster_cpu = Measurement::seconds("control plane CPU", creation.cluster_cpu_seconds);
+        let mut results = match &self.baseline {
+            None => vec![wall, cluster_cpu],
+            Some(baseline) => vec![
+                wall.baseline(baseline.create.seconds)
+                    .limit(Limit::TimesBaseline(1.25)),
+                Measurement::seconds("wall time vs. baseline with metadata", creation.seconds)
+                    .baseline(baseline.create_with_metadata.seconds),
+                cluster_cpu.baseline(baseline.create.cluster_cpu_seconds),
+            ],
+        };
+        let rss = self.env.with_manager(Manager::resource_usage)?.peak_rss_mib;
+        results.extend([
+            count_requests("requests", &creation.requests).limit(self.request_limit()),
+            Measurement::seconds("manager CPU", creation.manager_cpu_seconds),
+            Measurement::new("peak RSS", Unit::MiB, rss).limit(Limit::AtMost(max_rss_mib)),
+        ]);
+        Ok(results)
+    }
+
+    fn status_lag(&self) -> Result<Vec<Measurement>> {
+        let creation = &self.creation;
+        let lags = status_lags(self.shape, &creation.requests, &creation.ready_counts)
+            .context("a pod or status update is missing from the recording")?;
+        let max = lags.iter().copied().fold(f64::NAN, f64::max);
+        Ok(vec![
+            Measurement::seconds("status lag, median", median(lags)),
+            Measurement::seconds("status lag, maximum", max).limit(Limit::Deadline(2.0)),
+        ])
+    }
+
+    fn steady_state(&self) -> Result<Measurement> {
+        let (position, start) = (self.env.audit_log().position()?, Instant::now());
+        let requests = self.recorder().follow(position, "60 s elapse", |_| {
+            start.elapsed() >= Duration::from_secs(60)
+        })?;
+        Ok(count_requests("requests in 60 s", &requests).limit(Limit::Exactly(0.0)))
+    }
+
+    /// Measures the time between the API server receiving a worker's forced deletion and receiving
+    /// the deletion of its leader.
+    fn recreate(&self) -> Result<Measurement> {
+        let (recorder, mut latencies) = (self.recorder(), Vec::new());
+        for group in 0..DELETIONS {
+            let (leader, worker) = (format!("{FIRST}-{group}"), format!("{FIRST}-{group}-1"));
+            let position = self.env.audit_log().position()?;
+            recorder.kubectl(&["delete", "pod", &worker, "--force", "--wait=false"])?;
+            let deleted_at = |user: &str, name: &str| {
+                recorder.wait_for_request(position, |request| {
+                    is_pod_deletion(request) && request.user == user && request.name == name
+                })
+            };
+            let start = deleted_at(ADMIN, &worker)?;
+            let latency = deleted_at(MANAGER_USER, &leader)?.duration_since(start);
+            latencies.push(latency.as_millis_f64());
+            recorder.wait_for_idle(position)?;
+        }
+        let name = "worker DELETE → leader DELETE, median";
+        Ok(
+            Measurement::new(name, Unit::Milliseconds, median(latencies))
+                .limit(Limit::AtMost(50.0)),
+        )
+    }
+
+    fn rollout(&self) -> Result<Vec<Measurement>> {
+        let baseline = self.baseline.as_ref().context("no baseline")?;
+        let leader_rollout = baseline.leader_rollout.as_ref().context("no baseline")?;
+        let rollout = self.recorder().update_image()?;
+        let leader_deletions = rollout.requests.iter().filter(|request| {
+            let is_leader = matches!(request.name.rsplit_once('-'), Some((FIRST, _)));
+            // KWOK only completes deletions that other clients started.
+            is_leader && is_pod_deletion(request) && request.user != KWOK
+        });
+        let log = self.env.log_of(Component::ControllerManager);
+        let name_conflicts = log.matches("object is being deleted").count();
+        Ok(vec![
+            Measurement::seconds("wall time vs. baseline creation", rollout.seconds)
+                .baseline(baseline.create.seconds)
+                .limit(Limit::TimesBaseline(4.0)),
+            Measurement::seconds("wall time vs. rollout of leaders only", rollout.seconds)
+                .baseline(leader_rollout.seconds),
+            count_requests("requests", &rollout.requests).limit(self.request_limit()),
+            Measurement::seconds("manager CPU", rollout.manager_cpu_seconds),
+            Measurement::count("leader deletions", leader_deletions.count())
+                .limit(Limit::Exactly(self.shape.groups.into())),
+            Measurement::count("\"object is being deleted\" errors", name_conflicts)
+                .limit(Limit::Exactly(0.0)),
+        ])
+    }
+
+    fn cold_start(&self) -> Result<Measurement> {
+        self.env.terminate_manager()?;
+        // Give the next manager something to write. The scale subresource bypasses the webhooks.
+        let replicas = format!("--replicas={}", self.shape.groups + 1);
+        self.recorder()
+            .kubectl(&["scale", "lws", FIRST, &replicas])?;
+        let (position, start) = (self.env.audit_log().position()?, Timestamp::now());
+        self.env.respawn_manager()?;
+        let first_write = self.recorder().wait_for_request(position, |request| {
+            is_counted(request) && request.is_successful_write() && request.namespace == NAMESPACE
+        })?;
+        let seconds = first_write.duration_since(start).as_secs_f64();
+        Ok(Measurement::seconds("process start → first write", seconds).limit(Limit::AtMost(3.0)))
+    }
+}
+
+fn is_pod_deletion(request: &Request) -> bool {
+    request.verb == "delete" && request.resource == "pods" && request.is_successful_write()
+}
+
+fn count_requests(name: &'static str, requests: &[Request]) -> Measurement {
+    let mut result = Measurement::count(name, 0);
+    for request in requests.iter().filter(|request| is_counted(request)) {
+        let key = format!("{} {}", request.verb, request.resource);
+        *result.breakdown.entry(key).or_default() += 1;
+        result.value += 1.0;
+    }
+    result
+}

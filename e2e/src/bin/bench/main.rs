@@ -1,0 +1,171 @@
+//! Measures the manager on a local cluster and compares it with plain StatefulSets.
+//!
+//! `docs/performance.md` defines the measurements.
+
+mod cases;
+mod lag;
+mod objects;
+mod recorder;
+mod report;
+mod watch;
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use clap::{Parser, ValueEnum};
+use lws_testenv::{Interrupt, ManagerOptions, Options, Progress, ReleaseBuild, workspace_root};
+use serde_json::json;
+
+use crate::cases::{Benchmark, Case};
+use crate::report::Measurement;
+
+/// The baseline of `groups-200` on the machine for which the time limits were chosen.
+const REFERENCE_SECONDS: f64 = 9.0;
+const PAGE: &str = "docs/performance.md";
+const BEGIN: &str = "<!-- written by `cargo xtask bench --write-docs`: begin -->\n";
+const END: &str = "<!-- written by `cargo xtask bench --write-docs`: end -->\n";
+const EXAMPLES: &str = "Examples:
+  cargo xtask bench                              all cases, in about 15 minutes
+  cargo xtask bench --small --case groups-200    a quick smoke test
+  cargo xtask bench --case rollout --json out.json
+  cargo xtask bench --manager ./other-manager --manager-arg=--zap-log-level=error
+
+Relative paths are resolved from the repository root. Requires Linux.";
+
+/// Measures the manager on a local cluster and compares it with plain StatefulSets.
+#[derive(Parser)]
+#[command(bin_name = "cargo xtask bench", after_help = EXAMPLES)]
+struct Arguments {
+    /// Run only this case. Can be repeated.
+    #[arg(long = "case", value_name = "CASE", value_delimiter = ',')]
+    cases: Vec<Case>,
+    /// Use a tenth of the groups and check no limits.
+    #[arg(long)]
+    small: bool,
+    /// Repeat each case, and report the maximum of counts and the median of other values.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
+    /// Measure this binary instead of a release build. It must accept --config and --kubeconfig,
+    /// and runs with the CRDs and webhook configurations of this checkout.
+    #[arg(long, value_name = "PATH")]
+    manager: Option<PathBuf>,
+    /// Pass this argument to the manager. Can be repeated.
+    #[arg(long, value_name = "ARG", default_value = "--zap-log-level=2")]
+    manager_arg: Vec<String>,
+    /// Also write the results to a file, with request counts by verb and resource.
+    #[arg(long, value_name = "FILE")]
+    json: Option<PathBuf>,
+    /// Update the table in docs/performance.md.
+    #[arg(long, conflicts_with_all = ["cases", "small", "manager"])]
+    write_docs: bool,
+}
+
+fn main() -> Result<()> {
+    let arguments = Arguments::parse();
+    ensure!(cfg!(target_os = "linux"), "the benchmark requires Linux");
+    let benchmark = configure(&arguments)?;
+    let start = Instant::now();
+    let runs: Result<Vec<_>> = (0..arguments.runs).map(|_| benchmark.run()).collect();
+    let mut results = report::combine(&runs?);
+
+    let slowdown = slowdown(&results);
+    for result in &mut results {
+        result.limit = result.limit.filter(|_| !arguments.small);
+        result.scale_time_limit(slowdown);
+    }
+    let cores = std::thread::available_parallelism()?;
+    let minutes = start.elapsed().as_secs().div_ceil(60);
+    let mut summary = format!(
+        "Cores: {cores}. Runs: {}. Duration: {minutes} min.",
+        arguments.runs
+    );
+    if !arguments.small {
+        summary += &format!(" Time limits are scaled by {slowdown:.2}.");
+    }
+    let report = format!("{summary}\n\n{}", report::table(&results));
+    println!("\n{report}");
+
+    if let Some(path) = &arguments.json {
+        let json = json!({"manager": benchmark.manager.binary, "cores": cores, "results": results});
+        fs::write(path, format!("{json:#}\n"))
+            .with_context(|| format!("failed to write {}", path.display()))?;
+    }
+    if arguments.write_docs {
+        let path = workspace_root().join(PAGE);
+        let page = replace_report(&fs::read_to_string(&path)?, &report);
+        fs::write(
+            path,
+            page.with_context(|| format!("{PAGE} lacks the marker comments"))?,
+        )?;
+    }
+    let failed = results
+        .iter()
+        .filter(|result| result.passed() == Some(false))
+        .count();
+    ensure!(failed == 0, "{failed} measurements exceed their limits");
+    Ok(())
+}
+
+fn configure(arguments: &Arguments) -> Result<Benchmark> {
+    let binary = match &arguments.manager {
+        Some(path) => path.canonicalize().context("invalid --manager")?,
+        None => ReleaseBuild::host()?.build_manager()?,
+    };
+    Ok(Benchmark {
+        cases: match arguments.cases.as_slice() {
+            [] => Case::value_variants().to_vec(),
+            cases => cases.to_vec(),
+        },
+        small: arguments.small,
+        cluster: Options {
+            progress: Progress::stderr(),
+            interrupt: Interrupt::on_signal()?,
+            ..Options::new(&format!("bench-{}", std::process::id()))
+        },
+        manager: ManagerOptions {
+            arguments: arguments.manager_arg.clone(),
+            // Match the control plane's rate limits, so that throttling is not what is measured.
+            config: json!({"clientConnection": {"qps": 2_000, "burst": 4_000}}),
+            ..ManagerOptions::new(&binary)
+        },
+    })
+}
+
+/// Returns how many times slower this machine is than the reference, or 1 if that is unknown.
+fn slowdown(results: &[Measurement]) -> f64 {
+    let wall_time = results.iter().find(|result| result.case == "groups-200");
+    wall_time
+        .and_then(|result| result.baseline)
+        .map_or(1.0, |seconds| seconds / REFERENCE_SECONDS)
+}
+
+fn replace_report(page: &str, report: &str) -> Option<String> {
+    let (before, rest) = page.split_once(BEGIN)?;
+    let (_, after) = rest.split_once(END)?;
+    Some(format!("{before}{BEGIN}\n{report}\n{END}{after}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn report_replaces_the_marked_section_of_the_page() {
+        let page = fs::read_to_string(workspace_root().join(PAGE)).unwrap();
+        let updated = replace_report(&page, "new").unwrap();
+        assert!(updated.starts_with('#') && updated.contains(&format!("{BEGIN}\nnew\n{END}")));
+        assert_eq!(replace_report("no markers", "new"), None);
+    }
+
+    #[test]
+    fn slowdown_comes_from_the_baseline_of_200_groups() {
+        let result = |case: Case| Measurement {
+            case: case.name(),
+            ..Measurement::seconds("wall time", 20.0).baseline(18.0)
+        };
+        assert_eq!(slowdown(&[result(Case::Groups200)]), 2.0);
+        assert_eq!(slowdown(&[result(Case::Sets50)]), 1.0);
+    }
+}

@@ -1,0 +1,216 @@
+//! Checks measurements against their limits and formats them as a table.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub enum Limit {
+    /// An upper bound. For times, it scales with the speed of the machine.
+    AtMost(f64),
+    /// An upper bound on a time that applies to every machine.
+    Deadline(f64),
+    Exactly(f64),
+    /// An upper bound on the ratio to the baseline.
+    TimesBaseline(f64),
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+pub enum Unit {
+    Seconds,
+    Milliseconds,
+    MiB,
+    #[default]
+    Count,
+}
+
+impl Unit {
+    fn format(self, value: f64) -> String {
+        match self {
+            Self::Seconds => format!("{value:.2} s"),
+            Self::Milliseconds => format!("{value:.1} ms"),
+            Self::MiB => format!("{value:.1} MiB"),
+            Self::Count => format!("{value:.0}"),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Measurement {
+    pub case: String,
+    pub workload: String,
+    pub name: &'static str,
+    pub unit: Unit,
+    pub value: f64,
+    /// The value for plain StatefulSets.
+    pub baseline: Option<f64>,
+    pub limit: Option<Limit>,
+    /// Request counts by verb and resource, from the first run.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub breakdown: BTreeMap<String, u32>,
+}
+
+impl Measurement {
+    pub fn new(name: &'static str, unit: Unit, value: f64) -> Self {
+        Self {
+            name,
+            unit,
+            value,
+            ..Self::default()
+        }
+    }
+
+    pub fn seconds(name: &'static str, seconds: f64) -> Self {
+        Self::new(name, Unit::Seconds, seconds)
+    }
+
+    pub fn count(name: &'static str, count: usize) -> Self {
+        Self::new(name, Unit::Count, count as f64)
+    }
+
+    pub fn limit(mut self, limit: Limit) -> Self {
+        self.limit = Some(limit);
+        self
+    }
+
+    pub fn baseline(mut self, baseline: f64) -> Self {
+        self.baseline = Some(baseline);
+        self
+    }
+
+    /// Adjusts a time limit for a machine that is `slowdown` times slower than the reference.
+    pub fn scale_time_limit(&mut self, slowdown: f64) {
+        if let (Unit::Seconds | Unit::Milliseconds, Some(Limit::AtMost(max))) =
+            (self.unit, &mut self.limit)
+        {
+            *max *= slowdown;
+        }
+    }
+
+    /// Returns whether the value is within its limit, or `None` if it has no limit.
+    pub fn passed(&self) -> Option<bool> {
+        Some(match self.limit? {
+            Limit::AtMost(max) | Limit::Deadline(max) => self.value <= max,
+            Limit::Exactly(expected) => self.value == expected,
+            Limit::TimesBaseline(max) => self.value <= max * self.baseline?,
+        })
+    }
+
+    fn cells(&self) -> [String; 7] {
+        let limit = self.limit.map(|limit| match limit {
+            Limit::AtMost(max) | Limit::Deadline(max) => format!("≤ {}", self.unit.format(max)),
+            Limit::Exactly(expected) => self.unit.format(expected),
+            Limit::TimesBaseline(max) => format!("≤ {max} × baseline"),
+        });
+        [
+            Some(format!("{} ({})", self.case, self.workload)),
+            Some(self.name.to_owned()),
+            self.baseline.map(|baseline| self.unit.format(baseline)),
+            Some(self.unit.format(self.value)),
+            self.baseline
+                .map(|baseline| format!("{:.2}", self.value / baseline)),
+            limit,
+            self.passed()
+                .map(|passed| if passed { "yes" } else { "NO" }.to_owned()),
+        ]
+        .map(Option::unwrap_or_default)
+    }
+}
+
+/// Combines one or more runs of the same cases. Counts use the maximum, because their limits apply
+/// to every run. Other values use the median.
+pub fn combine(runs: &[Vec<Measurement>]) -> Vec<Measurement> {
+    let mut results = runs[0].clone();
+    for (index, result) in results.iter_mut().enumerate() {
+        let values = runs.iter().map(|run| run[index].value);
+        result.value = match result.unit {
+            Unit::Count => values.fold(0.0, f64::max),
+            _ => median(values.collect()),
+        };
+        let baselines: Option<_> = runs.iter().map(|run| run[index].baseline).collect();
+        result.baseline = baselines.map(median);
+    }
+    results
+}
+
+/// Returns the upper median of a non-empty list.
+pub fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+/// Formats a Markdown table with aligned columns.
+pub fn table(results: &[Measurement]) -> String {
+    let headings = [
+        "Case", "Metric", "Baseline", "Value", "Ratio", "Limit", "Passed",
+    ];
+    let mut rows = vec![headings.map(str::to_owned)];
+    for (index, result) in results.iter().enumerate() {
+        let mut cells = result.cells();
+        if index > 0 && results[index - 1].case == result.case {
+            cells[0].clear();
+        }
+        rows.push(cells);
+    }
+    let widths: [usize; 7] = std::array::from_fn(|column| {
+        let lengths = rows.iter().map(|row| row[column].chars().count());
+        lengths.max().unwrap_or_default()
+    });
+    rows.insert(1, widths.map(|width| "-".repeat(width)));
+    let mut table = String::new();
+    for row in rows {
+        for (cell, width) in row.iter().zip(widths) {
+            table += &format!("| {cell:<width$} ");
+        }
+        table += "|\n";
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn run(seconds: f64, baseline: f64, requests: usize) -> Vec<Measurement> {
+        let wall = Measurement::seconds("wall", seconds).baseline(baseline);
+        vec![
+            wall.limit(Limit::TimesBaseline(1.25)),
+            Measurement::count("requests", requests),
+        ]
+    }
+
+    #[test]
+    fn only_time_limits_scale_with_the_machine() {
+        for (unit, limit, max) in [
+            (Unit::Seconds, Limit::AtMost(3.0), 6.0),
+            (Unit::Milliseconds, Limit::AtMost(3.0), 6.0),
+            (Unit::Seconds, Limit::Deadline(3.0), 3.0),
+            (Unit::Seconds, Limit::TimesBaseline(1.25), 10.0),
+            (Unit::MiB, Limit::AtMost(3.0), 3.0),
+            (Unit::Count, Limit::AtMost(3.0), 3.0),
+            (Unit::Count, Limit::Exactly(3.0), 3.0),
+        ] {
+            let mut result = Measurement::new("", unit, max).baseline(8.0).limit(limit);
+            result.scale_time_limit(2.0);
+            assert_eq!(result.passed(), Some(true), "{result:?}");
+            result.value += 1.0;
+            assert_eq!(result.passed(), Some(false), "{result:?}");
+        }
+    }
+
+    #[test]
+    fn runs_combine_to_median_times_and_maximum_counts() {
+        let runs = [run(9.0, 8.0, 1), run(30.0, 7.0, 3), run(10.0, 9.0, 2)];
+        assert_eq!(combine(&runs), run(10.0, 8.0, 3));
+    }
+
+    #[test]
+    fn table_is_aligned_and_names_each_case_once() {
+        let expected = "\
+            | Case | Metric   | Baseline | Value   | Ratio | Limit             | Passed |\n\
+            | ---- | -------- | -------- | ------- | ----- | ----------------- | ------ |\n\
+            |  ()  | wall     | 8.00 s   | 10.00 s | 1.25  | ≤ 1.25 × baseline | yes    |\n\
+            |      | requests |          | 230     |       |                   |        |\n";
+        assert_eq!(table(&run(10.0, 8.0, 230)), expected);
+    }
+}

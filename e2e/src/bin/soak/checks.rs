@@ -1,0 +1,192 @@
+//! The properties that must hold after the faults stop. Each check returns its violations.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lws_api::names::ds_label;
+use lws_e2e::{Kind, NamespaceState, Object};
+
+use crate::objects::is_untouched_pod;
+
+pub const KINDS: [Kind; 6] = [
+    Kind::DisaggregatedSet,
+    Kind::Lws,
+    Kind::StatefulSet,
+    Kind::Service,
+    Kind::Pod,
+    Kind::Revision,
+];
+const IMAGE: &str = "/spec/containers/0/image";
+
+/// Returns all objects except the ControllerRevisions of StatefulSets.
+pub fn objects(state: &NamespaceState) -> impl Iterator<Item = (Kind, &Object)> {
+    KINDS
+        .into_iter()
+        .flat_map(|kind| state.all(kind).map(move |object| (kind, object)))
+        .filter(|(kind, object)| {
+            *kind != Kind::Revision
+                || object.at("/metadata/ownerReferences/0/kind") == "LeaderWorkerSet"
+        })
+}
+
+/// Returns the name of a LeaderWorkerSet or DisaggregatedSet that is not fully available.
+pub fn first_unavailable(state: &NamespaceState) -> Option<&str> {
+    let names = |kind| state.all(kind).map(Object::name);
+    let lws = names(Kind::Lws).find(|name| !state.is_available(name));
+    lws.or_else(|| names(Kind::DisaggregatedSet).find(|name| !state.is_ds_available(name)))
+}
+
+/// Checks that exactly the desired objects exist, with the right owner and image.
+pub fn differences(state: &NamespaceState) -> Vec<String> {
+    let mut violations = Vec::new();
+    let mut expected = BTreeSet::new();
+    for lws in state.all(Kind::Lws) {
+        let (name, group) = (lws.name(), &lws["spec"]["leaderWorkerTemplate"]);
+        let mut expect = |kind, name: &str, owner: Option<&Object>| {
+            let Some(child) = state.find(kind, name) else {
+                violations.push(format!("{kind:?} {name} is missing"));
+                return None;
+            };
+            expected.insert(child.uid());
+            if !owner.is_some_and(|owner| child.is_controlled_by(owner)) {
+                violations.push(format!("{kind:?} {name} has the wrong owner"));
+            }
+            if kind == Kind::Pod && group["workerTemplate"].pointer(IMAGE) != Some(child.at(IMAGE))
+            {
+                violations.push(format!("Pod {name} has the wrong image"));
+            }
+            Some(child)
+        };
+        expect(Kind::Service, name, Some(lws));
+        let leader_sts = expect(Kind::StatefulSet, name, Some(lws));
+        for index in 0..lws.int_at("/spec/replicas") {
+            let name = format!("{name}-{index}");
+            let leader = expect(Kind::Pod, &name, leader_sts);
+            let worker_sts = expect(Kind::StatefulSet, &name, leader);
+            for worker in 1..group["size"].as_i64().unwrap_or(1) {
+                expect(Kind::Pod, &format!("{name}-{worker}"), worker_sts);
+            }
+        }
+        let revisions = state.revisions_of(name);
+        if revisions.len() != 1 {
+            violations.push(format!("{name} has {} revisions", revisions.len()));
+        }
+        expected.extend(revisions.into_iter().chain([lws]).map(Object::uid));
+    }
+    for ds in state.all(Kind::DisaggregatedSet) {
+        expected.insert(ds.uid());
+        violations.extend(wrong_children(state, ds));
+    }
+    for (kind, object) in objects(state).filter(|(_, object)| !expected.contains(object.uid())) {
+        violations.push(format!("{kind:?} {} should not exist", object.name()));
+    }
+    violations
+}
+
+/// Checks that each role has one LeaderWorkerSet with the role's replicas.
+fn wrong_children(state: &NamespaceState, ds: &Object) -> Option<String> {
+    let (name, roles) = (ds.name(), ds.at("/spec/roles").as_array()?);
+    let mut actual: Vec<_> = state
+        .children(name)
+        .into_iter()
+        .map(|lws| (lws.label(ds_label::ROLE), lws["spec"]["replicas"].as_i64()))
+        .collect();
+    let mut desired: Vec<_> = roles
+        .iter()
+        .map(|role| (role["name"].as_str(), role["spec"]["replicas"].as_i64()))
+        .collect();
+    actual.sort();
+    desired.sort();
+    (actual != desired).then(|| format!("{name} has children {actual:?}, expected {desired:?}"))
+}
+
+/// Checks that the pods of objects that no user changed still have their original UIDs.
+pub fn replaced_pods(before: &NamespaceState, after: &NamespaceState) -> Vec<String> {
+    before
+        .all(Kind::Pod)
+        .filter(|pod| is_untouched_pod(pod.name()))
+        .filter(|pod| after.find(Kind::Pod, pod.name()).map(Object::uid) != Some(pod.uid()))
+        .map(|pod| format!("Pod {} was replaced without a cause", pod.name()))
+        .collect()
+}
+
+/// Checks that no group was recreated more often than it failed. The keys are leader names.
+pub fn unnecessary_recreations(
+    deleted_uids: &BTreeMap<String, BTreeSet<String>>,
+    failures: &BTreeMap<String, usize>,
+) -> Vec<String> {
+    let violations = deleted_uids.iter().filter_map(|(leader, uids)| {
+        let (recreated, failed) = (uids.len(), *failures.get(leader).unwrap_or(&0));
+        (recreated > failed).then(|| {
+            format!("group {leader} was recreated {recreated} times for {failed} failures")
+        })
+    });
+    violations.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_e2e::LwsBuilder;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns a converged LeaderWorkerSet with one object modified. UIDs are indexes in the list.
+    fn state(modified: usize, pointer: &str, value: Value) -> NamespaceState {
+        let objects = [
+            (Kind::Lws, "a-0", ""),
+            (Kind::Service, "a-0", "0"),
+            (Kind::Revision, "a-0-r", "0"),
+            (Kind::StatefulSet, "a-0", "0"),
+            (Kind::Pod, "a-0-0", "3"),
+            (Kind::StatefulSet, "a-0-0", "4"),
+            (Kind::Pod, "a-0-0-1", "5"),
+            (Kind::Revision, "a-0-s", "3"),
+        ];
+        let mut state = NamespaceState::default();
+        for (uid, (kind, name, owner)) in objects.into_iter().enumerate() {
+            let mut object = match kind {
+                Kind::Lws => LwsBuilder::new(name, 1, 2).json(),
+                _ => json!({"spec": {"containers": [{"image": "nginx:1.27"}]}}),
+            };
+            let owners = json!([{"uid": owner, "controller": true}]);
+            object["metadata"] =
+                json!({"name": name, "uid": uid.to_string(), "ownerReferences": owners});
+            if uid == modified {
+                *object.pointer_mut(pointer).unwrap() = value.clone();
+            }
+            state.apply(kind, object.into());
+        }
+        state
+    }
+
+    #[test]
+    fn reports_each_kind_of_difference() {
+        let report = |uid, pointer, value| differences(&state(uid, pointer, value)).join("; ");
+        let owner = "/metadata/ownerReferences/0/uid";
+        assert_eq!(report(0, "/spec/replicas", json!(1)), "");
+        assert_eq!(
+            report(6, "/metadata/name", json!("x")),
+            "Pod a-0-0-1 is missing; Pod x should not exist"
+        );
+        assert!(report(5, owner, json!("old")).ends_with("a-0-0 has the wrong owner"));
+        assert!(report(6, IMAGE, json!("old")).ends_with("a-0-0-1 has the wrong image"));
+        assert_eq!(report(7, owner, json!("0")), "a-0 has 2 revisions");
+    }
+
+    #[test]
+    fn reports_replaced_and_missing_pods() {
+        let [old, new] = ["old", "new"].map(|uid| state(6, "/metadata/uid", json!(uid)));
+        let states = [&old, &new, &NamespaceState::default()];
+        let counts = states.map(|after| replaced_pods(&old, after).len());
+        assert_eq!(counts, [0, 1, 2]);
+    }
+
+    #[test]
+    fn group_may_be_recreated_once_per_failure() {
+        let deleted = [("a".into(), ["1".into(), "2".into()].into())].into();
+        for (leader, failures, expected) in [("a", 2, 0), ("a", 1, 1), ("b", 2, 1)] {
+            let failures = [(leader.into(), failures)].into();
+            assert_eq!(unnecessary_recreations(&deleted, &failures).len(), expected);
+        }
+    }
+}

@@ -1,0 +1,346 @@
+//! A soak test: random user operations and injected faults on a local cluster.
+//!
+//! [`users`] change objects and fail pods. A [`proxy`] between the manager and the API server
+//! injects [`faults`] and records the [`traffic`], and both processes are killed on a [`schedule`].
+//! Afterwards the cluster must converge and pass the [`checks`], and the manager's [`memory`] must
+//! not have grown. `cargo xtask soak --cluster` runs this binary.
+
+mod checks;
+mod faults;
+mod memory;
+mod objects;
+mod proxy;
+mod schedule;
+mod traffic;
+mod users;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use anyhow::{Context, Result, ensure};
+use clap::Parser;
+use fastrand::Rng;
+use kube::Client;
+use kube::api::{DeleteParams, Preconditions};
+use lws_e2e::{Kind, NamespaceState};
+use lws_testenv::{
+    Certificates, Component, Interrupt, Manager, ManagerOptions, Options, Progress, ReleaseBuild,
+    TestEnv,
+};
+use serde_json::json;
+use tokio::runtime::Runtime;
+
+use crate::faults::Faults;
+use crate::memory::MemorySamples;
+use crate::objects::{Counts, NAMESPACE};
+use crate::proxy::Proxy;
+use crate::schedule::{ProcessKill, schedule};
+use crate::users::Users;
+
+const TICK: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
+const MIN_API_SERVER_DOWNTIME: Duration = Duration::from_secs(2);
+/// The manager is idle once it has sent only watches and Lease renewals for this long.
+const IDLE_PERIOD: Duration = Duration::from_secs(20);
+/// The time allowed to converge, which may include a rollout of every LeaderWorkerSet.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(900);
+const DELETION_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Runs random user operations and injects faults on a local cluster.
+#[derive(Parser)]
+struct Arguments {
+    /// Test this binary instead of a release build.
+    #[arg(long, value_name = "PATH")]
+    manager: Option<PathBuf>,
+    /// Duration of the operations and faults.
+    #[arg(long)]
+    minutes: u64,
+    /// Number of LeaderWorkerSets. There are a tenth as many DisaggregatedSets, and at least 2.
+    #[arg(long, value_parser = clap::value_parser!(i64).range(2..))]
+    sets: i64,
+    /// Seed for the operations and faults.
+    #[arg(long)]
+    seed: u64,
+}
+
+fn main() -> Result<()> {
+    let arguments = Arguments::parse();
+    let duration = Duration::from_secs(60 * arguments.minutes);
+    let counts = Counts {
+        lws: arguments.sets,
+        ds: (arguments.sets / 10).max(2),
+    };
+    let mut soak = Soak::start(&arguments)?;
+
+    progress("creating objects");
+    soak.env.target().create(&counts.objects())?;
+    soak.wait_for_convergence()?
+        .context("the cluster did not converge even without faults")?;
+    let before = soak.list(&checks::KINDS)?;
+
+    progress("running user operations and injecting faults");
+    soak.run_load(Rng::with_seed(arguments.seed), counts, duration)?;
+
+    progress("waiting for convergence");
+    let converged_after = soak.wait_for_convergence()?;
+    let after = soak.list(&checks::KINDS)?;
+    if converged_after.is_none() {
+        let problem = checks::first_unavailable(&after)
+            .map_or("the manager is not idle".into(), |name| {
+                format!("{name} is unavailable")
+            });
+        soak.violations.push(format!(
+            "{problem} {CONVERGENCE_TIMEOUT:?} after the last fault"
+        ));
+    }
+    soak.check(&before, &after);
+
+    progress("deleting objects");
+    soak.delete_all()?;
+    soak.check_logs();
+
+    println!("\nseed {}, {} min", arguments.seed, arguments.minutes);
+    let (Counts { lws, ds }, pods) = (counts, after.all(Kind::Pod).count());
+    println!("{lws} LeaderWorkerSets, {ds} DisaggregatedSets, {pods} pods at the end");
+    if let Some(time) = converged_after {
+        println!("converged after:    {time:.0?}");
+    }
+    soak.print_report();
+    ensure!(soak.violations.is_empty(), "the soak test failed");
+    Ok(())
+}
+
+fn progress(message: &str) {
+    Progress::Lines.step(message);
+}
+
+struct Soak {
+    env: TestEnv,
+    client: Client,
+    proxy: Proxy,
+    users: Users,
+    runtime: Runtime,
+    manager_started: Instant,
+    /// The samples of each manager process. The last one is running.
+    memory: Vec<MemorySamples>,
+    restarts: BTreeMap<&'static str, u64>,
+    violations: Vec<String>,
+    last_progress: Instant,
+}
+
+impl Soak {
+    fn start(arguments: &Arguments) -> Result<Self> {
+        let mut manager = ManagerOptions::new(&match &arguments.manager {
+            Some(path) => path.canonicalize().context("invalid --manager")?,
+            None => ReleaseBuild::host()?.build_manager()?,
+        });
+        // Keep the Lease across API server restarts, so that one process runs long enough to
+        // reveal a leak.
+        manager.config =
+            json!({"leaderElection": {"leaseDuration": "40s", "renewDeadline": "35s"}});
+        // After an API server restart, KWOK can take 10 minutes to report its nodes as ready. With
+        // the default grace period, their pods would be evicted.
+        let grace_period = vec!["--node-monitor-grace-period=1h".into()];
+        let cluster = Options {
+            flags: [(Component::ControllerManager, grace_period)].into(),
+            progress: Progress::stderr(),
+            interrupt: Interrupt::on_signal()?,
+            ..Options::new(&format!("soak-{}", std::process::id()))
+        };
+        let mut env = TestEnv::temporary(&cluster, Certificates::Files, manager)?;
+        env.target().kubectl(&["create", "namespace", NAMESPACE])?;
+
+        let runtime = Runtime::new()?;
+        let client = runtime.block_on(proxy::client(env.target().kubeconfig()))?;
+        let credentials = env.installation().manager_kubeconfig("proxy")?;
+        let upstream = runtime.block_on(proxy::client(&credentials))?;
+        let proxy = runtime.block_on(Proxy::start(upstream, Faults::new(arguments.seed)))?;
+        let kubeconfig = env.target().dir().join("proxy.json");
+        fs::write(&kubeconfig, proxy.kubeconfig().to_string())?;
+        env.manager_options.kubeconfig = Some(kubeconfig);
+        env.start_manager()?;
+        Ok(Self {
+            env,
+            users: Users::new(client.clone()),
+            client,
+            proxy,
+            runtime,
+            manager_started: Instant::now(),
+            memory: vec![MemorySamples::default()],
+            restarts: BTreeMap::new(),
+            violations: Vec::new(),
+            last_progress: Instant::now(),
+        })
+    }
+
+    fn run_load(&mut self, mut rng: Rng, counts: Counts, duration: Duration) -> Result<()> {
+        let (kills, start) = (schedule(duration, &mut rng), Instant::now());
+        self.proxy.faults().enabled = true;
+        let users = self
+            .runtime
+            .spawn(self.users.clone().run(rng, counts, duration));
+        for (offset, kill) in kills {
+            while start.elapsed() < offset {
+                self.tick()?;
+            }
+            match kill {
+                ProcessKill::Manager => {
+                    self.env.kill_manager()?;
+                    self.respawn_manager("manager killed")?;
+                }
+                ProcessKill::ApiServer => self.restart_api_server()?,
+            }
+        }
+        while start.elapsed() < duration {
+            self.tick()?;
+        }
+        self.runtime.block_on(users)?;
+        self.proxy.faults().enabled = false;
+        Ok(())
+    }
+
+    /// Sleeps for one tick, then samples the manager's memory, or restarts it as a kubelet would.
+    fn tick(&mut self) -> Result<()> {
+        self.env.cluster().interrupt().check()?;
+        thread::sleep(TICK);
+        if self.last_progress.elapsed() >= PROGRESS_INTERVAL {
+            self.last_progress = Instant::now();
+            let operations: u64 = self.users.journal().succeeded.values().sum();
+            let faults: u64 = self.proxy.faults().injected.values().sum();
+            progress(&format!("{operations} operations, {faults} faults"));
+        }
+        if let Err(exit) = self.env.with_manager(Manager::check_running) {
+            if exit.to_string().contains("leader election lost") {
+                return self.respawn_manager("manager lost its Lease");
+            }
+            self.violations.push(exit.to_string());
+            return self.respawn_manager("manager crashed");
+        }
+        let usage = self.env.with_manager(Manager::resource_usage);
+        if let (Ok(usage), Some(samples)) = (usage, self.memory.last_mut()) {
+            samples.push(self.manager_started.elapsed(), usage.rss_mib);
+        }
+        Ok(())
+    }
+
+    fn respawn_manager(&mut self, reason: &'static str) -> Result<()> {
+        *self.restarts.entry(reason).or_default() += 1;
+        self.manager_started = Instant::now();
+        self.memory.push(MemorySamples::default());
+        self.env.respawn_manager()
+    }
+
+    fn restart_api_server(&mut self) -> Result<()> {
+        *self.restarts.entry("API server killed").or_default() += 1;
+        // KWOK does not retry requests that fail during the outage, but it resyncs when it starts.
+        let cluster = self.env.cluster();
+        cluster.kill_component(Component::ApiServer)?;
+        cluster.kill_component(Component::Kwok)?;
+        thread::sleep(MIN_API_SERVER_DOWNTIME);
+        cluster.start_component(Component::ApiServer)?;
+        cluster.start_component(Component::Kwok)?;
+
+        // The API server may have died between zeroing a pod's grace period and removing the pod.
+        // A kubelet would repeat that DELETE, but KWOK does not.
+        let api = Kind::Pod.api(self.client.clone(), NAMESPACE);
+        for pod in self.list(&[Kind::Pod])?.all(Kind::Pod) {
+            let metadata = &pod["metadata"];
+            if metadata["deletionGracePeriodSeconds"] != 0 || metadata["finalizers"].is_array() {
+                continue;
+            }
+            let uid = Preconditions {
+                uid: Some(pod.uid().to_owned()),
+                resource_version: None,
+            };
+            let params = DeleteParams::default().grace_period(0).preconditions(uid);
+            match self.runtime.block_on(api.delete(pod.name(), &params)) {
+                Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
+                response => drop(response?),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the time until everything is available and the manager is idle, or `None` on timeout.
+    fn wait_for_convergence(&mut self) -> Result<Option<Duration>> {
+        let start = Instant::now();
+        while start.elapsed() < CONVERGENCE_TIMEOUT {
+            self.tick()?;
+            let is_idle = self.proxy.traffic().is_idle_for(IDLE_PERIOD);
+            if is_idle && checks::first_unavailable(&self.list(&checks::KINDS)?).is_none() {
+                return Ok(Some(start.elapsed()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn list(&self, kinds: &[Kind]) -> Result<NamespaceState> {
+        self.runtime
+            .block_on(NamespaceState::list(&self.client, NAMESPACE, kinds))
+    }
+
+    fn check(&mut self, before: &NamespaceState, after: &NamespaceState) {
+        self.violations.extend(checks::differences(after));
+        self.violations.extend(checks::replaced_pods(before, after));
+        self.violations.extend(checks::unnecessary_recreations(
+            &self.proxy.traffic().deleted_pods,
+            &self.users.journal().group_failures,
+        ));
+        let memory = self.longest_memory_series();
+        if memory.is_growing() {
+            self.violations.push(format!("memory grew: {memory}"));
+        }
+    }
+
+    /// Deletes the LeaderWorkerSets and DisaggregatedSets, and checks that nothing remains.
+    fn delete_all(&mut self) -> Result<()> {
+        let kinds = "disaggregatedsets,leaderworkersets";
+        self.env
+            .target()
+            .kubectl(&["delete", kinds, "--all", "--wait=false", "-n", NAMESPACE])?;
+        let start = Instant::now();
+        while start.elapsed() < DELETION_TIMEOUT {
+            self.tick()?;
+            let state = self.list(&checks::KINDS)?;
+            if checks::objects(&state).next().is_none() {
+                return Ok(());
+            }
+        }
+        self.violations.push(format!(
+            "objects remain {DELETION_TIMEOUT:?} after deletion"
+        ));
+        Ok(())
+    }
+
+    fn check_logs(&mut self) {
+        if let Err(error) = self.env.check_rbac(0) {
+            self.violations.push(format!("{error:#}"));
+        }
+        let log = self.env.manager_log();
+        let panics = log.lines().filter(|line| line.contains("panicked at"));
+        self.violations.extend(panics.map(str::to_owned));
+    }
+
+    fn longest_memory_series(&self) -> &MemorySamples {
+        let longest = self.memory.iter().max_by_key(|samples| samples.age());
+        longest.expect("a manager was started")
+    }
+
+    fn print_report(&self) {
+        let (journal, traffic) = (self.users.journal(), self.proxy.traffic());
+        println!("operations:         {:?}", journal.succeeded);
+        println!("failed operations:  {:?}", journal.failed);
+        println!("faults:             {:?}", self.proxy.faults().injected);
+        println!("restarts:           {:?}", self.restarts);
+        println!("manager requests:   {}", traffic.requests);
+        let recreated = traffic.deleted_pods.values().flatten().count();
+        println!("recreated groups:   {recreated}");
+        println!("manager RSS:        {}", self.longest_memory_series());
+        println!("violations:         {}", self.violations.len());
+        for violation in self.violations.iter().take(50) {
+            println!("  {violation}");
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! The LeaderWorkerSets and DisaggregatedSets of the soak test.
+
+use lws_e2e::{DsBuilder, LwsBuilder};
+use serde_json::{Value, json};
+
+pub const NAMESPACE: &str = "soak";
+/// The initial replicas of a LeaderWorkerSet.
+pub const GROUPS: i64 = 5;
+/// The pods per group of a LeaderWorkerSet.
+pub const SIZE: i64 = 4;
+pub const ROLES: [&str; 2] = ["prefill", "decode"];
+
+/// The numbers of LeaderWorkerSets and DisaggregatedSets. Both are at least 2.
+#[derive(Clone, Copy)]
+pub struct Counts {
+    pub lws: i64,
+    pub ds: i64,
+}
+
+impl Counts {
+    pub fn objects(self) -> Vec<Value> {
+        (0..self.lws).map(lws).chain((0..self.ds).map(ds)).collect()
+    }
+}
+
+/// Returns whether objects with this index are exempt from user operations.
+pub fn is_untouched(index: i64) -> bool {
+    index % 5 == 0
+}
+
+pub fn is_untouched_pod(name: &str) -> bool {
+    let index = name.split('-').nth(1).and_then(|index| index.parse().ok());
+    index.is_some_and(is_untouched)
+}
+
+pub fn lws_name(index: i64) -> String {
+    format!("lws-{index}")
+}
+
+pub fn ds_name(index: i64) -> String {
+    format!("ds-{index}")
+}
+
+/// Returns a LeaderWorkerSet whose rollout limits and startup policy vary with the index.
+pub fn lws(index: i64) -> Value {
+    let startup = match index % 3 {
+        0 => "LeaderReady",
+        _ => "LeaderCreated",
+    };
+    LwsBuilder::new(&lws_name(index), GROUPS, SIZE)
+        .metadata(json!({"namespace": NAMESPACE}))
+        .spec(json!({"startupPolicy": startup}))
+        .budget(json!(index / 2 % 2), json!(1 + index % 2))
+        .json()
+}
+
+fn ds(index: i64) -> Value {
+    let mut ds = DsBuilder::new(&ds_name(index), &ROLES.map(|role| (role, 2)));
+    for role in ROLES {
+        ds = ds.role(role, json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
+    }
+    let mut ds = Value::from(ds);
+    ds["metadata"]["namespace"] = NAMESPACE.into();
+    ds
+}

@@ -1,0 +1,78 @@
+//! Records the manager's requests at the proxy. Unlike the audit log, it sees the UID precondition
+//! of a deletion and the requests that an injected fault rejected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use axum::body::Bytes;
+use http::{Method, Request, StatusCode};
+use serde_json::Value;
+
+#[derive(Default)]
+pub struct Traffic {
+    /// The number of requests other than watches and Lease renewals.
+    pub requests: u64,
+    /// The UIDs of the pods that the manager deleted, by pod name.
+    pub deleted_pods: BTreeMap<String, BTreeSet<String>>,
+    last_request: Option<Instant>,
+}
+
+impl Traffic {
+    pub fn record_request(&mut self, request: &Request<Bytes>) {
+        if !is_watch(request) && !request.uri().path().contains("/leases") {
+            self.requests += 1;
+            self.last_request = Some(Instant::now());
+        }
+    }
+
+    /// Records the API server's response, even if a fault keeps it from reaching the manager.
+    pub fn record_response(&mut self, request: &Request<Bytes>, status: StatusCode) {
+        if request.method() == Method::DELETE
+            && status.is_success()
+            && let Some((_, name)) = request.uri().path().split_once("/pods/")
+        {
+            let options: Value = serde_json::from_slice(request.body()).unwrap_or_default();
+            let uids = self.deleted_pods.entry(name.to_owned()).or_default();
+            uids.insert(options["preconditions"]["uid"].to_string());
+        }
+    }
+
+    pub fn is_idle_for(&self, period: Duration) -> bool {
+        self.last_request
+            .is_none_or(|last| last.elapsed() >= period)
+    }
+}
+
+pub fn is_watch(request: &Request<Bytes>) -> bool {
+    let query = request.uri().query();
+    query.is_some_and(|query| query.contains("watch=true"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_and_rejected_deletions_are_not_counted() {
+        let mut traffic = Traffic::default();
+        for (uid, code) in [("a", 200), ("a", 200), ("b", 409), ("c", 200)] {
+            let body = format!(r#"{{"preconditions":{{"uid":"{uid}"}}}}"#);
+            let request = Request::delete("/api/v1/namespaces/a/pods/p").body(body.into());
+            traffic.record_response(&request.unwrap(), StatusCode::from_u16(code).unwrap());
+        }
+        assert_eq!(traffic.deleted_pods["p"].len(), 2);
+    }
+
+    #[test]
+    fn manager_is_idle_despite_watches_and_lease_renewals() {
+        let mut traffic = Traffic::default();
+        for (uri, is_idle) in [
+            ("/api/v1/pods?watch=true", true),
+            ("/apis/coordination.k8s.io/v1/namespaces/a/leases/l", true),
+            ("/api/v1/pods", false),
+        ] {
+            traffic.record_request(&Request::get(uri).body(Bytes::new()).unwrap());
+            assert_eq!(traffic.is_idle_for(Duration::MAX), is_idle);
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Builders for test objects. Their `patch` arguments are JSON merge patches.
+
+use json_patch::merge;
+use lws_testenv::MANUAL_STATUS;
+use serde_json::{Value, json};
+
+/// A builder for a LeaderWorkerSet.
+#[derive(Clone, Debug)]
+pub struct LwsBuilder(Value);
+
+impl LwsBuilder {
+    /// Creates a LeaderWorkerSet whose pods have one container `c` with the image `nginx:1.27`.
+    pub fn new(name: &str, replicas: i64, size: i64) -> Self {
+        Self(json!({
+            "apiVersion": "leaderworkerset.x-k8s.io/v1",
+            "kind": "LeaderWorkerSet",
+            "metadata": {"name": name},
+            "spec": {
+                "replicas": replicas,
+                "leaderWorkerTemplate": {
+                    "size": size,
+                    "workerTemplate": {
+                        "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
+                    },
+                },
+            },
+        }))
+    }
+
+    /// Stops KWOK from writing the pods' status, so that the test controls their readiness.
+    pub fn manual(self) -> Self {
+        self.pod(json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}}))
+    }
+
+    /// Merges into `metadata`.
+    pub fn metadata(self, patch: Value) -> Self {
+        self.merged(json!({"metadata": patch}))
+    }
+
+    /// Merges into `spec`.
+    pub fn spec(self, patch: Value) -> Self {
+        self.merged(json!({"spec": patch}))
+    }
+
+    /// Merges into `spec.leaderWorkerTemplate`.
+    pub fn group(self, patch: Value) -> Self {
+        self.spec(json!({"leaderWorkerTemplate": patch}))
+    }
+
+    /// Merges into the worker template, which leaders use too unless they have their own.
+    pub fn pod(self, patch: Value) -> Self {
+        self.group(json!({"workerTemplate": patch}))
+    }
+
+    /// Sets `maxSurge` and `maxUnavailable`.
+    pub fn budget(self, max_surge: Value, max_unavailable: Value) -> Self {
+        self.spec(json!({"rolloutStrategy": {
+            "type": "RollingUpdate",
+            "rollingUpdateConfiguration": {"maxSurge": max_surge, "maxUnavailable": max_unavailable},
+        }}))
+    }
+
+    /// Sets the image of container `c`.
+    pub fn image(self, image: &str) -> Self {
+        self.pod(json!({"spec": {"containers": [{"name": "c", "image": image}]}}))
+    }
+
+    /// Adds an init container `i`.
+    pub fn init_container(self) -> Self {
+        self.pod(json!({"spec": {"initContainers": [{"name": "i", "image": "busybox:1"}]}}))
+    }
+
+    /// Returns the name.
+    pub fn name(&self) -> &str {
+        self.0["metadata"]["name"].as_str().unwrap_or_default()
+    }
+
+    /// Returns the object as JSON.
+    pub fn json(&self) -> Value {
+        self.0.clone()
+    }
+
+    fn merged(mut self, patch: Value) -> Self {
+        merge(&mut self.0, &patch);
+        self
+    }
+}
+
+impl From<LwsBuilder> for Value {
+    fn from(lws: LwsBuilder) -> Self {
+        lws.json()
+    }
+}
+
+/// A builder for a DisaggregatedSet.
+#[derive(Clone, Debug)]
+pub struct DsBuilder(Value);
+
+impl DsBuilder {
+    /// Creates a DisaggregatedSet from role names and replicas. Each group has one pod, with one
+    /// container `c` and the image `nginx:1.27`.
+    pub fn new(name: &str, roles: &[(&str, i64)]) -> Self {
+        let roles: Vec<Value> = roles
+            .iter()
+            .map(|(role, replicas)| default_role(role, *replicas))
+            .collect();
+        Self(json!({
+            "apiVersion": "disaggregatedset.x-k8s.io/v1",
+            "kind": "DisaggregatedSet",
+            "metadata": {"name": name},
+            "spec": {"roles": roles},
+        }))
+    }
+
+    /// Merges into `spec`.
+    pub fn spec(mut self, patch: Value) -> Self {
+        merge(&mut self.0["spec"], &patch);
+        self
+    }
+
+    /// Merges into a role, adding it first if it does not exist.
+    pub fn role(mut self, name: &str, patch: Value) -> Self {
+        let roles = self.0["spec"]["roles"]
+            .as_array_mut()
+            .expect("a list of roles");
+        if !roles.iter().any(|role| role["name"] == name) {
+            roles.push(default_role(name, 1));
+        }
+        for role in roles.iter_mut().filter(|role| role["name"] == name) {
+            merge(role, &patch);
+        }
+        self
+    }
+
+    /// Removes a role.
+    pub fn without(mut self, name: &str) -> Self {
+        let roles = self.0["spec"]["roles"]
+            .as_array_mut()
+            .expect("a list of roles");
+        roles.retain(|role| role["name"] != name);
+        self
+    }
+
+    /// Merges into the worker template of every role.
+    pub fn pods(self, patch: Value) -> Self {
+        let names: Vec<String> = self.names();
+        names.iter().fold(self, |ds, name| {
+            ds.role(
+                name,
+                json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": patch}}}),
+            )
+        })
+    }
+
+    /// Sets the image of every role.
+    pub fn image(self, image: &str) -> Self {
+        self.pods(json!({"spec": {"containers": [{"name": "c", "image": image}]}}))
+    }
+
+    /// Sets `maxSurge` and `maxUnavailable` of a role.
+    pub fn budget(self, role: &str, max_surge: Value, max_unavailable: Value) -> Self {
+        let limits = json!({"maxSurge": max_surge, "maxUnavailable": max_unavailable});
+        let strategy = json!({"type": "RollingUpdate", "rollingUpdateConfiguration": limits});
+        self.role(role, json!({"spec": {"rolloutStrategy": strategy}}))
+    }
+
+    /// Stops KWOK from writing the pods' status, so that the test controls their readiness.
+    pub fn manual(self) -> Self {
+        self.pods(json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}}))
+    }
+
+    /// Returns the role names.
+    pub fn names(&self) -> Vec<String> {
+        let roles = self.0["spec"]["roles"].as_array().into_iter().flatten();
+        roles
+            .filter_map(|role| role["name"].as_str())
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// Returns the name.
+    pub fn name(&self) -> &str {
+        self.0["metadata"]["name"].as_str().expect("a name")
+    }
+}
+
+impl From<DsBuilder> for Value {
+    fn from(roles: DsBuilder) -> Self {
+        roles.0
+    }
+}
+
+fn default_role(name: &str, replicas: i64) -> Value {
+    let pod = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
+    json!({"name": name, "spec": {"replicas": replicas, "leaderWorkerTemplate": {"size": 1, "workerTemplate": pod}}})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patches_are_merged() {
+        let lws = LwsBuilder::new("demo", 2, 3)
+            .manual()
+            .image("nginx:1.28")
+            .group(json!({"size": null}));
+        let group = &lws.json()["spec"]["leaderWorkerTemplate"];
+        assert_eq!(group.get("size"), None);
+        assert_eq!(
+            group["workerTemplate"]["spec"]["containers"][0]["image"],
+            "nginx:1.28"
+        );
+        assert_eq!(
+            group["workerTemplate"]["metadata"]["annotations"][MANUAL_STATUS],
+            "true"
+        );
+    }
+}

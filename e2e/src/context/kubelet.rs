@@ -1,0 +1,207 @@
+//! Lets a test act as the kubelet: write pod statuses and delay pod termination.
+
+use anyhow::{Context, Result, bail};
+use jiff::Timestamp;
+use lws_testenv::HOLD_DELETION;
+use serde_json::{Value, json};
+
+use super::TestContext;
+use crate::builders::LwsBuilder;
+use crate::object::{Kind, Object};
+
+/// An upper bound on the steps of any rollout in the tests.
+const MAX_STEPS: usize = 40;
+
+impl TestContext {
+    /// Creates a LeaderWorkerSet whose pod statuses the test controls, and makes all groups ready.
+    pub async fn create_and_make_ready(&self, lws: LwsBuilder) -> Result<()> {
+        let lws = self.create(lws.manual()).await?;
+        let name = lws.name();
+        let pods = lws.int_at("/spec/replicas") * lws.int_at("/spec/leaderWorkerTemplate/size");
+        self.wait_for("all pods exist", |state| {
+            state.pods_of(name).count() == pods as usize
+        })
+        .await?;
+        let groups = self.state().groups(name);
+        for group in groups {
+            self.make_group_ready(name, group).await?;
+        }
+        self.wait_for_available(name).await?;
+        self.wait_for_steady_state().await
+    }
+
+    /// Drives a rollout deterministically: each time the namespace reaches steady state, makes the
+    /// unready group with the highest index ready.
+    pub async fn drive_rollout(&self, lws: &str) -> Result<()> {
+        for _ in 0..MAX_STEPS {
+            self.wait_for_steady_state().await?;
+            let Some(group) = self.state().unready_groups(lws).max() else {
+                return Ok(());
+            };
+            self.make_group_ready(lws, group).await?;
+        }
+        bail!("{lws} is not ready after {MAX_STEPS} steps")
+    }
+
+    /// Waits until a pod is scheduled, then marks it Running and Ready.
+    pub async fn make_ready(&self, name: &str) -> Result<()> {
+        let pod = self.wait_for_binding(name).await?;
+        let status = json!({
+            "phase": "Running",
+            "startTime": now(),
+            "conditions": conditions(&pod, "True"),
+            "containerStatuses": statuses(&pod, "containers", "containerStatuses"),
+            "initContainerStatuses": statuses(&pod, "initContainers", "initContainerStatuses"),
+        });
+        self.patch_pod_status(&pod, status).await
+    }
+
+    /// Marks a pod as not ready.
+    pub async fn make_unready(&self, name: &str) -> Result<()> {
+        let pod = self.wait_for_binding(name).await?;
+        self.patch_pod_status(&pod, json!({"conditions": conditions(&pod, "False")}))
+            .await
+    }
+
+    /// Marks all existing pods of a group Running and Ready.
+    pub async fn make_group_ready(&self, lws: &str, group: i64) -> Result<()> {
+        let names: Vec<String> = {
+            let state = self.state();
+            let pods = state.group(lws, group);
+            pods.iter().map(|pod| pod.name().to_owned()).collect()
+        };
+        for name in names {
+            self.make_ready(&name).await?;
+        }
+        Ok(())
+    }
+
+    /// Reports that a container was OOM-killed and restarted.
+    pub async fn restart(&self, name: &str, container: &str) -> Result<()> {
+        let pod = self.wait_for_binding(name).await?;
+        let lists = [
+            ("containers", "containerStatuses"),
+            ("initContainers", "initContainerStatuses"),
+        ];
+        for (list, field) in lists {
+            let mut statuses = statuses(&pod, list, field);
+            let entries = statuses.as_array_mut().context("statuses are a list")?;
+            if let Some(entry) = entries.iter_mut().find(|entry| entry["name"] == container) {
+                record_restart(entry);
+                return self.patch_pod_status(&pod, json!({field: statuses})).await;
+            }
+        }
+        bail!("pod {name} has no container {container}")
+    }
+
+    /// Marks a pod as Failed because of an eviction.
+    pub async fn fail(&self, name: &str) -> Result<()> {
+        let pod = self.wait_for_binding(name).await?;
+        let status = json!({
+            "phase": "Failed",
+            "reason": "Evicted",
+            "message": "The node was low on resource: memory.",
+            "conditions": conditions(&pod, "False"),
+        });
+        self.patch_pod_status(&pod, status).await
+    }
+
+    /// Reports that the containers of a terminating pod have stopped.
+    pub async fn stop_containers(&self, name: &str) -> Result<()> {
+        let pod = self.state().pod(name).clone();
+        let status = json!({"phase": "Failed", "conditions": conditions(&pod, "False")});
+        self.patch_pod_status(&pod, status).await
+    }
+
+    /// Keeps these pods terminating once they are deleted, until they are released.
+    pub async fn hold(&self, names: &[&str]) -> Result<()> {
+        for name in names {
+            self.annotate(Kind::Pod, name, json!({HOLD_DELETION: "true"}))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Lets held pods finish terminating.
+    pub async fn release(&self, names: &[&str]) -> Result<()> {
+        for name in names {
+            self.annotate(Kind::Pod, name, json!({HOLD_DELETION: null}))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn wait_for_binding(&self, name: &str) -> Result<Object> {
+        self.wait_for(&format!("pod {name} is bound to a node"), |state| {
+            state.find(Kind::Pod, name).is_some_and(|pod| {
+                !pod.str_at("/spec/nodeName").is_empty() && !pod.is_terminating()
+            })
+        })
+        .await?;
+        let pod = self.state().pod(name).clone();
+        Ok(pod)
+    }
+
+    /// Patches a pod's status. The UID makes the patch fail if the pod was replaced.
+    async fn patch_pod_status(&self, pod: &Object, status: Value) -> Result<()> {
+        let patch = json!({"metadata": {"uid": pod.uid()}, "status": status});
+        self.patch_status(Kind::Pod, pod.name(), patch).await?;
+        Ok(())
+    }
+}
+
+fn record_restart(status: &mut Value) {
+    let count = status["restartCount"].as_i64().unwrap_or_default() + 1;
+    status["restartCount"] = count.into();
+    status["lastState"] = json!({"terminated": {
+        "exitCode": 137,
+        "reason": "OOMKilled",
+        "startedAt": now(),
+        "finishedAt": now(),
+    }});
+}
+
+fn now() -> String {
+    Timestamp::now().to_string()
+}
+
+/// Returns the pod's conditions, with `Initialized` true and readiness set to `ready`.
+fn conditions(pod: &Object, ready: &str) -> Value {
+    let updates = [
+        ("Initialized", "True"),
+        ("ContainersReady", ready),
+        ("Ready", ready),
+    ];
+    let existing = pod.at("/status/conditions").as_array();
+    let mut conditions: Vec<Value> = existing
+        .into_iter()
+        .flatten()
+        .filter(|condition| !updates.iter().any(|(name, _)| condition["type"] == *name))
+        .cloned()
+        .collect();
+    for (name, status) in updates {
+        conditions.push(json!({"type": name, "status": status, "lastTransitionTime": now()}));
+    }
+    Value::Array(conditions)
+}
+
+/// Returns a status for each container in `spec.<list>`, keeping those in `status.<field>`.
+fn statuses(pod: &Object, list: &str, field: &str) -> Value {
+    let existing = pod.at("/status")[field].as_array();
+    let containers = pod.at("/spec")[list].as_array();
+    let status = |container: &Value| {
+        let mut entries = existing.into_iter().flatten();
+        match entries.find(|entry| entry["name"] == container["name"]) {
+            Some(entry) => entry.clone(),
+            None => json!({
+                "name": container["name"],
+                "image": container["image"],
+                "imageID": "",
+                "ready": true,
+                "restartCount": 0,
+                "state": {"running": {"startedAt": now()}},
+            }),
+        }
+    };
+    containers.into_iter().flatten().map(status).collect()
+}

@@ -1,0 +1,75 @@
+//! Runs `kubectl lws` in the namespace of a test.
+
+use std::os::unix::fs::symlink;
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use tokio::io::AsyncWriteExt;
+use tokio::process::Command;
+use tokio::task::spawn_blocking;
+
+use super::TestContext;
+use crate::cluster::build_plugin;
+
+/// The result of running the plugin.
+#[derive(Clone, Debug)]
+pub struct CommandOutput {
+    /// Whether the exit code was 0.
+    pub success: bool,
+    /// The standard output.
+    pub stdout: String,
+    /// The standard error.
+    pub stderr: String,
+}
+
+impl TestContext {
+    /// Runs the plugin.
+    pub async fn plugin(&self, arguments: &[&str]) -> Result<CommandOutput> {
+        self.plugin_with(arguments, "").await
+    }
+
+    /// Runs the plugin with `input` on stdin.
+    pub async fn plugin_with(&self, arguments: &[&str], input: &str) -> Result<CommandOutput> {
+        let mut child = Command::new(spawn_blocking(build_plugin).await??)
+            .args(["-n", self.namespace(), "--kubeconfig"])
+            .arg(self.env().target().kubeconfig())
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .context("failed to start the plugin")?;
+        if let Some(mut stdin) = child.stdin.take() {
+            // The plugin may exit without reading its input.
+            let _ = stdin.write_all(input.as_bytes()).await;
+        }
+        let output = child.wait_with_output().await?;
+        Ok(CommandOutput {
+            success: output.status.success(),
+            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+        })
+    }
+
+    /// Returns kubectl's shell completions for the last of the `words` after `kubectl lws`.
+    pub async fn completions(&self, words: &[&str]) -> Result<String> {
+        let (dir, plugin) = (tempfile::tempdir()?, spawn_blocking(build_plugin).await??);
+        for name in ["kubectl-lws", "kubectl_complete-lws"] {
+            symlink(&plugin, dir.path().join(name))?;
+        }
+        let target = self.env().target();
+        let mut kubectl = Command::new(target.kubectl_path());
+        kubectl.args(["__complete", "lws", "-n", self.namespace()]);
+        kubectl.args(words).env("PATH", dir.path());
+        kubectl.env("KUBECONFIG", target.kubeconfig());
+        Ok(String::from_utf8(kubectl.output().await?.stdout)?)
+    }
+
+    /// Runs the plugin with a manifest on its stdin, and reads the JSON that it prints.
+    pub async fn plugin_json(&self, arguments: &[&str], manifest: &Value) -> Result<Value> {
+        let output = self.plugin_with(arguments, &manifest.to_string()).await?;
+        ensure!(output.success, "{}{}", output.stdout, output.stderr);
+        Ok(serde_json::from_str(&output.stdout)?)
+    }
+}
