@@ -15,7 +15,7 @@ const CONTROLLER: &[&str] = &["controller"];
 const QUEUE: &[&str] = &["controller", "name"];
 const OBJECT: &[&str] = &["name", "namespace"];
 const WEBHOOK: &[&str] = &["webhook"];
-const FAMILIES: [Family; 53] = [
+const FAMILIES: [Family; 56] = [
     (
         "controller_runtime_reconcile_total",
         &["controller", "result"],
