@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 const RESYNC_PERIOD: Duration = Duration::from_secs(600);
 
 /// A watched kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Watched {
     /// A kind that the controllers also write.
     Written(Kind),
@@ -53,9 +53,7 @@ impl Watched {
     pub fn name(self) -> &'static str {
         match self {
             Self::Written(kind) => kind.name(),
-            Self::ReplicaSet => "ReplicaSet",
-            Self::Node => "Node",
-            Self::Namespace => "Namespace",
+            other => other.into(),
         }
     }
 }

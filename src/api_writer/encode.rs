@@ -67,10 +67,7 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             resource_version,
             propagation,
         } => {
-            let policy = match propagation {
-                Propagation::Background => "Background",
-                Propagation::Foreground => "Foreground",
-            };
+            let policy = <&str>::from(propagation);
             let preconditions = match resource_version {
                 Some(version) => json!({"uid": uid.as_str(), "resourceVersion": version}),
                 None => json!({"uid": uid.as_str()}),

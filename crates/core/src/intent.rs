@@ -98,7 +98,7 @@ pub struct Target {
 }
 
 /// What follows the object's own end to its dependents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::IntoStaticStr)]
 pub enum Propagation {
     /// Dependents are collected after the object is gone.
     Background,

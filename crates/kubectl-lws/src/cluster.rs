@@ -97,21 +97,12 @@ fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&String>) -> Option<String
 }
 
 /// The kinds that commands work on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, strum::Display)]
 pub enum Kind {
     /// `lws`.
     LeaderWorkerSet,
     /// `ds`.
     DisaggregatedSet,
-}
-
-impl fmt::Display for Kind {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        to.write_str(match self {
-            Self::LeaderWorkerSet => "LeaderWorkerSet",
-            Self::DisaggregatedSet => "DisaggregatedSet",
-        })
-    }
 }
 
 /// `NAME` or `KIND/NAME`.

@@ -135,7 +135,8 @@ pub const NEEDED: &[Permission] = &[
 ];
 
 /// What is thought of one thing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
+#[strum(serialize_all = "camelCase")]
 #[serde(rename_all = "camelCase")]
 pub enum Verdict {
     /// As it should be.

@@ -56,15 +56,15 @@ pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -
 fn render(checks: &[Check], paint: Paint) -> String {
     let mut table = Table::new(&["CHECK", "VERDICT", "FOUND"]);
     for check in checks {
-        let (tone, verdict) = match check.verdict {
-            Verdict::Good => (Tone::Good, "good"),
-            Verdict::Doubtful => (Tone::Busy, "doubtful"),
-            Verdict::Broken => (Tone::Bad, "broken"),
-            Verdict::Unknown => (Tone::Plain, "unknown"),
+        let tone = match check.verdict {
+            Verdict::Good => Tone::Good,
+            Verdict::Doubtful => Tone::Busy,
+            Verdict::Broken => Tone::Bad,
+            Verdict::Unknown => Tone::Plain,
         };
         table.row(vec![
             check.area.into(),
-            Cell::toned(tone, verdict),
+            Cell::toned(tone, check.verdict.to_string()),
             check.found.as_str().into(),
         ]);
         if let Some(advice) = &check.advice {

@@ -404,13 +404,7 @@ impl RoleStep {
         } = scene;
         let sum = |at: usize| old.iter().filter_map(|counts| counts.get(at)).sum();
         Self {
-            kind: match kind {
-                planner::Kind::Ordinary => "ordinary",
-                planner::Kind::Release => "release",
-                planner::Kind::Bootstrap => "bootstrap",
-                planner::Kind::Fallback => "fallback",
-                planner::Kind::GrowOnly => "growOnly",
-            },
+            kind: kind.into(),
             old: (0..target.len()).map(sum).collect(),
             new: target,
             serving,

@@ -110,7 +110,8 @@ pub fn wanted_beside_old(desired: u64, target_spec: u64, old_spec: u64) -> u64 {
 }
 
 /// Why a step is taken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "camelCase")]
 pub enum Kind {
     /// PLN-18: within the budgets.
     Ordinary,
