@@ -3,7 +3,7 @@
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
-use lws_core::intent::{Kind, Propagation, Subresource, Target};
+use lws_core::intent::{Kind, Subresource, Target};
 use lws_core::runtime::executor::Request;
 use serde_json::{Value, json};
 
