@@ -290,7 +290,10 @@ fn status_of_set(step: &Step) -> Option<&Value> {
             target,
             body,
             ..
-        } if target.kind == lws_core::intent::Kind::DisaggregatedSet => Some(body),
+        } if target.kind == lws_core::intent::Kind::DisaggregatedSet => {
+            // An empty patch only checks the resourceVersion.
+            body.get("status").map(|_| body)
+        }
         _ => None,
     }
 }
