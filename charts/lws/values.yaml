@@ -23,7 +23,7 @@ podDisruptionBudget:
 imagePullSecrets: []
 image:
   manager:
-    # No image is published. Build one as docs/install.md describes.
+    # No image is published. Build one as docs/getting-started/install.md describes.
     repository: localhost/lws
     # Empty: the version of the chart's application.
     tag: ""
@@ -62,7 +62,7 @@ networkPolicy:
       matchLabels:
         kubernetes.io/metadata.name: monitoring
 
-# See "Production settings" in docs/install.md for sizing.
+# See "Production settings" in docs/getting-started/install.md for sizing.
 resources:
   limits:
     memory: 1Gi

@@ -54,7 +54,7 @@ spec:
             port: 8081
           initialDelaySeconds: 5
           periodSeconds: 10
-        # See "Production settings" in docs/install.md for sizing.
+        # See "Production settings" in docs/getting-started/install.md for sizing.
         resources:
           limits:
             memory: 1Gi

@@ -18,7 +18,7 @@ mod svg;
 /// Arguments of `cargo xtask docs`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
-  cargo xtask docs            writes docs/api.md and the pictures of objects and rollouts
+  cargo xtask docs            writes docs/reference/api.md and the pictures of objects and rollouts
   cargo xtask docs --check    fails when a committed file differs")]
 pub struct Arguments {
     /// Writes nothing and fails when a committed file differs.
@@ -31,15 +31,15 @@ type Made = (&'static str, fn() -> Result<String>);
 
 /// All of them.
 const MADE: [Made; 4] = [
-    ("docs/api.md", api::page),
-    ("docs/objects.svg", objects::picture),
-    ("docs/rollout.svg", pictures::rollout),
-    ("docs/disaggregatedset-rollout.svg", pictures::roles),
+    ("docs/reference/api.md", api::page),
+    ("docs/images/objects.svg", objects::picture),
+    ("docs/images/rollout.svg", pictures::rollout),
+    ("docs/images/disaggregatedset-rollout.svg", pictures::roles),
 ];
 
 /// Folders with documentation, below the top of the checkout.
 const FOLDERS: [&str; 2] = ["docs", "examples"];
-/// Prefixes that docs/names.md abbreviates.
+/// Prefixes that docs/reference/names.md abbreviates.
 const SHORT: [(&str, &str); 2] = [
     ("leaderworkerset.sigs.k8s.io/", "lws/"),
     ("disaggregatedset.x-k8s.io/", "ds/"),
@@ -81,7 +81,7 @@ pub fn check_committed() -> Result<()> {
 /// Runs the checks of what is written by hand.
 pub fn check() -> Result<()> {
     let root = repository::root();
-    let names = read(&root, "docs/names.md")?;
+    let names = read(&root, "docs/reference/names.md")?;
     let pages = pages(&root)?;
     let mut faults = Vec::new();
     for file in &pages {
@@ -92,15 +92,15 @@ pub fn check() -> Result<()> {
         }
     }
     let source = read(&root, "crates/api/src/names.rs")?;
-    let events = read(&root, "docs/events.md")?;
-    let index = read(&root, "docs/README.md")?;
+    let events = read(&root, "docs/reference/events.md")?;
+    let index = read(&root, "docs/SUMMARY.md")?;
     for (list, missing) in [
-        ("docs/names.md", missing_names(&source, &names)),
+        ("docs/reference/names.md", missing_names(&source, &names)),
         (
-            "docs/events.md",
+            "docs/reference/events.md",
             missing_events(&decisions(&root)?, &events),
         ),
-        ("docs/README.md", missing_pages(&root, &pages, &index)),
+        ("docs/SUMMARY.md", missing_pages(&root, &pages, &index)),
     ] {
         faults.extend(missing.iter().map(|what| format!("{list} lacks {what}")));
     }
@@ -133,12 +133,20 @@ fn missing_pages(root: &Path, pages: &[PathBuf], index: &str) -> BTreeSet<String
         Some(name.display().to_string())
     });
     beside
-        .filter(|name| name != "README.md" && !links(index).any(|link| link == name))
+        .filter(|name| name != "SUMMARY.md" && !links(index).any(|link| link == name))
         .collect()
 }
 
 fn pages(root: &Path) -> Result<Vec<PathBuf>> {
-    let mut pages = vec![root.join("README.md")];
+    let mut pages = [
+        "README.md",
+        "ARCHITECTURE.md",
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "SECURITY.md",
+    ]
+    .map(|page| root.join(page))
+    .to_vec();
     for folder in FOLDERS {
         collect(&root.join(folder), "md", &mut pages)?;
     }
@@ -304,7 +312,7 @@ mod tests {
     #[test]
     fn pages_that_the_index_lacks() {
         let root = Path::new("/x");
-        let pages = ["README.md", "docs/README.md", "docs/a.md", "docs/b.md"];
+        let pages = ["README.md", "docs/SUMMARY.md", "docs/a.md", "docs/b.md"];
         let pages = pages.map(|page| root.join(page));
         let found = missing_pages(root, &pages, "[a](a.md), b.md");
         assert_eq!(found.iter().collect::<Vec<_>>(), ["b.md"]);

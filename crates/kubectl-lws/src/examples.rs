@@ -38,7 +38,7 @@ fn examples() -> PathBuf {
 fn kc_examples_are_valid_and_described() {
     let files = files(&examples());
     assert!(files.len() >= 15, "{files:?}");
-    // As docs/gang-scheduling.md has the manager configured.
+    // As docs/concepts/gang-scheduling.md has the manager configured.
     let gangs = Assumed {
         scheduler_provider: Some(Provider::Kubernetes),
     };

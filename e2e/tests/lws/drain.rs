@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use lws_e2e::{LwsBuilder, RESERVED, on_shared_cluster};
 use serde_json::{Value, json};
 
-const RECIPES: &str = include_str!("../../../docs/recipes.md");
+const RECIPES: &str = include_str!("../../../docs/tasks/recipes.md");
 const GROUPS: i64 = 4;
 
 fn documented_budget() -> Result<Value> {

@@ -1,4 +1,4 @@
-//! A newcomer's way, word by word: the commands of the README and of docs/first-steps.md are run, and print what the pages say.
+//! A newcomer's way, word by word: the commands of the README and of docs/getting-started/first-steps.md are run, and print what the pages say.
 //!
 //! A fenced block whose first line says `walk` belongs to the way. `sh walk` must succeed, `sh walk fails` must not, `sh walk may fail` may do either,
 //! `sh walk demo` runs in a terminal of its own, and `yaml walk FILE` is a file that is written. A block without any word after it is what the last
@@ -220,7 +220,7 @@ fn walk() -> Result<()> {
     let readme = blocks(&page("README.md")?);
     let demo = readme.iter().find(|block| block.info == "sh walk demo");
     let demo = demo.context("the README starts no demo")?;
-    let walk = Walk::of(&page("docs/first-steps.md")?)?;
+    let walk = Walk::of(&page("docs/getting-started/first-steps.md")?)?;
     let cache = own_cache()?;
     let demo = Demo::start(&demo.text, &cache)?;
     let output = bash(&walk.script, &cache)

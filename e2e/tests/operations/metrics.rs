@@ -199,9 +199,9 @@ async fn ops_11_12_met_4_met_5_met_7_scrape() -> Result<()> {
     .await
 }
 
-/// Name and labels of every row of docs/metrics.md.
+/// Name and labels of every row of docs/reference/metrics.md.
 fn documented() -> BTreeSet<(String, Vec<String>)> {
-    let page = include_str!("../../../docs/metrics.md");
+    let page = include_str!("../../../docs/reference/metrics.md");
     let rows = page.lines().filter(|line| line.starts_with("| `"));
     rows.map(|row| {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();

@@ -1,4 +1,4 @@
-//! docs/api.md: every member of the CRDs, as `lws_api::crd` assembles them.
+//! docs/reference/api.md: every member of the CRDs, as `lws_api::crd` assembles them.
 
 use anyhow::{Context, Result};
 use serde_json::{Map, Value};

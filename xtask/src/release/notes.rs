@@ -14,7 +14,7 @@ const STANDING: &str = "\
 
 Apply the CRDs first, then the manager: `kubectl apply --server-side -f manifests.yaml` does both in this order. Running groups are kept.
 A downgrade to upstream v1.0.0 keeps the groups of every LeaderWorkerSet; a DisaggregatedSet whose current revision was made by this
-controller is rolled once then, under its budgets. docs/install.md tells more.
+controller is rolled once then, under its budgets. docs/getting-started/install.md tells more.
 ";
 
 /// The notes of this version.

@@ -295,7 +295,7 @@ fn configuration(
         Err(words) => return Check::unreadable(area, words),
         Ok(None) => {
             return Check::new(area, Verdict::Broken, format!("{name} is missing"))
-                .advise("without it pods do not get their place in a group; see docs/install.md");
+                .advise("without it pods do not get their place in a group; see docs/getting-started/install.md");
         }
         Ok(Some(hooks)) => hooks,
     };

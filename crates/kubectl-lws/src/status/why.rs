@@ -215,7 +215,7 @@ fn terminating(seen: &Seen, pod: &Pod) -> String {
         return "it is kept for inspection".to_owned();
     }
     match on_bad_node(seen, pod) {
-        Some(node) => format!("it cannot end, since {node}; see docs/troubleshooting.md"),
+        Some(node) => format!("it cannot end, since {node}; see docs/tasks/troubleshooting.md"),
         None => "it is terminating".to_owned(),
     }
 }

@@ -1,6 +1,6 @@
 //! Measures the manager on a local cluster and compares it with plain StatefulSets.
 //!
-//! `docs/performance.md` defines the measurements.
+//! `docs/reference/performance.md` defines the measurements.
 
 mod cases;
 mod lag;
@@ -23,7 +23,7 @@ use crate::report::Measurement;
 
 /// The baseline of `groups-200` on the machine for which the time limits were chosen.
 const REFERENCE_SECONDS: f64 = 9.0;
-const PAGE: &str = "docs/performance.md";
+const PAGE: &str = "docs/reference/performance.md";
 const BEGIN: &str = "<!-- written by `cargo xtask bench --write-docs`: begin -->\n";
 const END: &str = "<!-- written by `cargo xtask bench --write-docs`: end -->\n";
 const EXAMPLES: &str = "Examples:
@@ -57,7 +57,7 @@ struct Arguments {
     /// Also write the results to a file, with request counts by verb and resource.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Update the table in docs/performance.md.
+    /// Update the table in docs/reference/performance.md.
     #[arg(long, conflicts_with_all = ["cases", "small", "manager"])]
     write_docs: bool,
 }
