@@ -14,8 +14,8 @@ use http_body_util::BodyExt as _;
 use kube::Client;
 use kube::client::Body;
 use lws_core::model::decode;
-use lws_core::outcome::{ErrorKind, Failure};
-use lws_core::runtime::executor::{Executor, Request};
+use lws_core::plan::executor::{Executor, Request};
+use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 

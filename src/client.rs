@@ -85,8 +85,9 @@ async fn config(path: &str) -> Result<Config, KubeconfigError> {
         }
     };
     let env = |name: &str| std::env::var(name).ok();
-    config.proxy_url = lws_core::proxy::select(&config.cluster_url, explicit.as_deref(), env)
-        .map_err(KubeconfigError::ParseProxyUrl)?;
+    config.proxy_url =
+        lws_core::runtime::proxy::select(&config.cluster_url, explicit.as_deref(), env)
+            .map_err(KubeconfigError::ParseProxyUrl)?;
     Ok(config)
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use jiff::Timestamp;
-use lws_core::leaderworkerset::incomplete_owners;
+use lws_core::controllers::leaderworkerset::incomplete_owners;
 use lws_core::model::ObjectKey;
 use lws_core::runtime::{Action, Controller, Planned, Reconcile, ReconcileOutcome, Snapshot};
 use tokio::runtime::Handle;

@@ -14,10 +14,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use lws_api::names::{DS_REPORTING_CONTROLLER, FIELD_MANAGER, REPORTING_CONTROLLER};
-use lws_core::intent::Kind;
+use lws_core::model::Kind;
 use lws_core::model::decode::Lenient;
-use lws_core::notice::sink::{Post, Sink};
-use lws_core::notice::{Notice, Reference};
+use lws_core::plan::events::correlator::{Post, Sink};
+use lws_core::plan::events::{Notice, Reference};
 use lws_core::runtime::fair_queue::FairQueue;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -314,11 +314,11 @@ fn reference(of: &Reference) -> ObjectReference {
 mod tests {
     use http::{Method, Request, Response};
     use kube::client::Body;
-    use lws_core::intent::{Kind, Target};
-    use lws_core::model::ObjectKey;
-    use lws_core::notice::{Action, Severity};
+    use lws_core::model::{Kind, ObjectKey, Target};
+    use lws_core::plan::events::{Action, Severity};
     use serde_json::Value;
-    use tower_test::mock::{self, Handle};
+    use tower_test::mock;
+    use tower_test::mock::Handle;
 
     use super::*;
 

@@ -46,7 +46,7 @@ fn sanitize_no_proxy() {
     use std::env;
     use std::os::unix::process::CommandExt as _;
 
-    if let Some(list) = lws_core::proxy::sanitized_no_proxy(|name| env::var(name).ok())
+    if let Some(list) = lws_core::runtime::proxy::sanitized_no_proxy(|name| env::var(name).ok())
         && let Ok(program) = env::current_exe()
     {
         let mut arguments = env::args_os();

@@ -6,10 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_core::admission::Environment;
 use lws_core::cache::{Cache, Change, Wakes};
-use lws_core::intent::{Kind, Target};
-use lws_core::model::ObjectKey;
+use lws_core::model::{Environment, Kind, ObjectKey, Target};
 use lws_core::runtime::workqueue::WorkItem;
 use lws_core::runtime::{COOLDOWN, Config, Controller, Dequeued, Runtime};
 use parking_lot::{Mutex, RwLock};

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
-use lws_core::admission::{Environment, SchedulerProvider, ServedKinds};
-use lws_core::intent::Kind;
+use lws_core::model::{Environment, Kind, SchedulerProvider, ServedKinds};
 use tokio::sync::watch;
 use tokio::time::timeout;
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use kube::Client;
-use lws_core::admission::Environment;
+use lws_core::model::Environment;
 use lws_core::runtime::Runtime;
 use lws_webhook::{Tls, TlsError};
 use tokio::runtime::{Builder, Handle};
@@ -22,20 +22,20 @@ use tokio_util::context::TokioContext;
 use tokio_util::sync::CancellationToken;
 
 use crate::api_writer::ApiWriter;
-use crate::client::{self, ClientError, Clients};
-use crate::config::{self, ConfigError, Configuration, FeatureGates};
-use crate::controller::{self, Context};
+use crate::client::{ClientError, Clients};
+use crate::config::{ConfigError, Configuration, FeatureGates};
+use crate::controller::Context;
 use crate::events::{Notices, Poster};
 use crate::fence::Fence;
 use crate::flags::{Concurrency, Flags};
-use crate::lease::{Election, Gauges, LeaseError};
+use crate::health::Health;
+use crate::leader_election::{Election, Gauges, LeaseError};
 use crate::limiter::Limiter;
 use crate::metrics::{Access, Metrics, MetricsError, MetricsServer};
-use crate::probes::{self, Health};
 use crate::runtime::SharedRuntime;
-use crate::scheduling::{self, Discovery};
+use crate::scheduling::Discovery;
 use crate::webhooks::{WebhookError, Webhooks, cert_source};
-use crate::{listen, signals, version, watches};
+use crate::{client, config, controller, health, listen, scheduling, signals, version, watches};
 
 /// Async workers per Tokio runtime, regardless of the CPU count. Heavy work uses blocking threads.
 const WORKER_THREADS: usize = 2;
@@ -398,7 +398,7 @@ async fn start_probes(
         .map_err(|source| failed(address.clone(), source))?;
     let (health, names) = (health.clone(), configuration.health.clone());
     spawn(report, async move {
-        probes::serve(listener, health, &names).await;
+        health::serve(listener, health, &names).await;
         Ok(())
     });
     Ok(())

@@ -7,7 +7,9 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use k8s_openapi::api::{apps::v1 as apps, core::v1 as core, scheduling::v1beta1 as scheduling};
+use k8s_openapi::api::apps::v1 as apps;
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::scheduling::v1beta1 as scheduling;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PartialObjectMeta;
 use kube::runtime::watcher;
@@ -16,22 +18,21 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
-use lws_core::admission::SchedulerProvider;
 use lws_core::cache::{Cache, Change, Object, Wakes};
-use lws_core::intent::Kind;
 use lws_core::model::decode::Lenient;
+use lws_core::model::unsupported::Unsupported;
 use lws_core::model::{
-    Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler,
-    Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
+    Deployment, Ds, Kind, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision,
+    RoleScaler, SchedulerProvider, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
 };
-use lws_core::unsupported::Unsupported;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 use self::monitor::Monitor;
 use crate::events::Notices;
-use crate::informer::{self, Told};
+use crate::informer;
+use crate::informer::Told;
 use crate::runtime::{SharedRuntime, Watched};
 
 /// Revisions of sets. Those that Kubernetes makes of each worker StatefulSet carry the name of the set as well, and a hash of their own.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
-use lws_core::admission::Environment;
+use lws_core::model::Environment;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
@@ -13,10 +13,9 @@ use lws_webhook::{Admission, Probe, Server, ServerError, Tls};
 use tokio::sync::watch;
 
 use crate::config::Configuration;
-use crate::identity;
-use crate::listen;
+use crate::health::Health;
 use crate::metrics::Metrics;
-use crate::probes::Health;
+use crate::{identity, listen};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 const PROBE_RETRY_DELAY: Duration = Duration::from_millis(200);

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use http::StatusCode;
 use kube::core::Status;
-use lws_core::outcome::{ErrorKind, Failure};
-use lws_core::runtime::executor::Request;
+use lws_core::plan::executor::Request;
+use lws_core::plan::outcome::{ErrorKind, Failure};
 
 /// KRS-18: when the server does not say.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);

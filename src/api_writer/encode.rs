@@ -3,8 +3,9 @@
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
-use lws_core::intent::{Kind, Subresource, Target};
-use lws_core::runtime::executor::Request;
+use lws_core::model::{Kind, Target};
+use lws_core::plan::Subresource;
+use lws_core::plan::executor::Request;
 use serde_json::{Value, json};
 
 const JSON: &str = "application/json";

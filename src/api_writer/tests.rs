@@ -2,12 +2,10 @@ use std::sync::Arc;
 
 use http::{Method, Response, StatusCode};
 use kube::client::Body;
-use lws_core::intent::{
-    Accept, IfFailed, Intent, Kind, Propagation, Step, Subresource, Target, Why,
-};
-use lws_core::model::ObjectKey;
-use lws_core::outcome::{Expectation, Outcome};
-use lws_core::ownership::Expected;
+use lws_core::model::{Kind, ObjectKey, Target};
+use lws_core::plan::outcome::{Expectation, Outcome};
+use lws_core::plan::ownership::Expected;
+use lws_core::plan::{Accept, IfFailed, Intent, Propagation, Step, Subresource, Why};
 use serde_json::json;
 use tower_test::mock;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_core::conditions::find_true;
-use lws_core::group::{CauseEvent, GroupSnapshot};
-use lws_core::intent::{Intent, Plan, Step, Why};
+use lws_core::controllers::group::GroupSnapshot;
 use lws_core::model::{ObjectKey, Uid};
-use lws_core::outcome::Outcome;
+use lws_core::plan::conditions::find_true;
+use lws_core::plan::outcome::Outcome;
+use lws_core::plan::{CauseEvent, Intent, Plan, Step, Why};
 use lws_core::runtime::{Controller, Planned, Reconcile};
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
@@ -254,7 +254,8 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
-    use lws_core::intent::{Kind, Propagation, Target};
+    use lws_core::model::{Kind, Target};
+    use lws_core::plan::Propagation;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 use lws_core::cache::Change;
-use lws_core::group::GroupSnapshot;
+use lws_core::controllers::group::GroupSnapshot;
 use lws_core::model::{ObjectKey, wire};
-use lws_core::outcome::ErrorKind;
+use lws_core::plan::outcome::ErrorKind;
 use serde_json::json;
 
 use super::*;
@@ -130,7 +130,7 @@ fn set(ready: i32) -> lws_core::model::Lws {
 fn ops_met_7_series_of_objects_come_and_go_with_them() {
     let (metrics, runtime) = (metrics(), Arc::new(SharedRuntime::new(4, 16, 4)));
     metrics.show(&runtime).expect("once");
-    let sets = lws_core::intent::Kind::LeaderWorkerSet.into();
+    let sets = lws_core::model::Kind::LeaderWorkerSet.into();
     let tell = |change| {
         runtime.apply(
             sets,
@@ -203,7 +203,7 @@ fn group(uid: &str, is_ready: bool) -> GroupSnapshot {
     let pod: wire::Pod = serde_json::from_value(pod).expect("a pod");
     let mut cache = lws_core::cache::Cache::default();
     cache.apply_pods(Change::Applied(pod.into()));
-    lws_core::group::observe(&ObjectKey::new("ns", "demo-0"), &cache).expect("a group")
+    lws_core::controllers::group::observe(&ObjectKey::new("ns", "demo-0"), &cache).expect("a group")
 }
 
 #[test]

@@ -9,10 +9,9 @@ use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use kube::runtime::watcher;
 use kube::{Client, Resource, ResourceExt};
 use lws_api::names::{FIELD_MANAGER, WATCH_FAILED, WATCH_RECOVERED};
-use lws_core::intent::Target;
-use lws_core::model::Meta;
 use lws_core::model::decode::{DecodeErrors, Lenient};
-use lws_core::notice::{Action, Notice, Reference};
+use lws_core::model::{Meta, Target};
+use lws_core::plan::events::{Action, Notice, Reference};
 use parking_lot::Mutex;
 
 use super::Watched;
@@ -180,7 +179,7 @@ mod tests {
     use k8s_openapi::api::core::v1::Service;
     use kube::Api;
     use kube::client::Body;
-    use lws_core::intent::Kind;
+    use lws_core::model::Kind;
     use serde_json::Value;
 
     use super::*;

@@ -5,8 +5,8 @@ use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
 };
 use kube::core::{DynamicObject, Status};
-use lws_core::admission::{Environment, disaggregatedset, leader_set, lws, pod};
-use lws_core::model::decode;
+use lws_core::admission::{disaggregatedset, leader_sts, lws, pod};
+use lws_core::model::{Environment, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -128,7 +128,7 @@ impl Webhook {
         };
         let patch = match self {
             Self::MutateLws => lws::mutate(object),
-            Self::MutateStatefulSet => old.and_then(|old| leader_set::mutate(object, old)),
+            Self::MutateStatefulSet => old.and_then(|old| leader_sts::mutate(object, old)),
             Self::MutatePod if old.is_none() => {
                 let request = pod::Request {
                     pod: object,

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
 use kube::core::Status;
-use lws_core::admission::Environment;
+use lws_core::model::Environment;
 use strum::IntoEnumIterator as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -9,9 +9,9 @@
 pub mod crd;
 pub mod disaggregatedset;
 pub mod leaderworkerset;
+pub mod messages;
 pub mod names;
 pub mod placement;
 pub mod rolescaler;
 pub mod scheduling;
 pub mod template;
-pub mod wording;

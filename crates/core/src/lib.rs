@@ -2,30 +2,27 @@
 //!
 //! Nothing in this crate uses a client, a clock, randomness or tasks. The manager and the simulator
 //! supply those, and both drive the controllers through [`runtime`].
+//!
+//! Each layer imports only from the layers listed before it:
+//!
+//! 1. [`model`]: the objects as they are cached
+//! 2. [`plan`]: writes and events as data, and their executor
+//! 3. [`cache`], `revision`, [`resources`]: observed state, template hashes, desired objects
+//! 4. [`scheduling`]: gang scheduling providers
+//! 5. [`admission`]: defaulting, validation and pod mutation
+//! 6. [`controllers`]: from a snapshot to a plan and a status
+//! 7. [`preview`]: rollout predictions
+//! 8. [`runtime`]: work queues, the reconcile driver and leader election
 
 #![deny(missing_docs)]
 
 pub mod admission;
-mod batch;
-pub mod build;
 pub mod cache;
-pub mod conditions;
-pub mod disaggregatedset;
-pub mod dry_run;
-pub mod gang;
-mod gate;
-pub mod group;
-pub mod identity;
-pub mod intent;
-pub mod leaderworkerset;
-pub mod membership;
+pub mod controllers;
 pub mod model;
-pub mod notice;
-pub mod outcome;
-pub mod ownership;
-pub mod proxy;
-pub mod restart_counts;
+pub mod plan;
+pub mod preview;
+pub mod resources;
 mod revision;
 pub mod runtime;
-pub mod unsupported;
-mod version;
+pub mod scheduling;

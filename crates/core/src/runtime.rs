@@ -6,10 +6,10 @@
 //! A `now` of type [`Duration`](std::time::Duration) is monotonic time since the process started.
 
 mod driver;
-pub mod executor;
 mod expectations;
 pub mod fair_queue;
 pub mod leader_election;
+pub mod proxy;
 mod reconcile;
 pub mod workqueue;
 

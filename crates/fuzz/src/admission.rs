@@ -3,10 +3,8 @@
 use anyhow::{Context, Result, ensure};
 use json_patch::Patch;
 use lws_api::names::label;
-use lws_core::admission::{
-    Environment, SchedulerProvider, ServedKinds, disaggregatedset, lws, pod,
-};
-use lws_core::model::{ErrorList, FieldError, decode};
+use lws_core::admission::{disaggregatedset, lws, pod};
+use lws_core::model::{Environment, ErrorList, FieldError, SchedulerProvider, ServedKinds, decode};
 use serde_json::{Value, json};
 
 use crate::controllers;

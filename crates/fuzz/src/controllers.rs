@@ -4,19 +4,22 @@
 //! and work that grows with a requested number exceeds the budgets.
 
 use anyhow::{Result, ensure};
-use k8s_openapi::api::{apps::v1 as apps, core::v1 as core, scheduling::v1beta1 as scheduling};
+use k8s_openapi::api::apps::v1 as apps;
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::scheduling::v1beta1 as scheduling;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::FIELD_MANAGER;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
-use lws_core::admission::Environment;
 use lws_core::admission::pod::Denial;
+use lws_core::model::Environment;
 use lws_core::model::decode::Lenient;
-use lws_core::outcome::Failure;
-use lws_core::runtime::executor::Request;
+use lws_core::plan::executor::Request;
+use lws_core::plan::outcome::Failure;
 use lws_core::runtime::{Controller, Runtime};
-use lws_sim::actors::stateful_set::{self, Write};
+use lws_sim::actors::stateful_set;
+use lws_sim::actors::stateful_set::Write;
 use lws_sim::apiserver::{Key, Kind, Store, api};
 use lws_sim::{direct, replica};
 use serde::de::DeserializeOwned;

@@ -56,8 +56,9 @@ impl Connection {
             loaded => loaded?,
         };
         let env = |name: &str| std::env::var(name).ok();
-        config.proxy_url = lws_core::proxy::select(&config.cluster_url, explicit.as_deref(), env)
-            .context("invalid proxy URL")?;
+        config.proxy_url =
+            lws_core::runtime::proxy::select(&config.cluster_url, explicit.as_deref(), env)
+                .context("invalid proxy URL")?;
         Ok(config)
     }
 

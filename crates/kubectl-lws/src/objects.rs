@@ -6,9 +6,9 @@ use anyhow::{Result, bail};
 use kube::api::{Api, ListParams};
 use kube::{Resource, ResourceExt};
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_core::membership::retain_members;
 use lws_core::model::Meta;
 use lws_core::model::decode::Lenient;
+use lws_core::model::membership::retain_members;
 use serde::de::DeserializeOwned;
 
 use crate::output;

@@ -15,18 +15,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use kube::core::Status;
-use kube::runtime::WatchStreamExt;
-use kube::runtime::watcher::{self, watch_object};
+use kube::runtime::watcher::watch_object;
+use kube::runtime::{WatchStreamExt, watcher};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
-use lws_core::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use lws_core::model::decode::Lenient;
+use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
 
 use crate::cli::Found;
 use crate::cluster::{Cluster, Connection, Kind, Named};
-use crate::objects;
-use crate::output;
+use crate::{objects, output};
 
 /// Field manager of what users change through this plugin.
 pub const FIELD_MANAGER: &str = "kubectl-lws";

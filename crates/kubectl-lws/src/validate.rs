@@ -6,15 +6,16 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::ValueEnum;
-use lws_core::admission::{self, Environment, SchedulerProvider, ServedKinds};
+use lws_core::admission;
+use lws_core::model::{Environment, SchedulerProvider, ServedKinds};
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::Found;
 use crate::cluster::Kind;
-use crate::manifest::{self, Manifest};
-use crate::output::{self, Format};
-use crate::schema;
+use crate::manifest::Manifest;
+use crate::output::Format;
+use crate::{manifest, output, schema};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws validate -f llm.yaml

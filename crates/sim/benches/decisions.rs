@@ -4,8 +4,8 @@
 mod fixture;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use lws_core::admission::{Environment, pod};
-use lws_core::model::ObjectKey;
+use lws_core::admission::pod;
+use lws_core::model::{Environment, ObjectKey};
 use lws_core::runtime::Controller;
 use lws_sim::{Cluster, Kind, direct};
 use serde_json::{Value, json};

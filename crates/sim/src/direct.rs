@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_core::model::ObjectKey;
-use lws_core::outcome::Failure;
-use lws_core::runtime::executor::Request;
+use lws_core::plan::executor::Request;
+use lws_core::plan::outcome::Failure;
 use lws_core::runtime::{
     Action, COOLDOWN, Config, Controller, Reconcile, ReconcileOutcome, Runtime,
 };

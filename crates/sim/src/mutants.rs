@@ -6,16 +6,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use Mutant::*;
 use jiff::Timestamp;
 use lws_api::names::ds_annotation::INITIAL_REPLICAS;
 use lws_api::names::{annotation, label};
-use lws_core::group::GroupSnapshot;
-use lws_core::intent::{Intent, Kind, Propagation, Step, Subresource, Why};
+use lws_core::controllers::group::GroupSnapshot;
+use lws_core::controllers::{disaggregatedset, leaderworkerset};
 use lws_core::model::{Lws, Meta, Owner, Phase, Pod};
-use lws_core::{disaggregatedset, leaderworkerset};
+use lws_core::plan::{Intent, Propagation, Step, Subresource, Why};
 use serde_json::{Value, json};
-
-use Mutant::*;
 
 /// A bug that can be injected into the manager.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter)]

@@ -11,20 +11,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_core::intent::Target;
-use lws_core::model::ObjectKey;
+use lws_core::model::{ObjectKey, Target};
 pub use lws_core::runtime::Controller;
 use lws_core::runtime::{Action, Config, Dequeued, ReconcileOutcome, Runtime};
-
-use crate::apiserver::{self, Commit, Key, Kind, Response, Store};
-use crate::fingerprint::Fingerprint;
-use crate::mutants::Mutation;
-use crate::replica::candidate::Candidate;
-
 pub use told::apply as apply_event;
 use told::{apply, is_selected, relist, written};
 use work::Phase;
 pub use work::{Decision, Flight, Work};
+
+use crate::apiserver;
+use crate::apiserver::{Commit, Key, Kind, Response, Store};
+use crate::fingerprint::Fingerprint;
+use crate::mutants::Mutation;
+use crate::replica::candidate::Candidate;
 
 /// Kinds that are watched for LeaderWorkerSets.
 pub const WATCHED: [Kind; 7] = [

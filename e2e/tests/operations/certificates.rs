@@ -11,10 +11,10 @@ use k8s_openapi::api::admissionregistration::v1::{
 };
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, Patch, PatchParams};
+use lws::health::Health;
 use lws::metrics::Metrics;
-use lws::probes::Health;
 use lws::webhooks::Webhooks;
-use lws_core::admission::Environment;
+use lws_core::model::Environment;
 use lws_e2e::{LwsBuilder, TestContext, on_new_installation, served_certificate, wait_for};
 use lws_testenv::free_port;
 use lws_webhook::Tls;

@@ -9,7 +9,7 @@
 use kube::core::{Reason, Rule};
 use serde_json::{Value, json};
 
-use crate::wording;
+use crate::messages;
 
 /// Fields that users see in a finding.
 const SUBGROUP_FIELD: &str = ".spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
@@ -52,7 +52,7 @@ pub(crate) fn leader_worker_set() -> Vec<Rule> {
 /// V-9 and the four parts of V-10, which are silent when V-9 speaks.
 fn subgroup_rules() -> Vec<Rule> {
     let required = lasting(
-        wording::SUBGROUP_SIZE_REQUIRED,
+        messages::SUBGROUP_SIZE_REQUIRED,
         SUBGROUP_FIELD,
         format!("!self.{POLICY}.hasValue() || self.{SUBGROUP}.hasValue()"),
         format!("oldSelf.{POLICY}.hasValue() && !oldSelf.{SUBGROUP}.hasValue()"),
@@ -70,19 +70,19 @@ fn subgroup_rules() -> Vec<Rule> {
     };
     vec![
         required,
-        part(wording::SUBGROUP_SIZE_POSITIVE, format!("{subgroup} >= 1")),
+        part(messages::SUBGROUP_SIZE_POSITIVE, format!("{subgroup} >= 1")),
         part(
-            wording::SUBGROUP_SIZE_DIVIDES,
+            messages::SUBGROUP_SIZE_DIVIDES,
             format!(
                 "{subgroup} < 1 || self.{SIZE} % {subgroup} == 0 || (self.{SIZE} - 1) % {subgroup} == 0"
             ),
         ),
         part(
-            wording::SUBGROUP_SIZE_FITS,
+            messages::SUBGROUP_SIZE_FITS,
             format!("{subgroup} < 1 || {subgroup} <= self.{SIZE}"),
         ),
         part(
-            wording::SUBGROUP_SIZE_EXCLUDED,
+            messages::SUBGROUP_SIZE_EXCLUDED,
             format!("{subgroup} < 1 || !(self.{EXCLUDED}) || (self.{SIZE} - 1) % {subgroup} == 0"),
         ),
     ]
@@ -100,20 +100,20 @@ fn restart_rules() -> Vec<Rule> {
     };
     vec![
         needs_recreation(
-            wording::MAX_GROUP_RESTARTS_POLICY,
+            messages::MAX_GROUP_RESTARTS_POLICY,
             MAX_RESTARTS_FIELD,
             MAX_RESTARTS,
         ),
-        needs_recreation(wording::RESTART_BACKOFF_POLICY, BACKOFF_FIELD, BACKOFF),
+        needs_recreation(messages::RESTART_BACKOFF_POLICY, BACKOFF_FIELD, BACKOFF),
         lasting(
-            wording::RESTART_BACKOFF_ORDER,
+            messages::RESTART_BACKOFF_ORDER,
             BASE_FIELD,
             format!("self.{BASE} <= self.{CAP} || self.{BASE} == 10"),
             format!("oldSelf.{BASE} == self.{BASE} && oldSelf.{CAP} == self.{CAP}"),
         ),
         // With the default base, the cap is the field that the user set.
         lasting(
-            wording::RESTART_BACKOFF_ORDER,
+            messages::RESTART_BACKOFF_ORDER,
             CAP_FIELD,
             format!("self.{BASE} <= self.{CAP} || self.{BASE} != 10"),
             format!("oldSelf.{BASE} == self.{BASE} && oldSelf.{CAP} == self.{CAP}"),
@@ -125,19 +125,19 @@ fn restart_rules() -> Vec<Rule> {
 fn identity_rules() -> Vec<Rule> {
     vec![
         lasting(
-            wording::IMMEDIATE_NEEDS_HASH,
+            messages::IMMEDIATE_NEEDS_HASH,
             REPLACEMENT_FIELD,
             format!("!(self.{IMMEDIATE}) || self.{HASH}"),
             format!("oldSelf.{IMMEDIATE} && !(oldSelf.{HASH})"),
         ),
         lasting(
-            wording::HASH_WITHOUT_CLAIMS,
+            messages::HASH_WITHOUT_CLAIMS,
             IDENTITY_FIELD,
             format!("!(self.{HASH}) || !(self.{CLAIMS})"),
             format!("oldSelf.{HASH} && oldSelf.{CLAIMS}"),
         ),
         lasting(
-            wording::HASH_WITHOUT_PARTITION,
+            messages::HASH_WITHOUT_PARTITION,
             IDENTITY_FIELD,
             format!("!(self.{HASH}) || self.{PARTITION} == 0"),
             format!("oldSelf.{HASH} && oldSelf.{PARTITION} == self.{PARTITION}"),
@@ -149,22 +149,22 @@ fn identity_rules() -> Vec<Rule> {
 fn transition_rules() -> Vec<Rule> {
     vec![
         rule(
-            wording::SUBGROUP_POLICY_ADDED,
+            messages::SUBGROUP_POLICY_ADDED,
             SUBGROUP_FIELD,
             format!("!self.{POLICY}.hasValue() || oldSelf.{POLICY}.hasValue()"),
         ),
         rule(
-            wording::SUBGROUP_POLICY_REMOVED,
+            messages::SUBGROUP_POLICY_REMOVED,
             SUBGROUP_FIELD,
             format!("self.{POLICY}.hasValue() || !oldSelf.{POLICY}.hasValue()"),
         ),
         rule(
-            wording::IMMUTABLE,
+            messages::IMMUTABLE,
             IDENTITY_FIELD,
             format!("(self.{HASH}) == (oldSelf.{HASH})"),
         ),
         rule(
-            wording::IMMUTABLE,
+            messages::IMMUTABLE,
             TERMINATION_FIELD,
             format!("(self.{PARALLEL}) == (oldSelf.{PARALLEL})"),
         ),
@@ -176,12 +176,12 @@ pub(crate) fn placement() -> Value {
     let has_key = "(has(self.topology) && size(self.topology) > 0)";
     json!([
         rule(
-            wording::TOPOLOGY_REQUIRED,
+            messages::TOPOLOGY_REQUIRED,
             ".topology",
             format!("self.type != 'ExclusiveTopology' || {has_key}")
         ),
         rule(
-            wording::TOPOLOGY_UNUSED,
+            messages::TOPOLOGY_UNUSED,
             ".topology",
             format!("self.type != 'None' || !{has_key}")
         ),
@@ -202,7 +202,7 @@ pub(crate) fn roles() -> Value {
     let counting = "self.roles.filter(x, (!has(x.subRoles) || x.subRoles.size() == 0) \
                     && (!has(x.scaling) || x.scaling.mode != 'External'))";
     json!([{
-        "message": wording::ROLES_ZERO_OR_NOT,
+        "message": messages::ROLES_ZERO_OR_NOT,
         "rule": format!(
             "{counting}.all(x, !has(x.spec) || !has(x.spec.replicas) || x.spec.replicas == 0) \
              || {counting}.all(x, !has(x.spec) || (has(x.spec.replicas) && x.spec.replicas > 0))"
@@ -213,7 +213,7 @@ pub(crate) fn roles() -> Value {
 /// CEL-2: an external sub-role gets its replicas from its scaler alone.
 pub(crate) fn sub_roles() -> Value {
     json!([{
-        "message": wording::EXTERNAL_WITHOUT_REPLICAS,
+        "message": messages::EXTERNAL_WITHOUT_REPLICAS,
         "rule": "!has(self.scaling) || self.scaling.mode != 'External' || !has(self.replicas)",
     }])
 }

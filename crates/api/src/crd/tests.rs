@@ -2,7 +2,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaimSpec, PodSpec};
 use schemars::JsonSchema;
 
 use super::*;
-use crate::wording;
+use crate::messages;
 
 mod limits;
 
@@ -427,55 +427,59 @@ fn lws_api_3_each_rule_has_its_words_and_its_field() {
     let subgroup = ".spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
     let template = |member: &str| format!(".spec.leaderWorkerTemplate.{member}");
     let expected = [
-        (wording::SUBGROUP_SIZE_REQUIRED, subgroup.to_string(), true),
-        (wording::SUBGROUP_SIZE_POSITIVE, subgroup.to_string(), true),
-        (wording::SUBGROUP_SIZE_DIVIDES, subgroup.to_string(), true),
-        (wording::SUBGROUP_SIZE_FITS, subgroup.to_string(), true),
-        (wording::SUBGROUP_SIZE_EXCLUDED, subgroup.to_string(), true),
+        (messages::SUBGROUP_SIZE_REQUIRED, subgroup.to_string(), true),
+        (messages::SUBGROUP_SIZE_POSITIVE, subgroup.to_string(), true),
+        (messages::SUBGROUP_SIZE_DIVIDES, subgroup.to_string(), true),
+        (messages::SUBGROUP_SIZE_FITS, subgroup.to_string(), true),
+        (messages::SUBGROUP_SIZE_EXCLUDED, subgroup.to_string(), true),
         (
-            wording::MAX_GROUP_RESTARTS_POLICY,
+            messages::MAX_GROUP_RESTARTS_POLICY,
             template("maxGroupRestarts"),
             true,
         ),
         (
-            wording::RESTART_BACKOFF_POLICY,
+            messages::RESTART_BACKOFF_POLICY,
             template("restartBackoff"),
             true,
         ),
         (
-            wording::RESTART_BACKOFF_ORDER,
+            messages::RESTART_BACKOFF_ORDER,
             template("restartBackoff.baseSeconds"),
             true,
         ),
         (
-            wording::RESTART_BACKOFF_ORDER,
+            messages::RESTART_BACKOFF_ORDER,
             template("restartBackoff.capSeconds"),
             true,
         ),
         (
-            wording::IMMEDIATE_NEEDS_HASH,
+            messages::IMMEDIATE_NEEDS_HASH,
             ".spec.groupReplacementPolicy".to_string(),
             true,
         ),
         (
-            wording::HASH_WITHOUT_CLAIMS,
+            messages::HASH_WITHOUT_CLAIMS,
             ".spec.groupIdentity".to_string(),
             true,
         ),
         (
-            wording::HASH_WITHOUT_PARTITION,
+            messages::HASH_WITHOUT_PARTITION,
             ".spec.groupIdentity".to_string(),
             true,
         ),
-        (wording::SUBGROUP_POLICY_ADDED, subgroup.to_string(), false),
+        (messages::SUBGROUP_POLICY_ADDED, subgroup.to_string(), false),
         (
-            wording::SUBGROUP_POLICY_REMOVED,
+            messages::SUBGROUP_POLICY_REMOVED,
             subgroup.to_string(),
             false,
         ),
-        (wording::IMMUTABLE, ".spec.groupIdentity".to_string(), false),
         (
-            wording::IMMUTABLE,
+            messages::IMMUTABLE,
+            ".spec.groupIdentity".to_string(),
+            false,
+        ),
+        (
+            messages::IMMUTABLE,
             ".spec.podTerminationPolicy".to_string(),
             false,
         ),

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use super::change::{Change, Move, Object, moves};
 use super::index::Edit;
 use super::{Cache, Wakes, file, replace};
-use crate::intent::Kind;
-use crate::model::{Meta, ObjectKey, StatefulSet, VolumeClaim};
+use crate::model::{Kind, Meta, ObjectKey, StatefulSet, VolumeClaim};
 
 impl Cache {
     /// Returns the claims that have the name label of `set`.

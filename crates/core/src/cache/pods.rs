@@ -9,8 +9,8 @@ use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use super::Cache;
 use super::change::{Move, Objects};
 use super::index::{Edit, Index};
-use crate::identity::parse_ordinal;
-use crate::membership::ordinal_below;
+use crate::model::identity::parse_ordinal;
+use crate::model::membership::ordinal_below;
 use crate::model::{ObjectKey, Owner, Pod, Uid};
 
 /// FAIL-23: how long a standby keeps a tombstone while another replica leads.

@@ -9,9 +9,8 @@ use std::sync::Arc;
 
 use super::change::Move;
 use super::{Cache, Wakes};
-use crate::identity::parse_ordinal;
-use crate::intent::Kind;
-use crate::model::{ObjectKey, Pod, StatefulSet, Uid};
+use crate::model::identity::parse_ordinal;
+use crate::model::{Kind, ObjectKey, Pod, StatefulSet, Uid};
 
 /// The UID and key of a StatefulSet. A UID alone could be copied into another namespace.
 type StatefulSetId = (Uid, ObjectKey);

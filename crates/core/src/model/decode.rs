@@ -21,7 +21,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use serde_path_to_error::Segment;
 
-use crate::unsupported::Unsupported;
+use crate::model::unsupported::Unsupported;
 
 /// Nesting that is kept of an object that serde_json rejects. Real objects need about 20 levels.
 const MAX_DEPTH: usize = 32;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::stored::{leader_template, match_labels, template_annotations};
+use super::apply_state::{leader_template, match_labels, template_annotations};
 use super::{Meta, ObjectKey, Pairs, wire};
 
 /// What the controllers read of a Deployment.
@@ -111,8 +111,9 @@ impl From<wire::ReplicaSet> for ReplicaSet {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     fn deployment(value: serde_json::Value) -> Deployment {
         let mut object = json!({"spec": {"selector": {}, "template": {}}});

@@ -326,6 +326,34 @@ fn intern(text: &str) -> Cow<'static, str> {
     )
 }
 
+/// Prefixes of the labels and annotations by which deployment tools track their objects.
+const TOOL_KEYS: &[&str] = &[
+    "app.kubernetes.io/managed-by",
+    "applyset.kubernetes.io/",
+    "argocd.argoproj.io/",
+    "config.k8s.io/owning-inventory",
+    "configmanagement.gke.io/",
+    "configsync.gke.io/",
+    "fluxcd.io/",
+    "helm.sh/hook",
+    "helm.sh/resource-policy",
+    "helm.toolkit.fluxcd.io/",
+    "kapp.k14s.io/",
+    "kustomize.toolkit.fluxcd.io/",
+    "meta.helm.sh/",
+    "objectset.rio.cattle.io/",
+    "tanka.dev/",
+    lws_api::names::annotation::LAST_APPLIED,
+];
+
+/// Returns whether a label or annotation marks an object as managed by a deployment tool.
+///
+/// Children must not inherit it: the tool would find objects that are not in its manifests and
+/// prune them.
+pub fn is_tool_key(key: &str) -> bool {
+    TOOL_KEYS.iter().any(|prefix| key.starts_with(prefix))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

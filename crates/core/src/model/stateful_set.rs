@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lws_api::names::label;
 use serde_json::Value;
 
-use super::stored::{leader_template, match_labels, template_annotations};
+use super::apply_state::{leader_template, match_labels, template_annotations};
 use super::{Meta, ObjectKey, Pairs, wire};
 
 /// What the controllers read of a StatefulSet.

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use lws_api::names::label;
 
 use super::Meta;
-use crate::identity::parse_ordinal;
+use crate::model::identity::parse_ordinal;
 
 /// A PersistentVolumeClaim that has the name label of a set.
 #[derive(Clone, Debug, PartialEq)]

@@ -7,7 +7,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::shape::Shape;
+use super::schema_defaults::Shape;
 use super::without_nulls;
 
 /// Fields of a role's spec that are updated in place, without a rollout.

@@ -8,10 +8,9 @@ use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
 use crate::cache::{Cache, Wakes};
-use crate::intent::{Kind, Target};
-use crate::leaderworkerset::Applied;
-use crate::model::{Meta, ObjectKey, Uid};
-use crate::{disaggregatedset, group, leaderworkerset};
+use crate::controllers::leaderworkerset::Applied;
+use crate::controllers::{disaggregatedset, group, leaderworkerset};
+use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
 
 /// The manager's [`Config::cooldown`].
 pub const COOLDOWN: Duration = Duration::from_millis(200);

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::cache::Cache;
-use crate::intent::{Kind, Target};
-use crate::outcome::{Expectation, Written};
+use crate::model::{Kind, Target};
+use crate::plan::outcome::{Expectation, Written};
 
 /// Time after which an unobserved write causes a relist.
 const RELIST_AFTER: Duration = Duration::from_secs(30);
@@ -283,12 +283,12 @@ impl<K: Ord + Clone> Expectations<K> {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::wire::Pod;
     use serde_json::json;
 
     use super::*;
     use crate::cache::Change;
     use crate::model::ObjectKey;
+    use crate::model::wire::Pod;
 
     const fn ms(millis: u64) -> Duration {
         Duration::from_millis(millis)

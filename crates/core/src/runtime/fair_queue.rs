@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::model::ObjectKey;
-use crate::notice::sink::Post;
+use crate::plan::events::correlator::Post;
 
 /// An item that belongs to a namespace.
 pub trait Namespaced {

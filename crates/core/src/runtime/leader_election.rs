@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::workqueue::unit_interval;
-use crate::version;
+use crate::model::resource_version;
 
 /// Maximum random delay before a candidate acquires a released Lease.
 pub const MAX_ACQUIRE_JITTER: Duration = Duration::from_millis(200);
@@ -203,7 +203,8 @@ impl Elector {
     /// watch can lag behind a read. `random` is from 0 to 1.
     pub fn observe(&mut self, record: Option<Record>, now: Duration, random: f64) {
         let is_older = |new: &Record, old: &Record| {
-            version::compare(&new.version, &old.version).is_some_and(std::cmp::Ordering::is_lt)
+            resource_version::compare(&new.version, &old.version)
+                .is_some_and(std::cmp::Ordering::is_lt)
         };
         if !matches!((&self.observed, &record), (Some(old), Some(new)) if is_older(new, old)) {
             self.read(record, now, random);

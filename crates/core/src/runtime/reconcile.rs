@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use super::executor::{Executor, Request};
 use super::workqueue::ReconcileResult;
-use crate::intent::Plan;
-use crate::leaderworkerset::{Applied, CreateFailure};
-use crate::notice::Notice;
-use crate::outcome::{Outcome, Written};
-use crate::{disaggregatedset, group, leaderworkerset};
+use crate::controllers::leaderworkerset::{Applied, CreateFailure};
+use crate::controllers::{disaggregatedset, group, leaderworkerset};
+use crate::plan::Plan;
+use crate::plan::events::Notice;
+use crate::plan::executor::{Executor, Request};
+use crate::plan::outcome::{Outcome, Written};
 
 /// The cached objects that one reconcile is planned from.
 #[derive(Clone, Debug)]

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::fair_queue::{FairQueue, Namespaced};
-use crate::intent::PlanError;
-use crate::outcome::{ErrorKind, Outcome};
+use crate::plan::PlanError;
+use crate::plan::outcome::{ErrorKind, Outcome};
 
 /// Initial delay of the exponential backoff, as in controller-runtime.
 const BASE_DELAY: Duration = Duration::from_millis(5);

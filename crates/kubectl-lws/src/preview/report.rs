@@ -3,20 +3,21 @@
 use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
-use lws_core::disaggregatedset::foresight::{self, Course, Fate};
-use lws_core::disaggregatedset::planner;
-use lws_core::leaderworkerset::Snapshot;
-use lws_core::leaderworkerset::exchange::Exchange;
-use lws_core::leaderworkerset::rehearsal::{self, Rehearsal, Start, Unclear};
-use lws_core::leaderworkerset::rollout::Budget;
+use lws_core::controllers::leaderworkerset::Snapshot;
+use lws_core::controllers::leaderworkerset::rollout::Budget;
 use lws_core::model::{Ds, Lws};
+use lws_core::preview::disaggregatedset::{Course, Fate};
+use lws_core::preview::hash::Exchange;
+use lws_core::preview::ordinal::{Rehearsal, Start, Unclear};
+use lws_core::preview::{disaggregatedset, ordinal};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::fetch::{Running, Seen};
 use crate::cluster::Kind;
 use crate::manifest::Manifest;
-use crate::validate::{self, Assumed};
+use crate::validate;
+use crate::validate::Assumed;
 
 const GROUP_GAP: &str = "gap in serving: no group is ready during part of this change. \
     A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
@@ -192,8 +193,8 @@ pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: Assumed) -> Resu
         Kind::DisaggregatedSet => {
             let after = ds(after)?;
             report.foretell_slices(match before.map(ds).transpose()? {
-                Some(before) => foresight::foresee_from_rest(&before, &after),
-                None => foresight::foresee(&after, &Default::default(), |_| None),
+                Some(before) => disaggregatedset::foresee_from_rest(&before, &after),
+                None => disaggregatedset::foresee(&after, &Default::default(), |_| None),
             });
         }
     }
@@ -220,7 +221,8 @@ pub fn live(new: &Manifest, seen: &Seen) -> Result<Report> {
             report.foretell_groups(&lws(after.clone())?, &Before::Nothing);
         }
         Running::Nothing => {
-            let fates = foresight::foresee(&ds(after.clone())?, &Default::default(), |_| None);
+            let fates =
+                disaggregatedset::foresee(&ds(after.clone())?, &Default::default(), |_| None);
             report.foretell_slices(fates);
         }
         Running::Groups(snapshot) => {
@@ -228,7 +230,7 @@ pub fn live(new: &Manifest, seen: &Seen) -> Result<Report> {
         }
         Running::Slices { children, scalers } => {
             let scaler = |leaf: &_| scalers.get(leaf).copied();
-            let fates = foresight::foresee(&ds(after.clone())?, children, scaler);
+            let fates = disaggregatedset::foresee(&ds(after.clone())?, children, scaler);
             report.foretell_slices(fates);
         }
     }
@@ -276,7 +278,7 @@ impl Report {
         }
     }
 
-    fn foretell_slices(&mut self, fates: Result<Vec<Fate>, foresight::Unclear>) {
+    fn foretell_slices(&mut self, fates: Result<Vec<Fate>, disaggregatedset::Unclear>) {
         match fates {
             Ok(fates) => {
                 self.warnings
@@ -332,7 +334,7 @@ impl Groups {
             scenes,
             ready,
             lowest,
-        } = rehearsal::rehearse(budget, start)?;
+        } = ordinal::rehearse(budget, start)?;
         let steps: Vec<Step> = scenes
             .into_iter()
             .map(|scene| Step {
@@ -395,8 +397,8 @@ impl Slice {
 }
 
 impl RoleStep {
-    fn of(scene: planner::Scene) -> Self {
-        let planner::Scene {
+    fn of(scene: lws_core::preview::slice::Scene) -> Self {
+        let lws_core::preview::slice::Scene {
             kind,
             old,
             target,

@@ -1,7 +1,7 @@
 //! Warns of DisaggregatedSet rollouts that interrupt serving or need spare capacity.
 
-use lws_core::disaggregatedset::foresight::{Course, Fate};
-use lws_core::disaggregatedset::planner::{Rehearsal, Scene};
+use lws_core::preview::disaggregatedset::{Course, Fate};
+use lws_core::preview::slice::{Rehearsal, Scene};
 
 /// Returns the warnings for all slices.
 pub fn warnings(fates: &[Fate]) -> Vec<String> {
@@ -52,7 +52,7 @@ fn gap(fate: &Fate, rehearsal: &Rehearsal) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use lws_core::disaggregatedset::foresight::foresee_from_rest;
+    use lws_core::preview::disaggregatedset::foresee_from_rest;
     use serde_json::json;
 
     use crate::preview::report::ds;

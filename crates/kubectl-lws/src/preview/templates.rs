@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 use kube::api::{Api, ApiResource, GroupVersionKind};
-use lws_core::build::child_set::{ChildSet, child_set};
-use lws_core::dry_run;
 use lws_core::model::Lws;
+use lws_core::resources::child_lws::{ChildSet, child_set};
+use lws_core::resources::dry_run;
 use serde_json::Value;
 
 use super::fetch::create;
@@ -54,7 +54,9 @@ fn is_template_fault(code: u16, message: &str) -> bool {
     // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the set.
     let lacks_dependency =
         code == 403 && (message.ends_with("not found") || message.contains("no PriorityClass"));
-    matches!(code, 400 | 403 | 422) && dry_run::is_rejection(message) && !lacks_dependency
+    matches!(code, 400 | 403 | 422)
+        && lws_core::plan::outcome::is_rejection(message)
+        && !lacks_dependency
 }
 
 /// Returns the set itself, or one LeaderWorkerSet for each role.

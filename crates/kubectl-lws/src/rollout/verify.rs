@@ -7,14 +7,13 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use kube::api::{Api, ListParams};
 use lws_api::names::{ds_label, label};
-use lws_core::membership::retain_members;
 use lws_core::model::decode::Lenient;
+use lws_core::model::membership::retain_members;
 use lws_core::model::{Lws, Pod, wire};
 
 use super::sets;
 use crate::cluster::{Cluster, Kind, Named};
-use crate::objects;
-use crate::output;
+use crate::{objects, output};
 
 /// Describes how the pods fall short of the desired groups, if they do.
 pub(super) async fn shortfall(cluster: &Cluster, name: &Named) -> Result<Option<String>> {

@@ -9,8 +9,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::{annotation, label};
-use lws_core::group::backoff_left;
-use lws_core::restart_counts::RestartCounts;
+use lws_core::controllers::group::backoff_left;
+use lws_core::model::restart_counts::RestartCounts;
 use serde::Serialize;
 
 use super::why;

@@ -8,8 +8,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
 use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
-use lws_core::build::service::shared_selector;
-use lws_core::model::{self, Lws};
+use lws_core::model;
+use lws_core::model::Lws;
+use lws_core::resources::service::shared_selector;
 
 use super::report::{Seen, is_controlled_by, is_leader, is_ready, note, warnings};
 

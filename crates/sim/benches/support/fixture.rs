@@ -2,15 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use k8s_openapi::api::{apps::v1::ControllerRevision, core::v1::Service};
+use k8s_openapi::api::apps::v1::ControllerRevision;
+use k8s_openapi::api::core::v1::Service;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_core::cache::{Cache, Change, Object, Wakes};
-use lws_core::identity::sha256_hex;
 use lws_core::model::decode::Lenient;
+use lws_core::model::identity::sha256_hex;
 use lws_core::model::{ObjectKey, wire};
-use lws_core::runtime::executor::Request;
+use lws_core::plan::executor::Request;
 use lws_core::runtime::{Controller, ReconcileOutcome, Runtime};
 use lws_sim::{Cluster, Kind, direct};
 use serde::de::DeserializeOwned;

@@ -48,7 +48,7 @@ fn of_namespace(store: &Store, key: &Key, namespace: &Value) -> Vec<Write> {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use lws_core::outcome::ErrorKind;
+    use lws_core::plan::outcome::ErrorKind;
 
     use super::*;
     use crate::apiserver::{Cascade, Deletion};

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use lws_core::admission::{Environment, disaggregatedset, leader_set, lws, pod};
-use lws_core::intent::{Propagation, Subresource};
-use lws_core::outcome::{ErrorKind, Failure};
-use lws_core::runtime::executor::Request;
+use lws_core::admission::{disaggregatedset, leader_sts, lws, pod};
+use lws_core::model::Environment;
+use lws_core::plan::executor::Request;
+use lws_core::plan::outcome::{ErrorKind, Failure};
+use lws_core::plan::{Propagation, Subresource};
 use serde_json::{Value, json};
 
-use crate::apiserver::{self, Cascade, Deletion, Key, Kind, Response, Store};
+use crate::apiserver;
+use crate::apiserver::{Cascade, Deletion, Key, Kind, Response, Store};
 
 /// Performs a request of ours.
 pub fn perform(store: &mut Store, by: &'static str, request: &Request) -> Response {
@@ -149,7 +151,7 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Re
             validate(new, Some(old), &environment)?;
         }
         if key.kind == Kind::StatefulSet
-            && let Some(patch) = leader_set::mutate(new, old)
+            && let Some(patch) = leader_sts::mutate(new, old)
         {
             json_patch::patch(new, &patch).map_err(|error| rejected(error.to_string()))?;
         }

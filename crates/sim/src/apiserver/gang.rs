@@ -119,7 +119,7 @@ fn without_count(mut terms: Value) -> Value {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use lws_core::outcome::ErrorKind;
+    use lws_core::plan::outcome::ErrorKind;
 
     use super::*;
     use crate::apiserver::{Cascade, Deletion, Key, Kind, Store};

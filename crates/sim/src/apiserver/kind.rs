@@ -40,9 +40,9 @@ pub enum Kind {
     Lease,
 }
 
-impl From<lws_core::intent::Kind> for Kind {
-    fn from(kind: lws_core::intent::Kind) -> Self {
-        use lws_core::intent::Kind as Core;
+impl From<lws_core::model::Kind> for Kind {
+    fn from(kind: lws_core::model::Kind) -> Self {
+        use lws_core::model::Kind as Core;
         match kind {
             Core::LeaderWorkerSet => Self::LeaderWorkerSet,
             Core::StatefulSet => Self::StatefulSet,
@@ -119,8 +119,8 @@ impl Key {
     }
 }
 
-impl From<&lws_core::intent::Target> for Key {
-    fn from(target: &lws_core::intent::Target) -> Self {
+impl From<&lws_core::model::Target> for Key {
+    fn from(target: &lws_core::model::Target) -> Self {
         Self {
             kind: target.kind.into(),
             namespace: target.key.namespace.clone(),

@@ -1,6 +1,6 @@
 //! What the API server refuses, as far as somebody here tries it.
 
-use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
 use super::{Kind, fail, finalizers, gang, is_terminating, text};

@@ -1,12 +1,12 @@
 //! The simulated side: requests to the store, and rest after each.
 
-use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
 use super::trace::{NO_VERSION, NOBODY};
 use super::{Named, Names, Operation, View};
-use crate::apiserver::api;
-use crate::apiserver::{self, Cascade, Deletion, Key, Response, text};
+use crate::apiserver;
+use crate::apiserver::{Cascade, Deletion, Key, Response, api, text};
 use crate::world::{Setup, World};
 
 /// A rule of API servers that a simulated one can be made to break, to show that traces notice.

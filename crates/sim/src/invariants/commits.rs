@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::names::{BUDGET_FINALIZER, annotation as names, env as variables, label as labels};
-use lws_core::intent::Why;
+use lws_core::plan::Why;
 use serde_json::Value;
 
 use super::updated::{awaits_restart, is_restarted};
@@ -25,7 +25,7 @@ pub struct WriteContext {
     /// Up to which version its process had been told of pods.
     pub pods_seen: u64,
     /// The DisaggregatedSet that it was decided from.
-    pub seen_roles: Option<Arc<lws_core::disaggregatedset::Snapshot>>,
+    pub seen_roles: Option<Arc<lws_core::controllers::disaggregatedset::Snapshot>>,
 }
 
 /// Takes a commit into the history and judges it.

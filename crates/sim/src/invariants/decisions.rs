@@ -4,11 +4,11 @@ mod hash;
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
-use lws_core::group::GroupSnapshot;
-use lws_core::intent::{Intent, Step, Why};
-use lws_core::leaderworkerset::Snapshot;
-use lws_core::leaderworkerset::rollout::Budget;
+use lws_core::controllers::group::GroupSnapshot;
+use lws_core::controllers::leaderworkerset::Snapshot;
+use lws_core::controllers::leaderworkerset::rollout::Budget;
 use lws_core::model::{Phase, Pod, StatefulSet};
+use lws_core::plan::{Intent, Step, Why};
 use serde_json::Value;
 
 use super::{Invariant, Violation, violated};

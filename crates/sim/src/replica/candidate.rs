@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::runtime::leader_election::{Decision, Elector, Failed, Fence, Record, Timings};
 use serde_json::{Value, json};
 

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::{apps::v1 as apps, core::v1 as core, scheduling::v1beta1 as scheduling};
+use k8s_openapi::api::apps::v1 as apps;
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::scheduling::v1beta1 as scheduling;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
@@ -32,8 +34,8 @@ pub(super) fn is_selected(kind: Kind, object: &Value) -> bool {
     }
 }
 
-pub(super) fn written(kind: Kind) -> Option<lws_core::intent::Kind> {
-    use lws_core::intent::Kind as Core;
+pub(super) fn written(kind: Kind) -> Option<lws_core::model::Kind> {
+    use lws_core::model::Kind as Core;
     match kind {
         Kind::LeaderWorkerSet => Some(Core::LeaderWorkerSet),
         Kind::StatefulSet => Some(Core::StatefulSet),

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::label;
-use lws_core::intent::Step;
+use lws_core::controllers::{disaggregatedset, group, leaderworkerset};
 use lws_core::model::ObjectKey;
-use lws_core::runtime::executor::{Executor, Request};
+use lws_core::plan::Step;
+use lws_core::plan::executor::{Executor, Request};
 use lws_core::runtime::{Reconcile, Snapshot};
-use lws_core::{disaggregatedset, group, leaderworkerset};
 
 use super::Controller;
 use crate::apiserver::Response;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::{ds_annotation, ds_label};
-use lws_core::disaggregatedset::children::Children;
-use lws_core::disaggregatedset::revision::Target;
+use lws_core::controllers::disaggregatedset::children::Children;
+use lws_core::controllers::disaggregatedset::revision::Target;
 use lws_core::model::Ds;
 use serde::Deserialize;
 

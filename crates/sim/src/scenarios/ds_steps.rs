@@ -1,6 +1,8 @@
 //! The exact steps of DisaggregatedSet rollouts in which new groups become ready immediately.
 
-use lws_core::disaggregatedset::planner::{self, Rollout, rehearse};
+use lws_core::controllers::disaggregatedset::planner;
+use lws_core::controllers::disaggregatedset::planner::Rollout;
+use lws_core::preview::slice::rehearse;
 
 use super::ds::{first_child, steps};
 use super::prelude::*;

@@ -4,15 +4,16 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label as names;
-use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::{Value, json};
 
 use super::{Action, NODES, World, at};
-use crate::actors::kubelet::{self, Event};
-use crate::actors::user::{self, UserAction};
-use crate::actors::{autoscaler, controller, garbage, label, namespace, number, stateful_set, uid};
-use crate::apiserver::api;
-use crate::apiserver::{Cascade, Deletion, Key, Kind, text};
+use crate::actors::kubelet::Event;
+use crate::actors::user::UserAction;
+use crate::actors::{
+    autoscaler, controller, garbage, kubelet, label, namespace, number, stateful_set, uid, user,
+};
+use crate::apiserver::{Cascade, Deletion, Key, Kind, api, text};
 
 impl World {
     pub(super) fn stateful_set(&mut self, write: stateful_set::Write) {

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use lws_core::intent::{Intent, Why};
-use lws_core::outcome::{ErrorKind, Failure};
+use lws_core::plan::executor::Request;
+use lws_core::plan::outcome::{ErrorKind, Failure};
+use lws_core::plan::{Intent, Why};
 use lws_core::runtime::COOLDOWN;
-use lws_core::runtime::executor::Request;
 
 use super::{CrashPoint, NAMES, World};
-use crate::apiserver::api;
-use crate::apiserver::{Cascade, Deletion, Key, Kind};
+use crate::apiserver::{Cascade, Deletion, Key, Kind, api};
 use crate::invariants::{Invariant, Violation, WriteContext, check_decision, violated};
 use crate::mutants::Mutant;
-use crate::replica::candidate::{self, Candidate, Fate};
-use crate::replica::{Controller, Flight, ManagerState, Watch};
+use crate::replica::candidate::{Candidate, Fate};
+use crate::replica::{Controller, Flight, ManagerState, Watch, candidate};
 
 impl World {
     /// A process starts; with an election it stands for it under a name of its own.
@@ -446,8 +445,8 @@ impl World {
             && self.setup.mutation.is(Mutant::DeletesWithoutUid)
         {
             let cascade = match propagation {
-                lws_core::intent::Propagation::Background => Cascade::Background,
-                lws_core::intent::Propagation::Foreground => Cascade::Foreground,
+                lws_core::plan::Propagation::Background => Cascade::Background,
+                lws_core::plan::Propagation::Foreground => Cascade::Foreground,
             };
             let deletion = Deletion {
                 uid: None,

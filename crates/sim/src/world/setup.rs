@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lws_core::admission::{Environment, SchedulerProvider, ServedKinds};
+use lws_core::model::{Environment, SchedulerProvider, ServedKinds};
 
 use super::Faults;
 use crate::actors::capacity::Capacity;

@@ -9,8 +9,8 @@ use crate::admission::formats::is_dns1035_label;
 use crate::admission::lws::{
     DNS_LABEL, MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length,
 };
-use crate::build::role_scaler;
 use crate::model::ErrorList;
+use crate::resources::role_scaler;
 
 const MAX_NAME_LENGTH: usize = 253;
 /// The dashes in `<ds>-<slice>-<revision>-<role>`.

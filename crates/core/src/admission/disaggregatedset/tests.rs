@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::admission::fixture::{native, summaries};
+use crate::admission::fixture::summaries;
+use crate::model::fixture::native;
 
 /// Builds a DisaggregatedSet with the role `decode` and applies a merge patch to each.
 fn ds_with(patch: Value, role: Value) -> Value {

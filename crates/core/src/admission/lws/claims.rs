@@ -4,8 +4,8 @@ use lws_api::template::ClaimTemplate;
 
 use super::view::LwsView;
 use crate::admission::object::raw;
-use crate::build::claims::normalized;
 use crate::model::ErrorList;
+use crate::resources::claims::normalized;
 
 const TEMPLATES_PATH: &str = "spec.leaderWorkerTemplate.volumeClaimTemplates";
 const POLICY_PATH: &str = "spec.leaderWorkerTemplate.persistentVolumeClaimRetentionPolicy";

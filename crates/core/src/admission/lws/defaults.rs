@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::build::non_default_fields;
+use crate::resources::non_default_fields;
 
 /// Applies the defaults to a LeaderWorkerSet in place. Values of the wrong type are left unchanged.
 ///

@@ -1,7 +1,7 @@
 //! Validates the group identity and the replacement and termination policies.
 
 use lws_api::leaderworkerset::{GroupReplacementPolicy, LeaderWorkerSetSpec};
-use lws_api::wording;
+use lws_api::messages;
 
 use super::view::LwsView;
 use crate::admission::object::raw;
@@ -33,7 +33,7 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
         errors.invalid(
             "spec.groupReplacementPolicy",
             policy,
-            wording::IMMEDIATE_NEEDS_HASH,
+            messages::IMMEDIATE_NEEDS_HASH,
         );
     }
 }
@@ -51,10 +51,10 @@ fn check_hash(lws: &LwsView<'_>, errors: &mut ErrorList) {
     // Hash groups have no stable name for claims and no ordinal for a partition.
     let identity = lws.spec.group_identity;
     if !lws.template().claim_templates().is_empty() {
-        errors.invalid(IDENTITY_PATH, identity, wording::HASH_WITHOUT_CLAIMS);
+        errors.invalid(IDENTITY_PATH, identity, messages::HASH_WITHOUT_CLAIMS);
     }
     if lws.spec.partition() != 0 {
-        errors.invalid(IDENTITY_PATH, identity, wording::HASH_WITHOUT_PARTITION);
+        errors.invalid(IDENTITY_PATH, identity, messages::HASH_WITHOUT_PARTITION);
     }
     let max = MAX_LABEL_LENGTH - hash_suffix_length(lws.spec.size());
     if lws.metadata.name.len() > max {
@@ -69,13 +69,13 @@ pub(super) fn check_update(
     errors: &mut ErrorList,
 ) {
     if new.group_identity() != old.group_identity() {
-        errors.invalid(IDENTITY_PATH, new.group_identity, wording::IMMUTABLE);
+        errors.invalid(IDENTITY_PATH, new.group_identity, messages::IMMUTABLE);
     }
     if new.pod_termination_policy() != old.pod_termination_policy() {
         errors.invalid(
             TERMINATION_PATH,
             new.pod_termination_policy,
-            wording::IMMUTABLE,
+            messages::IMMUTABLE,
         );
     }
 }

@@ -1,7 +1,7 @@
 //! Validates the restart budget and the restart backoff.
 
 use lws_api::leaderworkerset::{LeaderWorkerTemplate, RestartBackoff};
-use lws_api::wording;
+use lws_api::messages;
 
 use super::view::TEMPLATE_PATH;
 use crate::model::ErrorList;
@@ -11,26 +11,26 @@ pub(super) fn check(template: &LeaderWorkerTemplate, errors: &mut ErrorList) {
         && !template.recreates_groups()
     {
         let path = format!("{TEMPLATE_PATH}.maxGroupRestarts");
-        errors.invalid(path, max, wording::MAX_GROUP_RESTARTS_POLICY);
+        errors.invalid(path, max, messages::MAX_GROUP_RESTARTS_POLICY);
     }
     let Some(backoff) = &template.restart_backoff else {
         return;
     };
     let path = format!("{TEMPLATE_PATH}.restartBackoff");
     if !template.recreates_groups() {
-        errors.invalid(&path, backoff, wording::RESTART_BACKOFF_POLICY);
+        errors.invalid(&path, backoff, messages::RESTART_BACKOFF_POLICY);
     }
     let (base_path, base) = (format!("{path}.baseSeconds"), backoff.base_seconds());
     let (cap_path, cap) = (format!("{path}.capSeconds"), backoff.cap_seconds());
     for (path, seconds) in [(&base_path, base), (&cap_path, cap)] {
         if seconds <= 0 {
-            errors.invalid(path, seconds, wording::RESTART_BACKOFF_POSITIVE);
+            errors.invalid(path, seconds, messages::RESTART_BACKOFF_POSITIVE);
         }
     }
     // Defaulting has already run. With the default base, the cap is the field that the user set.
     if base > cap && base == RestartBackoff::default().base_seconds() {
-        errors.invalid(cap_path, cap, wording::RESTART_BACKOFF_ORDER);
+        errors.invalid(cap_path, cap, messages::RESTART_BACKOFF_ORDER);
     } else if base > cap {
-        errors.invalid(base_path, base, wording::RESTART_BACKOFF_ORDER);
+        errors.invalid(base_path, base, messages::RESTART_BACKOFF_ORDER);
     }
 }

@@ -1,8 +1,8 @@
 //! Validates the subgroup policy.
 
 use lws_api::leaderworkerset::{LeaderWorkerTemplate, SubGroupPolicy, SubGroupPolicyType};
+use lws_api::messages;
 use lws_api::names::annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY;
-use lws_api::wording;
 
 use super::view::LwsView;
 use crate::model::ErrorList;
@@ -24,20 +24,20 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
 /// Requires subgroups of equal size. Only the leader may be left over.
 fn check_size(policy: &SubGroupPolicy, group_size: i64, errors: &mut ErrorList) {
     let Some(size) = policy.sub_group_size.map(i64::from) else {
-        return errors.required(PATH, wording::SUBGROUP_SIZE_REQUIRED);
+        return errors.required(PATH, messages::SUBGROUP_SIZE_REQUIRED);
     };
     if size < 1 {
-        return errors.invalid(PATH, size, wording::SUBGROUP_SIZE_POSITIVE);
+        return errors.invalid(PATH, size, messages::SUBGROUP_SIZE_POSITIVE);
     }
     let divides_workers = (group_size - 1) % size == 0;
     if group_size % size != 0 && !divides_workers {
-        errors.invalid(PATH, size, wording::SUBGROUP_SIZE_DIVIDES);
+        errors.invalid(PATH, size, messages::SUBGROUP_SIZE_DIVIDES);
     }
     if size > group_size {
-        errors.invalid(PATH, size, wording::SUBGROUP_SIZE_FITS);
+        errors.invalid(PATH, size, messages::SUBGROUP_SIZE_FITS);
     }
     if policy.policy_type() == SubGroupPolicyType::LeaderExcluded && !divides_workers {
-        errors.invalid(PATH, size, wording::SUBGROUP_SIZE_EXCLUDED);
+        errors.invalid(PATH, size, messages::SUBGROUP_SIZE_EXCLUDED);
     }
 }
 
@@ -52,14 +52,14 @@ pub(super) fn check_update(
             if let Some((new, old)) = new.sub_group_size.zip(old.sub_group_size)
                 && new != old
             {
-                errors.invalid(PATH, new, wording::IMMUTABLE);
+                errors.invalid(PATH, new, messages::IMMUTABLE);
             }
         }
         (Some(new), None) => {
-            errors.invalid(PATH, new.sub_group_size, wording::SUBGROUP_POLICY_ADDED)
+            errors.invalid(PATH, new.sub_group_size, messages::SUBGROUP_POLICY_ADDED)
         }
         (None, Some(old)) => {
-            errors.invalid(PATH, old.sub_group_size, wording::SUBGROUP_POLICY_REMOVED)
+            errors.invalid(PATH, old.sub_group_size, messages::SUBGROUP_POLICY_REMOVED)
         }
         (None, None) => {}
     }

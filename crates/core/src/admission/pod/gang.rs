@@ -5,9 +5,9 @@ use serde_json::json;
 
 use super::Denial;
 use super::object::{Pod, Role};
-use crate::admission::environment::{Environment, SchedulerProvider};
-use crate::gang::{INCARNATION_LENGTH, Level, Part, incarnation, pod_group_name, volcano};
-use crate::identity::{is_safe_text, safe_text};
+use crate::model::identity::{is_safe_text, safe_text};
+use crate::model::{Environment, Level, SchedulerProvider};
+use crate::scheduling::{INCARNATION_LENGTH, Part, incarnation, pod_group_name, volcano};
 
 /// References the pod's PodGroup as the configured provider expects.
 pub(super) fn join(

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::Denial;
 use super::env::{Addition, CONTAINER_LISTS};
 use super::object::{Pod, Role, list_at, str_at};
-use crate::identity::parse_ordinal;
+use crate::model::identity::parse_ordinal;
 use crate::model::is_positive;
 
 /// Default port of the first TPU container.

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use super::*;
 use crate::cache::Object;
-use crate::intent::{Kind, Target};
-use crate::model::Uid;
-use crate::outcome::{Expectation, Written};
+use crate::model::{Kind, Target, Uid};
+use crate::plan::outcome::{Expectation, Written};
 
 #[test]
 fn ord_14_lookups_follow_labels_names_and_uids() {

@@ -8,8 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference,
 use lws_api::names::FIELD_MANAGER;
 use serde::Deserialize;
 
-use crate::model::Meta;
-use crate::ownership::is_tool_key;
+use crate::model::{Meta, is_tool_key};
 
 /// Annotations with this prefix belong to the Deployment controller, which changes them at every rollout.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";

@@ -3,10 +3,10 @@ use serde_json::json;
 
 use super::*;
 use crate::cache::Change;
-use crate::disaggregatedset::tests::fixture::nginx;
-use crate::leaderworkerset::tests::fixture::demo_with;
+use crate::controllers::disaggregatedset::tests::fixture::nginx;
+use crate::controllers::leaderworkerset::tests::fixture::demo_with;
 use crate::model::Lws;
-use crate::outcome::{ErrorKind, Expectation, Failure, Written};
+use crate::plan::outcome::{ErrorKind, Expectation, Failure, Written};
 use crate::runtime::{Action, Reconcile};
 
 const LWS: Controller = Controller::LeaderWorkerSet;

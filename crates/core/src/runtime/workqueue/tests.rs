@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::outcome::Failure;
+use crate::plan::outcome::Failure;
 
 impl Namespaced for u8 {
     fn namespace(&self) -> &str {

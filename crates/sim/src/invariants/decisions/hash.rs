@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::{annotation, label};
-use lws_core::group::GroupSnapshot;
-use lws_core::intent::{Intent, Kind, Step, Why};
-use lws_core::leaderworkerset::Snapshot;
-use lws_core::leaderworkerset::rollout::Budget;
-use lws_core::model::Pod;
+use lws_core::controllers::group::GroupSnapshot;
+use lws_core::controllers::leaderworkerset::Snapshot;
+use lws_core::controllers::leaderworkerset::rollout::Budget;
+use lws_core::model::{Kind, Pod};
+use lws_core::plan::{Intent, Step, Why};
 
 use super::{Invariant, Violation, leader_set, violated};
 use crate::actors::number;

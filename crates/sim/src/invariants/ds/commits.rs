@@ -1,15 +1,14 @@
 //! What must hold after every commit, on the store (S-1, S-2, S-7, S-16, D-1 … D-3, D-5, D-8, D-10, D-11).
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
-use lws_core::disaggregatedset::Snapshot;
-use lws_core::intent::Why;
+use lws_core::controllers::disaggregatedset::Snapshot;
+use lws_core::plan::Why;
 use serde_json::Value;
 
 use super::decisions::holds;
 use super::history::History;
 use super::read;
-use crate::actors::child_lws;
-use crate::actors::{annotation, controller, is_ready, label, number, uid};
+use crate::actors::{annotation, child_lws, controller, is_ready, label, number, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, text};
 use crate::invariants::{Invariant, Violation, WriteContext, violated};
 

@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use lws_core::disaggregatedset::Snapshot;
-use lws_core::disaggregatedset::children::Child;
-use lws_core::intent::{Intent, Step, Subresource, Why};
+use lws_core::controllers::disaggregatedset::Snapshot;
+use lws_core::controllers::disaggregatedset::children::Child;
+use lws_core::plan::{Intent, Step, Subresource, Why};
 use serde_json::{Value, json};
 
-use super::budget;
-use super::read;
+use super::{budget, read};
 use crate::apiserver::text;
 use crate::invariants::{Invariant, Violation, violated};
 
@@ -290,7 +289,7 @@ fn status_of_set(step: &Step) -> Option<&Value> {
             target,
             body,
             ..
-        } if target.kind == lws_core::intent::Kind::DisaggregatedSet => {
+        } if target.kind == lws_core::model::Kind::DisaggregatedSet => {
             // An empty patch only checks the resourceVersion.
             body.get("status").map(|_| body)
         }

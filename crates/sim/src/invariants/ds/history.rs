@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lws_core::disaggregatedset::Snapshot;
+use lws_core::controllers::disaggregatedset::Snapshot;
 use serde_json::{Value, json};
 
 use crate::actors::{number, uid};

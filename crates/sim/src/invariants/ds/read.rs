@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::{Role, ScaleDownPolicy, ScalingMode};
-use lws_core::disaggregatedset::Snapshot;
-use lws_core::disaggregatedset::children::Child;
+use lws_core::controllers::disaggregatedset::Snapshot;
+use lws_core::controllers::disaggregatedset::children::Child;
 
 use super::budget::{Revision, Row, Slice};
 

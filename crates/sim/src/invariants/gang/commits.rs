@@ -1,7 +1,7 @@
 //! What must hold after every commit in a world with gangs: S-19 and the rules that it stands for.
 
 use lws_api::names::label as labels;
-use lws_core::intent::Why;
+use lws_core::plan::Why;
 use serde_json::Value;
 
 use super::History;
@@ -9,7 +9,8 @@ use super::read::{Level, group_of_workers, is_leader, level, size_of};
 use crate::actors::scheduler::{group_of, is_live, least, members, node_of};
 use crate::actors::{controller, label, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
-use crate::invariants::{self, Invariant, Violation, WriteContext, violated};
+use crate::invariants;
+use crate::invariants::{Invariant, Violation, WriteContext, violated};
 
 /// Takes a commit into the history and judges it. `known` has learnt of it already.
 pub fn check_commit(

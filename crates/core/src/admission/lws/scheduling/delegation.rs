@@ -4,8 +4,7 @@ use lws_api::names::annotation::{GROUP_TEMPLATE_NAME, PARENT_COMPOSITE_POD_GROUP
 
 use crate::admission::lws::view::{LwsView, annotation_path};
 use crate::admission::object::Metadata;
-use crate::gang::Level;
-use crate::model::ErrorList;
+use crate::model::{ErrorList, Level};
 
 const KEYS: [&str; 2] = [GROUP_TEMPLATE_NAME, PARENT_COMPOSITE_POD_GROUP];
 

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::PATH;
-use super::blocks::{Block, Scope};
+use super::policy::{Block, Scope};
 use crate::admission::lws::view::LwsView;
 use crate::model::ErrorList;
 

@@ -1,13 +1,12 @@
 //! Denies updates that would change immutable fields of the Workload.
 
+use lws_api::messages;
 use lws_api::scheduling::Scheduling;
-use lws_api::wording;
 
 use super::PATH;
 use super::templates::common_priority_class;
 use crate::admission::lws::view::{LwsView, TEMPLATE_PATH};
-use crate::gang::Level;
-use crate::model::ErrorList;
+use crate::model::{ErrorList, Level};
 
 pub(super) fn check(
     new: &LwsView<'_>,
@@ -31,7 +30,7 @@ pub(super) fn check(
         errors.forbidden(TEMPLATE_PATH, detail);
     }
     if is_same_level && without_counts(scheduling) != without_counts(previous) {
-        errors.invalid(PATH, scheduling, wording::IMMUTABLE);
+        errors.invalid(PATH, scheduling, messages::IMMUTABLE);
     }
 }
 

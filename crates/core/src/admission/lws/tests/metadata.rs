@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::{create, lws, validate};
-use crate::admission::Environment;
+use crate::model::Environment;
 
 fn with(metadata: Value) -> Value {
     lws(json!({"metadata": metadata}))

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::{create_in, native, spec, summaries, validate};
-use crate::admission::{Environment, SchedulerProvider, ServedKinds};
+use crate::model::{Environment, SchedulerProvider, ServedKinds};
 
 const SCHEDULING: &str = "spec.scheduling";
 const TEMPLATE_NAME: &str = "metadata.annotations[scheduling.k8s.io/group-template-name]";

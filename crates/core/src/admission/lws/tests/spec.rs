@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::{create, create_in, lws, rollout, spec, template};
-use crate::admission::Environment;
+use crate::model::Environment;
 
 const TEMPLATE: &str = "spec.leaderWorkerTemplate";
 const UNAVAILABLE: &str =

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::Pod;
-use crate::admission::{Environment, SchedulerProvider};
+use crate::model::{Environment, SchedulerProvider};
 
 fn with_tpus(pod: Pod) -> Pod {
     pod.containers(json!([{"name": "c", "resources": {"limits": {"google.com/tpu": "4"}}}]))

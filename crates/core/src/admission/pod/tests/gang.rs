@@ -2,7 +2,7 @@ use serde_json::Value;
 
 use super::Pod;
 use crate::admission::pod::Denial;
-use crate::admission::{Environment, SchedulerProvider};
+use crate::model::{Environment, SchedulerProvider};
 
 const GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 const WORKLOAD: &str = "vllm-68d7549f75";

@@ -1,9 +1,9 @@
 use serde_json::{Value, json};
 
 use super::{Pod, mutate};
-use crate::admission::Environment;
 use crate::admission::pod::{Denial, Request};
-use crate::identity::{group_key, subgroup_key};
+use crate::model::Environment;
+use crate::model::identity::{group_key, subgroup_key};
 
 #[test]
 fn restored_leader_keeps_its_group_key() {

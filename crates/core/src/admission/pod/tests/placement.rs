@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::{Admitted, Pod};
-use crate::identity::{group_key, subgroup_key};
+use crate::model::identity::{group_key, subgroup_key};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 

@@ -1,0 +1,14 @@
+//! The decisions of the admission webhooks: defaulting, validation and pod mutation.
+//!
+//! Each decision depends only on the objects in the request and on the [`Environment`]. Objects
+//! arrive as untrusted JSON. Validation decodes them; mutation edits the JSON, so that fields of a
+//! newer API version are preserved.
+
+pub mod disaggregatedset;
+#[cfg(test)]
+pub(crate) mod fixture;
+mod formats;
+pub mod leader_sts;
+pub mod lws;
+mod object;
+pub mod pod;

@@ -1,0 +1,184 @@
+//! Defaulting and validation of LeaderWorkerSets.
+//!
+//! The rules take an `LwsView`, so they also validate the roles of a DisaggregatedSet.
+
+mod claims;
+mod defaults;
+mod identity;
+mod metadata;
+mod placement;
+mod replicas;
+mod restarts;
+pub(super) mod rollout;
+mod scheduling;
+mod subgroups;
+mod templates;
+mod view;
+
+pub use defaults::default;
+pub(super) use identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length};
+use json_patch::Patch;
+use lws_api::names::annotation;
+pub use metadata::validate_metadata;
+pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
+pub(super) use placement::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
+pub(super) use replicas::{MAX_PODS, MAX_REPLICAS};
+use serde_json::Value;
+pub(super) use view::{LwsView, TEMPLATE_PATH};
+
+use super::object::{Metadata, decode, decode_stored, is_terminating, raw};
+use crate::model::{Environment, ErrorList};
+
+/// Annotations that are validated together with the spec.
+const SPEC_ANNOTATIONS: [&str; 4] = [
+    annotation::EXCLUSIVE_TOPOLOGY,
+    annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
+    annotation::GROUP_TEMPLATE_NAME,
+    annotation::PARENT_COMPOSITE_POD_GROUP,
+];
+
+/// Returns the JSON patch that applies [`default`], or `None` if it would change nothing.
+///
+/// A terminating object is not defaulted: the schema could reject the result, which would block
+/// the removal of its finalizers.
+pub fn mutate(object: &Value) -> Option<Patch> {
+    if is_terminating(object) {
+        return None;
+    }
+    Some(json_patch::diff(object, &defaulted(object))).filter(|patch| !patch.is_empty())
+}
+
+fn defaulted(object: &Value) -> Value {
+    let mut object = object.clone();
+    default(&mut object);
+    object
+}
+
+/// Validates a defaulted LeaderWorkerSet on create (`old` is `None`) or update.
+///
+/// A stored object may be invalid or undecodable. So that it can still be labeled and deleted, an
+/// unchanged spec is not validated, and neither is a terminating object.
+pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> ErrorList {
+    let mut errors = ErrorList::default();
+    if is_terminating(new) {
+        return errors;
+    }
+    let metadata: &Metadata = &match decode(new, "metadata") {
+        Ok(metadata) => metadata,
+        Err(error) => return error.into(),
+    };
+    metadata::check(metadata, &mut errors);
+
+    let old_metadata: Metadata = old
+        .and_then(|old| decode_stored(old, "metadata"))
+        .unwrap_or_default();
+    let old_lws = old.map(|old| LwsView {
+        metadata: &old_metadata,
+        spec: decode_stored(old, "spec").unwrap_or_default(),
+        raw_spec: raw(old, "/spec"),
+    });
+    if let Some(old) = &old_lws {
+        scheduling::check_owner(metadata, old, &mut errors);
+    }
+    let is_unchanged = SPEC_ANNOTATIONS
+        .iter()
+        .all(|key| metadata.annotation(key) == old_metadata.annotation(key))
+        && old.is_some_and(|old| defaulted(old).get("spec") == defaulted(new).get("spec"));
+    if is_unchanged {
+        return errors;
+    }
+    match decode(new, "spec") {
+        Ok(spec) => {
+            let lws = LwsView {
+                metadata,
+                spec,
+                raw_spec: raw(new, "/spec"),
+            };
+            check_spec(&lws, old_lws.as_ref(), environment, &mut errors);
+        }
+        Err(error) => errors.push(error),
+    }
+    errors
+}
+
+fn check_spec(
+    new: &LwsView<'_>,
+    old: Option<&LwsView<'_>>,
+    environment: &Environment,
+    errors: &mut ErrorList,
+) {
+    replicas::check_replicas(&new.spec, errors);
+    replicas::check_size(&new.spec, errors);
+    rollout::check(&new.spec, old.map(|old| &old.spec), errors);
+    claims::check(new, old, errors);
+    subgroups::check(new, errors);
+    restarts::check(new.template(), errors);
+    identity::check(new, errors);
+    errors.ratchet(new, old, check_pods);
+    errors.ratchet(new, old, metadata::check_name_length);
+    if let Some(old) = old {
+        subgroups::check_update(new.template(), old.template(), errors);
+        check_network_update(new, errors);
+        identity::check_update(&new.spec, &old.spec, errors);
+    }
+    scheduling::check(new, old, environment, errors);
+    metadata::warn_of_long_name(new, errors);
+}
+
+/// Checks the settings from which pods are built.
+fn check_pods(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    identity::check_termination(lws, errors);
+    placement::check(lws, errors);
+    templates::check(lws, errors);
+    claims::check_required(lws, errors);
+}
+
+/// The state of a DisaggregatedSet role that selects which rules apply to it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RoleContext<'a> {
+    /// The update changes only `spec.replicas`, so the existing LeaderWorkerSets are kept.
+    pub is_only_scaled: bool,
+    /// The replicas come from `spec.replicas`, not from a scaler or from sub-roles.
+    pub is_static: bool,
+    /// The role had `spec.scheduling` before this request.
+    pub had_scheduling: bool,
+    pub environment: &'a Environment,
+}
+
+/// Validates the LeaderWorkerSet of a role. Error paths are relative to the role.
+pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> ErrorList {
+    let mut errors = ErrorList::default();
+    if context.is_static {
+        replicas::check_replicas(&lws.spec, &mut errors);
+    }
+    replicas::check_size(&lws.spec, &mut errors);
+    subgroups::check(lws, &mut errors);
+    claims::check(lws, None, &mut errors);
+    restarts::check(lws.template(), &mut errors);
+    identity::check(lws, &mut errors);
+    // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule.
+    errors.ratchet(lws, context.is_only_scaled.then_some(lws), check_pods);
+    scheduling::check_spec(
+        lws,
+        None,
+        context.had_scheduling,
+        context.environment,
+        &mut errors,
+    );
+    errors
+}
+
+/// Requires the subdomain policy. Defaulting sets it, but a later webhook may remove it again.
+fn check_network_update(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let policy = raw(lws.raw_spec, "/networkConfig/subdomainPolicy");
+    if lws.spec.network_config.is_some() && policy.is_null() {
+        errors.invalid(
+            "spec.networkConfig.subdomainPolicy",
+            policy,
+            "must not be removed",
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,207 @@
+//! Validates the policy, constraints, disruption mode and resource claims of the active level.
+
+use lws_api::scheduling::{
+    CompositePolicy, DisruptionMode, LeafPolicy, RoleScheduling, Scheduling, SchedulingConstraints,
+    SharedResourceClaim, TopologyConstraint,
+};
+use serde::Serialize;
+
+use super::PATH;
+use crate::admission::formats::{is_dns1123_label, is_dns1123_subdomain, is_qualified_name};
+use crate::model::{ErrorList, Level};
+
+/// The pods that one PodGroup covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Lws,
+    Group,
+    Leader,
+    Workers,
+}
+
+/// A `schedulingPolicy` of any level.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum Policy {
+    Composite(CompositePolicy),
+    Leaf(LeafPolicy),
+}
+
+impl Policy {
+    /// Returns whether `basic` and `gang` are set.
+    fn variants(&self) -> [bool; 2] {
+        match self {
+            Self::Composite(policy) => [policy.basic.is_some(), policy.gang.is_some()],
+            Self::Leaf(policy) => [policy.basic.is_some(), policy.gang.is_some()],
+        }
+    }
+}
+
+/// The part of `spec.scheduling` that configures one PodGroup template.
+#[derive(Debug)]
+pub(super) struct Block {
+    pub scope: Scope,
+    policy: Option<Policy>,
+    constraints: Option<SchedulingConstraints>,
+    disruption_mode: Option<DisruptionMode>,
+    claims: Vec<SharedResourceClaim>,
+}
+
+impl Block {
+    /// Returns the blocks of a level: two for leader and workers, otherwise one.
+    pub fn active(scheduling: &Scheduling, level: Level) -> Vec<Self> {
+        let scheduling = scheduling.clone();
+        let replica = scheduling.replica.unwrap_or_default();
+        let role = |scope, role: RoleScheduling| Self {
+            scope,
+            policy: role.scheduling_policy.map(Policy::Leaf),
+            constraints: role.scheduling_constraints,
+            disruption_mode: role.disruption_mode,
+            claims: role.resource_claims.unwrap_or_default(),
+        };
+        match level {
+            Level::Set => vec![Self {
+                scope: Scope::Lws,
+                policy: scheduling.scheduling_policy.map(Policy::Composite),
+                constraints: scheduling.scheduling_constraints,
+                disruption_mode: scheduling.disruption_mode,
+                claims: Vec::new(),
+            }],
+            Level::Replica => vec![Self {
+                scope: Scope::Group,
+                policy: replica.scheduling_policy.map(Policy::Composite),
+                constraints: replica.scheduling_constraints,
+                disruption_mode: replica.disruption_mode,
+                claims: Vec::new(),
+            }],
+            Level::Role => vec![
+                role(Scope::Leader, replica.leader.unwrap_or_default()),
+                role(Scope::Workers, replica.worker.unwrap_or_default()),
+            ],
+        }
+    }
+
+    /// Returns whether the effective policy is `gang`, which is the default only for groups.
+    pub fn is_gang(&self) -> bool {
+        let [basic, gang] = self.policy.as_ref().map_or([false; 2], Policy::variants);
+        gang || (!basic && self.scope == Scope::Group)
+    }
+
+    /// Returns the path and value of `minCount` or `minGroupCount`, if it is set.
+    pub fn min_count(&self) -> Option<(String, i32)> {
+        let (field, count) = match self.policy.as_ref()? {
+            Policy::Composite(policy) => ("minGroupCount", policy.gang.as_ref()?.min_group_count?),
+            Policy::Leaf(policy) => ("minCount", policy.gang.as_ref()?.min_count?),
+        };
+        Some((self.path(&format!("schedulingPolicy.gang.{field}")), count))
+    }
+
+    pub fn topology(&self) -> &[TopologyConstraint] {
+        self.constraints
+            .as_ref()
+            .and_then(|constraints| constraints.topology.as_deref())
+            .unwrap_or_default()
+    }
+
+    /// Iterates over the resource claims with their paths.
+    pub fn claims(&self) -> impl Iterator<Item = (String, &SharedResourceClaim)> {
+        let claims = self.claims.iter().enumerate();
+        claims.map(|(index, claim)| (self.path(&format!("resourceClaims[{index}]")), claim))
+    }
+
+    fn path(&self, field: &str) -> String {
+        let block = match self.scope {
+            Scope::Lws => "",
+            Scope::Group => ".replica",
+            Scope::Leader => ".replica.leader",
+            Scope::Workers => ".replica.worker",
+        };
+        format!("{PATH}{block}.{field}")
+    }
+}
+
+pub(super) fn check(blocks: &[Block], errors: &mut ErrorList) {
+    for block in blocks {
+        check_unions(block, errors);
+    }
+    for (path, count) in blocks.iter().filter_map(Block::min_count) {
+        if count < 1 {
+            errors.invalid(path, count, "must be at least 1");
+        }
+    }
+    for block in blocks {
+        check_topology(block, errors);
+    }
+    for (path, claim) in blocks.iter().flat_map(Block::claims) {
+        check_claim(&path, claim, errors);
+    }
+    for block in blocks.iter().filter(|block| !block.is_gang()) {
+        if let Some(mode) = &block.disruption_mode
+            && mode.all.is_some()
+        {
+            errors.invalid(
+                block.path("disruptionMode"),
+                mode,
+                "all requires the gang policy",
+            );
+        }
+    }
+}
+
+fn check_unions(block: &Block, errors: &mut ErrorList) {
+    let one_of = |fields| format!("must specify exactly one of {fields}");
+    if let Some(policy) = &block.policy {
+        let [basic, gang] = policy.variants();
+        if basic == gang {
+            errors.invalid(
+                block.path("schedulingPolicy"),
+                policy,
+                one_of("basic, gang"),
+            );
+        }
+    }
+    if let Some(mode) = &block.disruption_mode
+        && mode.single.is_some() == mode.all.is_some()
+    {
+        errors.invalid(block.path("disruptionMode"), mode, one_of("single, all"));
+    }
+    for (path, claim) in block.claims() {
+        if claim.resource_claim_name.is_some() == claim.resource_claim_template_name.is_some() {
+            let detail = one_of("resourceClaimName, resourceClaimTemplateName");
+            errors.invalid(path, claim, detail);
+        }
+    }
+}
+
+fn check_topology(block: &Block, errors: &mut ErrorList) {
+    let path = block.path("schedulingConstraints.topology");
+    let topology = block.topology();
+    errors.limit_items(&path, topology.len(), 1);
+    for (index, TopologyConstraint { key }) in topology.iter().enumerate() {
+        let path = format!("{path}[{index}].key");
+        if key.is_empty() {
+            errors.required(path, "must not be empty");
+        } else if !is_qualified_name(key) {
+            errors.invalid(path, key, "must be the key of a node label");
+        }
+    }
+}
+
+fn check_claim(path: &str, claim: &SharedResourceClaim, errors: &mut ErrorList) {
+    if claim.name.is_empty() {
+        errors.required(format!("{path}.name"), "must not be empty");
+    } else if !is_dns1123_label(&claim.name) {
+        errors.invalid(format!("{path}.name"), &claim.name, "must be a DNS label");
+    }
+    for (field, name) in [
+        ("resourceClaimName", &claim.resource_claim_name),
+        (
+            "resourceClaimTemplateName",
+            &claim.resource_claim_template_name,
+        ),
+    ] {
+        if !name.as_deref().is_none_or(is_dns1123_subdomain) {
+            errors.invalid(format!("{path}.{field}"), name, "must be a DNS subdomain");
+        }
+    }
+}

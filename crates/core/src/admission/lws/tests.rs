@@ -1,0 +1,63 @@
+//! Tests of LeaderWorkerSet defaulting and validation.
+
+mod claims;
+mod common_mistakes;
+mod defaults;
+mod metadata;
+mod pods;
+mod properties;
+mod scheduling;
+mod spec;
+mod updates;
+
+use serde_json::{Value, json};
+
+use super::{default, validate};
+use crate::admission::fixture::summaries;
+use crate::model::Environment;
+use crate::model::fixture::native;
+
+/// Builds a LeaderWorkerSet, applies a merge patch and then the defaults.
+fn lws(patch: Value) -> Value {
+    let mut object = json!({
+        "apiVersion": "leaderworkerset.x-k8s.io/v1",
+        "kind": "LeaderWorkerSet",
+        "metadata": {"name": "demo", "namespace": "t1"},
+        "spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}}}},
+    });
+    json_patch::merge(&mut object, &patch);
+    default(&mut object);
+    object
+}
+
+/// Builds a LeaderWorkerSet with a merge patch of `spec`.
+fn spec(patch: Value) -> Value {
+    lws(json!({"spec": patch}))
+}
+
+/// Builds a LeaderWorkerSet with a merge patch of `spec.leaderWorkerTemplate`.
+fn template(patch: Value) -> Value {
+    spec(json!({"leaderWorkerTemplate": patch}))
+}
+
+/// Builds a LeaderWorkerSet with 2 replicas and a rolling update configuration.
+fn rollout(patch: Value) -> Value {
+    spec(
+        json!({"replicas": 2, "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": patch}}),
+    )
+}
+
+/// Validates a create and summarizes the errors.
+fn create(object: &Value) -> Vec<String> {
+    summaries(&validate(object, None, &Environment::default()))
+}
+
+/// Validates a create in `environment` and summarizes the errors.
+fn create_in(object: &Value, environment: &Environment) -> Vec<String> {
+    summaries(&validate(object, None, environment))
+}
+
+/// Validates an update and summarizes the errors.
+fn update(old: &Value, new: &Value) -> Vec<String> {
+    summaries(&validate(new, Some(old), &Environment::default()))
+}

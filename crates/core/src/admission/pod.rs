@@ -1,0 +1,246 @@
+//! Mutates a new pod of a LeaderWorkerSet, using only the pod itself.
+//!
+//! Admission edits a copy of the pod and returns the difference as a JSON patch.
+
+mod env;
+mod gang;
+mod object;
+mod placement;
+mod tpu;
+
+use json_patch::Patch;
+use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use object::{Pod, Role, list_at, str_at};
+use placement::{Level, add_exclusive_terms};
+use serde_json::{Value, json};
+use thiserror::Error;
+
+use crate::model::Environment;
+use crate::model::identity::{
+    group_key, hash_group_key, parse_ordinal, short_key, subgroup_index, subgroup_key,
+};
+
+/// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
+const MAX_ADDED_BYTES: usize = 1 << 20;
+
+/// The relevant fields of a request to create a pod.
+#[derive(Debug, Clone, Copy)]
+pub struct Request<'a> {
+    /// The submitted pod.
+    pub pod: &'a Value,
+    /// Namespace of the request.
+    pub namespace: &'a str,
+    /// A random number, from which Hash group keys and PodGroup names are derived.
+    pub random: u128,
+}
+
+/// The reason why a pod is denied.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum Denial {
+    /// The object has no `spec`.
+    #[error("the pod has no spec")]
+    NoSpec,
+    /// A value that the controllers always write is missing.
+    #[error("{kind} {key} is missing on pod {pod:?}")]
+    Missing {
+        /// `label` or `annotation`.
+        kind: &'static str,
+        /// Its key.
+        key: &'static str,
+        /// Name of the pod.
+        pod: String,
+    },
+    /// A value is not an integer or is out of range.
+    #[error("{kind} {key} of pod {pod:?} must be a usable integer, is {value:?}")]
+    NotANumber {
+        /// `label` or `annotation`.
+        kind: &'static str,
+        /// Its key.
+        key: &'static str,
+        /// Name of the pod.
+        pod: String,
+        /// The invalid value.
+        value: String,
+    },
+    /// The pod's name has no ordinal suffix.
+    #[error("name {pod:?} of a {role} pod does not end in a dash and an ordinal")]
+    NoOrdinal {
+        /// `leader` or `worker`.
+        role: &'static str,
+        /// Name of the pod.
+        pod: String,
+    },
+    /// The mutation would add more than 1 MiB to the pod.
+    #[error("pod {pod:?} is too large: its {content} would add more than 1 MiB")]
+    TooLarge {
+        /// Name of the pod.
+        pod: String,
+        /// The additions that exceed the limit.
+        content: &'static str,
+    },
+    /// The workload-aware scheduling annotation has an unknown value.
+    #[error(
+        "unsupported workload-aware scheduling mode {0:?}: supported are lws, replica, role and true"
+    )]
+    SchedulingMode(String),
+    /// The pod requests gang scheduling, but the manager has no provider.
+    #[error(
+        "pod {0:?} asks for workload-aware scheduling, but no scheduler provider is configured"
+    )]
+    NoSchedulerProvider(String),
+}
+
+/// Returns the patch for a new pod, or `None` if nothing changes.
+///
+/// # Errors
+/// Denies a pod whose group metadata is missing or invalid, or that would grow too large.
+pub fn mutate(request: &Request<'_>, environment: &Environment) -> Result<Option<Patch>, Denial> {
+    let Some(mut pod) = Pod::new(request) else {
+        return Ok(None);
+    };
+    if !pod.json.get("spec").is_some_and(Value::is_object) {
+        return Err(Denial::NoSpec);
+    }
+    let size = pod.annotation_number(annotation::SIZE)?;
+    match pod.role {
+        Role::Leader => identify_leader(&mut pod, request.random)?,
+        Role::Worker => identify_worker(&mut pod, size)?,
+    }
+    gang::join(&mut pod, environment, request.random)?;
+    let tpu = tpu::variables(&pod, size)?;
+    env::inject(&mut pod, &tpu)?;
+    let patch = json_patch::diff(request.pod, &pod.json);
+    Ok(Some(patch).filter(|patch| !patch.is_empty()))
+}
+
+/// Sets the group, hostname, subdomain, exclusive placement and subgroup of a leader.
+fn identify_leader(pod: &mut Pod<'_>, random: u128) -> Result<(), Denial> {
+    add_gate(pod);
+    let key = if pod.is_hash() {
+        name_hash_leader(pod, random)
+    } else {
+        name_ordinal_leader(pod)?
+    };
+    if pod.annotation(annotation::SUBDOMAIN_POLICY) == Some("UniquePerReplica") {
+        let own = if pod.is_hash() {
+            pod.hostname()
+        } else {
+            pod.name
+        };
+        pod.set(&["spec", "subdomain"], own.into());
+    }
+    add_exclusive_terms(pod, Level::Group, &key);
+    if needs_subgroup(pod) && !pod.excludes_leader() {
+        let group = if pod.is_hash() {
+            key
+        } else {
+            pod.name.to_owned()
+        };
+        join_subgroup(pod, &group, 0);
+    }
+    Ok(())
+}
+
+/// Derives the index and key of an Ordinal group from the leader's name. Returns the key.
+fn name_ordinal_leader(pod: &mut Pod<'_>) -> Result<String, Denial> {
+    let name = pod.name;
+    let Some((_, ordinal)) = parse_ordinal(name) else {
+        return Err(Denial::NoOrdinal {
+            role: "leader",
+            pod: name.to_owned(),
+        });
+    };
+    let key = restored_key(pod).unwrap_or_else(|| group_key(pod.namespace, name));
+    pod.set_label(label::GROUP_INDEX, ordinal.to_string());
+    pod.set_label(label::GROUP_KEY, key.clone());
+    Ok(key)
+}
+
+/// Generates the key of a Hash group and derives the leader's hostname from it. Returns the key.
+fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
+    let key = restored_key(pod).unwrap_or_else(|| hash_group_key(pod.namespace, random));
+    pod.set_label(label::GROUP_INDEX, key.clone());
+    pod.set_label(label::GROUP_KEY, key.clone());
+    if pod.hostname().is_empty() {
+        let set = pod.label(label::NAME).unwrap_or_default();
+        pod.set(
+            &["spec", "hostname"],
+            format!("{set}-{}", short_key(&key)).into(),
+        );
+    }
+    if can_be_gated(pod) && pod.annotation(annotation::POD_DELETION_COST).is_none() {
+        pod.set_annotation(annotation::POD_DELETION_COST, "-100".to_owned());
+    }
+    key
+}
+
+/// Sets the index and subgroup of a worker. It needs no group affinity, because a node selector
+/// ties it to the leader's topology domain.
+fn identify_worker(pod: &mut Pod<'_>, size: i64) -> Result<(), Denial> {
+    let name = pod.name;
+    let Some((parent, ordinal)) = parse_ordinal(name) else {
+        return Err(Denial::NoOrdinal {
+            role: "worker",
+            pod: name.to_owned(),
+        });
+    };
+    pod.set_label(label::WORKER_INDEX, ordinal.to_string());
+    if needs_subgroup(pod) {
+        let subgroup_size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
+        let index = subgroup_index(size, subgroup_size, ordinal.into())
+            .ok_or_else(|| pod.not_a_number("annotation", annotation::SUBGROUP_SIZE))?;
+        let group = if pod.is_hash() {
+            pod.label(label::GROUP_KEY).unwrap_or_default()
+        } else {
+            pod.annotation(annotation::LEADER_NAME).unwrap_or(parent)
+        };
+        let group = group.to_owned();
+        join_subgroup(pod, &group, index);
+    }
+    Ok(())
+}
+
+/// Sets the subgroup labels and the subgroup's exclusive placement.
+fn join_subgroup(pod: &mut Pod<'_>, group: &str, index: i64) {
+    let index = index.to_string();
+    let key = subgroup_key(group, &index);
+    pod.set_label(label::SUBGROUP_INDEX, index);
+    pod.set_label(label::SUBGROUP_KEY, key.clone());
+    add_exclusive_terms(pod, Level::Subgroup, &key);
+}
+
+/// Keeps the pod from being scheduled until the group controller removes the gate.
+fn add_gate(pod: &mut Pod<'_>) {
+    let mut gates = list_at(&pod.json, "/spec/schedulingGates").iter();
+    if can_be_gated(pod) && !gates.any(|gate| str_at(gate, "/name") == REPLACEMENT_GATE) {
+        pod.push(
+            &["spec", "schedulingGates"],
+            json!({"name": REPLACEMENT_GATE}),
+        );
+    }
+}
+
+/// Returns whether the pod has no node. The API server rejects a gated pod that has one.
+fn can_be_gated(pod: &Pod<'_>) -> bool {
+    str_at(&pod.json, "/spec/nodeName").is_empty()
+}
+
+/// Returns whether the group has subgroups and the pod is not assigned to one yet.
+fn needs_subgroup(pod: &Pod<'_>) -> bool {
+    pod.annotation(annotation::SUBGROUP_SIZE).is_some()
+        && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
+}
+
+/// Returns the group key of a leader that is restored from a backup, which has no owner and a
+/// hostname that matches its group index. Its affinity and its workers refer to that key.
+fn restored_key(pod: &Pod<'_>) -> Option<String> {
+    let (lws, index) = (pod.label(label::NAME)?, pod.label(label::GROUP_INDEX)?);
+    let is_restored = list_at(&pod.json, "/metadata/ownerReferences").is_empty()
+        && pod.hostname() == format!("{lws}-{}", short_key(index));
+    pod.label(label::GROUP_KEY)
+        .filter(|_| is_restored)
+        .map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,9 @@
+//! The three controllers.
+//!
+//! In each, `snapshot` reads the cache, `plan` decides the writes, and `status` derives the status.
+
+pub mod disaggregatedset;
+pub mod group;
+pub mod leaderworkerset;
+#[cfg(test)]
+mod tests;

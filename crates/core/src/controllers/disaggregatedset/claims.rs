@@ -1,0 +1,130 @@
+//! Enforces the retention policy for PersistentVolumeClaims that outlive their LeaderWorkerSet.
+//!
+//! A role's policy refers to the DisaggregatedSet. While a child exists, its controller makes the
+//! DisaggregatedSet the owner of its claims, and labels them so that they can be found here after
+//! a rollout or the removal of a slice has deleted the child.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lws_api::names::{annotation, ds_label};
+use serde_json::json;
+
+use super::children::{Child, Children};
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::claims::{Policy, is_deleted_with};
+use crate::model::{Ds, Kind, VolumeClaim};
+use crate::plan::ownership::check_owner;
+use crate::plan::{IfFailed, Intent, Step, Why};
+
+/// The observed claims of a DisaggregatedSet.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Claims {
+    /// Claims whose LeaderWorkerSet no longer exists.
+    retained: Vec<Arc<VolumeClaim>>,
+    /// Children that still own a claim, directly or through a StatefulSet.
+    owners: BTreeSet<Arc<str>>,
+}
+
+impl Claims {
+    pub(super) fn observe(ds: &Ds, children: &Children, cache: &Cache) -> Self {
+        let retained = cache.disaggregated_claims(ds.key()).filter(|claim| {
+            let child = claim.meta.set_key();
+            !claim.meta.is_terminating()
+                && claim.origin().is_some()
+                && child.is_some_and(|key| cache.set(&key).is_none())
+        });
+        let owners = children.list.iter().filter(|child| {
+            let mut claims = cache.claims_of(child.lws.key());
+            claims.any(|claim| is_deleted_with(&child.lws, claim))
+        });
+        Self {
+            retained: retained.cloned().collect(),
+            owners: owners.map(|child| child.name().clone()).collect(),
+        }
+    }
+
+    /// Returns whether the garbage collector would delete a claim with `child`. This is the case
+    /// after an upgrade or an adoption, until the child's controller has transferred its claims.
+    pub(super) fn block_deletion(&self, child: &Child) -> bool {
+        self.owners.contains(child.name())
+    }
+
+    /// Returns the writes that make the retained claims match the policy of their role.
+    pub(super) fn plan(&self, ds: &Ds) -> Vec<Step> {
+        let steps = self
+            .retained
+            .iter()
+            .filter_map(|claim| reconcile(ds, claim));
+        let mut steps: Vec<Step> = steps
+            .map(|step| step.if_failed(IfFailed::Continue))
+            .collect();
+        if !steps.is_empty() {
+            steps.insert(0, check_owner(Kind::DisaggregatedSet, &ds.meta));
+        }
+        steps
+    }
+}
+
+fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
+    let meta = &claim.meta;
+    let policy = Policy::for_role(ds, meta.label(ds_label::ROLE))?;
+    let slice: i32 = meta.label(ds_label::SLICE).parse().ok()?;
+    let is_owned = meta.is_controlled_by(&ds.meta.uid);
+    if meta.owner.is_some() && !is_owned {
+        return None;
+    }
+    let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == ds.meta.uid.as_str();
+    if is_marked && policy.when_scaled && slice >= ds.spec.slices() {
+        let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
+        return Some(Step::new(Why::ClaimScaledDown, intent));
+    }
+    let metadata = if is_owned && !policy.when_deleted {
+        json!({"ownerReferences": claim.other_owners})
+    } else if is_marked && !policy.when_scaled {
+        json!({"annotations": {annotation::DELETE_WHEN_SCALED: null}})
+    } else {
+        return None;
+    };
+    let body = json!({"metadata": metadata});
+    let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, body);
+    Some(Step::new(Why::ClaimDiffers, intent))
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+    use lws_api::names::label;
+
+    use super::*;
+    use crate::cache::Change;
+    use crate::controllers::disaggregatedset::tests::fixture::{built_child, nginx};
+    use crate::controllers::disaggregatedset::{observe, plan};
+
+    #[test]
+    fn child_is_not_deleted_while_it_owns_a_claim() {
+        let ds = nginx(json!({}), json!({}));
+        let child = built_child(&ds, 1, "old", "decode");
+        let name = &**child.name();
+        for (kind, uid, is_deleted) in [
+            ("LeaderWorkerSet", child.lws.meta.uid.as_str(), false),
+            ("StatefulSet", "leaders", false),
+            ("DisaggregatedSet", ds.meta.uid.as_str(), true),
+        ] {
+            let metadata = json!({
+                "namespace": "ns", "name": format!("data-{name}-0"),
+                "labels": {label::NAME: name, label::WORKER_INDEX: "0"},
+                "ownerReferences": [{"apiVersion": "v1", "kind": kind, "name": name, "uid": uid, "controller": true}],
+            });
+            let claim = VolumeClaim::new(&serde_json::from_value(metadata).unwrap());
+            let mut cache = Cache::default();
+            cache.apply_disaggregated_sets(Change::Applied(ds.clone()));
+            cache.apply_sets(Change::Applied((*child.lws).clone()));
+            let triggers = cache.apply_claims(Change::Applied(claim));
+            assert!(triggers.disaggregated_sets.contains(ds.key()));
+            let plan = plan(&observe(ds.key(), &cache).unwrap(), Timestamp::UNIX_EPOCH).plan;
+            let deletes = plan.steps.iter().any(|step| step.why == Why::SliceRemoved);
+            assert_eq!(deletes, is_deleted, "{kind}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Records each role's `maxUnavailable` on the set, so that it outlives the role's removal.
+
+use std::collections::BTreeMap;
+
+use lws_api::names::ds_annotation;
+use serde_json::json;
+
+use super::children::{Child, Children};
+use super::targets::{Budget, LeafKey, RoleTarget};
+use crate::model::Ds;
+
+/// The effective `maxUnavailable` by `role` or `role/subRole`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MaxUnavailable(BTreeMap<String, u64>);
+
+impl MaxUnavailable {
+    /// Reads the annotation. Malformed JSON and negative values count as absent.
+    pub fn recorded(set: &Ds) -> Self {
+        let text = set.meta.annotation(ds_annotation::MAX_UNAVAILABLE);
+        let entries: BTreeMap<String, i32> = serde_json::from_str(text).unwrap_or_default();
+        let entries = entries.into_iter();
+        Self(
+            entries
+                .filter_map(|(key, value)| Some((key, value.try_into().ok()?)))
+                .collect(),
+        )
+    }
+
+    /// Collects the values of the current roles.
+    pub fn of(roles: &[RoleTarget]) -> Self {
+        let leaves = roles.iter().flat_map(|role| &role.leaves);
+        Self(
+            leaves
+                .map(|leaf| (leaf.key.to_string(), leaf.budget.unavailable))
+                .collect(),
+        )
+    }
+
+    /// Returns the budget of a removed role or sub-role.
+    pub fn budget(&self, key: &LeafKey) -> Budget {
+        let recorded = self.0.get(&key.to_string()).copied();
+        recorded.map_or(Budget::DEFAULT, |unavailable| Budget {
+            surge: 0,
+            unavailable,
+        })
+    }
+
+    /// Returns the annotation's next value, if it differs from the stored one.
+    pub fn update(set: &Ds, roles: &[RoleTarget], children: &Children) -> Option<String> {
+        let Self(mut entries) = Self::recorded(set);
+        let kept = children.list.iter().flat_map(keys);
+        let mut next: BTreeMap<_, _> = kept.filter_map(|key| entries.remove_entry(&key)).collect();
+        next.extend(Self::of(roles).0);
+        let text = json!(next).to_string();
+        (text != set.meta.annotation(ds_annotation::MAX_UNAVAILABLE)).then_some(text)
+    }
+}
+
+fn keys(child: &Child) -> Vec<String> {
+    let role = child.role();
+    match child.issued() {
+        Some(counts) => counts
+            .iter()
+            .map(|(name, _)| format!("{role}/{name}"))
+            .collect(),
+        None => vec![role.to_owned()],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controllers::disaggregatedset::targets::{targets, wanted};
+    use crate::controllers::disaggregatedset::tests::fixture::{child, ds_with};
+
+    #[test]
+    fn entry_stays_while_a_child_has_the_role() {
+        let counts = json!({ds_annotation::SUBROLE_REPLICAS: r#"{"x":1}"#});
+        let children = Children {
+            list: vec![
+                child("pd", 0, "old", "a", json!({})),
+                child(
+                    "pd",
+                    0,
+                    "old",
+                    "b",
+                    json!({"metadata": {"annotations": counts}}),
+                ),
+            ],
+            ..Children::default()
+        };
+        for (stored, expected) in [
+            (r#"{"a":0,"b/x":2,"c":1}"#, None),
+            (r#"{"a":3,"b/y":2,"c":5,"d":1}"#, Some(r#"{"a":3,"c":1}"#)),
+            (r#"{"a":-1,"b/x":2}"#, Some(r#"{"b/x":2,"c":1}"#)),
+            ("[", Some(r#"{"c":1}"#)),
+        ] {
+            let patch =
+                json!({"metadata": {"annotations": {ds_annotation::MAX_UNAVAILABLE: stored}}});
+            let set = ds_with("pd", json!({"roles": [{"name": "c"}]}), patch);
+            let roles = targets(&set.spec, &wanted(&set.spec, |_| None)).unwrap();
+            let next = MaxUnavailable::update(&set, &roles, &children);
+            assert_eq!(next.as_deref(), expected, "{stored}");
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Children whose groups are divided among sub-roles: their counts as annotations, and the labels of their pods (section 12).
+
+use lws_api::names::{annotation, ds_annotation, ds_label};
+use serde_json::{Map, Value, json};
+
+use super::{Pass, target_of};
+use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::plan::slices::SlicePlan;
+use crate::controllers::disaggregatedset::readiness::{Group, Observation};
+use crate::controllers::disaggregatedset::slice::Scale;
+use crate::controllers::disaggregatedset::sub_roles::{Counts, CountsError, Move, Routing, Write};
+use crate::model::{Kind, Pod};
+use crate::plan::batch::BATCH_SIZE;
+use crate::plan::scheduling_gate::COST_WHILE_GATED;
+use crate::plan::{Intent, Step, Subresource, Why};
+
+/// The deletion cost of a leader that its ReplicaSet should remove first.
+const LOWEST_COST: &str = "-2147483648";
+
+impl<'a> Pass<'a> {
+    /// SRL-5: how a child is divided; `None` where there is nothing to divide.
+    pub(super) fn routing(&self, child: &Child) -> Option<Result<Routing, CountsError>> {
+        if !self.snapshot.has_sub_roles(child) && !child.is_divided() {
+            return None;
+        }
+        let unseen = Observation::default();
+        let seen = self.snapshot.observation(child).unwrap_or(&unseen);
+        Some(Routing::of(child, seen))
+    }
+
+    /// SRL-3, SRL-13, SRL-14: the labels that change, or the one patch of all counts.
+    pub(super) fn divide(
+        &self,
+        child: &'a Child,
+        step: &Move,
+        is_told: bool,
+        slice: &mut SlicePlan<'a, '_>,
+    ) {
+        if let Some(seen) = self.snapshot.observation(child) {
+            let changed = Routing::keyed(child, seen).filter(|(key, _)| {
+                step.relabelled.contains_key(key) || step.marks.contains_key(key)
+            });
+            for (key, group) in changed.take(BATCH_SIZE) {
+                if let Some(to) = step.relabelled.get(&key) {
+                    slice.others.extend(label(group, to.as_deref()));
+                }
+                if let Some(is_surplus) = step.marks.get(&key) {
+                    let leader = &group.leader;
+                    let annotations = if *is_surplus {
+                        mark(leader)
+                    } else {
+                        unmark(leader)
+                    };
+                    slice
+                        .others
+                        .push(patch(leader, json!({"annotations": annotations})));
+                }
+            }
+        }
+        let Some(write) = &step.write else { return };
+        let counts = json!({"metadata": {"annotations": annotations(child, write)}});
+        slice.patches.merge(child, &counts, Why::ChildDiffers);
+        let from = child.replicas().into();
+        if write.replicas != from {
+            let scale = Scale {
+                from,
+                to: write.replicas,
+                is_told,
+            };
+            self.scale(child, scale, slice);
+        }
+    }
+}
+
+/// Labels the pods of a group that differ. The leader comes last, because its label is authoritative.
+fn label(group: &Group, to: Option<&str>) -> Vec<Step> {
+    let pods = group.workers.iter().chain([&group.leader]);
+    pods.filter(|pod| pod.meta.label(ds_label::SUBROLE) != to.unwrap_or_default())
+        .map(|pod| patch(pod, json!({"labels": {ds_label::SUBROLE: to}})))
+        .collect()
+}
+
+/// Returns the annotations that lower the deletion cost of a leader and save the current one.
+fn mark(leader: &Pod) -> Value {
+    let original = match leader.meta.annotation(annotation::POD_DELETION_COST) {
+        "" => "none",
+        COST_WHILE_GATED if leader.is_gated() => "gated",
+        cost => cost,
+    };
+    json!({
+        annotation::POD_DELETION_COST: LOWEST_COST,
+        ds_annotation::ORIGINAL_DELETION_COST: original,
+    })
+}
+
+/// Returns the annotations that restore the deletion cost, unless someone else has changed it.
+fn unmark(leader: &Pod) -> Value {
+    let current = leader.meta.annotations.get(annotation::POD_DELETION_COST);
+    let cost = match leader
+        .meta
+        .annotation(ds_annotation::ORIGINAL_DELETION_COST)
+    {
+        _ if current != Some(LOWEST_COST) => current,
+        "gated" => leader.is_gated().then_some(COST_WHILE_GATED),
+        original => original.parse::<i32>().is_ok().then_some(original),
+    };
+    json!({annotation::POD_DELETION_COST: cost, ds_annotation::ORIGINAL_DELETION_COST: null})
+}
+
+fn patch(pod: &Pod, metadata: Value) -> Step {
+    let intent = Intent::Patch {
+        target: target_of(Kind::Pod, &pod.meta),
+        uid: pod.meta.uid.clone(),
+        resource_version: Some(pod.meta.resource_version.clone()),
+        subresource: Subresource::None,
+        body: json!({"metadata": metadata}),
+    };
+    Step::new(Why::GroupReassigned, intent)
+}
+
+/// Section 12.2: the annotations that change, with null for those that go.
+fn annotations(child: &Child, write: &Write) -> Map<String, Value> {
+    let Write {
+        replicas: _,
+        initial,
+        issued,
+        baseline,
+        plan,
+        ready_floor,
+    } = write;
+    let text = |counts: &Option<_>| counts.as_ref().map(Counts::to_json);
+    let wanted = [
+        (
+            ds_annotation::INITIAL_REPLICAS,
+            initial.map(|number| number.to_string()),
+        ),
+        (ds_annotation::SUBROLE_REPLICAS, text(issued)),
+        (ds_annotation::INITIAL_SUBROLE_REPLICAS, text(baseline)),
+        (
+            ds_annotation::SUBROLE_PLAN,
+            plan.as_ref()
+                .map(|plan| plan.to_plan_json(ready_floor.as_ref())),
+        ),
+        (ds_annotation::SUBROLE_SCALE_PLAN, None),
+    ];
+    let found = &child.lws.meta.annotations;
+    wanted
+        .into_iter()
+        .filter(|(key, text)| found.get(key) != text.as_deref())
+        .map(|(key, text)| (key.to_owned(), json!(text)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::names::REPLACEMENT_GATE;
+
+    use super::*;
+    use crate::model::wire;
+
+    const COST: &str = annotation::POD_DELETION_COST;
+    const ORIGINAL: &str = ds_annotation::ORIGINAL_DELETION_COST;
+
+    fn leader(annotations: &Value, is_gated: bool) -> Pod {
+        let gates = Vec::from_iter(is_gated.then(|| json!({"name": REPLACEMENT_GATE})));
+        let pod =
+            json!({"metadata": {"annotations": annotations}, "spec": {"schedulingGates": gates}});
+        serde_json::from_value::<wire::Pod>(pod).unwrap().into()
+    }
+
+    #[test]
+    fn saves_and_restores_the_deletion_cost() {
+        for (before, was_gated, saved, is_gated, restored) in [
+            (json!({}), false, "none", false, None),
+            (json!({COST: "7"}), false, "7", false, Some("7")),
+            (json!({COST: "-100"}), false, "-100", false, Some("-100")),
+            (json!({COST: "-100"}), true, "gated", true, Some("-100")),
+            (json!({COST: "-100"}), true, "gated", false, None),
+        ] {
+            let marked = mark(&leader(&before, was_gated));
+            assert_eq!(marked, json!({COST: "-2147483648", ORIGINAL: saved}));
+            assert_eq!(
+                unmark(&leader(&marked, is_gated)),
+                json!({COST: restored, ORIGINAL: null})
+            );
+        }
+        let edited = leader(&json!({COST: "3", ORIGINAL: "7"}), false);
+        assert_eq!(unmark(&edited), json!({COST: "3", ORIGINAL: null}));
+    }
+}

@@ -1,0 +1,61 @@
+//! Keeps a rollout from starting while the API server rejects a role's template.
+//!
+//! No old group is drained before every role has a child of the target revision, so it is enough
+//! to hold back the creation of those children.
+
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::ds_label;
+use serde::Deserialize;
+
+use super::Pass;
+use crate::model::Lws;
+use crate::plan::{Intent, Step, Why};
+use crate::resources::dry_run;
+
+impl Pass<'_> {
+    /// Inserts dry runs before the first new child. Returns the recorded rejection, if it applies.
+    pub(super) fn check_templates(&mut self) -> Option<String> {
+        let (set, revision) = (self.set(), self.snapshot.target.revision.as_str());
+        let mut children = self.snapshot.children.list.iter();
+        if dry_run::is_skipped(&set.meta) || children.all(|child| child.revision() == revision) {
+            return None;
+        }
+        let steps = &mut self.plan.steps;
+        let first = steps.iter().position(creates_child)?;
+        let rejection = dry_run::recorded(&set.meta, &set.status.conditions, revision);
+        if rejection.is_some() {
+            // Do not poll, and do not announce the start of the rollout again.
+            self.plan.wake_after = None;
+            self.plan
+                .notices
+                .retain(|notice| notice.reason != "RollingUpdateStarted");
+        }
+        if rejection.as_deref().is_some_and(dry_run::is_permanent) {
+            steps.retain(|step| !creates_child(step));
+            return rejection;
+        }
+        // All slices share a role's template.
+        let mut roles = std::collections::BTreeSet::new();
+        let checks: Vec<Step> = steps
+            .iter()
+            .filter_map(created_child)
+            .filter(|child| roles.insert(child.meta.label(ds_label::ROLE).to_owned()))
+            .flat_map(|child| dry_run::steps(&child, revision))
+            .collect();
+        steps.splice(first..first, checks);
+        rejection
+    }
+}
+
+fn creates_child(step: &Step) -> bool {
+    step.why == Why::ChildMissing
+}
+
+fn created_child(step: &Step) -> Option<Lws> {
+    match &step.intent {
+        Intent::Create { body, .. } if creates_child(step) => {
+            LeaderWorkerSet::deserialize(&**body).ok().map(Lws::from)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,272 @@
+//! Derives the per-role sums, floors and ceilings that apply while one old revision drains.
+
+use lws_api::disaggregatedset::ScaleDownPolicy;
+
+use super::rename::Rename;
+use super::{Groups, Role, Rollout, Share};
+
+/// A revision with an entry for every role.
+#[derive(Clone, Debug)]
+pub(crate) struct Revision {
+    /// Intended sizes. The revision requires the roles whose size is above 0.
+    pub baselines: Vec<u64>,
+    /// Current groups.
+    pub groups: Vec<Groups>,
+}
+
+impl Revision {
+    fn old(shares: &[Share], roles: usize) -> Self {
+        let shares = (0..roles).map(|role| shares.get(role).copied().unwrap_or_default());
+        let (baselines, groups) = shares.map(|share| (share.baseline(), share.groups)).unzip();
+        Self { baselines, groups }
+    }
+
+    fn has_replicas(&self) -> bool {
+        self.groups.iter().any(|groups| groups.spec > 0)
+    }
+
+    /// Returns the counts, or zeros if a required role has none: such a revision cannot serve.
+    pub fn usable(&self, count: fn(&Groups) -> u64) -> impl Iterator<Item = u64> {
+        let required = self.groups.iter().zip(&self.baselines);
+        let mut required = required.filter(|(_, size)| **size > 0).peekable();
+        let serves = required.peek().is_some() && required.all(|(groups, _)| count(groups) > 0);
+        self.groups
+            .iter()
+            .map(move |groups| u64::from(serves) * count(groups))
+    }
+
+    /// Checks whether the target both drops a role of this revision and adds another one.
+    pub fn is_renamed(&self, roles: &[Role]) -> bool {
+        let sizes = || roles.iter().zip(&self.baselines);
+        self.has_replicas()
+            && sizes().any(|(role, size)| *size > 0 && role.desired == 0)
+            && sizes().any(|(role, size)| *size == 0 && role.desired > 0)
+    }
+}
+
+impl Rollout {
+    pub(crate) fn old_revisions(&self) -> Vec<Revision> {
+        let old = self.old.iter();
+        old.map(|shares| Revision::old(shares, self.roles.len()))
+            .collect()
+    }
+
+    pub(crate) fn target_revision(&self) -> Revision {
+        Revision {
+            baselines: self.roles.iter().map(|role| role.desired).collect(),
+            groups: self.roles.iter().map(|role| role.target).collect(),
+        }
+    }
+}
+
+/// One role. The *active* revision is the one to drain; the other old ones are *parked*.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Row {
+    /// Desired size and budget.
+    pub role: Role,
+    /// Intended size in the active revision.
+    pub baseline: u64,
+    /// Groups of the active revision.
+    pub active: Groups,
+    /// Groups of the target.
+    pub target: Groups,
+    /// Replicas of all old revisions.
+    pub old_spec: u64,
+    /// Committed serving groups of the active revision.
+    pub active_usable: u64,
+    /// Committed serving groups of the parked revisions.
+    pub parked_usable: u64,
+    /// Committed serving groups of the target.
+    pub target_usable: u64,
+    /// Serving groups of all revisions, including those that are terminating.
+    pub observed: u64,
+    /// Committed groups outside the active revision, whether or not their revision serves.
+    pub own_replacement: u64,
+    /// Ready groups of all revisions, whether or not their revision serves.
+    pub own_observed: u64,
+    /// Largest intended size among the old revisions that have replicas.
+    pub old_size: u64,
+    /// Intended size of a role that a rename replaces; 0 for other roles.
+    pub replaced_size: u64,
+    /// Replicas that a rename has yet to drain.
+    pub replaced_spec: u64,
+    /// The role is a new name in a rename.
+    pub is_successor: bool,
+    /// The size that `maxSurge` is added to.
+    pub surge_base: u64,
+    /// Groups that must stay available.
+    pub floor: u64,
+}
+
+impl Row {
+    /// Returns the serving groups outside the active revision.
+    pub fn replacement(&self) -> u64 {
+        self.parked_usable + self.target_usable
+    }
+
+    /// Returns the replicas of all revisions.
+    pub fn all_spec(&self) -> u64 {
+        self.old_spec + self.target.spec
+    }
+
+    /// Returns the most replicas that the budget allows over all revisions.
+    pub fn ceiling(&self) -> u64 {
+        self.surge_base + self.role.surge
+    }
+}
+
+/// All roles, for one choice of the active revision.
+#[derive(Clone, Debug)]
+pub(crate) struct View {
+    /// One per role.
+    pub rows: Vec<Row>,
+    /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
+    pub allows_outage: bool,
+    /// Replicas above a role's ceiling may drain ahead of the other roles.
+    releases_excess: bool,
+    /// Set while new roles replace removed ones.
+    pub rename: Option<Rename>,
+}
+
+impl View {
+    /// Builds the view for draining the old revision at index `active`, or none.
+    pub fn of(rollout: &Rollout, active: Option<usize>) -> Self {
+        let mut parked = rollout.old_revisions();
+        let active = active.filter(|index| *index < parked.len()).map_or_else(
+            || Revision::old(&[], rollout.roles.len()),
+            |index| parked.remove(index),
+        );
+        let mut view = Self::sum(rollout, &active, &parked, &rollout.target_revision());
+        view.allows_outage = view
+            .rows
+            .iter()
+            .any(|row| row.baseline > 0 && row.role.allows_outage());
+        view.set_ceilings(rollout.policy);
+        let old = parked.iter().chain([&active]);
+        let renamed = old.filter(|revision| revision.is_renamed(&rollout.roles));
+        view.rename = Rename::detect(&mut view.rows, renamed);
+        if let Some(rename) = view.rename.filter(|_| active.is_renamed(&rollout.roles)) {
+            for row in view.rows.iter_mut().filter(|row| row.replaced_size > 0) {
+                row.floor = rename.floor(row);
+            }
+        }
+        view
+    }
+
+    /// Builds the view for shrinking the target, with all old revisions parked.
+    pub fn of_target(rollout: &Rollout) -> Self {
+        let nothing = Revision::old(&[], rollout.roles.len());
+        let parked = rollout.old_revisions();
+        let mut view = Self::sum(rollout, &rollout.target_revision(), &parked, &nothing);
+        let forward = Self::of(rollout, None).rows;
+        for (row, successor) in view.rows.iter_mut().zip(&forward) {
+            if successor.is_successor {
+                row.floor = row.floor.max(Rename::successor_floor(successor, &forward));
+            }
+        }
+        view
+    }
+
+    /// Returns how many groups of a role may drain regardless of the other roles' progress.
+    pub fn excess(&self, row: &Row) -> u64 {
+        if self.releases_excess && row.role.desired > 0 {
+            row.all_spec().saturating_sub(row.ceiling())
+        } else {
+            0
+        }
+    }
+
+    fn sum(rollout: &Rollout, active: &Revision, parked: &[Revision], target: &Revision) -> Self {
+        let raw = |groups: &Groups| groups.raw;
+        let committed = |groups: &Groups| groups.committed;
+        let groups = active.groups.iter().zip(&target.groups);
+        let rows = rollout
+            .roles
+            .iter()
+            .zip(groups)
+            .map(|(role, (active, target))| Row {
+                role: *role,
+                active: *active,
+                target: *target,
+                floor: role.desired.saturating_sub(role.unavailable),
+                ..Row::default()
+            });
+        let mut rows: Vec<Row> = rows.collect();
+        let sizes = active.baselines.iter().zip(active.usable(committed));
+        for (row, (baseline, usable)) in rows.iter_mut().zip(sizes) {
+            row.baseline = *baseline;
+            row.active_usable = usable;
+        }
+        for revision in parked
+            .iter()
+            .chain([active])
+            .filter(|old| old.has_replicas())
+        {
+            for ((row, groups), size) in rows
+                .iter_mut()
+                .zip(&revision.groups)
+                .zip(&revision.baselines)
+            {
+                row.old_spec += groups.spec;
+                row.old_size = row.old_size.max(*size);
+            }
+        }
+        let mut add = |field: fn(&mut Row) -> &mut u64, of: &Revision, counts: Vec<u64>| {
+            // A removed role counts only in revisions in which a successor replaces it.
+            let is_renamed = of.is_renamed(&rollout.roles);
+            for (row, count) in rows.iter_mut().zip(counts) {
+                if row.role.desired > 0 || is_renamed {
+                    *field(row) += count;
+                }
+            }
+        };
+        add(
+            |row| &mut row.target_usable,
+            target,
+            target.usable(committed).collect(),
+        );
+        for of in parked {
+            add(
+                |row| &mut row.parked_usable,
+                of,
+                of.usable(committed).collect(),
+            );
+        }
+        for of in parked.iter().chain([target]) {
+            add(
+                |row| &mut row.own_replacement,
+                of,
+                of.groups.iter().map(committed).collect(),
+            );
+        }
+        for of in parked.iter().chain([active, target]) {
+            add(|row| &mut row.observed, of, of.usable(raw).collect());
+            add(
+                |row| &mut row.own_observed,
+                of,
+                of.groups.iter().map(raw).collect(),
+            );
+        }
+        Self {
+            rows,
+            allows_outage: false,
+            releases_excess: false,
+            rename: None,
+        }
+    }
+
+    fn set_ceilings(&mut self, policy: ScaleDownPolicy) {
+        let is_immediate = policy == ScaleDownPolicy::Immediate;
+        let grows = self.rows.iter().any(|row| row.role.desired > row.old_size);
+        self.releases_excess = is_immediate || grows;
+        for row in &mut self.rows {
+            // Without surge the cluster may be full, and then the role that grows needs the
+            // capacity of the role that shrinks.
+            row.surge_base = if is_immediate || (grows && row.role.surge == 0) {
+                row.role.desired
+            } else {
+                row.baseline.max(row.role.desired)
+            };
+        }
+    }
+}

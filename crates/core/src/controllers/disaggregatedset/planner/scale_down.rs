@@ -1,0 +1,59 @@
+//! Shrinks the target while a rollout runs.
+
+use lws_api::disaggregatedset::ScaleDownPolicy;
+
+use super::bounds::{Row, View};
+use super::{Rollout, drain};
+
+/// Returns the size that the `Immediate` policy reduces a role of the target to.
+pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &Row) -> u64 {
+    let desired = row.role.desired;
+    if policy == ScaleDownPolicy::Deferred || row.target.spec <= desired {
+        row.target.spec
+    } else if row.old_spec == 0 {
+        desired
+    } else {
+        bounded(row, (desired + row.role.surge).saturating_sub(row.old_spec))
+    }
+}
+
+/// Returns the size that a role of the target is trimmed to while a rename of all roles cannot
+/// start serving. Its surplus may hold the quota that another role's first group needs.
+pub(super) fn trimmed(view: &View, row: &Row) -> u64 {
+    let shares_role = view
+        .rows
+        .iter()
+        .any(|row| row.role.desired > 0 && row.old_size > 0);
+    match view.rename {
+        Some(rename) if row.is_successor && !rename.is_serving() && !shares_role => {
+            bounded(row, rename.room(row))
+        }
+        Some(_) | None => row.target.spec,
+    }
+}
+
+/// Raises `goal` so that groups that may be loading, and are needed later, are kept.
+fn bounded(row: &Row, goal: u64) -> u64 {
+    let desired = row.role.desired;
+    let kept = if row.role.is_unscheduled {
+        desired.min(1)
+    } else {
+        desired
+    };
+    goal.max(kept).min(row.target.spec)
+}
+
+/// Returns the target's counts as close to `goal` as availability allows.
+pub(super) fn towards(
+    rollout: &Rollout,
+    view: &View,
+    goal: impl Fn(&Row) -> u64,
+) -> Option<Vec<u64>> {
+    if view.rows.iter().all(|row| goal(row) == row.target.spec) {
+        return None;
+    }
+    let as_active = View::of_target(rollout);
+    let lowest = view.rows.iter().zip(drain::lowest_safe(&as_active));
+    let counts: Vec<u64> = lowest.map(|(row, lowest)| goal(row).max(lowest)).collect();
+    drain::is_safe(&as_active, &counts).then_some(counts)
+}

@@ -1,0 +1,98 @@
+//! Growth of the target (PLN-10 … PLN-12).
+
+use super::bounds::{Row, View};
+use super::window::Window;
+
+/// What one role of the target may grow to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Limit {
+    /// `T`: what this phase needs.
+    pub phase: u64,
+    /// `H`: what the budget allows.
+    pub hard: u64,
+}
+
+/// Returns the limits of each role.
+pub(super) fn limits(view: &View) -> Vec<Limit> {
+    let largest = view.rows.iter().map(size).max().unwrap_or_default();
+    let limit = |row: &Row| Limit {
+        phase: phase_target(view, row),
+        hard: hard_limit(view, row, largest),
+    };
+    view.rows.iter().map(limit).collect()
+}
+
+/// PLN-12: the counts of the target, never below what it has.
+pub(super) fn within(view: &View, limits: &[Limit]) -> Vec<u64> {
+    let proposal = |limit: &Limit| limit.phase.min(limit.hard);
+    let window = Window::over(limits.iter().map(|limit| (limit.phase, proposal(limit))));
+    let grown = view.rows.iter().zip(limits).map(|(row, limit)| {
+        let reach = window.map_or(u64::MAX, |window| window.reach(limit.phase));
+        proposal(limit).min(reach).max(row.target.spec)
+    });
+    grown.collect()
+}
+
+/// `C`.
+fn size(row: &Row) -> u64 {
+    row.baseline.max(row.role.desired)
+}
+
+/// Returns the size that the target needs to replace the active revision, at least one group.
+pub(super) fn phase_target(view: &View, row: &Row) -> u64 {
+    let desired = row.role.desired;
+    // Only the target's groups replace a renamed role, so parked ones do not help there.
+    let parked = if view.rename.is_some() {
+        0
+    } else {
+        row.parked_usable
+    };
+    let needed = desired.saturating_sub(parked);
+    needed.max(desired.min(1)).max(row.target.spec)
+}
+
+fn hard_limit(view: &View, row: &Row, largest: u64) -> u64 {
+    let room = row.ceiling().saturating_sub(row.old_spec);
+    let pending = pending(size(row), row.role.surge + row.role.unavailable, largest);
+    let paced = match view.rename.filter(|_| row.is_successor) {
+        Some(rename) => rename
+            .limit(row)
+            .min(rename.replaced(row.role.desired) + pending),
+        None if row.old_spec > 0 => row.target.committed + pending,
+        None => room,
+    };
+    row.role.desired.min(room).min(paced).max(row.target.spec)
+}
+
+/// PLN-11 `pend`: groups that may be on the way at a time, in proportion to the size of the role.
+fn pending(size: u64, budget: u64, largest: u64) -> u64 {
+    if largest == 0 {
+        return 0;
+    }
+    size.saturating_mul(budget).div_ceil(largest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dsr_pln_11_pending_of_the_worked_rows() {
+        for (sizes, budget, expected) in [
+            ([8, 4], 4, [4, 2]),
+            ([3, 7], 1, [1, 1]),
+            ([1, 5], 1, [1, 1]),
+        ] {
+            let largest = sizes.into_iter().max().unwrap();
+            let all = sizes.map(|size| pending(size, budget, largest));
+            assert_eq!(all, expected, "{sizes:?} with {budget}");
+        }
+    }
+
+    #[test]
+    fn dsr_pln_11_nothing_is_pending_without_size_or_budget() {
+        assert_eq!(pending(0, 4, 8), 0);
+        assert_eq!(pending(8, 0, 8), 0);
+        assert_eq!(pending(0, 4, 0), 0);
+    }
+}

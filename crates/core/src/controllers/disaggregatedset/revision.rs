@@ -1,0 +1,456 @@
+//! The target revision of a DisaggregatedSet (reconcile-disaggregatedset section 3).
+//!
+//! Decides from the roles and from the children alone, for all slices at once. The value is a hash of what the roles want of their groups; children
+//! that were made under another value are taken over when they mean the same (REV-7).
+
+mod adoption;
+
+use std::collections::BTreeMap;
+
+use lws_api::names::ds_annotation;
+
+use super::children::{Child, Children, newest_first};
+use crate::model::Ds;
+use crate::plan::conditions::{RECONCILING, STALLED, find_true};
+use crate::revision::ds_hash;
+
+/// The revision that all slices are to have.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Target {
+    /// Value of the revision label, and part of the names of children.
+    pub revision: String,
+    /// REV-1: the value of the roles as they are.
+    pub hash: String,
+    /// REV-7: children of [`Target::revision`] stand for the roles, and are to say so, as their next write.
+    pub is_adopted: bool,
+}
+
+impl Target {
+    /// REV-7.
+    pub fn of(set: &Ds, children: &Children) -> Self {
+        let hash = ds_hash::hash(&set.spec.roles);
+        if let Some(child) = standing_for(&hash, children) {
+            return Self {
+                revision: child.revision().to_owned(),
+                is_adopted: is_half_adopted(child, children),
+                hash,
+            };
+        }
+        match adoptable(set, children) {
+            Some(revision) => Self {
+                revision: revision.to_owned(),
+                hash,
+                is_adopted: true,
+            },
+            None => Self {
+                revision: hash.clone(),
+                hash,
+                is_adopted: false,
+            },
+        }
+    }
+}
+
+/// REV-2, REV-6: the set was made by a release whose revisions covered less.
+fn is_legacy(set: &Ds) -> bool {
+    set.meta
+        .annotations
+        .get(ds_annotation::REVISION_HASH_VERSION)
+        .is_none()
+}
+
+/// REV-6: whether the set is to be marked as one whose revisions are of our making.
+pub(super) fn is_to_be_marked(set: &Ds, children: &Children, target: &Target) -> bool {
+    is_legacy(set) && !target.is_adopted && (children.is_empty() || target.revision == target.hash)
+}
+
+/// REV-7 step 1: the newest child that was made for this value.
+fn standing_for<'a>(hash: &str, children: &'a Children) -> Option<&'a Child> {
+    let stands = |child: &&Child| child.content_hash().unwrap_or(child.revision()) == hash;
+    children
+        .list
+        .iter()
+        .filter(stands)
+        .max_by_key(|child| (child.lws.meta.created, child.revision()))
+}
+
+/// REV-7 step 2: `child` was marked, and the takeover ended before the others of its revision were.
+fn is_half_adopted(child: &Child, children: &Children) -> bool {
+    let mut others = children.list.iter();
+    child.content_hash().is_some()
+        && others.any(|other| {
+            other.revision() == child.revision() && other.content_hash() != child.content_hash()
+        })
+}
+
+/// Finds the existing revision that matches the roles most closely; of equal ones, the newest.
+fn adoptable<'a>(set: &Ds, children: &'a Children) -> Option<&'a str> {
+    let is_edited = is_edited(set, children);
+    newest_first(&children.list)
+        .into_iter()
+        .filter_map(|(revision, children)| Some((revision, distance(set, &children, is_edited)?)))
+        .min_by_key(|(_, distance)| *distance)
+        .map(|(revision, _)| revision)
+}
+
+/// Returns whether the spec may be newer than the last one that upstream created children for.
+fn is_edited(set: &Ds, children: &Children) -> bool {
+    let status = &set.status;
+    let is_taken_over = children
+        .list
+        .iter()
+        .any(|child| child.content_hash().is_some())
+        || find_true(&status.conditions, RECONCILING).is_some()
+        || find_true(&status.conditions, STALLED).is_some();
+    is_taken_over || (1..set.meta.generation).contains(&status.observed_generation)
+}
+
+/// Returns the distance of a revision from the roles in its worst slice, or `None` unless each of
+/// its slices has exactly one matching child per role.
+fn distance(set: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
+    let mut slices: BTreeMap<u32, Vec<&Child>> = BTreeMap::new();
+    for child in children {
+        slices.entry(child.slice).or_default().push(child);
+    }
+    slices.values().try_fold(0, |worst, children| {
+        if children.len() != set.spec.roles.len() {
+            return None;
+        }
+        let distances = set.spec.roles.iter().map(|role| {
+            let child = children.iter().find(|child| child.role() == role.name)?;
+            adoption::distance(set, role, child, is_edited)
+        });
+        Some(distances.sum::<Option<usize>>()?.max(worst))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::controllers::disaggregatedset::tests::fixture::{
+        built_child, ds, nginx, upstream_child,
+    };
+
+    const OURS: &str = "907fa611";
+
+    fn owned(children: Vec<Child>) -> Children {
+        Children {
+            list: children,
+            without_slice: Vec::new(),
+        }
+    }
+
+    fn target(set: &Ds, children: Vec<Child>) -> (String, bool) {
+        let target = Target::of(set, &owned(children));
+        (target.revision, target.is_adopted)
+    }
+
+    /// The set of REV-8 with a patch of its annotations; `v2` unless said otherwise.
+    fn set() -> Ds {
+        nginx(json!({}), json!({}))
+    }
+
+    fn both(set: &Ds, revision: &str) -> Vec<Child> {
+        ["prefill", "decode"]
+            .map(|role| upstream_child(set, 0, revision, role))
+            .to_vec()
+    }
+
+    #[test]
+    fn dsr_rev_7_a_set_without_children_has_its_own_value() {
+        assert_eq!(target(&set(), vec![]), (OURS.to_owned(), false));
+    }
+
+    #[test]
+    fn dsr_rev_7_an_upstream_set_at_rest_is_taken_over() {
+        let set = set();
+        assert_eq!(
+            target(&set, both(&set, "69150551")),
+            ("69150551".to_owned(), true)
+        );
+    }
+
+    #[test]
+    fn dsr_rev_7_a_changed_role_is_not() {
+        let set = set();
+        let changed = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
+        let (revision, is_adopted) = target(&changed, both(&set, "69150551"));
+        assert!(!is_adopted && revision != "69150551" && revision != OURS);
+    }
+
+    #[test]
+    fn dsr_rev_7_a_rollout_under_way_goes_on_when_its_target_is_whole() {
+        let (new, old) = (
+            set(),
+            nginx(json!({"startupPolicy": "LeaderReady"}), json!({})),
+        );
+        let mut children = both(&old, "aaaaaaaa");
+        children.extend(both(&new, "bbbbbbbb"));
+        assert_eq!(
+            target(&new, children.clone()),
+            ("bbbbbbbb".to_owned(), true)
+        );
+        children.pop();
+        assert_eq!(
+            target(&new, children),
+            (OURS.to_owned(), false),
+            "a role of it is missing"
+        );
+    }
+
+    #[test]
+    fn dsr_rev_7_a_slice_without_children_does_not_matter_and_one_of_another_form_does() {
+        let set = set();
+        let mut children = both(&set, "69150551");
+        children.push(upstream_child(&set, 1, "69150551", "prefill"));
+        assert_eq!(target(&set, children.clone()), (OURS.to_owned(), false));
+        children.push(upstream_child(&set, 1, "69150551", "decode"));
+        assert_eq!(target(&set, children), ("69150551".to_owned(), true));
+    }
+
+    #[test]
+    fn dsr_rev_7_an_adopted_child_that_is_left_alone_keeps_the_revision() {
+        let set = set();
+        let mut child = upstream_child(&set, 0, "69150551", "prefill");
+        mark(&mut child, OURS);
+        assert_eq!(target(&set, vec![child]), ("69150551".to_owned(), false));
+    }
+
+    fn mark(child: &mut Child, hash: &str) {
+        let patch = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: hash}}});
+        *child = patched(child, patch);
+    }
+
+    fn patched(child: &Child, patch: Value) -> Child {
+        crate::controllers::disaggregatedset::tests::fixture::patched(child, patch)
+    }
+
+    #[test]
+    fn dsr_rev_7_children_of_ours_are_compared_exactly() {
+        let set = set();
+        let ours = ["prefill", "decode"].map(|role| built_child(&set, 0, "cccccccc", role));
+        let mut other = ours.clone();
+        for child in &mut other {
+            mark(child, "dddddddd");
+        }
+        assert_eq!(target(&set, other.to_vec()), ("cccccccc".to_owned(), true));
+        let mut labelled = other.clone();
+        labelled[0] = patched(
+            &labelled[0],
+            json!({"metadata": {"labels": {"queue": "q"}}}),
+        );
+        assert_eq!(target(&set, labelled.to_vec()), (OURS.to_owned(), false));
+    }
+
+    #[test]
+    fn dsr_rev_7_of_upstream_children_empty_members_and_added_labels_mean_nothing() {
+        let set = set();
+        let added = json!({
+            "metadata": {"labels": {"kueue.x-k8s.io/x": "1"}, "annotations": {"a": "b"}},
+            "spec": {"leaderWorkerTemplate": {"workerTemplate": {
+                "metadata": {"labels": {"more": "1"}, "creationTimestamp": null},
+                "spec": {"hostNetwork": false, "volumes": [], "securityContext": {}},
+            }}},
+        });
+        let children: Vec<Child> = both(&set, "69150551")
+            .iter()
+            .map(|child| patched(child, added.clone()))
+            .collect();
+        assert_eq!(target(&set, children), ("69150551".to_owned(), true));
+        let labelled = ds("nginx-disagg", json!({"roles": labelled_roles(&set)}));
+        assert!(
+            !Target::of(&labelled, &owned(both(&set, "69150551"))).is_adopted,
+            "a label that the child lacks"
+        );
+    }
+
+    #[test]
+    fn dsr_rev_7_upstream_writes_a_divisor_that_nobody_gave() {
+        let reference = |reference: Value| {
+            let env = json!([{"name": "M", "valueFrom": {"resourceFieldRef": reference}}]);
+            let spec = json!({"containers": [{"name": "c", "env": env}]});
+            let template = json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": spec}}});
+            nginx(template, json!({}))
+        };
+        let set = reference(json!({"resource": "limits.memory"}));
+        let taken_over = |divisor: &str| {
+            let stored = reference(json!({"resource": "limits.memory", "divisor": divisor}));
+            Target::of(&set, &owned(both(&stored, "69150551"))).is_adopted
+        };
+        assert!(taken_over("0"));
+        assert!(!taken_over("1Mi"));
+    }
+
+    fn with_pods(template: &Value) -> Ds {
+        nginx(
+            json!({"leaderWorkerTemplate": {"workerTemplate": template}}),
+            json!({}),
+        )
+    }
+
+    #[test]
+    fn takeover_distinguishes_meaningful_zero_values_from_absence() {
+        for (spec, is_same) in [
+            (json!({"automountServiceAccountToken": false}), false),
+            (json!({"enableServiceLinks": false}), false),
+            (json!({"hostUsers": false}), false),
+            (json!({"terminationGracePeriodSeconds": 0}), false),
+            (json!({"securityContext": {"runAsUser": 0}}), false),
+            (json!({"nodeSelector": {"gpu": ""}}), false),
+            (
+                json!({"hostNetwork": false, "nodeSelector": {}, "tolerations": []}),
+                true,
+            ),
+        ] {
+            let (plain, explicit) = (set(), with_pods(&json!({"spec": spec})));
+            assert_eq!(target(&explicit, both(&plain, "a")).1, is_same, "{spec}");
+            assert_eq!(target(&plain, both(&explicit, "a")).1, is_same, "{spec}");
+        }
+    }
+
+    #[test]
+    fn takeover_during_a_rollback_prefers_the_exact_match() {
+        let set = set();
+        let receipt = json!({"metadata": {"annotations": {"disaggregatedset.x-k8s.io/observation-receipt": "unscaled:1"}}});
+        for withdrawn in [
+            with_pods(&json!({"metadata": {"annotations": {"note": "x"}}})),
+            with_pods(&json!({"metadata": {"labels": {"flag": ""}}})),
+            ds("nginx-disagg", json!({"roles": labelled_roles(&set)})),
+            nginx(
+                json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}),
+                json!({}),
+            ),
+        ] {
+            for (exact, other) in [("a", "b"), ("b", "a")] {
+                let mut children = both(&withdrawn, other);
+                children.extend(
+                    both(&set, exact)
+                        .iter()
+                        .map(|child| patched(child, receipt.clone())),
+                );
+                assert_eq!(target(&set, children), (exact.to_owned(), true));
+            }
+        }
+    }
+
+    #[test]
+    fn pod_annotation_removed_after_upstream_stopped_is_rolled_out() {
+        for (key, observed, is_adopted) in [
+            ("note", 1, false),
+            ("note", 2, true),
+            ("kueue.x-k8s.io/pod-suspending-parent", 1, true),
+        ] {
+            let mut set = set();
+            set.meta.generation = 2;
+            set.status.observed_generation = observed;
+            let running = with_pods(&json!({"metadata": {"annotations": {key: "x"}}}));
+            assert_eq!(target(&set, both(&running, "a")).1, is_adopted, "{key}");
+        }
+    }
+
+    #[test]
+    fn changing_the_users_app_label_starts_a_rollout() {
+        let with = |app: &str| {
+            let template = json!({"metadata": {"labels": {"app": app}}});
+            nginx(
+                json!({"leaderWorkerTemplate": {"workerTemplate": template}}),
+                json!({}),
+            )
+        };
+        let children =
+            ["prefill", "decode"].map(|role| built_child(&with("a"), 0, "cccccccc", role));
+        assert_ne!(target(&with("b"), children.to_vec()).0, "cccccccc");
+    }
+
+    #[test]
+    fn upstream_children_with_an_exclusive_topology_annotation_are_adopted() {
+        let mut roles = json!(set().spec.roles);
+        let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
+        roles[0]["metadata"] = json!({"annotations": {key: "rack"}});
+        let set = ds("nginx-disagg", json!({"roles": roles}));
+        assert_eq!(target(&set, both(&set, "69150551")).0, "69150551");
+    }
+
+    #[test]
+    fn only_a_change_of_the_effective_placement_starts_a_rollout() {
+        let with = |patch: &Value| {
+            let mut roles = json!(set().spec.roles);
+            json_patch::merge(&mut roles[0], patch);
+            ds("nginx-disagg", json!({"roles": roles}))
+        };
+        let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
+        let annotation = |topology: &str| json!({"metadata": {"annotations": {key: topology}}});
+        let field = |topology: &str| {
+            let policy = json!({"type": "ExclusiveTopology", "topology": topology});
+            json!({"spec": {"placementPolicy": policy}})
+        };
+        for (old, new, is_kept) in [
+            (annotation("rack"), field("rack"), true),
+            (annotation("rack"), field("zone"), false),
+            (annotation("rack"), annotation("zone"), false),
+            (annotation("rack"), json!({}), false),
+            (json!({}), annotation("rack"), false),
+            (field("rack"), annotation("rack"), false),
+        ] {
+            let children = ["prefill", "decode"].map(|role| {
+                let mut child = built_child(&with(&old), 0, "a", role);
+                mark(&mut child, "b");
+                child
+            });
+            let (revision, _) = target(&with(&new), children.to_vec());
+            assert_eq!(revision == "a", is_kept, "{old} to {new}");
+        }
+    }
+
+    fn labelled_roles(set: &Ds) -> Value {
+        let mut roles = json!(set.spec.roles);
+        roles[0]["metadata"] = json!({"labels": {"queue": "q"}});
+        roles
+    }
+
+    #[test]
+    fn dsr_rev_7_the_label_app_of_earlier_releases_means_nothing() {
+        let set = set();
+        let app = |role: &str| {
+            let label = json!({"app": format!("nginx-disagg-0-{role}")});
+            let patch = json!({"metadata": {"labels": label},
+                "spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"labels": label}}}}});
+            patched(&upstream_child(&set, 0, "69150551", role), patch)
+        };
+        assert!(Target::of(&set, &owned(vec![app("prefill"), app("decode")])).is_adopted);
+    }
+
+    #[test]
+    fn dsr_rev_7_of_a_legacy_set_only_the_template_is_compared() {
+        let mut set = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
+        let children = || both(&nginx(json!({}), json!({})), "69150551");
+        assert!(!Target::of(&set, &owned(children())).is_adopted);
+        set.meta.annotations = Default::default();
+        assert!(Target::of(&set, &owned(children())).is_adopted);
+    }
+
+    #[test]
+    fn dsr_rev_6_which_sets_are_marked() {
+        let mut set = set();
+        let marked = |set: &Ds, children: Vec<Child>| {
+            let children = owned(children);
+            is_to_be_marked(set, &children, &Target::of(set, &children))
+        };
+        assert!(!marked(&set, vec![]), "it is already");
+        set.meta.annotations = Default::default();
+        assert!(marked(&set, vec![]));
+        assert!(!marked(&set, both(&set, "69150551")), "adopted");
+        let mut adopted = both(&set, "69150551");
+        for child in &mut adopted {
+            mark(child, OURS);
+        }
+        assert!(!marked(&set, adopted), "was adopted before");
+        let other = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
+        assert!(
+            marked(&set, both(&other, "69150551")),
+            "a rollout to a value of ours"
+        );
+    }
+}

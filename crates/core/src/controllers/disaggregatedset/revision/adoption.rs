@@ -1,0 +1,203 @@
+//! Whether a child means what a role says, however its revision is called (REV-7).
+
+use std::collections::BTreeSet;
+
+use lws_api::disaggregatedset::Role;
+use lws_api::names::{annotation, ds_label};
+use serde_json::Value;
+
+use crate::controllers::disaggregatedset::children::Child;
+use crate::model::{Ds, Pairs};
+use crate::resources::affinity;
+use crate::resources::child_lws::{APP_LABEL, default_app, is_injected};
+use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
+use crate::revision::normalize;
+
+/// Prefix of the keys that the controller of DisaggregatedSets writes.
+const OURS: &str = "disaggregatedset.x-k8s.io/";
+
+/// Counts the tolerated differences between `child` and `role`. Returns `None` if pods of the child
+/// would not match the role.
+///
+/// A label or annotation that only an upstream child has was either added by a webhook or removed
+/// from the role. It is tolerated unless the spec `is_edited` since upstream reconciled it.
+pub(super) fn distance(set: &Ds, role: &Role, child: &Child, is_edited: bool) -> Option<usize> {
+    let annotations = role
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.annotations.as_ref());
+    let spec = &role.spec.clone()?.with_effective_placement(annotations);
+    let app = default_app(&set.key().name, child.slice, child.role());
+    // Upstream overwrites the user's `app` label, so its children do not show that value.
+    let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
+    let strip = |spec| stripped(canonical_spec(spec), set, child.slice, &app, drops_app);
+    let mut found = strip(&child.lws.spec);
+    if child.content_hash().is_some() {
+        return (strip(spec) == found && has_same_metadata(role, child, &app)).then_some(0);
+    }
+    let mut desired = strip(spec);
+    if super::is_legacy(set) && !is_edited {
+        (desired, found) = (template_only(desired), template_only(found));
+    } else if !has_metadata(role, child, drops_app) {
+        return None;
+    }
+    let (of_role, of_child) = (take_pairs(&mut desired), take_pairs(&mut found));
+    if normalize(&desired) != normalize(&found) || !of_role.is_subset(&of_child) {
+        return None;
+    }
+    let on_pods: Vec<&str> = of_child
+        .difference(&of_role)
+        .map(|(_, key, _)| key.as_str())
+        .collect();
+    let on_child = extra_metadata(role, child);
+    let changes_pods = on_pods.iter().any(|key| !is_added_by_kueue(key))
+        || on_child
+            .iter()
+            .any(|key| key.ends_with("exclusive-topology"));
+    if is_edited && changes_pods {
+        return None;
+    }
+    // These fields are part of upstream's revision, so they identify the one it was rolling to.
+    let (desired, found) = (
+        &spec.leader_worker_template,
+        &child.lws.spec.leader_worker_template,
+    );
+    let restarts_differ = desired.max_group_restarts != found.max_group_restarts
+        || desired.restart_backoff != found.restart_backoff;
+    Some(on_pods.len() + on_child.len() + usize::from(restarts_differ))
+}
+
+/// Returns whether Kueue's webhook writes this key. The `podset` keys are written by users.
+fn is_added_by_kueue(key: &str) -> bool {
+    key.strip_prefix("kueue.x-k8s.io/")
+        .is_some_and(|name| !name.starts_with("podset"))
+}
+
+/// Lists the label and annotation keys of a child that come from neither its role nor a manager.
+fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
+    let of_role: BTreeSet<_> = labels(role).into_iter().chain(annotations(role)).collect();
+    let meta = &child.lws.meta;
+    let pairs = meta.labels.iter().chain(meta.annotations.iter());
+    pairs
+        .filter(|pair| !of_role.contains(pair))
+        .map(|(key, _)| key)
+        .filter(|key| {
+            !key.starts_with(OURS) && !key.starts_with("leaderworkerset.sigs.k8s.io/group-restart-")
+        })
+        .collect()
+}
+
+/// Takes off what the controller adds to templates, on either side.
+fn stripped(mut spec: Value, set: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
+    for template in templates(&mut spec) {
+        affinity::remove_from(template, &set.key().name, slice);
+        if let Some(labels) = template
+            .pointer_mut("/metadata/labels")
+            .and_then(Value::as_object_mut)
+        {
+            labels.retain(|key, value| {
+                let is_generated = key == APP_LABEL && (drops_app || *value == app);
+                !ds_label::INJECTED.contains(&key.as_str()) && !is_generated
+            });
+        }
+        for list in ["/spec/containers", "/spec/initContainers"] {
+            let containers = template.pointer_mut(list).and_then(Value::as_array_mut);
+            containers.into_iter().flatten().for_each(drop_variables);
+        }
+    }
+    canonical_json(spec)
+}
+
+fn drop_variables(container: &mut Value) {
+    let Some(container) = container.as_object_mut() else {
+        return;
+    };
+    if let Some(Value::Array(env)) = container.get_mut("env") {
+        env.retain(|variable| !is_injected(variable));
+        if env.is_empty() {
+            container.remove("env");
+        }
+    }
+}
+
+fn template_only(mut spec: Value) -> Value {
+    if let Some(members) = spec.as_object_mut() {
+        members.retain(|name, _| name == "leaderWorkerTemplate");
+    }
+    spec
+}
+
+/// Removes the labels and annotations from the pod templates and returns their path, key and value.
+fn take_pairs(spec: &mut Value) -> BTreeSet<(String, String, String)> {
+    let mut taken = BTreeSet::new();
+    for template in ["leaderTemplate", "workerTemplate"] {
+        for kind in ["labels", "annotations"] {
+            let path = format!("/leaderWorkerTemplate/{template}/metadata/{kind}");
+            if let Some(Value::Object(pairs)) = spec.pointer_mut(&path).map(Value::take) {
+                taken.extend(
+                    pairs
+                        .into_iter()
+                        .map(|(key, value)| (path.clone(), key, value.to_string())),
+                );
+            }
+        }
+    }
+    taken
+}
+
+/// Role metadata and the child's have the same pairs, apart from those of controllers.
+fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
+    let is_users = |&(key, value): &(&str, &str)| {
+        (key, value) != (APP_LABEL, app)
+            && !key.starts_with(OURS)
+            && key != annotation::GROUP_RESTART_COUNTS
+            && key != annotation::GROUP_RESTART_CHARGED_LEADERS
+            // Placement is compared in the spec, whether it comes from a field or an annotation.
+            && key != annotation::EXCLUSIVE_TOPOLOGY
+            && key != annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY
+    };
+    let same = |wanted: Vec<(&str, &str)>, found: &Pairs| {
+        let found = found.iter().filter(is_users);
+        found.eq(wanted.into_iter().filter(is_users))
+    };
+    same(labels(role), &child.lws.meta.labels)
+        && same(annotations(role), &child.lws.meta.annotations)
+        // Going back to an annotation needs new children, because v1.0.0 would drop their field.
+        && has_metadata(role, child, true)
+}
+
+/// The child has all pairs of the role's metadata, apart from those of controllers.
+fn has_metadata(role: &Role, child: &Child, drops_app: bool) -> bool {
+    let has = |wanted: Vec<(&str, &str)>, found: &Pairs| {
+        wanted.into_iter().all(|(key, value)| {
+            key.starts_with(OURS)
+                || (drops_app && key == APP_LABEL)
+                || found.get(key) == Some(value)
+        })
+    };
+    has(labels(role), &child.lws.meta.labels) && has(annotations(role), &child.lws.meta.annotations)
+}
+
+fn labels(role: &Role) -> Vec<(&str, &str)> {
+    let labels = role
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.labels.as_ref());
+    labels
+        .into_iter()
+        .flatten()
+        .map(|(key, value)| (key.as_str(), value.as_str()))
+        .collect()
+}
+
+fn annotations(role: &Role) -> Vec<(&str, &str)> {
+    let annotations = role
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.annotations.as_ref());
+    annotations
+        .into_iter()
+        .flatten()
+        .map(|(key, value)| (key.as_str(), value.as_str()))
+        .collect()
+}

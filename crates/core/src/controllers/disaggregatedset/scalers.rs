@@ -1,0 +1,275 @@
+//! Scalers of roles whose size comes from outside: which there are, and which are to be made or to go (SCL-1 … SCL-7).
+//!
+//! A scaler drives what its labels say, if the set controls it; its name alone says nothing (SCR-6).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use lws_api::disaggregatedset::{Role, ScalingMode};
+
+use super::children::{Child, Children};
+use super::sub_roles::{Counts, fit};
+use super::targets::{LeafKey, external_leaves};
+use crate::model::{Ds, RoleScaler};
+use crate::resources::role_scaler::name;
+
+/// SCL-2 … SCL-4: what the scalers with the name of a set are to it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Scalers {
+    usable: BTreeMap<LeafKey, Arc<RoleScaler>>,
+    obsolete: Vec<Arc<RoleScaler>>,
+}
+
+impl Scalers {
+    /// Judges the scalers `found`.
+    pub fn of(set: &Ds, found: &[Arc<RoleScaler>]) -> Self {
+        let mut scalers = Self::default();
+        let ours = found.iter().filter(|scaler| {
+            scaler.meta.is_controlled_by(&set.meta.uid) && !scaler.meta.is_terminating()
+        });
+        let leaves = external_leaves(&set.spec);
+        for scaler in ours {
+            let (role, sub_role) = scaler.drives();
+            let key = LeafKey {
+                role: role.into(),
+                sub_role: (!sub_role.is_empty()).then(|| sub_role.into()),
+            };
+            if leaves.contains(&key) {
+                scalers.usable.entry(key).or_insert_with(|| scaler.clone());
+            } else {
+                scalers.obsolete.push(scaler.clone());
+            }
+        }
+        scalers
+    }
+
+    /// The scalers that drive a leaf.
+    pub fn usable(&self) -> impl Iterator<Item = (&LeafKey, &Arc<RoleScaler>)> {
+        self.usable.iter()
+    }
+
+    /// Wanted groups of a leaf.
+    pub fn replicas(&self, leaf: &LeafKey) -> Option<i32> {
+        self.usable.get(leaf).map(|scaler| scaler.replicas)
+    }
+
+    /// SCL-3: scalers that drive nothing any more.
+    pub fn obsolete(&self) -> &[Arc<RoleScaler>] {
+        &self.obsolete
+    }
+
+    /// SCL-5: leaves without a scaler, in spec order, with the name that one would have.
+    pub fn missing(&self, set: &Ds) -> Vec<(LeafKey, String)> {
+        external_leaves(&set.spec)
+            .into_iter()
+            .filter(|leaf| !self.usable.contains_key(leaf))
+            .map(|leaf| {
+                let name = name(&set.key().name, &leaf.role, leaf.sub_role.as_deref());
+                (leaf, name)
+            })
+            .collect()
+    }
+}
+
+/// SCL-5: the number that a new scaler of `leaf` begins with, so that nothing changes by its coming.
+pub fn seed(set: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u32 {
+    let of_role: Vec<&Child> = children
+        .list
+        .iter()
+        .filter(|child| child.role() == &*leaf.role)
+        .collect();
+    let role = set.spec.roles.iter().find(|role| role.name == *leaf.role);
+    match (role, leaf.sub_role.as_deref()) {
+        (Some(role), Some(sub_role)) => seed_of_part(role, &of_role, revision, sub_role),
+        _ => current_size(&of_role, revision).unwrap_or(1),
+    }
+}
+
+/// Intended groups of the target revision, else of the newest one that says so: a rollout may have drained it, and an autoscaler leaves a role
+/// without groups alone. Else the groups that there are; `None` when the role has no child yet.
+fn current_size(of_role: &[&Child], revision: &str) -> Option<u32> {
+    let newest = of_role.iter().max_by_key(|child| child.lws.meta.created)?;
+    let intended = |revision| {
+        let of_revision = of_role.iter().filter(|child| child.revision() == revision);
+        let intended: Vec<u32> = of_revision
+            .filter_map(|child| child.initial_replicas())
+            .collect();
+        (!intended.is_empty()).then(|| sum(intended.into_iter()))
+    };
+    let current = || sum(of_role.iter().map(|child| child.replicas()));
+    let intended = intended(revision).or_else(|| intended(newest.revision()));
+    Some(intended.unwrap_or_else(current))
+}
+
+/// Returns at least 1, because a HorizontalPodAutoscaler does not scale up from 0.
+fn seed_of_part(role: &Role, of_role: &[&Child], revision: &str, sub_role: &str) -> u32 {
+    let current = of_role.iter().filter(|child| child.revision() == revision);
+    let mut recorded: Vec<Counts> = current
+        .filter_map(|child| child.sub_role_baseline())
+        .collect();
+    if recorded.is_empty() {
+        recorded.extend(of_role.iter().filter_map(|child| child.issued()));
+    }
+    if recorded.is_empty() {
+        return current_size(of_role, revision).map_or(1, |size| first_share(role, size, sub_role));
+    }
+    let counts = recorded.iter().map(|counts| counts.get(sub_role));
+    sum(counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX))).max(1)
+}
+
+/// Returns the seed of an External sub-role when a role of `size` groups first gets sub-roles.
+///
+/// Each gets one group. The first by name also gets the groups that no sub-role asks for, so that
+/// the role does not shrink.
+pub(crate) fn first_share(role: &Role, size: u32, sub_role: &str) -> u32 {
+    let (external, fixed): (Vec<_>, Vec<_>) = role
+        .sub_roles()
+        .iter()
+        .partition(|part| part.scaling_mode() == ScalingMode::External);
+    let fixed = sum(fixed
+        .iter()
+        .map(|part| u32::try_from(part.replicas()).unwrap_or_default()));
+    let one_each: Counts = external
+        .iter()
+        .map(|part| (part.name.as_str().into(), 1))
+        .collect();
+    let share = fit(&one_each, size.saturating_sub(fixed).into()).get(sub_role);
+    u32::try_from(share).unwrap_or(size).max(1)
+}
+
+fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
+    numbers.fold(0, u32::saturating_add).min(2_147_483_647)
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::names::ds_annotation;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::controllers::disaggregatedset::tests::fixture::{child, ds, patched_scaler, scaler};
+
+    fn set() -> Ds {
+        ds(
+            "pd",
+            json!({"roles": [
+                {"name": "a", "scaling": {"mode": "External"}},
+                {"name": "b"},
+                {"name": "c", "subRoles": [
+                    {"name": "s", "replicas": 2},
+                    {"name": "x", "scaling": {"mode": "External"}},
+                    {"name": "y", "scaling": {"mode": "External"}},
+                ]},
+            ]}),
+        )
+    }
+
+    fn leaf(role: &str, sub_role: Option<&str>) -> LeafKey {
+        LeafKey {
+            role: role.into(),
+            sub_role: sub_role.map(Into::into),
+        }
+    }
+
+    #[test]
+    fn dsr_scl_2_scl_4_ds_scr_6_only_live_scalers_of_the_set_count() {
+        let set = set();
+        let foreign = patched_scaler(
+            &scaler("pd", "a", "", 5),
+            json!({"metadata": {"ownerReferences": null}}),
+        );
+        let leaving = patched_scaler(
+            &scaler("pd", "c", "x", 5),
+            json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
+        );
+        let good = scaler("pd", "c", "y", 5);
+        let scalers = Scalers::of(&set, &[foreign, leaving, good]);
+        let missing = scalers.missing(&set);
+        let missing: Vec<_> = missing
+            .iter()
+            .map(|(leaf, name)| format!("{leaf} {name}"))
+            .collect();
+        assert_eq!(missing, ["a pd-a", "c/x pd-c-x"]);
+        assert_eq!(scalers.replicas(&leaf("c", Some("y"))), Some(5));
+        assert!(scalers.obsolete().is_empty());
+    }
+
+    #[test]
+    fn dsr_scl_3_a_scaler_of_a_static_role_is_obsolete() {
+        let set = set();
+        let of_static = scaler("pd", "b", "", 5);
+        let of_nothing = scaler("pd", "gone", "", 5);
+        let scalers = Scalers::of(&set, &[of_static.clone(), of_nothing.clone()]);
+        assert_eq!(scalers.obsolete(), [of_static, of_nothing]);
+    }
+
+    /// A child of `role` with `(intended, wanted)` groups.
+    fn sized(revision: &str, role: &str, initial: &str, replicas: i32) -> Child {
+        let annotations: Value = json!({ds_annotation::INITIAL_REPLICAS: initial});
+        child(
+            "pd",
+            0,
+            revision,
+            role,
+            json!({"metadata": {"annotations": annotations}, "spec": {"replicas": replicas}}),
+        )
+    }
+
+    fn seeded(children: Vec<Child>, role: &str, sub_role: Option<&str>) -> u32 {
+        let children = Children {
+            list: children,
+            without_slice: Vec::new(),
+        };
+        seed(&set(), &children, "new", &leaf(role, sub_role))
+    }
+
+    #[test]
+    fn dsr_scl_5_seeds_of_roles() {
+        assert_eq!(seeded(vec![], "a", None), 1);
+        assert_eq!(
+            seeded(vec![sized("new", "b", "9", 9)], "a", None),
+            1,
+            "of another role"
+        );
+        assert_eq!(seeded(vec![sized("new", "a", "5", 5)], "a", None), 5);
+        let rolling = vec![sized("old", "a", "5", 4), sized("new", "a", "5", 2)];
+        assert_eq!(
+            seeded(rolling, "a", None),
+            5,
+            "the intended size in a rollout"
+        );
+        let invalid = vec![sized("old", "a", "5", 4), sized("new", "a", "", 2)];
+        assert_eq!(seeded(invalid, "a", None), 6);
+        assert_eq!(seeded(vec![sized("new", "a", "0", 0)], "a", None), 0);
+        let drained = vec![sized("old", "a", "10", 0)];
+        assert_eq!(
+            seeded(drained, "a", None),
+            10,
+            "it was removed and comes back"
+        );
+    }
+
+    #[test]
+    fn dsr_scl_5_seeds_of_sub_roles() {
+        assert_eq!(seeded(vec![], "c", Some("x")), 1);
+        assert_eq!(seeded(vec![], "c", Some("y")), 1);
+        assert_eq!(seeded(vec![sized("new", "c", "2", 2)], "c", Some("x")), 1);
+        let running = || vec![sized("new", "c", "7", 7)];
+        assert_eq!(
+            seeded(running(), "c", Some("x")),
+            4,
+            "the groups that the others leave"
+        );
+        assert_eq!(seeded(running(), "c", Some("y")), 1);
+        let issued = json!({"metadata": {"annotations": {ds_annotation::SUBROLE_REPLICAS: r#"{"s":2,"x":3}"#}},
+            "spec": {"replicas": 5}});
+        let both = || {
+            vec![
+                child("pd", 0, "new", "c", issued.clone()),
+                child("pd", 0, "old", "c", issued.clone()),
+            ]
+        };
+        assert_eq!(seeded(both(), "c", Some("x")), 6);
+        assert_eq!(seeded(both(), "c", Some("y")), 1);
+    }
+}

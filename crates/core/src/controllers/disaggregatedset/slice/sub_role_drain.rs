@@ -1,0 +1,89 @@
+//! Keeps the drain of one sub-role from taking ready groups of another.
+//!
+//! The planner treats sub-roles as independent, but with Ordinal identity they share a StatefulSet,
+//! which removes its highest ordinals. Draining a broken group at a low ordinal therefore removes
+//! a ready group instead.
+
+use super::Child;
+use super::plan_roles::PlanRole;
+use super::revisions::Revisions;
+use super::rollout::counts;
+use crate::controllers::disaggregatedset::planner::{Kind, Rollout, Step};
+
+/// Postpones the part of `step` that would break another sub-role's budget. Returns `None` to wait.
+///
+/// If nothing else can proceed, the target surges, and if its pods do not fit, the drain goes ahead.
+pub(super) fn protect(
+    step: Step,
+    rollout: &Rollout,
+    roles: &[PlanRole<'_>],
+    revisions: &Revisions<'_>,
+) -> Option<Step> {
+    let Some(old) = step.active.and_then(|index| revisions.old.get(index)) else {
+        return Some(step);
+    };
+    let mut safe = step.clone();
+    let mut drains = false;
+    for (role, next) in roles.iter().zip(&mut safe.old) {
+        let Some(child) = old.by_role.get(&role.key.role) else {
+            continue;
+        };
+        let current = child.spec_of(role.key.sub_role.as_ref());
+        if let (Some(name), Some(routing)) = (&role.key.sub_role, child.divided()) {
+            let unhealthy = current.saturating_sub(routing.ready(name).1);
+            if *next < unhealthy && breaks_budget(child, &step, rollout, roles) {
+                *next = unhealthy;
+            }
+        }
+        drains |= *next < current;
+    }
+    let targets = || rollout.roles.iter();
+    let resizes = |step: &Step| {
+        targets()
+            .zip(&step.target)
+            .any(|(role, next)| role.target.spec != *next)
+    };
+    if safe == step || drains || resizes(&safe) {
+        return Some(safe);
+    }
+    let is_surge_stuck = targets().zip(&safe.old).any(|(role, old)| {
+        role.is_unschedulable && role.target.spec + old > role.desired + role.surge
+    });
+    if is_surge_stuck {
+        return Some(Step {
+            kind: Kind::Fallback,
+            ..step
+        });
+    }
+    if targets().any(|role| role.target.committed < role.target.spec.min(role.desired)) {
+        return None;
+    }
+    safe.kind = Kind::Bootstrap;
+    for (role, next) in targets().zip(&mut safe.target) {
+        *next += u64::from(*next < role.desired);
+    }
+    Some(if resizes(&safe) { safe } else { step })
+}
+
+/// Returns whether `step` leaves `child` with fewer ready groups than some sub-role needs.
+fn breaks_budget(child: &Child, step: &Step, rollout: &Rollout, roles: &[PlanRole<'_>]) -> bool {
+    let Some(routing) = child.divided() else {
+        return false;
+    };
+    let next = counts(roles, &child.role, step.old.iter().copied());
+    let floor = routing.floor_at(&next);
+    let shortfall = floor
+        .sum()
+        .saturating_sub(routing.healthy_candidates(&next));
+    let needed = rollout.roles.iter().map(|role| match role.desired {
+        // Only the planner knows how far a removed sub-role has been replaced.
+        0 => u64::MAX,
+        desired => desired
+            .saturating_sub(role.unavailable)
+            .saturating_sub(role.target.committed),
+    });
+    let needed = counts(roles, &child.role, needed);
+    floor
+        .iter()
+        .any(|(name, floor)| floor.saturating_sub(shortfall) < floor.min(needed.get(name)))
+}

@@ -1,0 +1,163 @@
+//! What a plan for a DisaggregatedSet is made from: its objects in the cache at one moment.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use lws_api::names::ds_label;
+
+use super::children::{Child, Children};
+use super::claims::Claims;
+use super::readiness;
+use super::readiness::Observation;
+use super::revision::Target;
+use crate::cache::Cache;
+use crate::model::{Ds, Lws, ObjectKey, RoleScaler};
+use crate::resources::{child_lws, role_scaler};
+
+/// A set and everything that its plan and its status are decided from.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Snapshot {
+    /// The set.
+    pub set: Arc<Ds>,
+    /// Its children.
+    pub children: Children,
+    /// Its PersistentVolumeClaims.
+    pub claims: Claims,
+    /// The revision that they shall have.
+    pub target: Target,
+    /// LeaderWorkerSets of others under names that children of the target would have.
+    pub occupied: BTreeMap<Arc<str>, Arc<Lws>>,
+    /// LeaderWorkerSets that have the name label of the set and no owner.
+    pub orphans: Vec<Arc<Lws>>,
+    /// Scalers that carry the name of the set, by name.
+    pub scalers: Vec<Arc<RoleScaler>>,
+    /// Scalers under names that those of the set would have, whosoever they are.
+    pub named_scalers: BTreeMap<Arc<str>, Arc<RoleScaler>>,
+    /// Children without a slice that an event has reported. The runtime fills this in.
+    pub told_of: Vec<Arc<str>>,
+    /// What is seen of the groups of children, where something depends on it, or why that cannot be said.
+    pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,
+}
+
+impl Snapshot {
+    /// What is seen of the groups of a child.
+    pub(super) fn observation(&self, child: &Child) -> Option<&Observation> {
+        self.observations.get(child.name())?.as_ref().ok()
+    }
+
+    /// Returns whether the groups of a child belong to sub-roles. Only the target revision follows
+    /// the spec; an old revision keeps the sub-roles recorded on it.
+    pub(super) fn has_sub_roles(&self, child: &Child) -> bool {
+        if child.revision() != self.target.revision {
+            return child.is_divided();
+        }
+        let mut roles = self.set.spec.roles.iter();
+        roles.any(|role| role.name == child.role() && role.is_partitioned())
+    }
+
+    /// Slices that are wanted.
+    pub(super) fn slices(&self) -> u32 {
+        u32::try_from(self.set.spec.slices()).unwrap_or_default()
+    }
+}
+
+/// Takes the set `key` from the cache; `None` if it is gone.
+pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
+    let mut snapshot = capture(key, cache)?;
+    resolve_target(&mut snapshot);
+    Some(snapshot)
+}
+
+/// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
+/// releasing the cache.
+pub(crate) fn resolve_target(snapshot: &mut Snapshot) {
+    snapshot.target = Target::of(&snapshot.set, &snapshot.children);
+    snapshot.occupied = occupied(snapshot);
+}
+
+/// Reads the cache. Until [`resolve_target`], `target` is empty and `occupied` holds every
+/// LeaderWorkerSet whose name starts like that of a child.
+pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
+    let set = cache.disaggregated_set(key)?.clone();
+    let children = Children::of(&set.meta.uid, cache.children_of(key));
+    let target = Target::default();
+    let observations = looked_at(&set, &children)
+        .into_iter()
+        .map(|child| (child.name().clone(), readiness::observe(&child.lws, cache)))
+        .collect();
+    Some(Snapshot {
+        claims: Claims::observe(&set, &children, cache),
+        occupied: cache
+            .lws_with_prefix(key)
+            .map(|lws| (lws.key().name.clone(), lws.clone()))
+            .collect(),
+        orphans: cache
+            .children_of(key)
+            .filter(|lws| lws.meta.is_adoptable())
+            .cloned()
+            .collect(),
+        scalers: cache.scalers_of(key).cloned().collect(),
+        named_scalers: named_scalers(&set, cache),
+        told_of: Vec::new(),
+        observations,
+        children,
+        target,
+        set,
+    })
+}
+
+/// Children in slices with several revisions, between which groups are exchanged, and those that are or shall be divided among sub-roles. The
+/// groups of all others are summed up by the status of the child.
+fn looked_at<'a>(set: &Ds, children: &'a Children) -> Vec<&'a Child> {
+    let mut revisions: BTreeMap<u32, BTreeSet<&str>> = BTreeMap::new();
+    for child in &children.list {
+        revisions
+            .entry(child.slice)
+            .or_default()
+            .insert(child.revision());
+    }
+    let is_partitioned = |name: &str| {
+        let role = set.spec.roles.iter().find(|role| role.name == name);
+        role.is_some_and(|role| role.is_partitioned())
+    };
+    let is_of_interest = |child: &&Child| {
+        let is_rolling = revisions
+            .get(&child.slice)
+            .is_some_and(|revisions| revisions.len() > 1);
+        is_rolling || is_partitioned(child.role()) || child.is_divided()
+    };
+    children.list.iter().filter(is_of_interest).collect()
+}
+
+/// A child of the set's own whose labels somebody changed does not count as one (OWS-1), and keeps the name from another.
+fn occupied(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
+    let (set, children, target) = (&snapshot.set, &snapshot.children, &snapshot.target);
+    let key = set.key();
+    let slices = u32::try_from(set.spec.slices()).unwrap_or_default();
+    children
+        .slices_to_reconcile(slices)
+        .into_iter()
+        .flat_map(|slice| set.spec.roles.iter().map(move |role| (slice, role)))
+        .filter_map(|(slice, role)| {
+            let name = child_lws::name(&key.name, slice, &target.revision, &role.name);
+            let lws = snapshot.occupied.get(name.as_str())?;
+            let label = |key| lws.meta.label(key);
+            let is_child = lws.meta.is_controlled_by(&set.meta.uid)
+                && label(ds_label::NAME) == &*key.name
+                && label(ds_label::SLICE) == slice.to_string()
+                && label(ds_label::REVISION) == target.revision
+                && label(ds_label::ROLE) == role.name;
+            (!is_child).then(|| (lws.key().name.clone(), lws.clone()))
+        })
+        .collect()
+}
+
+fn named_scalers(set: &Ds, cache: &Cache) -> BTreeMap<Arc<str>, Arc<RoleScaler>> {
+    let key = set.key();
+    super::targets::external_leaves(&set.spec)
+        .iter()
+        .map(|leaf| role_scaler::name(&key.name, &leaf.role, leaf.sub_role.as_deref()))
+        .filter_map(|name| cache.scaler(&key.sibling(&name)))
+        .map(|scaler| (scaler.key().name.clone(), scaler.clone()))
+        .collect()
+}

@@ -1,0 +1,258 @@
+//! Status of a DisaggregatedSet and of its scalers (reconcile-disaggregatedset section 15, its API section 6).
+//!
+//! Decides from the targets, the children and their groups as of the snapshot; conditions also from the stored status and the time.
+
+mod replicas;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus, Role};
+use lws_api::names::{ds_label, label};
+use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
+
+use super::children::Child;
+use super::snapshot::Snapshot;
+use super::targets::{LeafKey, Wanted, unresolved};
+use crate::model::RoleScaler;
+use crate::plan::batch::truncate_messages;
+use crate::plan::conditions;
+use crate::plan::conditions::{Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true};
+
+/// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
+/// and `stalled` why the rollout cannot start.
+pub(super) fn decide(
+    snapshot: &Snapshot,
+    desired: &[Wanted],
+    failure: Option<Cause>,
+    stalled: Option<Cause>,
+    now: Timestamp,
+) -> DisaggregatedSetStatus {
+    let generation = snapshot.set.meta.generation;
+    let mut status = DisaggregatedSetStatus {
+        observed_generation: generation,
+        role_statuses: replicas::role_statuses(snapshot, desired),
+        conditions: snapshot.set.status.conditions.clone(),
+    };
+    let entries = status.entries();
+    let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
+    let child_failure = child_condition(snapshot, REPLICA_FAILURE);
+    let pending = pending(&entries, desired)
+        .or_else(|| stalled.clone())
+        .or_else(|| child_failure.clone());
+    let failure = failure.or(child_failure);
+    // kstatus stops at the first of Reconciling and Stalled that is True, so they are exclusive.
+    let reconciling = failure
+        .clone()
+        .or_else(|| pending.clone())
+        .filter(|_| stalled.is_none());
+    let (progressing, available, progress) = match pending {
+        Some(cause) => ("True", "False", cause),
+        None => (
+            "False",
+            "True",
+            Cause::new(
+                "AllRolesReady",
+                "All roles have reached their desired replica count, ready and updated to the current revision",
+            ),
+        ),
+    };
+    // As upstream, add Available and Progressing when they first become True.
+    let progress = |kind: &str, value: &'static str| {
+        let mut stored = snapshot.set.status.conditions.iter();
+        (value == "True" || stored.any(|condition| condition.type_ == kind))
+            .then(|| (value, progress.clone()))
+    };
+    let while_true = |cause: Option<Cause>| cause.map(|cause| ("True", cause));
+    for (kind, state) in [
+        ("Progressing", progress("Progressing", progressing)),
+        ("Available", progress("Available", available)),
+        ("SubRolesAssigned", assignment(snapshot)),
+        ("MinimumReplicasAvailable", Some(minimum(&entries))),
+        (RECONCILING, while_true(reconciling)),
+        (STALLED, while_true(stalled)),
+        (REPLICA_FAILURE, while_true(failure)),
+    ] {
+        let conditions = &mut status.conditions;
+        match state {
+            Some((value, Cause { reason, message })) => put(
+                conditions,
+                kind,
+                value,
+                (&reason, &message),
+                generation,
+                now,
+            ),
+            None => conditions.retain(|condition| condition.type_ != kind),
+        }
+    }
+    status
+}
+
+/// Explains why the group counts do not match the spec. Returns `None` if they do.
+fn pending(entries: &[ReplicaStatus], desired: &[Wanted]) -> Option<Cause> {
+    let unresolved = unresolved(desired);
+    if !unresolved.is_empty() {
+        let roles = unresolved.join(", ");
+        let message = format!(
+            "DisaggregatedSetRoleScaler could not be created or adopted for roles: {roles}"
+        );
+        return Some(Cause::new("ReplicaTargetsUnresolved", message));
+    }
+    let roles = list(entries, |entry| {
+        let desired = entry.desired_replicas?;
+        let (total, ready, updated) =
+            (entry.replicas, entry.ready_replicas, entry.updated_replicas);
+        ([total, ready, updated] != [desired; 3])
+            .then(|| format!("{desired} desired, {total} total, {ready} ready, {updated} updated"))
+    })?;
+    Some(Cause::new(
+        "RolloutInProgress",
+        format!("Waiting for {roles}"),
+    ))
+}
+
+fn minimum(entries: &[ReplicaStatus]) -> (&'static str, Cause) {
+    let below = list(entries, |entry| {
+        let (available, minimum) = (entry.available_replicas, entry.min_available_replicas?);
+        (available < minimum).then(|| format!("{available} of {minimum}"))
+    });
+    if let Some(roles) = below {
+        let message = format!("Below minimum availability: {roles}");
+        ("False", Cause::new("MinimumReplicasUnavailable", message))
+    } else if entries
+        .iter()
+        .any(|entry| entry.min_available_replicas.is_none())
+    {
+        let message = "The desired replica count of a role is unknown";
+        ("Unknown", Cause::new("ReplicaTargetsUnresolved", message))
+    } else {
+        let message = "All roles have minimum availability";
+        ("True", Cause::new("MinimumReplicasAvailable", message))
+    }
+}
+
+/// Joins the entries for which `describe` returns a text. Returns `None` if there are none.
+fn list(
+    entries: &[ReplicaStatus],
+    describe: impl Fn(&ReplicaStatus) -> Option<String>,
+) -> Option<String> {
+    let mut items: Vec<String> = entries
+        .iter()
+        .filter_map(|entry| Some(format!("{} ({})", entry.name, describe(entry)?)))
+        .collect();
+    truncate_messages(&mut items);
+    (!items.is_empty()).then(|| items.join(", "))
+}
+
+/// Finds a True condition on a child that the spec asks for. Children that are being replaced do
+/// not count: their failure must not fail the release that fixes it.
+fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Cause> {
+    let mut current = snapshot.children.list.iter().filter(|child| {
+        child.revision() == snapshot.target.revision
+            && child.slice < snapshot.slices()
+            && !child.is_terminating()
+            && child.lws.status.observed_generation >= child.lws.meta.generation
+    });
+    current.find_map(|child| {
+        let found = find_true(&child.lws.status.conditions, kind)?;
+        let message = format!("LeaderWorkerSet {}: {}", child.name(), found.message);
+        Some(Cause::new(&found.reason, message))
+    })
+}
+
+fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Cause)> {
+    if !snapshot.set.spec.roles.iter().any(Role::is_partitioned) {
+        return None;
+    }
+    let mut children = snapshot.children.list.iter();
+    Some(
+        if children.all(|child| !snapshot.has_sub_roles(child) || is_assigned(snapshot, child)) {
+            let message = "Every live LWS group has a valid sub-role assignment";
+            ("True", Cause::new("Assigned", message))
+        } else {
+            let message = "One or more live LWS groups are waiting for a valid sub-role assignment";
+            ("False", Cause::new("AssignmentPending", message))
+        },
+    )
+}
+
+fn is_assigned(snapshot: &Snapshot, child: &Child) -> bool {
+    let recorded = child.issued().unwrap_or_default();
+    let is_valid = |label: &str| {
+        if child.revision() != snapshot.target.revision {
+            return recorded.get(label) > 0;
+        }
+        let roles = snapshot.set.spec.roles.iter();
+        roles
+            .filter(|role| role.name == child.role())
+            .flat_map(Role::sub_roles)
+            .any(|sub_role| sub_role.name == label)
+    };
+    snapshot.observation(child).is_some_and(|seen| {
+        let mut active = seen.groups.iter().filter(|group| group.is_active());
+        active.all(|group| group.sub_role().is_some_and(is_valid))
+    })
+}
+
+fn put(
+    conditions: &mut Vec<Condition>,
+    kind: &str,
+    status: &str,
+    (reason, message): (&str, &str),
+    generation: i64,
+    now: Timestamp,
+) {
+    let new = Condition {
+        type_: kind.to_owned(),
+        status: status.to_owned(),
+        reason: reason.to_owned(),
+        message: message.to_owned(),
+        observed_generation: Some(generation),
+        last_transition_time: Time(now),
+    };
+    conditions::put(conditions, new);
+}
+
+/// SCL-10: the status of the scaler of a leaf; its number stays as it is while the groups cannot be seen.
+pub(super) fn of_scaler(
+    snapshot: &Snapshot,
+    leaf: &LeafKey,
+    scaler: &RoleScaler,
+    now: Timestamp,
+) -> DisaggregatedSetRoleScalerStatus {
+    let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref());
+    let mut conditions = scaler.status.conditions.clone();
+    let text = ("Bound", "Scaler bound to a live DisaggregatedSet role");
+    put(
+        &mut conditions,
+        "Ready",
+        "True",
+        text,
+        scaler.meta.generation,
+        now,
+    );
+    DisaggregatedSetRoleScalerStatus {
+        replicas: replicas.unwrap_or(scaler.status.replicas),
+        selector: selector(&snapshot.set.key().name, leaf),
+        observed_generation: scaler.meta.generation,
+        conditions,
+    }
+}
+
+/// SCR-2.
+fn selector(set: &str, leaf: &LeafKey) -> String {
+    let mut selector = format!(
+        "{}={set},{}={},{}=0",
+        ds_label::NAME,
+        ds_label::ROLE,
+        leaf.role,
+        label::WORKER_INDEX
+    );
+    if let Some(part) = &leaf.sub_role {
+        selector.push_str(&format!(",{}={part}", ds_label::SUBROLE));
+    }
+    selector
+}
+
+#[cfg(test)]
+mod tests;

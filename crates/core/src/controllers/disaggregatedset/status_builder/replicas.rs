@@ -1,0 +1,182 @@
+//! Counts the groups of each role and sub-role over all slices and revisions.
+
+use std::collections::BTreeMap;
+
+use lws_api::disaggregatedset::{ReplicaStatus, RoleStatus};
+
+use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::snapshot::Snapshot;
+use crate::controllers::disaggregatedset::targets;
+use crate::controllers::disaggregatedset::targets::{RoleTarget, Wanted};
+
+/// Group counts of one child, or of one sub-role in it.
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    replicas: i32,
+    ready: i32,
+    updated: i32,
+}
+
+/// Builds the status of every role, in spec order.
+pub(super) fn role_statuses(snapshot: &Snapshot, desired: &[Wanted]) -> Vec<RoleStatus> {
+    let serving = serving_children(snapshot, desired);
+    let over_slices = |count: u64| {
+        i32::try_from(count.saturating_mul(snapshot.slices().into())).unwrap_or(i32::MAX)
+    };
+    let entry =
+        |role: &str, sub_role: Option<&str>, desired: Option<u64>, minimum: u64| ReplicaStatus {
+            name: sub_role.unwrap_or(role).to_owned(),
+            desired_replicas: desired.map(over_slices),
+            min_available_replicas: desired.map(|_| over_slices(minimum)),
+            ..observed(snapshot, &serving, role, sub_role)
+                .or_else(|| stored(snapshot, role, sub_role))
+                .unwrap_or_default()
+        };
+    let roles = desired.iter().zip(budgets(snapshot, desired));
+    roles
+        .map(|(role, target)| {
+            let minimums = target
+                .leaves
+                .iter()
+                .map(|leaf| leaf.replicas.saturating_sub(leaf.budget.unavailable));
+            let sub_roles =
+                role.leaves
+                    .iter()
+                    .zip(minimums.clone())
+                    .filter_map(|(leaf, minimum)| {
+                        let name = leaf.key.sub_role.as_deref()?;
+                        Some(entry(&role.role, Some(name), leaf.replicas, minimum))
+                    });
+            RoleStatus {
+                total: entry(&role.role, None, role.replicas, minimums.sum()),
+                sub_role_statuses: sub_roles.collect(),
+            }
+        })
+        .collect()
+}
+
+/// Counts the existing groups of a role or sub-role. Returns `None` if they cannot be observed.
+pub(super) fn existing(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<i32> {
+    Some(sum(snapshot, &snapshot.children.list, role, sub_role)?.replicas)
+}
+
+/// Resolves the budgets with unknown targets as 0, so that they do not hide the known minimums.
+fn budgets(snapshot: &Snapshot, desired: &[Wanted]) -> Vec<RoleTarget> {
+    let mut desired = desired.to_vec();
+    for role in &mut desired {
+        role.replicas.get_or_insert(0);
+        for leaf in &mut role.leaves {
+            leaf.replicas.get_or_insert(0);
+        }
+    }
+    targets::targets(&snapshot.set.spec, &desired).unwrap_or_default()
+}
+
+fn observed(
+    snapshot: &Snapshot,
+    serving: &[&Child],
+    role: &str,
+    sub_role: Option<&str>,
+) -> Option<ReplicaStatus> {
+    let all = sum(snapshot, &snapshot.children.list, role, sub_role)?;
+    Some(ReplicaStatus {
+        replicas: all.replicas,
+        ready_replicas: all.ready,
+        updated_replicas: all.updated,
+        available_replicas: sum(snapshot, serving.iter().copied(), role, sub_role)?.ready,
+        ..ReplicaStatus::default()
+    })
+}
+
+fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<ReplicaStatus> {
+    let mut roles = snapshot.set.status.role_statuses.iter();
+    let role = roles.find(|entry| entry.total.name == role)?;
+    match sub_role {
+        Some(name) => role
+            .sub_role_statuses
+            .iter()
+            .find(|entry| entry.name == name)
+            .cloned(),
+        None => Some(role.total.clone()),
+    }
+}
+
+/// Lists the children whose slice and revision have a ready group of every required role.
+fn serving_children<'a>(snapshot: &'a Snapshot, desired: &[Wanted]) -> Vec<&'a Child> {
+    let mut revisions: BTreeMap<_, Vec<&Child>> = BTreeMap::new();
+    for child in &snapshot.children.list {
+        revisions
+            .entry((child.slice, child.revision()))
+            .or_default()
+            .push(child);
+    }
+    revisions.retain(|(_, revision), children| {
+        let has_ready = |role: &str, sub_role: Option<&str>| {
+            sum(snapshot, children.iter().copied(), role, sub_role)
+                .is_some_and(|counts| counts.ready > 0)
+        };
+        if *revision == snapshot.target.revision {
+            let mut leaves = desired.iter().flat_map(|role| &role.leaves);
+            return leaves.all(|leaf| {
+                leaf.replicas == Some(0) || has_ready(&leaf.key.role, leaf.key.sub_role.as_deref())
+            });
+        }
+        children
+            .iter()
+            .all(|child| match child.sub_role_baseline() {
+                Some(baseline) => baseline
+                    .iter()
+                    .all(|(name, count)| count == 0 || has_ready(child.role(), Some(name))),
+                None => {
+                    child.initial_replicas().unwrap_or(child.replicas()) == 0
+                        || has_ready(child.role(), None)
+                }
+            })
+    });
+    revisions.into_values().flatten().collect()
+}
+
+fn sum<'a>(
+    snapshot: &Snapshot,
+    children: impl IntoIterator<Item = &'a Child>,
+    role: &str,
+    sub_role: Option<&str>,
+) -> Option<Counts> {
+    let mut total = Counts::default();
+    for child in children.into_iter().filter(|child| child.role() == role) {
+        let counts = count(snapshot, child, sub_role)?;
+        total.replicas = total.replicas.saturating_add(counts.replicas);
+        total.ready = total.ready.saturating_add(counts.ready);
+        if child.revision() == snapshot.target.revision {
+            total.updated = total.updated.saturating_add(counts.updated);
+        }
+    }
+    Some(total)
+}
+
+fn count(snapshot: &Snapshot, child: &Child, sub_role: Option<&str>) -> Option<Counts> {
+    // Groups of an old revision lose their label before they stop, but still count for the role.
+    let is_old = child.revision() != snapshot.target.revision;
+    if sub_role.is_none() && (is_old || !snapshot.has_sub_roles(child)) {
+        let status = &child.lws.status;
+        return Some(Counts {
+            replicas: status.replicas,
+            ready: status.ready_replicas,
+            updated: status.updated_replicas,
+        });
+    }
+    let mut counts = Counts::default();
+    for group in &snapshot.observation(child)?.groups {
+        // A ReplicaSet has already replaced a leader that is terminating or finished.
+        let is_replaced = group.leader.is_hash() && !group.is_active();
+        let is_member = group
+            .sub_role()
+            .is_some_and(|label| sub_role.is_none_or(|name| name == label));
+        if is_member && !is_replaced {
+            counts.replicas += 1;
+            counts.ready += i32::from(group.is_ready);
+            counts.updated += 1;
+        }
+    }
+    Some(counts)
+}

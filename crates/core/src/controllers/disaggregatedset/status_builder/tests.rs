@@ -1,0 +1,494 @@
+//! The table of section 15, and the conditions of the API document.
+
+use lws_api::names::ds_annotation;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::controllers::disaggregatedset::scalers::Scalers;
+use crate::controllers::disaggregatedset::targets::wanted;
+use crate::controllers::disaggregatedset::tests::fixture::{
+    child, ds_with, lws, patched, scaler, snapshot,
+};
+use crate::controllers::disaggregatedset::{plan, report};
+use crate::plan::Intent;
+use crate::plan::executor::Executor;
+use crate::plan::outcome::{ErrorKind, Failure};
+use crate::resources::status::ds_status_patch;
+
+const LATER: Timestamp = Timestamp::UNIX_EPOCH;
+
+/// A child of role `a` with `(replicas, ready, updated)`.
+fn sized(slice: u32, revision: &str, role: &str, numbers: (i32, i32, i32)) -> Child {
+    let (replicas, ready, updated) = numbers;
+    let status = json!({"replicas": replicas, "readyReplicas": ready, "updatedReplicas": updated});
+    let hash = if revision == "new" {
+        json!("H")
+    } else {
+        json!("other")
+    };
+    child(
+        "pd",
+        slice,
+        revision,
+        role,
+        json!({"status": status, "metadata": {"annotations": {ds_annotation::CONTENT_HASH: hash}}}),
+    )
+}
+
+fn role(name: &str, patch: Value) -> Value {
+    let mut role = json!({"name": name, "spec": {"replicas": 2}});
+    json_patch::merge(&mut role, &patch);
+    role
+}
+
+/// Status of a set with these roles and children; `new` is the target.
+fn status(spec: Value, before: Value, children: Vec<Child>) -> DisaggregatedSetStatus {
+    let set = ds_with(
+        "pd",
+        spec,
+        json!({"metadata": {"generation": 7}, "status": before}),
+    );
+    let mut seen = snapshot(set, children);
+    seen.target.revision = "new".to_owned();
+    decided(&seen)
+}
+
+fn decided(seen: &Snapshot) -> DisaggregatedSetStatus {
+    let scalers = Scalers::of(&seen.set, &seen.scalers);
+    decide(
+        seen,
+        &wanted(&seen.set.spec, |leaf| scalers.replicas(leaf)),
+        None,
+        None,
+        LATER,
+    )
+}
+
+fn numbers(status: &DisaggregatedSetStatus) -> Vec<(String, [i32; 4])> {
+    let entry = |entry: &ReplicaStatus| {
+        let numbers = [
+            entry.desired_replicas.unwrap_or(-1),
+            entry.replicas,
+            entry.ready_replicas,
+            entry.updated_replicas,
+        ];
+        (entry.name.clone(), numbers)
+    };
+    status.entries().iter().map(entry).collect()
+}
+
+/// Skips the conditions that have their own tests below.
+fn is_progress(condition: &&Condition) -> bool {
+    !["MinimumReplicasAvailable", RECONCILING].contains(&condition.type_.as_str())
+}
+
+fn truths(status: &DisaggregatedSetStatus) -> Vec<String> {
+    let mut names: Vec<String> = status
+        .conditions
+        .iter()
+        .filter(is_progress)
+        .map(|condition| {
+            format!(
+                "{}={} {}",
+                condition.type_, condition.status, condition.reason
+            )
+        })
+        .collect();
+    names.sort();
+    names
+}
+
+#[test]
+fn dsr_sta_1_sta_3_to_sta_5_ds_sts_2_table() {
+    let two = || json!({"roles": [role("a", json!({}))]});
+    let none = json!({"roles": [role("a", json!({"spec": {"replicas": 0}}))]});
+    for (what, spec, children, entry, condition) in [
+        (
+            "at rest",
+            two(),
+            vec![sized(0, "new", "a", (2, 2, 2))],
+            [2, 2, 2, 2],
+            "Available=True AllRolesReady",
+        ),
+        (
+            "on the way",
+            two(),
+            vec![sized(0, "new", "a", (1, 1, 1))],
+            [2, 1, 1, 1],
+            "Progressing=True RolloutInProgress",
+        ),
+        (
+            "paused",
+            none,
+            vec![sized(0, "new", "a", (0, 0, 0))],
+            [0, 0, 0, 0],
+            "Available=True AllRolesReady",
+        ),
+        (
+            "rolling",
+            two(),
+            vec![
+                sized(0, "old", "a", (1, 1, 1)),
+                sized(0, "new", "a", (1, 1, 1)),
+            ],
+            [2, 2, 2, 1],
+            "Progressing=True RolloutInProgress",
+        ),
+        (
+            "a role that is gone drains",
+            two(),
+            vec![
+                sized(0, "new", "a", (2, 2, 2)),
+                sized(0, "old", "b", (1, 1, 1)),
+            ],
+            [2, 2, 2, 2],
+            "Available=True AllRolesReady",
+        ),
+    ] {
+        let status = status(spec, json!({}), children);
+        assert_eq!(numbers(&status), [("a".to_owned(), entry)], "{what}");
+        assert_eq!(truths(&status), [condition], "{what}");
+        assert_eq!(status.observed_generation, 7);
+    }
+}
+
+#[test]
+fn dsr_sta_3_numbers_are_summed_over_slices() {
+    let spec = json!({"slices": 3, "roles": [role("a", json!({}))]});
+    let children = (0..3)
+        .map(|slice| sized(slice, "new", "a", (2, 2, 2)))
+        .collect();
+    let status = status(spec, json!({}), children);
+    assert_eq!(numbers(&status), [("a".to_owned(), [6, 6, 6, 6])]);
+    assert!(truths(&status)[0].starts_with("Available=True"));
+}
+
+#[test]
+fn dsr_sta_4_an_external_role_without_a_scaler() {
+    let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}})), role("b", json!({}))]});
+    let status = status(
+        spec,
+        json!({}),
+        vec![
+            sized(0, "new", "a", (3, 3, 3)),
+            sized(0, "new", "b", (2, 2, 2)),
+        ],
+    );
+    assert_eq!(numbers(&status)[0], ("a".to_owned(), [-1, 3, 3, 3]));
+    assert_eq!(
+        truths(&status),
+        ["Progressing=True ReplicaTargetsUnresolved"]
+    );
+    assert_eq!(
+        status.conditions[0].message,
+        "DisaggregatedSetRoleScaler could not be created or adopted for roles: a"
+    );
+}
+
+fn condition(kind: &str, status: &str, reason: &str, generation: i64) -> Value {
+    json!({"type": kind, "status": status, "reason": reason, "message": "before", "observedGeneration": generation,
+        "lastTransitionTime": "2026-01-01T00:00:00Z"})
+}
+
+/// Conditions after an evaluation, as `type status reason changed`.
+fn after(before: Value, is_available: bool) -> Vec<String> {
+    let ready = if is_available { 2 } else { 1 };
+    let spec = json!({"roles": [role("a", json!({}))]});
+    let status = status(
+        spec,
+        json!({"conditions": before}),
+        vec![sized(0, "new", "a", (ready, ready, ready))],
+    );
+    let text = |condition: &Condition| {
+        let has_changed = condition.last_transition_time == Time(LATER);
+        format!(
+            "{} {} {} {} {}",
+            condition.type_,
+            condition.status,
+            condition.reason,
+            condition.observed_generation.unwrap_or_default(),
+            if has_changed { "changed" } else { "kept" }
+        )
+    };
+    status
+        .conditions
+        .iter()
+        .filter(is_progress)
+        .map(text)
+        .collect()
+}
+
+#[test]
+fn ds_cnd_1_cnd_2_table() {
+    assert_eq!(
+        after(json!([]), false),
+        ["Progressing True RolloutInProgress 7 changed"]
+    );
+    assert_eq!(
+        after(
+            json!([condition("Progressing", "True", "RolloutInProgress", 6)]),
+            false
+        ),
+        ["Progressing True RolloutInProgress 7 kept"]
+    );
+    assert_eq!(
+        after(
+            json!([condition("Progressing", "True", "RolloutInProgress", 6)]),
+            true
+        ),
+        [
+            "Progressing False AllRolesReady 7 changed",
+            "Available True AllRolesReady 7 changed"
+        ]
+    );
+    let both = json!([
+        condition("Available", "True", "AllRolesReady", 6),
+        condition("Progressing", "False", "Old", 6)
+    ]);
+    assert_eq!(
+        after(both, true),
+        [
+            "Available True AllRolesReady 7 kept",
+            "Progressing False AllRolesReady 7 kept"
+        ]
+    );
+    let other = json!([condition("Foo", "True", "Bar", 3)]);
+    assert_eq!(after(other, false)[0], "Foo True Bar 3 kept");
+}
+
+#[test]
+fn ds_cnd_4_without_sub_roles_there_is_no_such_condition() {
+    let before = json!([condition("SubRolesAssigned", "True", "Assigned", 6)]);
+    assert_eq!(
+        after(before, true),
+        ["Available True AllRolesReady 7 changed"]
+    );
+}
+
+#[test]
+fn ds_scr_2_scr_3_dsr_scl_10_status_of_a_scaler() {
+    let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}}))]});
+    let mut seen = snapshot(
+        ds_with("pd", spec, json!({})),
+        vec![
+            sized(0, "old", "a", (1, 1, 1)),
+            sized(0, "new", "a", (2, 2, 2)),
+        ],
+    );
+    seen.scalers = vec![scaler("pd", "a", "", 2)];
+    let leaf = LeafKey {
+        role: "a".into(),
+        sub_role: None,
+    };
+    let status = of_scaler(&seen, &leaf, &seen.scalers[0], LATER);
+    assert_eq!(status.replicas, 3);
+    assert_eq!(
+        status.selector,
+        "disaggregatedset.x-k8s.io/name=pd,disaggregatedset.x-k8s.io/role=a,leaderworkerset.sigs.k8s.io/worker-index=0"
+    );
+    let ready = &status.conditions[0];
+    assert_eq!(
+        (
+            ready.type_.as_str(),
+            ready.status.as_str(),
+            ready.reason.as_str()
+        ),
+        ("Ready", "True", "Bound")
+    );
+    let part = LeafKey {
+        role: "a".into(),
+        sub_role: Some("x".into()),
+    };
+    assert!(selector("pd", &part).ends_with(
+        ",leaderworkerset.sigs.k8s.io/worker-index=0,disaggregatedset.x-k8s.io/subrole=x"
+    ));
+}
+
+#[test]
+fn writes_zero_targets_and_omits_zero_counts() {
+    let status = status(
+        json!({"roles": [role("a", json!({"spec": {"replicas": 0}}))]}),
+        json!({}),
+        vec![],
+    );
+    let patch = ds_status_patch(&status);
+    assert_eq!(
+        patch["status"]["roleStatuses"],
+        json!([{"name": "a", "desiredReplicas": 0, "minAvailableReplicas": 0}])
+    );
+    assert_eq!(patch["status"]["observedGeneration"], 7);
+}
+
+fn find<'a>(status: &'a DisaggregatedSetStatus, kind: &str) -> Option<&'a Condition> {
+    status.conditions.iter().find(|found| found.type_ == kind)
+}
+
+#[test]
+fn groups_are_available_only_beside_every_required_role() {
+    let ready = |slice, revision, role, count| sized(slice, revision, role, (count, count, count));
+    for (children, available, expected) in [
+        (
+            vec![ready(0, "old", "a", 1), ready(0, "old", "b", 2)],
+            2,
+            "True",
+        ),
+        (
+            vec![ready(0, "old", "a", 0), ready(0, "old", "b", 1)],
+            0,
+            "False",
+        ),
+        (
+            vec![ready(0, "old", "a", 1), ready(0, "new", "b", 2)],
+            0,
+            "False",
+        ),
+        (
+            vec![ready(0, "new", "a", 1), ready(1, "new", "b", 2)],
+            0,
+            "False",
+        ),
+        (
+            vec![ready(0, "new", "a", 1), ready(0, "new", "b", 1)],
+            1,
+            "False",
+        ),
+    ] {
+        let roles = [
+            role("a", json!({"spec": {"replicas": 1}})),
+            role("b", json!({})),
+        ];
+        let status = status(json!({"slices": 2, "roles": roles}), json!({}), children);
+        let b = &status.role_statuses[1].total;
+        assert_eq!(
+            (b.available_replicas, b.min_available_replicas),
+            (available, Some(2))
+        );
+        assert_eq!(
+            find(&status, "MinimumReplicasAvailable").unwrap().status,
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_known_shortfall_takes_precedence_over_an_unknown_minimum() {
+    for (ready, expected) in [
+        (0, ("False", "MinimumReplicasUnavailable")),
+        (1, ("Unknown", "ReplicaTargetsUnresolved")),
+    ] {
+        let roles = [
+            role("a", json!({"scaling": {"mode": "External"}})),
+            role("b", json!({})),
+        ];
+        let children = vec![
+            sized(0, "new", "a", (1, 1, 1)),
+            sized(0, "new", "b", (2, ready, 2)),
+        ];
+        let status = status(json!({"roles": roles}), json!({}), children);
+        let found = find(&status, "MinimumReplicasAvailable").unwrap();
+        assert_eq!((&*found.status, &*found.reason), expected);
+    }
+}
+
+#[test]
+fn nests_sub_roles_in_spec_order() {
+    let sub_roles = json!([{"name": "y", "replicas": 3}, {"name": "x", "replicas": 2}, {"name": "z", "replicas": 0}]);
+    let status = status(
+        json!({"roles": [role("a", json!({"subRoles": sub_roles}))]}),
+        json!({}),
+        vec![],
+    );
+    assert_eq!(
+        json!(status.role_statuses),
+        json!([{"name": "a", "desiredReplicas": 5, "minAvailableReplicas": 3, "subRoleStatuses": [
+            {"name": "y", "desiredReplicas": 3, "minAvailableReplicas": 2},
+            {"name": "x", "desiredReplicas": 2, "minAvailableReplicas": 1},
+            {"name": "z", "desiredReplicas": 0, "minAvailableReplicas": 0},
+        ]}])
+    );
+    assert_eq!(
+        find(&status, "SubRolesAssigned").unwrap().reason,
+        "Assigned"
+    );
+    assert_eq!(
+        find(&status, "MinimumReplicasAvailable").unwrap().message,
+        "Below minimum availability: a (0 of 3), a/y (0 of 2), a/x (0 of 1)"
+    );
+}
+
+#[test]
+fn kstatus_conditions_follow_the_children_of_the_target_revision() {
+    let kinds = ["Available", RECONCILING, STALLED, REPLICA_FAILURE];
+    for (revision, ready, on_child, expected) in [
+        ("new", 2, "Available", vec!["Available"]),
+        ("new", 1, "Progressing", vec![RECONCILING]),
+        ("new", 1, STALLED, vec![STALLED]),
+        (
+            "new",
+            2,
+            REPLICA_FAILURE,
+            vec![RECONCILING, REPLICA_FAILURE],
+        ),
+        ("old", 1, STALLED, vec![RECONCILING]),
+    ] {
+        let reported =
+            json!({"observedGeneration": 1, "conditions": [condition(on_child, "True", "Why", 1)]});
+        let child = patched(
+            &sized(0, revision, "a", (2, ready, 2)),
+            json!({"status": reported}),
+        );
+        let before = json!({"conditions": kinds.map(|kind| condition(kind, "True", "Old", 6))});
+        let status = status(
+            json!({"roles": [role("a", json!({}))]}),
+            before,
+            vec![child],
+        );
+        let is_true = |kind: &&str| find(&status, kind).is_some_and(|found| found.status == "True");
+        assert_eq!(
+            kinds.into_iter().filter(is_true).collect::<Vec<_>>(),
+            expected
+        );
+        assert!(status.conditions.iter().all(|found| found.reason != "Old"));
+    }
+}
+
+#[test]
+fn reports_why_a_child_or_scaler_cannot_be_created() {
+    for (mode, is_name_taken, expected) in [
+        ("Static", false, "-a: exceeded quota"),
+        (
+            "External",
+            false,
+            "DisaggregatedSetRoleScaler pd-a: exceeded quota",
+        ),
+        ("Static", true, "is not controlled by DisaggregatedSet pd"),
+    ] {
+        let spec = json!({"roles": [role("a", json!({"scaling": {"mode": mode}}))]});
+        let mut seen = snapshot(ds_with("pd", spec, json!({})), vec![]);
+        if is_name_taken {
+            let name = format!("pd-0-{}-a", seen.target.revision);
+            seen.occupied
+                .insert(name.as_str().into(), lws(&name, json!({})));
+        }
+        let plan = plan(&seen, LATER);
+        let mut run = Executor::new(plan.plan.steps.clone());
+        while let Some(request) = run.next_request() {
+            run.handle_response(match request {
+                crate::plan::executor::Request::Create { .. } => Err(Failure {
+                    class: ErrorKind::Rejected,
+                    message: "exceeded quota".into(),
+                    retry_after: None,
+                }),
+                _ => Ok(json!({})),
+            });
+        }
+        assert!(!run.outcome().stopped);
+        let steps = report(&seen, &plan, run.outcome(), LATER);
+        let Intent::Patch { body, .. } = &steps[0].intent else {
+            panic!("{steps:?}")
+        };
+        let status = serde_json::from_value(body["status"].clone()).unwrap();
+        let found = find(&status, REPLICA_FAILURE).unwrap();
+        assert!(found.message.ends_with(expected), "{found:?}");
+    }
+}

@@ -1,0 +1,95 @@
+//! The size of a plan depends on the existing objects, not on requested numbers.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::fixture::{built_child, child, huge, lws, snapshot};
+use super::reconcile::body;
+use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::sub_roles::{Counts, CountsError};
+use crate::controllers::disaggregatedset::{plan, report};
+use crate::plan::outcome::Outcome;
+use crate::plan::{Step, Why};
+
+const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+
+fn created(steps: &[Step]) -> Vec<Child> {
+    steps
+        .iter()
+        .filter(|step| step.why == Why::ChildMissing)
+        .map(|step| Child::of(&lws(&step.intent.target().key.name, body(step).clone())).unwrap())
+        .collect()
+}
+
+#[test]
+fn batch_is_limited_by_count_and_bytes() {
+    for (slices, image_bytes, expected) in [(50, 1, 100), (i32::MAX, 1, 100), (100, 60_000, 20)] {
+        let plan = plan(
+            &snapshot(huge(slices, &"x".repeat(image_bytes)), vec![]),
+            NOW,
+        )
+        .plan;
+        assert_eq!(created(&plan.steps).len(), expected, "{slices} slices");
+        assert!(plan.wake_after.is_some());
+    }
+}
+
+#[test]
+fn batches_create_every_child() {
+    let mut children = Vec::new();
+    for expected in [100, 200, 250, 250] {
+        let plan = plan(&snapshot(huge(25, "a"), children.clone()), NOW).plan;
+        children.extend(created(&plan.steps));
+        assert_eq!(children.len(), expected);
+    }
+}
+
+#[test]
+fn full_batch_does_not_delay_other_changes_in_later_slices() {
+    let set = huge(50, "a");
+    let old = child("pd", 49, "old", "r0", json!({}));
+    let steps = plan(&snapshot(set, vec![old.clone()]), NOW).plan.steps;
+    assert!(
+        steps
+            .iter()
+            .any(|step| step.intent.target().key == *old.lws.key())
+    );
+}
+
+#[test]
+fn slice_with_too_many_revisions_is_reported_instead_of_planned() {
+    let set = huge(1, "a");
+    let revision = snapshot(set.clone(), vec![]).target.revision;
+    let current = set
+        .spec
+        .roles
+        .iter()
+        .map(|role| built_child(&set, 0, &revision, &role.name));
+    let forged = (0..200).map(|index| format!("f{index}"));
+    let forged = forged.map(|name| child("pd", 0, &name, &name, json!({})));
+    let snapshot = snapshot(set.clone(), current.chain(forged).collect());
+    let status = report(&snapshot, &plan(&snapshot, NOW), &Outcome::default(), NOW);
+    let status = body(&status[0]).to_string();
+    assert!(
+        status.contains("InvalidChildren") && status.contains("200 old revisions"),
+        "{status}"
+    );
+}
+
+#[test]
+fn counts_annotation_has_a_limited_number_of_names() {
+    for (used, unused, expected) in [
+        (32, 96, Ok(128)),
+        (32, 97, Ok(32)),
+        (129, 0, Err(CountsError::TooManyNames)),
+        (0, 20_000, Err(CountsError::TooManyNames)),
+    ] {
+        let counts: BTreeMap<_, _> = (0..used + unused)
+            .map(|index| (format!("s{index}"), u8::from(index < used)))
+            .collect();
+        let parsed = Counts::parse(&json!(counts).to_string());
+        assert_eq!(parsed.map(|counts| counts.iter().count()), expected);
+    }
+}

@@ -1,0 +1,67 @@
+//! The scheduling gate that holds an Ordinal leader back until the old group of its index is gone (FAIL-96, GATE-4, GATE-5).
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::annotation;
+
+use super::{Group, wake};
+use crate::model::membership::is_worker;
+use crate::model::{Pod, StatefulSet};
+use crate::plan::ownership::{Ownership, judge};
+use crate::plan::{Plan, scheduling_gate};
+
+/// ORD-80 step 14: a leader that stays gated gets no workers yet.
+pub(super) fn lift(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
+    let leader = group.leader;
+    if !leader.is_gated() {
+        return ControlFlow::Continue(());
+    }
+    match group.lws.spec.group_identity() {
+        GroupIdentity::Ordinal => {}
+        // HASH-44: decided by the set, for all of its leaders at once.
+        GroupIdentity::Hash => return ControlFlow::Break(()),
+    }
+    if has_predecessor(group) {
+        plan.notices
+            .push(scheduling_gate::deferred(group.lws, leader, 1));
+        wake(plan, Duration::from_secs(10));
+        return ControlFlow::Break(());
+    }
+    plan.steps.push(scheduling_gate::lift(group.lws, leader));
+    ControlFlow::Continue(())
+}
+
+/// Returns whether workers of an earlier leader exist, or a StatefulSet that can create them.
+fn has_predecessor(group: &Group<'_>) -> bool {
+    let snapshot = group.snapshot;
+    let mut others = snapshot
+        .peers
+        .iter()
+        .filter(|pod| is_worker(group.lws, &pod.meta));
+    snapshot
+        .worker_set
+        .as_ref()
+        .is_some_and(|set| is_leftover(group, set))
+        || others.any(|pod| is_old_worker(group, pod))
+}
+
+/// Returns whether the leader has to wait for `pod` to be removed.
+///
+/// Nothing deletes an orphaned or restored worker, so waiting for one would never end. It is
+/// adopted instead, unless it belongs to the gang of another leader.
+fn is_old_worker(group: &Group<'_>, pod: &Pod) -> bool {
+    let in_other_gang = pod.meta.annotation(annotation::WORKLOAD_NAME)
+        != group.leader.meta.annotation(annotation::WORKLOAD_NAME);
+    let will_be_collected = pod.meta.owner.as_ref().is_some_and(|owner| {
+        let mut sets = group.snapshot.controllers.iter();
+        let set = sets.find(|set| set.meta.uid == owner.uid);
+        owner.kind == "StatefulSet" && set.is_none_or(|set| is_leftover(group, set))
+    });
+    pod.meta.is_terminating() || will_be_collected || (pod.meta.owner.is_none() && in_other_gang)
+}
+
+fn is_leftover(group: &Group<'_>, set: &StatefulSet) -> bool {
+    judge(&set.meta, &group.controller()) == Ownership::Leftover
+}

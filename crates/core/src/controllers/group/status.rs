@@ -1,0 +1,89 @@
+//! The readiness gate by which a Hash leader is Ready only when its whole group is (HASH-35 … HASH-38).
+//!
+//! Only this writes the condition, and only that one: the others of the pod are the kubelet's.
+
+use jiff::Timestamp;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::GROUP_READY;
+use serde_json::json;
+
+use super::{Group, steps, workers};
+use crate::model::{Kind, StatefulSet};
+use crate::plan::{Intent, Plan, Step, Subresource, Why};
+
+/// HASH-36: writes the condition if it differs. A group without worker set has no condition yet, or lost its workers.
+pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
+    match group.lws.spec.group_identity() {
+        GroupIdentity::Ordinal => return,
+        GroupIdentity::Hash => {}
+    }
+    // HASH-37: by the leader's own revision, as its gate is.
+    if group.size() == 1 {
+        return;
+    }
+    let workers = group
+        .snapshot
+        .worker_set
+        .as_ref()
+        .filter(|set| set.meta.is_controlled_by(&group.leader.meta.uid));
+    let is_created = workers::are_made(plan);
+    let stored = group.leader.group_ready;
+    let is_ready = match workers {
+        Some(set) => set.is_ready(),
+        // The set may be there and not seen yet.
+        None => stored == Some(true) && are_workers_ready(group),
+    };
+    match (stored, workers) {
+        (Some(stored), _) if stored == is_ready => return,
+        // No workers yet.
+        (None, None) if !is_created => return,
+        (Some(true), Some(set)) => plan.steps.push(confirm(group, set)),
+        _ => {}
+    }
+    plan.steps.push(write(group, is_ready, now));
+}
+
+fn are_workers_ready(group: &Group<'_>) -> bool {
+    let workers = group
+        .snapshot
+        .workers
+        .iter()
+        .filter(|pod| group.snapshot.has_worker_name(pod));
+    let ready = workers.filter(|pod| pod.ready && !pod.meta.is_terminating());
+    usize::try_from(group.size()).is_ok_and(|size| ready.count() + 1 >= size)
+}
+
+/// Builds the step that ends the reconcile if the evidence of unreadiness is stale. A manager that
+/// has just started may see a worker as it was before it became ready.
+fn confirm(group: &Group<'_>, sts: &StatefulSet) -> Step {
+    let mut workers = group.snapshot.workers.iter();
+    let unready =
+        workers.find(|pod| pod.meta.is_controlled_by(&sts.meta.uid) && !pod.is_running_and_ready());
+    let intent = match unready {
+        Some(pod) => Intent::confirm(Kind::Pod, &pod.meta, Subresource::None),
+        None => Intent::confirm(Kind::StatefulSet, &sts.meta, Subresource::None),
+    };
+    Step::new(Why::WorkersUnready, intent)
+}
+
+fn write(group: &Group<'_>, is_ready: bool, now: Timestamp) -> Step {
+    let (status, reason) = if is_ready {
+        ("True", "WorkerStatefulSetReady")
+    } else {
+        ("False", "WorkerStatefulSetNotReady")
+    };
+    // What got ready meanwhile must not be taken back: the leader is as it was read, too.
+    let fence = (!is_ready).then(|| group.leader.meta.resource_version.clone());
+    let intent = Intent::SetCondition {
+        target: steps::pod(group.leader),
+        uid: group.leader.meta.uid.clone(),
+        resource_version: fence,
+        condition: json!({
+            "type": GROUP_READY,
+            "status": status,
+            "reason": reason,
+            "lastTransitionTime": now.to_string(),
+        }),
+    };
+    Step::new(Why::GroupReadyDiffers, intent)
+}

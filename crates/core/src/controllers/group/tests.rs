@@ -1,0 +1,13 @@
+mod causes;
+mod creation;
+mod failure_scenarios;
+mod failures;
+mod fixture;
+mod hash;
+mod malformed_objects;
+mod membership;
+mod replacement;
+mod restart_budget;
+mod scheduling;
+mod volcano;
+mod worker_uids;

@@ -1,0 +1,254 @@
+//! Enforces `persistentVolumeClaimRetentionPolicy` for leaders and workers.
+//!
+//! With `whenDeleted: Delete` the set owns the claims, and the garbage collector deletes them.
+//! With `whenScaled: Delete` the claims of desired groups are annotated with the set's UID, and
+//! only annotated claims are deleted once their group is gone. Being beyond `replicas` is not
+//! enough: a claim may have been retained by an earlier policy or set, or belong to a surge group.
+//!
+//! A DisaggregatedSet scales down and deletes its children in every rollout. For a child, the
+//! policy therefore refers to the DisaggregatedSet, which takes the set's place as the owner.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::{annotation, ds_annotation, ds_label};
+use lws_api::template::ClaimTemplate;
+use serde_json::{Value, json};
+
+use super::snapshot::Snapshot;
+use crate::cache::Cache;
+use crate::model::{Ds, Kind, Lws, StatefulSet, Uid, VolumeClaim};
+use crate::plan::events::{Action, Notice};
+use crate::plan::ownership::{check_owner, controller_reference, group_name};
+use crate::plan::{IfFailed, Intent, Step, Why};
+use crate::resources::claims::normalized;
+
+/// The settings of a retention policy that are `Delete`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Policy {
+    pub when_deleted: bool,
+    pub when_scaled: bool,
+}
+
+impl Policy {
+    fn new(spec: &LeaderWorkerSetSpec) -> Self {
+        let policy = &spec
+            .leader_worker_template
+            .persistent_volume_claim_retention_policy;
+        policy.as_ref().map_or_else(Self::default, |policy| Self {
+            when_deleted: policy.when_deleted.as_deref() == Some("Delete"),
+            when_scaled: policy.when_scaled.as_deref() == Some("Delete"),
+        })
+    }
+
+    /// Returns the current policy of a role, or `None` if the role was removed.
+    pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
+        let role = ds.spec.roles.iter().find(|role| role.name == name)?;
+        role.spec.as_ref().map(Self::new)
+    }
+}
+
+/// The retention policy in effect for a LeaderWorkerSet.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Retention {
+    policy: Policy,
+    /// The DisaggregatedSet that the policy refers to, if the set is a child.
+    parent: Option<Arc<Ds>>,
+}
+
+impl Retention {
+    /// Returns `None` for a child whose DisaggregatedSet is terminating or not cached.
+    pub(super) fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
+        let policy = Policy::new(&lws.spec);
+        let owner = lws.meta.owner.as_ref();
+        let Some(owner) = owner.filter(|owner| owner.kind == Kind::DisaggregatedSet.name()) else {
+            return Some(Self {
+                policy,
+                parent: None,
+            });
+        };
+        let ds = cache.disaggregated_set(&lws.key().sibling(&owner.name))?;
+        (ds.meta.uid == owner.uid && !ds.meta.is_terminating()).then(|| Self {
+            policy: Policy::for_role(ds, lws.meta.label(ds_label::ROLE)).unwrap_or(policy),
+            parent: Some(ds.clone()),
+        })
+    }
+}
+
+/// Returns the writes that make the claims of a set match its retention policy.
+pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
+    let Some(retention) = &snapshot.retention else {
+        return Vec::new();
+    };
+    let leaders = snapshot.leaders.iter();
+    let running: BTreeSet<u32> = leaders.filter_map(|pod| pod.meta.group_index()).collect();
+    let claims = snapshot.claims.iter();
+    let mut steps: Vec<Step> = claims
+        .filter_map(|claim| reconcile(snapshot, retention, &running, claim))
+        .collect();
+    if let Some(ds) = &retention.parent
+        && !steps.is_empty()
+    {
+        steps.insert(0, check_owner(Kind::DisaggregatedSet, &ds.meta));
+    }
+    steps
+}
+
+fn reconcile(
+    snapshot: &Snapshot,
+    retention: &Retention,
+    running: &BTreeSet<u32>,
+    claim: &VolumeClaim,
+) -> Option<Step> {
+    let (lws, meta) = (&*snapshot.lws, &claim.meta);
+    let (root_kind, root) = match &retention.parent {
+        Some(ds) => (Kind::DisaggregatedSet, &ds.meta),
+        None => (Kind::LeaderWorkerSet, &lws.meta),
+    };
+    let group = group_of(lws, &root.uid, claim)?;
+    let Policy {
+        when_deleted,
+        when_scaled,
+    } = retention.policy;
+
+    let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == root.uid.as_str();
+    if when_scaled && is_marked && is_scaled_down(snapshot, running, group) {
+        let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
+        return Some(Step::new(Why::ClaimScaledDown, intent).if_failed(IfFailed::Continue));
+    }
+
+    // Kubernetes would restore its reference until the leader StatefulSet has been updated.
+    let leader_set = snapshot.leader_set.as_ref();
+    if leader_set.is_some_and(|set| set.deletes_claims && meta.is_controlled_by(&set.meta.uid)) {
+        return None;
+    }
+
+    // The previous count covers a scale-down that comes with the policy, or before its first reconcile.
+    let previous =
+        leader_set.and_then(|set| set.meta.annotation(annotation::REPLICAS).parse().ok());
+    let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
+    let should_mark = when_scaled && (is_marked || i64::from(group) < i64::from(replicas));
+    let controller = meta.owner.as_ref().map(|owner| &owner.uid);
+    // An ownerless claim of a group that this set does not run may be retained from an earlier set.
+    let with_surge = replicas.max(leader_set.map_or(0, |set| set.replicas));
+    if controller.is_none() && !is_marked && i64::from(group) >= i64::from(with_surge) {
+        return None;
+    }
+    if controller == when_deleted.then_some(&root.uid) && is_marked == should_mark {
+        return None;
+    }
+
+    let mut owners = claim.other_owners.clone();
+    owners.extend(when_deleted.then(|| controller_reference(root_kind, root)));
+    let labels: BTreeMap<&str, &str> = ds_label::INJECTED
+        .into_iter()
+        .filter_map(|key| Some((key, lws.meta.labels.get(key)?)))
+        .collect();
+    let body = json!({"metadata": {
+        "ownerReferences": owners,
+        "labels": labels,
+        "annotations": {annotation::DELETE_WHEN_SCALED: should_mark.then_some(root.uid.as_str())},
+    }});
+    // No group may be replaced while its StatefulSet still owns a claim.
+    let if_failed = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != root.uid) {
+        IfFailed::Report
+    } else {
+        IfFailed::Continue
+    };
+    let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, body);
+    Some(Step::new(Why::ClaimDiffers, intent).if_failed(if_failed))
+}
+
+/// Returns whether the set or one of its StatefulSets controls the claim.
+pub(crate) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
+    claim.meta.owner.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
+}
+
+/// Returns the group index of a claim that the set manages. `root` is the UID of the object that
+/// the policy refers to.
+fn group_of(lws: &Lws, root: &Uid, claim: &VolumeClaim) -> Option<u32> {
+    let (template, group) = claim.origin()?;
+    let is_ours = match &claim.meta.owner {
+        Some(owner) if owner.kind == Kind::StatefulSet.name() => {
+            owner.name == lws.key().name || *owner.name == group_name(lws.key(), &group.to_string())
+        }
+        Some(owner) => owner.uid == lws.meta.uid || owner.uid == *root,
+        None => {
+            let templates = lws.spec.leader_worker_template.claim_templates();
+            templates.iter().any(|known| known.name() == template)
+        }
+    };
+    (is_ours && !claim.meta.is_terminating()).then_some(group)
+}
+
+/// Returns whether a group is neither desired nor running. Kubernetes keeps a deleted claim until
+/// the last terminating worker has stopped using it.
+fn is_scaled_down(snapshot: &Snapshot, running: &BTreeSet<u32>, group: u32) -> bool {
+    let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
+    // A rollout lowers the `replicas` of a child. Only scaling its role lowers the annotation.
+    let meta = &snapshot.lws.meta;
+    let role_excludes = meta.disaggregated_set_key().is_none()
+        || meta
+            .annotation(ds_annotation::INITIAL_REPLICAS)
+            .parse()
+            .is_ok_and(excludes);
+    role_excludes
+        && excludes(snapshot.lws.spec.replicas())
+        && snapshot
+            .leader_set
+            .as_ref()
+            .is_some_and(|set| excludes(set.replicas))
+        && !snapshot
+            .stateful_sets
+            .contains_key(&*group_name(snapshot.lws.key(), &group.to_string()))
+        && !running.contains(&group)
+}
+
+/// Puts the stored claim templates into the desired leader StatefulSet, and returns a warning if
+/// they differ from the set's. They are immutable, so a change would block scaling and rollouts.
+pub(super) fn keep_templates(
+    lws: &Lws,
+    stored: &StatefulSet,
+    desired: &mut Value,
+) -> Option<Notice> {
+    let templates = lws.spec.leader_worker_template.claim_templates().iter();
+    if normalized(templates.map(|template| template.as_value()))
+        == normalized(&stored.claim_templates)
+    {
+        return None;
+    }
+    let templates = Some(&stored.claim_templates).filter(|templates| !templates.is_empty());
+    json_patch::merge(
+        desired,
+        &json!({"spec": {"volumeClaimTemplates": templates}}),
+    );
+    let message = format!(
+        "StatefulSet {} keeps its original volumeClaimTemplates, which are immutable. To use the \
+         current ones for new leaders, delete it with --cascade=orphan while no rollout is in progress",
+        lws.key().name
+    );
+    Some(Notice::warning(
+        lws,
+        "ClaimTemplatesOutdated",
+        Action::Update,
+        message,
+    ))
+}
+
+/// Returns the set with the claim templates that its leaders really get, so that a dry run rejects
+/// a mount of a template that was added after the leader StatefulSet was created.
+pub(super) fn with_stored_templates(snapshot: &Snapshot) -> Lws {
+    let mut lws = Lws::clone(&snapshot.lws);
+    if let Some(set) = &snapshot.leader_set
+        && lws
+            .spec
+            .leader_worker_template
+            .volume_claim_templates
+            .is_some()
+    {
+        let stored = set.claim_templates.iter().cloned().map(ClaimTemplate::new);
+        lws.spec.leader_worker_template.volume_claim_templates = Some(stored.collect());
+    }
+    lws
+}

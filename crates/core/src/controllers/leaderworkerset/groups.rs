@@ -1,0 +1,140 @@
+//! The groups of a set as its leaders show them (ORD-45, ORD-46, ORD-103).
+//!
+//! A group is judged by its leader pod and by the worker set that this very leader controls: a worker set of a predecessor says nothing about it.
+
+use lws_api::names::{annotation, label};
+
+use super::rollout::{GroupState, GroupStates};
+use super::snapshot::Snapshot;
+use crate::model::{Pod, StatefulSet};
+use crate::resources::group_size;
+
+/// One leader pod, and what it says about its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Group {
+    /// Label `lws/group-index`.
+    pub index: u32,
+    /// Leader and worker set are named after set and index, and carry that index.
+    pub is_in_place: bool,
+    /// The worker set exists, or the group is of size 1.
+    pub is_complete: bool,
+    /// The leader was created from the current template.
+    pub has_updated_leader: bool,
+    /// The leader is being deleted, and the StatefulSet will recreate it.
+    pub is_recreating: bool,
+    /// The leader and all workers are ready.
+    pub is_ready: bool,
+    /// It is on its way out, however ready its pods are until then.
+    pub is_ending: bool,
+    /// Leader and worker set carry the current revision.
+    pub is_updated: bool,
+    /// The restart budget is used up.
+    pub is_exhausted: bool,
+}
+
+/// ORD-103: the groups of all leaders with an index.
+pub(crate) fn groups(snapshot: &Snapshot, revision_key: &str) -> Vec<Group> {
+    let set = template_source(snapshot, revision_key);
+    snapshot
+        .leaders
+        .iter()
+        .filter_map(|leader| group(snapshot, leader, revision_key, set))
+        .collect()
+}
+
+/// Returns whether the StatefulSet's template changed under leaders of the current revision.
+pub(super) fn is_edited(snapshot: &Snapshot, revision_key: &str) -> bool {
+    template_source(snapshot, revision_key).is_some_and(|set| {
+        snapshot.leaders.iter().any(|leader| {
+            leader.meta.label(label::REVISION) == revision_key && set.supersedes(&leader.meta)
+        })
+    })
+}
+
+/// Returns the leader StatefulSet, unless its status is known to describe another revision.
+fn template_source<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a StatefulSet> {
+    let set = snapshot.leader_set.as_deref()?;
+    let is_stale = set.meta.label(label::REVISION) != revision_key
+        || snapshot.leaders.iter().any(|leader| {
+            leader.meta.label(label::REVISION) != revision_key && !set.supersedes(&leader.meta)
+        });
+    (!is_stale).then_some(set)
+}
+
+/// ORD-103: leaders without a usable index, for the log.
+pub(super) fn misfits(snapshot: &Snapshot) -> impl Iterator<Item = String> {
+    let misfits = snapshot
+        .leaders
+        .iter()
+        .filter(|leader| leader.meta.group_index().is_none());
+    misfits.map(|leader| {
+        format!(
+            "leader pod {} has group index {:?}",
+            leader.key(),
+            leader.meta.label(label::GROUP_INDEX)
+        )
+    })
+}
+
+/// Returns the states of the groups below `replicas`.
+///
+/// A group that is being recreated counts as missing: the partition decides its next revision.
+pub(crate) fn states(groups: &[Group], replicas: u32) -> GroupStates {
+    let counted = groups
+        .iter()
+        .filter(|group| group.index < replicas && group.is_in_place && !group.is_recreating);
+    counted
+        .map(|group| {
+            let is_mixed = group.has_updated_leader && !group.is_updated;
+            let state = GroupState {
+                is_ready: group.is_ready && !group.is_ending && !is_mixed,
+                is_updated: group.has_updated_leader,
+            };
+            (group.index, state)
+        })
+        .collect()
+}
+
+fn group(
+    snapshot: &Snapshot,
+    leader: &Pod,
+    revision_key: &str,
+    leader_set: Option<&StatefulSet>,
+) -> Option<Group> {
+    let index = leader.meta.group_index()?;
+    let has_workers = size_of(snapshot, leader) > 1;
+    let worker_set = worker_set(snapshot, leader);
+    let name = format!("{}-{index}", snapshot.lws.key().name);
+    let is_in_place = *name == *leader.key().name
+        && (!has_workers || worker_set.is_none_or(|set| set.meta.group_index() == Some(index)));
+    let is_complete = !has_workers || worker_set.is_some();
+    let workers_hold = |holds: fn(&StatefulSet, &str) -> bool| {
+        !has_workers || worker_set.is_some_and(|set| holds(set, revision_key))
+    };
+    let has_updated_leader = leader.meta.label(label::REVISION) == revision_key
+        && leader_set.is_none_or(|set| !set.supersedes(&leader.meta));
+    Some(Group {
+        index,
+        is_in_place,
+        is_complete,
+        has_updated_leader,
+        is_recreating: leader.meta.is_terminating() && !leader.is_exhausted(),
+        is_ready: leader.is_running_and_ready() && workers_hold(|set, _| set.is_ready()),
+        is_ending: leader.meta.is_terminating()
+            || worker_set.is_some_and(|set| set.meta.is_terminating()),
+        is_updated: has_updated_leader
+            && workers_hold(|set, key| set.meta.label(label::REVISION) == key),
+        is_exhausted: leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true",
+    })
+}
+
+/// ORD-45: a group has the size that its leader was made with, which is not the live one while a rollout changes it.
+fn size_of(snapshot: &Snapshot, leader: &Pod) -> i64 {
+    let live = || group_size(&snapshot.lws.spec);
+    leader.group_size().unwrap_or_else(live).into()
+}
+
+fn worker_set<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {
+    let set = snapshot.stateful_sets.get(&leader.key().name)?;
+    set.meta.is_controlled_by(&leader.meta.uid).then_some(set)
+}

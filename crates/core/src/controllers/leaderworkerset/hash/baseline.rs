@@ -1,0 +1,53 @@
+//! The baseline of a rollout with Hash identity, and how it widens the Deployment's budget.
+
+use lws_api::names::label;
+use serde_json::{Value, json};
+
+use crate::controllers::leaderworkerset::leader_workload::{Workload, record_baseline};
+use crate::controllers::leaderworkerset::revision;
+use crate::controllers::leaderworkerset::rollout::Budget;
+use crate::controllers::leaderworkerset::snapshot::Snapshot;
+use crate::model::Pod;
+
+/// Returns the number of groups before the rollout; `None` without a rollout.
+pub(crate) fn baseline(
+    snapshot: &Snapshot,
+    budget: Budget,
+    revision: &revision::Current,
+) -> Option<u32> {
+    let deployment = snapshot.deployment.as_deref()?;
+    let (workload, status) = (Workload::from(deployment), deployment.status);
+    let live = || {
+        snapshot
+            .leaders
+            .iter()
+            .filter(|leader| !leader.meta.is_terminating())
+    };
+    let is_old = |leader: &Pod| leader.meta.label(label::REVISION) != revision.key;
+    // The pod cache can lag behind the Deployment.
+    let may_have_old =
+        status.observed_generation < deployment.meta.generation || status.updated < status.replicas;
+    let is_rolling = revision.template_changed
+        || live().any(|leader| is_old(leader))
+        || (workload.baseline().is_some() && may_have_old);
+    let recorded = workload.baseline().or(workload.desired_replicas());
+    // A Deployment that is scaled during a rollout adds old groups too.
+    let ready =
+        live().filter(|leader| leader.ready && (revision.template_changed || is_old(leader)));
+    is_rolling.then(|| {
+        let ready = u32::try_from(ready.count()).unwrap_or(u32::MAX);
+        budget.raise_baseline(recorded.unwrap_or(budget.desired_replicas), ready)
+    })
+}
+
+/// Records the baseline in the desired Deployment, and lets the added groups be unavailable.
+pub(super) fn apply_baseline(deployment: &mut Value, budget: Budget, baseline: Option<u32>) {
+    record_baseline(deployment, baseline);
+    if baseline.is_some_and(|groups| groups < budget.desired_replicas) {
+        let unavailable = budget
+            .desired_replicas
+            .saturating_sub(budget.floor(baseline));
+        let strategy = json!({"rollingUpdate": {"maxUnavailable": unavailable}});
+        json_patch::merge(deployment, &json!({"spec": {"strategy": strategy}}));
+    }
+}

@@ -1,0 +1,179 @@
+//! Explains why a LeaderWorkerSet does not reach its desired state.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::leaderworkerset::StartupPolicy;
+use lws_api::names::{annotation, label};
+
+use super::events;
+use super::snapshot::Snapshot;
+use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, State, UPDATING};
+use crate::cache::Cache;
+use crate::model::{Kind, Lws, Pod, Uid};
+use crate::plan::conditions::{
+    Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
+};
+use crate::plan::events::{Action, Notice};
+use crate::resources::worker_sts::worker_set_name;
+
+/// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CreateFailure {
+    /// The kind of the missing object.
+    pub kind: Kind,
+    /// The message of the `FailedCreate` event.
+    pub message: String,
+}
+
+/// Returns the workloads and leader pods that lack a child, with the kind of that child.
+pub fn incomplete_owners(snapshot: &Snapshot, cache: &Cache) -> BTreeMap<Uid, Kind> {
+    let stateful_sets = snapshot
+        .stateful_sets
+        .values()
+        .filter(|set| set.status.replicas < set.replicas && !set.meta.is_terminating())
+        .map(|set| &set.meta.uid);
+    let replica_sets = cache
+        .replica_sets_of(snapshot.lws.key())
+        .filter(|set| {
+            let leaders = snapshot.leaders.iter();
+            let created = leaders.filter(|pod| pod.meta.is_controlled_by(&set.meta.uid));
+            let running = created.filter(|pod| !pod.meta.is_terminating());
+            running.count() < usize::try_from(set.replicas).unwrap_or_default()
+        })
+        .map(|set| &set.meta.uid);
+    let leaders = snapshot.leaders.iter().filter_map(|leader| {
+        let kind = missing_child(snapshot, leader, cache)?;
+        Some((leader.meta.uid.clone(), kind))
+    });
+    let workloads = stateful_sets.chain(replica_sets);
+    let workloads = workloads.map(|uid| (uid.clone(), Kind::Pod));
+    workloads.chain(leaders).collect()
+}
+
+fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kind> {
+    let (lws, uid) = (&snapshot.lws, &leader.meta.uid);
+    if leader.meta.is_terminating() || leader.is_exhausted() {
+        return None;
+    }
+    if leader.meta.annotation(annotation::SUBDOMAIN_POLICY) == "UniquePerReplica" {
+        let service = cache.service(&leader.key().sibling(&leader.subdomain));
+        if !service.is_some_and(|service| service.meta.is_controlled_by(uid)) {
+            return Some(Kind::Service);
+        }
+    }
+    let is_exclusive = !leader
+        .meta
+        .annotation(annotation::EXCLUSIVE_TOPOLOGY)
+        .is_empty();
+    let workers_wait = leader.is_gated()
+        || (is_exclusive && leader.node.is_empty())
+        || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
+    let workers = snapshot.stateful_sets.get(worker_set_name(leader));
+    let has_workers = workers.is_some_and(|set| set.meta.is_controlled_by(uid));
+    (!has_workers && !workers_wait && leader.group_size()? > 1).then_some(Kind::StatefulSet)
+}
+
+/// Adds failed writes, and exhausted and unschedulable groups to `state`. `notices` are the events
+/// of this reconcile.
+pub(super) fn diagnose<'a>(
+    state: &mut State,
+    snapshot: &Snapshot,
+    revision_key: &str,
+    notices: impl Iterator<Item = &'a Notice>,
+) {
+    let leaders = snapshot.leaders.iter();
+    state.unschedulable = leaders.filter(|pod| pod.is_unschedulable()).count();
+    let own: Vec<_> = notices
+        .filter(|notice| matches!(notice.reason, "FailedCreate" | "FailedUpdate"))
+        .collect();
+    let other = snapshot.create_failure.as_ref();
+    state.failure = match own.first() {
+        Some(notice) => Some(stable_cause(&snapshot.lws, notice)),
+        None => other.map(|failure| Cause::new("FailedCreate", &failure.message)),
+    };
+    // Without their Service, ready pods cannot resolve each other.
+    let no_service = |notice: &&Notice| notice.note.starts_with(events::SERVICE_NOT_CREATED);
+    if own.iter().any(no_service) || other.is_some_and(|failure| failure.kind == Kind::Service) {
+        for condition in state.conditions.iter_mut().filter(|c| **c == AVAILABLE) {
+            *condition = PROGRESSING;
+        }
+    }
+    if state.stalled.is_none() && state.is_degraded && !state.conditions.contains(&AVAILABLE) {
+        state.stalled = exhausted(snapshot, revision_key, state.desired);
+    }
+}
+
+/// Keeps the stored message while the same operation fails. A status write triggers a reconcile,
+/// so an error that differs on every attempt would otherwise bypass the backoff.
+fn stable_cause(lws: &Lws, notice: &Notice) -> Cause {
+    let stored = find_true(&lws.status.conditions, REPLICA_FAILURE).filter(|stored| {
+        stored.observed_generation == Some(lws.meta.generation)
+            && stored.message.split(": ").next() == notice.note.split(": ").next()
+    });
+    Cause::new(
+        notice.reason,
+        stored.map_or(&notice.note, |stored| &stored.message),
+    )
+}
+
+/// Finds a group without restart budget that neither a rollout nor a scale-down replaces.
+fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Cause> {
+    let partition = u32::try_from(snapshot.lws.spec.partition()).unwrap_or_default();
+    let serving = snapshot
+        .leaders
+        .iter()
+        .filter(|pod| pod.ready && !pod.is_exhausted());
+    let lacks_groups = u32::try_from(serving.count()).is_ok_and(|count| count < desired);
+    let mut exhausted = snapshot.leaders.iter().filter(|pod| pod.is_exhausted());
+    let leader = exhausted.find(|leader| {
+        let is_updated = leader.meta.label(label::REVISION) == revision_key;
+        if leader.is_hash() {
+            return is_updated && lacks_groups;
+        }
+        let index = leader.meta.group_index();
+        index.is_some_and(|index| index < desired && (is_updated || index < partition))
+    })?;
+    let name = &leader.key().name;
+    Some(Cause::new(
+        EXHAUSTED,
+        format!("The group of {name} has exhausted its restart budget"),
+    ))
+}
+
+/// Sets or removes `ReplicaFailure`, `Stalled` and `Reconciling`.
+pub(super) fn set_conditions(
+    conditions: &mut Vec<Condition>,
+    state: &State,
+    generation: i64,
+    now: Timestamp,
+) {
+    // `Available` honors the partition, so a paused rollout is complete once its groups are ready.
+    let is_reconciling = state.stalled.is_none() && !state.conditions.contains(&AVAILABLE);
+    let reconciling = is_reconciling.then(|| {
+        let is_updating = state.conditions.contains(&UPDATING);
+        let activity = if is_updating { UPDATING } else { PROGRESSING };
+        let (ready, updated, desired) = (state.ready, state.updated, state.desired);
+        let counts = format!("Groups: {desired} desired, {updated} updated, {ready} ready");
+        state
+            .failure
+            .clone()
+            .unwrap_or_else(|| Cause::new(activity.reason, counts))
+    });
+    for (kind, cause) in [
+        (REPLICA_FAILURE, state.failure.clone()),
+        (STALLED, state.stalled.clone()),
+        (RECONCILING, reconciling),
+    ] {
+        set_or_remove(conditions, kind, cause, generation, now);
+    }
+}
+
+/// Repeats a new failure to create pods as an event of the LeaderWorkerSet.
+pub(super) fn pod_failure_event(snapshot: &Snapshot) -> Option<Notice> {
+    let (lws, failure) = (&*snapshot.lws, snapshot.create_failure.as_ref()?);
+    let is_new = find_true(&lws.status.conditions, REPLICA_FAILURE).is_none();
+    (is_new && failure.kind == Kind::Pod)
+        .then(|| Notice::warning(lws, "FailedCreate", Action::Create, &failure.message))
+}

@@ -1,0 +1,320 @@
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::controllers::leaderworkerset::leader_workload::{Found, Workload};
+use crate::controllers::leaderworkerset::tests::fixture;
+use crate::controllers::leaderworkerset::tests::fixture::{
+    NOW, bare, demo_with, key_of, leader_set, pass, revision, running,
+};
+use crate::controllers::leaderworkerset::{Snapshot, plan};
+use crate::model::fixture::volcano;
+use crate::model::{Environment, ServedKinds, VolcanoGroup, wire};
+
+fn asked(scheduling: Value) -> Lws {
+    demo_with(json!({"spec": {"scheduling": scheduling}}))
+}
+
+fn with_volcano(mut snapshot: Snapshot) -> Snapshot {
+    snapshot.gangs.environment = volcano();
+    snapshot
+}
+
+fn put(snapshot: &mut Snapshot, name: &str, patch: Value) {
+    let owner = json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo",
+        "uid": snapshot.lws.meta.uid.as_str(), "controller": true}]);
+    let mut metadata = json!({"name": name, "namespace": "ns", "uid": format!("{name}-uid"), "resourceVersion": "80",
+        "labels": {label::NAME: "demo"}, "ownerReferences": owner});
+    json_patch::merge(&mut metadata, &patch);
+    let group = VolcanoGroup::new(&serde_json::from_value(metadata).unwrap());
+    snapshot
+        .gangs
+        .volcano_groups
+        .insert(name.into(), Arc::new(group));
+}
+
+fn condition(pass: &fixture::Pass) -> Value {
+    let conditions = pass.status()["conditions"].clone();
+    let list = conditions.as_array().cloned().unwrap_or_default();
+    let mut found = list
+        .into_iter()
+        .filter(|of| of["type"] == "WorkloadSchedulingCreated");
+    found.next().unwrap_or_default()
+}
+
+/// A set of two groups with their PodGroups, at rest.
+fn two_groups() -> Snapshot {
+    let mut snapshot = with_volcano(running(asked(json!({})), (2, 0), "NN"));
+    let key = key_of(&snapshot.lws);
+    for index in 0..2 {
+        put(&mut snapshot, &format!("demo-{index}-{key}"), json!({}));
+    }
+    snapshot
+}
+
+#[test]
+fn gang_vol_14_pod_groups_come_before_the_leaders() {
+    let snapshot = with_volcano(bare(asked(json!({}))));
+    let pass = pass(&snapshot);
+    assert_eq!(
+        pass.writes(),
+        [
+            "create ControllerRevision revision_missing",
+            "create PodGroup pod_group_missing",
+            "create PodGroup pod_group_missing",
+            "create+claim StatefulSet leader_set_missing",
+            "create Service service_missing"
+        ]
+    );
+    let group = pass.body("PodGroup");
+    let key = key_of(&snapshot.lws);
+    assert_eq!(group["metadata"]["name"], json!(format!("demo-0-{key}")));
+    assert_eq!(
+        group["metadata"]["labels"],
+        json!({label::NAME: "demo", label::GROUP_INDEX: "0", label::REVISION: key})
+    );
+    assert_eq!(
+        group["metadata"]["ownerReferences"][0]["kind"],
+        "LeaderWorkerSet"
+    );
+    assert_eq!(group["spec"]["minMember"], 3);
+    assert_eq!(condition(&pass)["reason"], "SchedulingPrerequisitesCreated");
+    // NAT-28: pods are told nothing besides.
+    let template = pass.body("StatefulSet")["spec"]["template"].clone();
+    let annotations = &template["metadata"]["annotations"];
+    assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
+    assert_eq!(annotations.get(annotation::WORKLOAD_AWARE_SCHEDULING), None);
+}
+
+#[test]
+fn gang_vol_14_without_scheduling_or_index_the_set_makes_none() {
+    let hash = json!({"spec": {"groupIdentity": "Hash", "scheduling": {}}});
+    for lws in [demo_with(json!({})), demo_with(hash)] {
+        let writes = pass(&with_volcano(bare(lws))).writes();
+        assert!(writes.iter().all(|write| !write.contains("PodGroup")));
+        assert!(writes.iter().any(|write| write.contains("leader_set")));
+    }
+}
+
+#[test]
+fn gang_vol_14_revision_of_each_leader() {
+    let mut snapshot = with_volcano(running(asked(json!({})), (3, 0), "oN"));
+    let current = key_of(&snapshot.lws);
+    let older: Vec<_> = [("first", 1), ("second", 2)]
+        .map(|(key, number)| revision(&snapshot.lws, key, number))
+        .into();
+    snapshot.revisions = older;
+    snapshot
+        .revisions
+        .push(revision(&snapshot.lws, &current, 3));
+    let set = snapshot.leader_set.clone().unwrap();
+    let found = Found::judge(&snapshot.lws, Some(Workload::from(&*set))).unwrap();
+    let of = Pass::new(&snapshot, Kind::StatefulSet, found);
+    for (index, partition, key) in [
+        (0, 0, &*current),
+        (0, 1, "old"),
+        (1, 2, &*current),
+        (2, 2, &*current),
+        (2, 3, "second"),
+    ] {
+        assert_eq!(
+            of.slots(3, partition)[index].revision,
+            key,
+            "{index} {partition}"
+        );
+    }
+    snapshot.revisions = vec![revision(&snapshot.lws, &current, 3)];
+    let found = Found::judge(&snapshot.lws, Some(Workload::from(&*set))).unwrap();
+    let of = Pass::new(&snapshot, Kind::StatefulSet, found);
+    assert_eq!(of.slots(3, 3)[2].revision, current, "no older one is left");
+}
+
+#[test]
+fn gang_vol_14_a_leader_of_an_older_revision_gets_the_size_of_that() {
+    let old = demo_with(json!({"spec": {"scheduling": {}, "leaderWorkerTemplate": {"size": 2}}}));
+    let mut snapshot = with_volcano(running(asked(json!({})), (2, 0), "oo"));
+    snapshot.leader_set = Some(Arc::new(leader_set(&old, "old", (2, 0))));
+    snapshot.revisions = vec![revision(&old, "old", 1)];
+    let group = pass(&snapshot).body("PodGroup");
+    assert_eq!(group["metadata"]["name"], "demo-0-old");
+    assert_eq!(group["spec"]["minMember"], 2);
+}
+
+#[test]
+fn gang_vol_16_existing_pod_groups() {
+    let key = key_of(&two_groups().lws);
+    let name = format!("demo-1-{key}");
+    let owner = |kind: &str, name: &str, uid: &str| json!({"ownerReferences": [{"apiVersion": "v", "kind": kind, "name": name, "uid": uid, "controller": true}]});
+    let gone = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
+    let foreign = format!("PodGroup {name} exists and is not controlled by LeaderWorkerSet demo");
+    for (patch, reason, message, events) in [
+        (
+            owner("LeaderWorkerSet", "demo", "before"),
+            "PodGroupCreateFailed",
+            format!("PodGroup {name} is of an earlier LeaderWorkerSet demo"),
+            0,
+        ),
+        (
+            gone,
+            "PodGroupCleanupBlocked",
+            format!("PodGroup {name} is being deleted"),
+            0,
+        ),
+        (
+            owner("Pod", "demo-1", "demo-1-pod"),
+            "PodGroupCreateFailed",
+            foreign.clone(),
+            1,
+        ),
+        (
+            json!({"ownerReferences": null}),
+            "PodGroupCreateFailed",
+            foreign,
+            1,
+        ),
+    ] {
+        let mut snapshot = two_groups();
+        put(&mut snapshot, &name, patch);
+        let pass = pass(&snapshot);
+        assert!(
+            !pass.writes().iter().any(|write| write.contains("Set ")),
+            "{message}: {:?}",
+            pass.writes()
+        );
+        let told = condition(&pass);
+        assert_eq!(
+            (&told["status"], &told["reason"], &told["message"]),
+            (&json!("False"), &json!(reason), &json!(message))
+        );
+        let about: Vec<_> = pass
+            .plan
+            .plan
+            .notices
+            .iter()
+            .filter(|notice| notice.reason == "UnexpectedPodGroupOwner")
+            .map(|notice| &*notice.regarding.target.key.name)
+            .collect();
+        assert_eq!(about, vec!["demo-1"; events], "{message}");
+    }
+}
+
+#[test]
+fn gang_vol_13_what_keeps_leaders_from_being_applied() {
+    let unserved = Environment {
+        served: ServedKinds::default(),
+        ..volcano()
+    };
+    for (scheduling, environment, reason) in [
+        (json!({}), unserved, "APINotAvailable"),
+        (
+            json!({"schedulingPolicy": {"gang": {}}}),
+            volcano(),
+            "UnsupportedProviderCapability",
+        ),
+        (
+            json!({"schedulingPolicy": {"gang": {}}, "replica": {}}),
+            volcano(),
+            "InvalidSchedulingConfiguration",
+        ),
+    ] {
+        let mut snapshot = bare(asked(scheduling));
+        snapshot.gangs.environment = environment;
+        let pass = pass(&snapshot);
+        assert_eq!(
+            pass.writes(),
+            ["create ControllerRevision revision_missing"]
+        );
+        assert_eq!(condition(&pass)["reason"], reason);
+    }
+}
+
+#[test]
+fn gang_vol_14_a_pod_group_of_no_leader_goes_once_no_pod_names_it() {
+    let mut snapshot = two_groups();
+    let deletes = |snapshot: &Snapshot, now: Timestamp| {
+        let steps = plan(snapshot, now).plan.steps;
+        let deleted = steps.iter().filter(|step| {
+            step.why.as_str() == "pod_group_obsolete"
+                && step.intent.target().kind == Kind::VolcanoPodGroup
+        });
+        deleted.count()
+    };
+    assert!(plan(&snapshot, NOW).unneeded.is_empty());
+    put(&mut snapshot, "demo-0-old", json!({}));
+    assert_eq!(plan(&snapshot, NOW).unneeded, ["demo-0-old-uid".into()]);
+    assert_eq!(deletes(&snapshot, NOW), 0);
+    snapshot.gangs.unneeded.insert("demo-0-old".into(), NOW);
+    let later = NOW + SignedDuration::from_secs(30);
+    assert_eq!(deletes(&snapshot, later), 1);
+    snapshot.gangs.named.insert("demo-0-old".into());
+    assert_eq!(deletes(&snapshot, later), 0);
+}
+
+#[test]
+fn pod_gate_4_gang_vol_15_a_hash_leader_goes_once_its_pod_group_is_its_own() {
+    let lws = asked(json!({}));
+    let leader = |group: &str| -> Pod {
+        serde_json::from_value::<wire::Pod>(json!({
+            "metadata": {"name": "demo-x", "namespace": "ns", "uid": "leader",
+                "labels": {label::NAME: "demo", label::GROUP_INDEX: "x", label::REVISION: "r"},
+                "annotations": {annotation::VOLCANO_GROUP_NAME: group, annotation::GROUP_IDENTITY: "Hash"}},
+            "spec": {"containers": [], "schedulingGates": [{"name": REPLACEMENT_GATE}]},
+        }))
+        .unwrap()
+        .into()
+    };
+    let of = |uid: &str| json!({"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "demo-x", "uid": uid, "controller": true}]});
+    let mut snapshot = with_volcano(bare(lws));
+    let may_go = |snapshot: &Snapshot| {
+        snapshot
+            .gangs
+            .has_groups_of(&leader("demo-x-r"), &snapshot.lws)
+    };
+    assert!(!may_go(&snapshot));
+    put(&mut snapshot, "demo-x-r", of("before"));
+    assert!(!may_go(&snapshot));
+    put(&mut snapshot, "demo-x-r", of("leader"));
+    assert!(may_go(&snapshot));
+    let plain = with_volcano(bare(demo_with(json!({}))));
+    assert!(!plain.gangs.has_groups_of(&leader("demo-x-r"), &plain.lws));
+    for before in ["", "podgroup-1"] {
+        assert!(plain.gangs.has_groups_of(&leader(before), &plain.lws));
+        assert!(!snapshot.gangs.has_groups_of(&leader(before), &snapshot.lws));
+    }
+}
+
+#[test]
+fn pod_groups_of_a_huge_set_follow_its_leaders_in_batches() {
+    for (leaders, batches) in [(0, vec![16, 0]), (150, vec![100, 66, 0])] {
+        let lws = demo_with(json!({"spec": {"replicas": 1_000_000, "scheduling": {}}}));
+        let mut snapshot = with_volcano(running(lws, (1_000_000, 0), &"N".repeat(leaders)));
+        let far_ahead = format!("demo-5000-{}", key_of(&snapshot.lws));
+        put(
+            &mut snapshot,
+            &far_ahead,
+            json!({"labels": {label::GROUP_INDEX: "5000"}}),
+        );
+        for expected in batches {
+            let planned = plan(&snapshot, NOW);
+            assert!(planned.unneeded.is_empty());
+            assert!(
+                planned
+                    .plan
+                    .errors
+                    .iter()
+                    .all(|error| error.message.len() < 4096)
+            );
+            let targets = planned.plan.steps.iter().map(|step| step.intent.target());
+            let created: Vec<_> = targets
+                .filter(|it| it.kind == Kind::VolcanoPodGroup)
+                .collect();
+            assert_eq!(created.len(), expected, "{leaders} leaders");
+            for target in created {
+                put(&mut snapshot, &target.key.name, json!({}));
+            }
+        }
+    }
+}

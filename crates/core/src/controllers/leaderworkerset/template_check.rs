@@ -1,0 +1,143 @@
+//! Keeps a set on its previous revision while the API server rejects the new template.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::leaderworkerset::{GroupIdentity, RollingUpdateConfiguration};
+use lws_api::names::label;
+use serde::Deserialize;
+
+use super::claims::with_stored_templates;
+use super::leader_workload::{Found, Workload};
+use super::plan::{Obstacle, SetPlan, plan_by_identity};
+use super::plan_builder::Pass;
+use super::revision::{by_key, placement_of, restore};
+use super::snapshot::Snapshot;
+use crate::model::{Deployment, Lws};
+use crate::plan::Why;
+use crate::plan::conditions::{STALLED, find_true};
+use crate::resources::dry_run;
+
+impl Pass<'_> {
+    /// Checks a changed template before anything is written for it.
+    pub fn check_template(&mut self) {
+        // A new leader workload adopts the leaders of a deleted one and replaces those that differ.
+        let replaces_orphans = matches!(self.workload, Found::Nothing)
+            && self.snapshot.leaders.iter().any(|leader| {
+                !leader.meta.is_terminating()
+                    && leader.meta.label(label::REVISION) != self.revision.key
+            });
+        if (self.revision.template_changed || replaces_orphans)
+            && !dry_run::is_skipped(&self.lws.meta)
+        {
+            self.plan.steps.extend(dry_run::steps(
+                &with_stored_templates(self.snapshot),
+                &self.revision.key,
+            ));
+        }
+    }
+
+    /// Returns the baseline to keep while a rollout waits for a valid template. Replicas that were
+    /// added together with the rejected one do not count against its budget until they are ready.
+    pub fn pending_baseline(&self) -> Option<u32> {
+        find_true(&self.lws.status.conditions, STALLED)
+            .filter(|stalled| stalled.reason == dry_run::TEMPLATE_REJECTED)?;
+        let workload = self.workload.ours()?;
+        let recorded = workload.baseline().or(workload.desired_replicas())?;
+        Some(recorded.max(u32::try_from(self.lws.status.ready_replicas).unwrap_or_default()))
+    }
+}
+
+/// Plans a set. If its template is known to be rejected, the previous revision is reconciled
+/// instead, so that scaling and repairs continue. The status still refers to the spec.
+pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {
+    let lws = &*snapshot.lws;
+    let mut desired = plan_by_identity(snapshot, now)?;
+    let basis = desired.basis.as_ref().filter(|_| has_dry_run(&desired));
+    let Some(basis) = basis else {
+        return Ok(desired);
+    };
+    let Some(rejection) = dry_run::recorded(&lws.meta, &lws.status.conditions, &basis.revision_key)
+    else {
+        return Ok(desired);
+    };
+    let previous = with_previous_template(snapshot).and_then(|it| plan_by_identity(&it, now).ok());
+    let Some(mut previous) = previous.filter(|plan| !has_dry_run(plan)) else {
+        desired.rejection = Some(rejection);
+        return Ok(desired);
+    };
+    if !dry_run::is_permanent(&rejection) {
+        previous.plan.steps.extend(dry_run::steps(
+            &with_stored_templates(snapshot),
+            &basis.revision_key,
+        ));
+    }
+    if let Some(reported) = &mut previous.basis {
+        reported.revision_key.clone_from(&basis.revision_key);
+        reported.counted.clone_from(&basis.counted);
+    }
+    previous.rejection = Some(rejection);
+    Ok(previous)
+}
+
+fn has_dry_run(plan: &SetPlan) -> bool {
+    plan.plan
+        .steps
+        .iter()
+        .any(|step| step.why == Why::TemplateChanged)
+}
+
+fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
+    let lws = &*snapshot.lws;
+    let workload = match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => Workload::from(snapshot.leader_set.as_deref()?),
+        GroupIdentity::Hash => Workload::from(snapshot.deployment.as_deref()?),
+    };
+    let revision = by_key(
+        &snapshot.revisions,
+        &lws.meta.uid,
+        workload.meta.label(label::REVISION),
+    )?;
+    let mut spec = restore(lws, revision).ok()?;
+    spec.placement_policy = placement_of(lws, revision, Some(workload.template_annotations));
+    // The limits in the spec are meant for the rejected template. They must not release more
+    // groups to the previous one, which may be a canary or broken.
+    let strategy = spec.rollout_strategy.get_or_insert_default();
+    let limits = strategy
+        .rolling_update_configuration
+        .get_or_insert_default();
+    match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => {
+            let set = snapshot.leader_set.as_deref()?;
+            let reached = if set.on_delete {
+                set.replicas
+            } else {
+                set.partition
+            };
+            limits.partition = Some(reached.max(lws.spec.partition()));
+        }
+        GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,
+    }
+    Some(Snapshot {
+        lws: Arc::new(Lws {
+            spec,
+            ..lws.clone()
+        }),
+        ..snapshot.clone()
+    })
+}
+
+/// Returns the limits that a Deployment was built from. Its `maxUnavailable` includes the groups
+/// added since the baseline, which must not be counted twice.
+fn stored_limits(deployment: &Deployment) -> Option<RollingUpdateConfiguration> {
+    let stored = deployment.strategy.get("rollingUpdate")?;
+    let mut limits = RollingUpdateConfiguration::deserialize(stored).ok()?;
+    if let Some(IntOrString::Int(unavailable)) = &mut limits.max_unavailable
+        && let Some(baseline) = Workload::from(deployment).baseline()
+    {
+        let added = deployment.replicas.saturating_sub_unsigned(baseline).max(0);
+        *unavailable = unavailable.saturating_sub(added).max(0);
+    }
+    Some(limits)
+}

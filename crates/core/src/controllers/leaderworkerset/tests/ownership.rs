@@ -1,0 +1,234 @@
+//! Which claims and orphans a set changes, and which it leaves alone.
+
+use lws_api::names::{annotation, label};
+use serde_json::{Value, json};
+
+use super::fixture::{
+    NOW, body, demo_with, leader, leader_set, pass, running, service, stateful_set,
+};
+use crate::cache::{Cache, Change};
+use crate::controllers::leaderworkerset::{observe, plan};
+use crate::model::{Kind, Lws, Pod, VolcanoGroup, VolumeClaim};
+use crate::plan::{Intent, Step, Why};
+use crate::resources::service::{replica_service, shared_service};
+use crate::resources::worker_sts::{GroupTemplate, worker_set};
+
+const APPLY_SET: &str = "applyset.kubernetes.io/part-of";
+
+fn set(storage: &str) -> Lws {
+    let claim = json!({"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": storage}}}});
+    demo_with(json!({
+        "metadata": {"labels": {APPLY_SET: "a"}, "annotations": {"argocd.argoproj.io/tracking-id": "b"}},
+        "spec": {"leaderWorkerTemplate": {
+            "volumeClaimTemplates": [claim],
+            "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete", "whenScaled": "Delete"},
+        }},
+    }))
+}
+
+fn leader_of(index: &str, revision: &str) -> Pod {
+    let labels = json!({
+        label::NAME: "demo", label::WORKER_INDEX: "0", label::GROUP_INDEX: index,
+        label::GROUP_KEY: "key", label::REVISION: revision,
+    });
+    let name = format!("demo-{index}");
+    Pod {
+        hostname: name.as_str().into(),
+        subdomain: name.as_str().into(),
+        ..leader(&name, labels, true)
+    }
+}
+
+fn workers(index: &str, revision: &str) -> Value {
+    let lws = set("1Gi");
+    worker_set(&GroupTemplate {
+        lws: &lws,
+        spec: &lws.spec,
+        leader: &leader_of(index, revision),
+        topology: None,
+        membership: None,
+    })
+}
+
+fn merged(mut object: Value, patch: Value) -> Value {
+    json_patch::merge(&mut object, &patch);
+    object
+}
+
+fn owned_by(object: Value, owners: Value) -> Value {
+    merged(object, json!({"metadata": {"ownerReferences": owners}}))
+}
+
+fn owner(kind: &str, name: &str, controller: bool) -> Value {
+    json!({"apiVersion": "v1", "kind": kind, "name": name, "uid": "other", "controller": controller})
+}
+
+/// Returns the write to `object` in a set of two groups, of which only group 0 has a leader.
+fn step_for(kind: Kind, object: &Value) -> Option<Step> {
+    let (lws, mut cache) = (set("1Gi"), Cache::default());
+    cache.apply_sets(Change::Applied(lws.clone()));
+    cache.apply_stateful_sets(Change::Applied(leader_set(&lws, "r", (2, 0))));
+    cache.apply_pods(Change::Applied(leader_of("0", "r")));
+    let meta = serde_json::from_value(object["metadata"].clone()).unwrap();
+    match kind {
+        Kind::StatefulSet => {
+            cache.apply_stateful_sets(Change::Applied(stateful_set(object.clone())))
+        }
+        Kind::Service => cache.apply_services(Change::Applied(service(object.clone()))),
+        Kind::VolcanoPodGroup => {
+            cache.apply_volcano_groups(Change::Applied(VolcanoGroup::new(&meta)))
+        }
+        _ => cache.apply_claims(Change::Applied(VolumeClaim::new(&meta))),
+    };
+    let steps = plan(&observe(lws.key(), &cache).unwrap(), NOW).plan.steps;
+    let step = steps.iter().find(|step| {
+        let target = step.intent.target();
+        target.kind == kind && object["metadata"]["name"] == *target.key.name
+    })?;
+    assert_eq!(steps[0].why, Why::OwnerCheck);
+    Some(step.clone())
+}
+
+fn labelled(name: &str, index: &str) -> Value {
+    let labels = json!({label::NAME: "demo", label::GROUP_INDEX: index, label::REVISION: "r"});
+    json!({"metadata": {"name": name, "namespace": "ns", "labels": labels}})
+}
+
+#[test]
+fn resolves_only_orphans_that_are_ours() {
+    let lws = set("1Gi");
+    let (adopted, deleted) = (Some(Why::OrphanAdopted), Some(Why::OrphanObsolete));
+    let service_of = |index| replica_service(&lws, &leader_of(index, "r"));
+    for (kind, object, expected) in [
+        (Kind::StatefulSet, workers("0", "r"), adopted),
+        (Kind::StatefulSet, workers("0", "old"), deleted),
+        (Kind::StatefulSet, workers("1", "r"), deleted),
+        (Kind::Service, shared_service(&lws), adopted),
+        (Kind::Service, service_of("0"), adopted),
+        (Kind::Service, service_of("1"), deleted),
+        (Kind::VolcanoPodGroup, labelled("demo-0-r", "0"), adopted),
+        (Kind::VolcanoPodGroup, labelled("demo-1-r", "1"), deleted),
+    ] {
+        let orphan = owned_by(object, Value::Null);
+        assert_eq!(
+            step_for(kind, &orphan).map(|step| step.why),
+            expected,
+            "{orphan}"
+        );
+        let other_selector = match kind {
+            Kind::StatefulSet => json!({"spec": {"selector": {"matchLabels": {"app": "x"}}}}),
+            Kind::Service => json!({"spec": {"selector": {"app": "x"}}}),
+            _ => json!({"metadata": {"labels": {label::REVISION: null}}}),
+        };
+        for foreign in [
+            other_selector,
+            json!({"metadata": {"name": "demo-copy"}}),
+            json!({"metadata": {"labels": {label::NAME: "other"}}}),
+            json!({"metadata": {"ownerReferences": [owner("Job", "job", true)]}}),
+            json!({"metadata": {"ownerReferences": [owner("Job", "job", false)]}}),
+        ] {
+            assert_eq!(step_for(kind, &merged(orphan.clone(), foreign)), None);
+        }
+    }
+}
+
+#[test]
+fn adopts_and_deletes_only_claims_that_this_set_used() {
+    let marked = |claim, uid| {
+        merged(
+            claim,
+            json!({"metadata": {"annotations": {annotation::DELETE_WHEN_SCALED: uid}}}),
+        )
+    };
+    let beyond = || labelled("data-demo-2-1", "2");
+    for (claim, expected) in [
+        (marked(beyond(), "demo-uid"), Some(Why::ClaimScaledDown)),
+        (marked(beyond(), "earlier-set"), None),
+        (beyond(), None),
+        (labelled("data-demo-1-1", "1"), Some(Why::ClaimDiffers)),
+        (
+            owned_by(beyond(), json!([owner("StatefulSet", "demo-2", true)])),
+            Some(Why::ClaimDiffers),
+        ),
+        (
+            marked(labelled("data-demo-1-1", "1"), "demo-uid"),
+            Some(Why::ClaimDiffers),
+        ),
+        (
+            marked(labelled("copy-of-data-demo-2-1", "2"), "demo-uid"),
+            None,
+        ),
+        (labelled("data-demo-2-1", "3"), None),
+        (
+            owned_by(beyond(), json!([owner("StatefulSet", "db", true)])),
+            None,
+        ),
+    ] {
+        let step = step_for(Kind::PersistentVolumeClaim, &claim);
+        assert_eq!(step.map(|step| step.why), expected, "{claim}");
+    }
+}
+
+#[test]
+fn takes_a_claim_from_its_stateful_set_and_keeps_other_owners() {
+    let backup = owner("Backup", "daily", false);
+    let claim = owned_by(
+        labelled("data-demo-0-1", "0"),
+        json!([owner("StatefulSet", "demo-0", true), backup]),
+    );
+    let patch = body(
+        &step_for(Kind::PersistentVolumeClaim, &claim)
+            .unwrap()
+            .intent,
+    );
+    let owners = patch["metadata"]["ownerReferences"].as_array().unwrap();
+    assert_eq!(
+        (owners.len(), &owners[0], &owners[1]["uid"]),
+        (2, &backup, &json!("demo-uid"))
+    );
+}
+
+#[test]
+fn tool_metadata_is_not_inherited_and_is_removed_from_existing_workers() {
+    let built = workers("0", "r");
+    assert_eq!(built["metadata"]["annotations"], json!({"note": "a"}));
+    assert_eq!(built["metadata"]["labels"].get(APPLY_SET), None);
+    assert_eq!(step_for(Kind::StatefulSet, &built), None);
+    let old = merged(
+        built,
+        json!({"metadata": {"labels": {APPLY_SET: "a", "kapp.k14s.io/app": "not copied"}}}),
+    );
+    let patch = body(&step_for(Kind::StatefulSet, &old).unwrap().intent);
+    assert_eq!(patch["metadata"]["labels"], json!({APPLY_SET: null}));
+}
+
+#[test]
+fn leaders_keep_their_claim_templates_with_a_warning() {
+    let mut snapshot = running(set("1Gi"), (2, 0), "");
+    snapshot.lws = set("2Gi").into();
+    let pass = pass(&snapshot);
+    let claim = &pass.body("StatefulSet")["spec"]["volumeClaimTemplates"][0];
+    assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "1Gi");
+    assert!(
+        pass.events()
+            .iter()
+            .any(|event| event.contains("--cascade=orphan"))
+    );
+}
+
+#[test]
+fn dry_run_has_no_volume_for_a_claim_template_that_leaders_lack() {
+    for (stored, has_volume) in [(set("1Gi"), true), (demo_with(json!({})), false)] {
+        let mut snapshot = running(stored, (2, 0), "");
+        snapshot.lws = set("2Gi").into();
+        let steps = plan(&snapshot, NOW).plan.steps;
+        let pod = steps.iter().find_map(|step| match &step.intent {
+            Intent::DryRun { target, body } if target.kind == Kind::Pod => Some(body),
+            _ => None,
+        });
+        assert_eq!(
+            pod.unwrap()["spec"]["volumes"][0]["name"] == "data",
+            has_volume
+        );
+    }
+}

@@ -1,0 +1,134 @@
+use std::sync::Arc;
+
+use lws_api::names::{annotation, label};
+use serde_json::json;
+
+use super::fixture::{Pass, demo_with, key_of, pass, pass_with, running};
+use crate::controllers::leaderworkerset::Snapshot;
+use crate::plan::Why;
+use crate::plan::conditions::{STALLED, find_true};
+use crate::plan::executor::Request;
+use crate::plan::outcome::{ErrorKind, Failure};
+
+const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
+const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;
+
+/// Returns a set of two groups that just got a new template and a third replica.
+fn edited() -> Snapshot {
+    let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
+    let spec = json!({"replicas": 3, "leaderWorkerTemplate": {"size": 4}});
+    snapshot.lws = Arc::new(demo_with(json!({"spec": spec})));
+    snapshot
+}
+
+fn denied(snapshot: &Snapshot, class: ErrorKind, message: &str) -> Pass {
+    pass_with(snapshot, |request| {
+        matches!(request, Request::DryRun { .. }).then(|| Failure {
+            class,
+            message: message.to_owned(),
+            retry_after: None,
+        })
+    })
+}
+
+/// Stores the conditions that `pass` wrote, and returns whether the set is stalled.
+fn record(snapshot: &mut Snapshot, pass: &Pass) -> bool {
+    let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
+    *conditions = serde_json::from_value(pass.status()["conditions"].clone()).unwrap();
+    find_true(conditions, STALLED).is_some()
+}
+
+#[test]
+fn only_a_fault_of_the_template_stalls_the_rollout() {
+    for (class, message, rolls, stalls) in [
+        (ErrorKind::Rejected, INVALID, false, true),
+        (ErrorKind::Rejected, FORBIDDEN, false, true),
+        (ErrorKind::Unknown, "timeout", false, false),
+        (ErrorKind::AlreadyExists, "already exists", true, false),
+        (ErrorKind::Rejected, "exceeded quota: gpus", true, false),
+        (ErrorKind::Rejected, "cannot create resource", true, false),
+    ] {
+        let mut snapshot = edited();
+        let pass = denied(&snapshot, class, message);
+        assert_eq!(!pass.outcome.written.is_empty(), rolls, "{message}");
+        assert_eq!(record(&mut snapshot, &pass), stalls, "{message}");
+    }
+}
+
+#[test]
+fn stalled_set_scales_on_its_previous_revision() {
+    for (message, is_retried) in [(INVALID, false), (FORBIDDEN, true)] {
+        let mut snapshot = edited();
+        let first = denied(&snapshot, ErrorKind::Rejected, message);
+        record(&mut snapshot, &first);
+        let second = pass(&snapshot);
+        let metadata = second.body("StatefulSet")["metadata"].clone();
+        assert_eq!(second.parameters(), (0, 3));
+        assert_eq!(
+            metadata["labels"][label::REVISION],
+            key_of(&demo_with(json!({})))
+        );
+        assert_eq!(metadata["annotations"][annotation::ROLLOUT_BASELINE], "2");
+        let mut steps = second.plan.plan.steps.iter();
+        assert_eq!(
+            steps.any(|step| step.why == Why::TemplateChanged),
+            is_retried
+        );
+        assert_eq!(record(&mut snapshot, &second), !is_retried);
+    }
+}
+
+#[test]
+fn annotation_turns_the_dry_run_off() {
+    let mut snapshot = edited();
+    let metadata = json!({"annotations": {annotation::SKIP_DRY_RUN: "true"}});
+    Arc::make_mut(&mut snapshot.lws).meta = demo_with(json!({"metadata": metadata})).meta;
+    assert!(
+        denied(&snapshot, ErrorKind::Rejected, INVALID)
+            .outcome
+            .is_complete()
+    );
+}
+
+#[test]
+fn rejected_spec_does_not_promote_a_canary() {
+    let set = |size: u32, partition: u32| {
+        demo_with(json!({"spec": {
+            "replicas": 4,
+            "leaderWorkerTemplate": {"size": size},
+            "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}},
+        }}))
+    };
+    let mut snapshot = running(set(3, 3), (4, 3), "OOON");
+    snapshot.lws = Arc::new(set(4, 0));
+    let first = denied(&snapshot, ErrorKind::Rejected, INVALID);
+    assert!(record(&mut snapshot, &first));
+    assert_eq!(pass(&snapshot).parameters(), (3, 4));
+}
+
+#[test]
+fn orphaned_leaders_get_no_stateful_set_with_a_rejected_template() {
+    let mut snapshot = edited();
+    snapshot.leader_set = None;
+    let first = denied(&snapshot, ErrorKind::Rejected, INVALID);
+    assert!(record(&mut snapshot, &first));
+    let second = denied(&snapshot, ErrorKind::Rejected, INVALID);
+    assert!(first.outcome.written.is_empty() && second.outcome.written.is_empty());
+}
+
+#[test]
+fn set_scales_while_the_dry_run_keeps_failing() {
+    let mut snapshot = edited();
+    let first = denied(&snapshot, ErrorKind::Unknown, "timeout");
+    assert!(!record(&mut snapshot, &first));
+    for condition in &mut Arc::make_mut(&mut snapshot.lws).status.conditions {
+        condition.last_transition_time.0 -= jiff::SignedDuration::from_secs(30);
+    }
+    let second = denied(&snapshot, ErrorKind::Unknown, "timeout");
+    assert!(record(&mut snapshot, &second));
+    let third = denied(&snapshot, ErrorKind::Unknown, "timeout");
+    assert_eq!(third.parameters(), (0, 3));
+    assert!(!third.outcome.written.is_empty());
+    let recovered = pass(&snapshot);
+    assert!(!record(&mut snapshot, &recovered));
+}

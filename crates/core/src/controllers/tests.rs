@@ -1,0 +1,122 @@
+//! Tests of how the controllers handle unsupported fields in a stored spec.
+
+use jiff::Timestamp;
+use lws_api::disaggregatedset::DisaggregatedSetSpec;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::controllers::disaggregatedset::tests::fixture as ds;
+use crate::controllers::leaderworkerset::tests::fixture::{bare, demo_with, pass, settled};
+use crate::model::unsupported::Unsupported;
+
+fn find<S: DeserializeOwned + Serialize>(spec: &Value) -> Unsupported {
+    Unsupported::find(spec, &S::deserialize(spec).unwrap())
+}
+
+#[test]
+fn lists_only_what_decoding_drops() {
+    let template = json!({"workerTemplate": {"spec": {"future": 1}}});
+    let spec = json!({
+        "future": {}, "groupIdentity": "", "leaderWorkerTemplate": template,
+        "podTerminationPolicy": "Default", "startupPolicy": "Soon",
+    });
+    let found = find::<DisaggregatedSetSpec>(&json!({"roles": [{"name": "a", "spec": spec}]}));
+    let list = r#": spec.roles[0].spec.future, spec.roles[0].spec.startupPolicy="Soon""#;
+    assert!(found.message().ends_with(list), "{found:?}");
+    assert!(!found.blocks_rollout());
+}
+
+#[test]
+fn reports_once_and_clears_the_condition() {
+    let (set, mut conditions) = (demo_with(json!({})), Vec::new());
+    let found = find::<LeaderWorkerSetSpec>(&json!({"future": 1}));
+    for (found, expected) in [
+        (&found, (true, 1)),
+        (&found, (false, 1)),
+        (&set.unsupported, (false, 0)),
+    ] {
+        let event = found.report(&set, 1, &mut conditions, Timestamp::UNIX_EPOCH);
+        assert_eq!((event.is_some(), conditions.len()), expected);
+    }
+}
+
+#[test]
+fn set_scales_but_rolls_only_if_its_template_is_understood() {
+    for (spec, rolls) in [
+        (json!({"future": 1}), true),
+        (json!({"podTerminationPolicy": "Future"}), true),
+        (json!({"groupIdentity": "Future"}), false),
+        (json!({"rolloutStrategy": {"type": "Future"}}), false),
+        (json!({"placementPolicy": {"type": "Future"}}), false),
+        (
+            json!({"leaderWorkerTemplate": {"restartPolicy": "Future"}}),
+            false,
+        ),
+    ] {
+        let mut set =
+            demo_with(json!({"spec": {"replicas": 3, "leaderWorkerTemplate": {"size": 9}}}));
+        set.unsupported = find::<LeaderWorkerSetSpec>(&spec);
+        let writes = pass(&bare(set.clone())).writes().join(",");
+        assert_eq!(writes.contains("StatefulSet"), rolls, "{spec}");
+        let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+        snapshot.lws = set.into();
+        let written = pass(&snapshot).body("StatefulSet")["spec"].take();
+        let size =
+            &written["template"]["metadata"]["annotations"][lws_api::names::annotation::SIZE];
+        assert_eq!(size == "9", rolls, "{spec}");
+        assert!(rolls || written["replicas"] == 3, "{spec}");
+    }
+}
+
+#[test]
+fn undecodable_spec_changes_only_the_status() {
+    let undecodable = Unsupported::undecodable("spec.replicas: too large");
+    let mut lws = demo_with(json!({}));
+    lws.unsupported = undecodable.clone();
+    let steps = pass(&bare(lws.clone())).plan.plan.steps;
+    assert_eq!(steps.len(), 1);
+    assert!(steps[0].on_success[0].note.ends_with("too large"));
+    let mut conditions = Vec::new();
+    undecodable.report(
+        &lws,
+        lws.meta.generation,
+        &mut conditions,
+        Timestamp::UNIX_EPOCH,
+    );
+    lws.status.conditions = conditions;
+    assert!(pass(&bare(lws)).writes().is_empty());
+
+    let mut set = ds::nginx(json!({}), json!({}));
+    let mut child = ds::built_child(&set, 0, "907fa611", "prefill");
+    std::sync::Arc::make_mut(&mut child.lws).unsupported = undecodable.clone();
+    let with_bad_child = ds::snapshot(set.clone(), vec![child]);
+    set.unsupported = undecodable;
+    for snapshot in [with_bad_child, ds::snapshot(set, Vec::new())] {
+        let planned = crate::controllers::disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH);
+        assert_eq!(planned.plan.steps, []);
+    }
+}
+
+#[test]
+fn disaggregated_set_acts_only_on_what_it_understands() {
+    for (role, creates, scales) in [
+        (json!({"future": 1}), true, true),
+        (json!({"spec": {"groupIdentity": "Future"}}), false, true),
+        (json!({"scaling": {"mode": "Future"}}), false, false),
+    ] {
+        let mut set = ds::nginx(json!({}), json!({}));
+        let children = ["prefill", "decode"].map(|role| ds::built_child(&set, 0, "907fa611", role));
+        set.spec.roles[0].spec.as_mut().unwrap().replicas = Some(7);
+        set.unsupported = find::<DisaggregatedSetSpec>(&json!({"roles": [role]}));
+        let writes = [Vec::new(), children.to_vec()].map(|children| {
+            let snapshot = ds::snapshot(set.clone(), children);
+            !crate::controllers::disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH)
+                .plan
+                .steps
+                .is_empty()
+        });
+        assert_eq!(writes, [creates, scales], "{role}");
+    }
+}

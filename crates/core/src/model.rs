@@ -1,0 +1,50 @@
+//! Trimmed objects: of what the API server sends, the caches hold what the controllers read (KRS-37), and nothing else.
+
+mod apply_state;
+mod capabilities;
+pub mod decode;
+mod deployment;
+mod disaggregatedset;
+mod field_error;
+#[cfg(test)]
+pub(crate) mod fixture;
+mod gang;
+mod gang_level;
+pub mod identity;
+mod int_or_percent;
+mod kind;
+mod lws;
+pub mod membership;
+mod meta;
+mod node;
+mod pod;
+mod quantity;
+pub(crate) mod resource_version;
+pub mod restart_counts;
+mod revision;
+mod service;
+mod stateful_set;
+pub mod unsupported;
+mod volcano;
+mod volume_claim;
+pub mod wire;
+
+pub use capabilities::{Environment, SchedulerProvider, ServedKinds};
+pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
+pub use disaggregatedset::{Ds, RoleScaler};
+pub use field_error::{ErrorList, FieldError, FieldErrorType};
+pub use gang::{Claim, Disruption, PodGroup, Policy, StoredTemplate, Terms, Workload, WorkloadOf};
+pub use gang_level::{Level, Membership};
+pub(crate) use int_or_percent::{IntOrPercent, Round};
+pub use kind::{Kind, Target};
+pub use lws::Lws;
+pub use meta::{Meta, ObjectKey, Owner, Pairs, Uid, is_tool_key};
+pub use node::Node;
+pub(crate) use pod::is_positive;
+pub use pod::{Phase, Pod, Restart};
+pub(crate) use quantity::Quantity;
+pub use revision::Revision;
+pub use service::Service;
+pub use stateful_set::{StatefulSet, StatefulSetStatus};
+pub use volcano::VolcanoGroup;
+pub use volume_claim::VolumeClaim;

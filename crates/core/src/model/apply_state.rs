@@ -1,0 +1,49 @@
+//! Traits of stored workload objects that a later apply goes by.
+
+use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use lws_api::names::{label, role};
+use serde_json::Value;
+
+use super::wire::Template;
+use super::{Meta, Pairs};
+
+/// The pod template of a workload that runs the leaders of a set. Those of workers are not kept: there are many, and nothing is decided from them.
+pub(super) fn leader_template(meta: &Meta, template: Option<&Template>) -> Option<Arc<Value>> {
+    let template = template.filter(|_| meta.label(label::ROLE) == role::LEADER);
+    template.and_then(Template::whole).map(Arc::new)
+}
+
+/// Annotations of ours in a pod template.
+pub(super) fn template_annotations(template: Option<&Template>) -> Pairs {
+    template.map(Template::annotations).unwrap_or_default()
+}
+
+/// `matchLabels`, or nothing when the selector has expressions.
+pub(super) fn match_labels(selector: Option<LabelSelector>) -> Option<Pairs> {
+    let selector = selector.unwrap_or_default();
+    match selector.match_expressions {
+        Some(expressions) if !expressions.is_empty() => None,
+        Some(_) | None => Some(Pairs::all(selector.match_labels.as_ref())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn krs_37_only_templates_of_leaders_are_kept() {
+        let kept = |role: &str| {
+            let labels = json!({label::NAME: "demo", label::ROLE: role});
+            let meta = serde_json::from_value(json!({"labels": labels})).expect("metadata");
+            let template = serde_json::from_value(json!({})).expect("a template");
+            leader_template(&Meta::ours(&meta), Some(&template))
+        };
+        assert!(kept("leader").is_some());
+        assert!(kept("worker").is_none());
+    }
+}

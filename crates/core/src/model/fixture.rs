@@ -1,0 +1,60 @@
+//! Objects and cluster capabilities that the tests of several layers share.
+
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::names::ds_annotation;
+use serde_json::{Value, json};
+
+use super::{Ds, Environment, Pod, SchedulerProvider, ServedKinds, wire};
+
+/// A DisaggregatedSet whose revisions are of our making.
+pub(crate) fn ds(name: &str, spec: Value) -> Ds {
+    ds_with(name, spec, json!({}))
+}
+
+/// The same with a patch of the whole object.
+pub(crate) fn ds_with(name: &str, spec: Value, patch: Value) -> Ds {
+    let metadata = json!({
+        "namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "1", "generation": 1,
+        "annotations": {ds_annotation::REVISION_HASH_VERSION: "v2"},
+    });
+    let mut object = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet",
+        "metadata": metadata, "spec": spec});
+    json_patch::merge(&mut object, &patch);
+    serde_json::from_value::<DisaggregatedSet>(object)
+        .expect("a set")
+        .into()
+}
+
+pub(crate) fn leader(name: &str, labels: Value, is_ready: bool) -> Pod {
+    let object = json!({
+        "metadata": {"name": name, "namespace": "ns", "uid": format!("{name}-pod"), "labels": labels,
+            "annotations": {"leaderworkerset.sigs.k8s.io/size": "3"}},
+        "spec": {"containers": []},
+        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "False" }}]},
+    });
+    serde_json::from_value::<wire::Pod>(object).unwrap().into()
+}
+
+/// Gang scheduling by Volcano, with all that it takes.
+pub(crate) fn volcano() -> Environment {
+    Environment {
+        scheduler_provider: Some(SchedulerProvider::Volcano),
+        served: ServedKinds {
+            workload: false,
+            pod_group: true,
+        },
+        ..native()
+    }
+}
+
+/// Native gang scheduling, with all that it takes.
+pub(crate) fn native() -> Environment {
+    Environment {
+        workload_aware_scheduling: true,
+        scheduler_provider: Some(SchedulerProvider::Kubernetes),
+        served: ServedKinds {
+            workload: true,
+            pod_group: true,
+        },
+    }
+}

@@ -1,0 +1,89 @@
+//! The kinds that the controllers write, and references to their objects.
+
+use super::ObjectKey;
+
+/// Kinds that the controllers write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Kind {
+    /// `leaderworkerset.x-k8s.io/v1`.
+    LeaderWorkerSet,
+    /// `apps/v1`.
+    StatefulSet,
+    /// `apps/v1`.
+    Deployment,
+    /// `apps/v1`.
+    ControllerRevision,
+    /// `v1`.
+    Service,
+    /// `v1`.
+    Pod,
+    /// `v1`.
+    PersistentVolumeClaim,
+    /// `disaggregatedset.x-k8s.io/v1`.
+    DisaggregatedSet,
+    /// `disaggregatedset.x-k8s.io/v1`.
+    RoleScaler,
+    /// `scheduling.k8s.io/v1beta1`.
+    Workload,
+    /// `scheduling.k8s.io/v1beta1`.
+    PodGroup,
+    /// PodGroup of `scheduling.volcano.sh/v1beta1`.
+    VolcanoPodGroup,
+}
+
+impl Kind {
+    /// `apiVersion` of the kind.
+    pub fn api_version(self) -> &'static str {
+        match self {
+            Self::LeaderWorkerSet => "leaderworkerset.x-k8s.io/v1",
+            Self::StatefulSet | Self::Deployment | Self::ControllerRevision => "apps/v1",
+            Self::Service | Self::Pod | Self::PersistentVolumeClaim => "v1",
+            Self::DisaggregatedSet | Self::RoleScaler => "disaggregatedset.x-k8s.io/v1",
+            Self::Workload | Self::PodGroup => "scheduling.k8s.io/v1beta1",
+            Self::VolcanoPodGroup => "scheduling.volcano.sh/v1beta1",
+        }
+    }
+
+    /// Name of the kind.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::LeaderWorkerSet => "LeaderWorkerSet",
+            Self::StatefulSet => "StatefulSet",
+            Self::Deployment => "Deployment",
+            Self::ControllerRevision => "ControllerRevision",
+            Self::Service => "Service",
+            Self::Pod => "Pod",
+            Self::PersistentVolumeClaim => "PersistentVolumeClaim",
+            Self::DisaggregatedSet => "DisaggregatedSet",
+            Self::RoleScaler => "DisaggregatedSetRoleScaler",
+            Self::Workload => "Workload",
+            Self::PodGroup | Self::VolcanoPodGroup => "PodGroup",
+        }
+    }
+
+    /// Name in URLs.
+    pub fn plural(self) -> &'static str {
+        match self {
+            Self::LeaderWorkerSet => "leaderworkersets",
+            Self::StatefulSet => "statefulsets",
+            Self::Deployment => "deployments",
+            Self::ControllerRevision => "controllerrevisions",
+            Self::Service => "services",
+            Self::Pod => "pods",
+            Self::PersistentVolumeClaim => "persistentvolumeclaims",
+            Self::DisaggregatedSet => "disaggregatedsets",
+            Self::RoleScaler => "disaggregatedsetrolescalers",
+            Self::Workload => "workloads",
+            Self::PodGroup | Self::VolcanoPodGroup => "podgroups",
+        }
+    }
+}
+
+/// An object by kind and name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Target {
+    /// Kind.
+    pub kind: Kind,
+    /// Namespace and name.
+    pub key: ObjectKey,
+}

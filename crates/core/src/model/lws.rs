@@ -1,0 +1,40 @@
+//! LeaderWorkerSets.
+
+use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorkerSetStatus};
+
+use super::{Meta, ObjectKey};
+use crate::model::unsupported::Unsupported;
+
+/// A LeaderWorkerSet as the controllers see it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Lws {
+    /// Metadata with all labels and annotations: they are copied to workload objects (ORD-61).
+    pub meta: Meta,
+    /// Spec; hostile input as every stored object, read through its accessors. Its placement
+    /// policy is the effective one, which includes the exclusive-topology annotations.
+    pub spec: LeaderWorkerSetSpec,
+    /// Status as last written.
+    pub status: LeaderWorkerSetStatus,
+    /// The parts of the stored spec that decoding dropped.
+    pub unsupported: Unsupported,
+}
+
+impl Lws {
+    /// Namespace and name.
+    pub fn key(&self) -> &ObjectKey {
+        &self.meta.key
+    }
+}
+
+impl From<LeaderWorkerSet> for Lws {
+    fn from(lws: LeaderWorkerSet) -> Self {
+        Self {
+            meta: Meta::all(&lws.metadata),
+            spec: lws
+                .spec
+                .with_effective_placement(lws.metadata.annotations.as_ref()),
+            status: lws.status.unwrap_or_default(),
+            unsupported: Unsupported::default(),
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Decides which pods belong to a LeaderWorkerSet.
+//!
+//! Anyone who can create a pod can copy labels and owner references, but cannot take the name of a
+//! pod that exists. A member therefore needs a name and an ordinal that its workload would use.
+//!
+//! These checks compare owners by kind and name and accept a pod without one, because restored
+//! pods and the leftovers of a deleted workload have to be adopted or waited for. The controllers
+//! also follow the owner UIDs before they build or recreate a group.
+
+use std::collections::BTreeMap;
+
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{annotation, label};
+
+use crate::model::identity::{parse_ordinal, short_key};
+use crate::model::{Lws, Meta, Pod, StatefulSet};
+
+/// Length to which the API server truncates `generateName`.
+const MAX_GENERATED_PREFIX_LEN: usize = 58;
+
+/// Removes the pods that are not members of `lws`.
+pub fn retain_members<T>(lws: &Lws, pods: &mut Vec<T>, metadata: impl Fn(&T) -> Meta) {
+    let sizes: BTreeMap<String, u32> = pods
+        .iter()
+        .map(&metadata)
+        .filter(|pod| is_leader(lws, pod))
+        .filter_map(|leader| Some((leader.label(label::GROUP_INDEX).to_owned(), size(&leader)?)))
+        .collect();
+    pods.retain(|pod| {
+        let pod = metadata(pod);
+        // A terminating worker may be left over from a larger group.
+        let limit = sizes
+            .get(pod.label(label::GROUP_INDEX))
+            .filter(|_| !pod.is_terminating());
+        is_leader(lws, &pod)
+            || worker_ordinal(lws, &pod)
+                .is_some_and(|ordinal| limit.is_none_or(|size| ordinal < *size))
+    });
+}
+
+/// Returns whether the name, labels and owner of `pod` are those of a leader of `lws`.
+pub(crate) fn is_leader(lws: &Lws, pod: &Meta) -> bool {
+    let (lws_name, name, owner) = (&*lws.key().name, &*pod.key.name, pod.owner.as_ref());
+    if pod.label(label::WORKER_INDEX) != "0" {
+        return false;
+    }
+    match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => {
+            ordinal_in(lws_name, name)
+                .is_some_and(|ordinal| pod.group_index().is_none_or(|index| index == ordinal))
+                && owner.is_none_or(|owner| owner.kind == "StatefulSet" && *owner.name == *lws_name)
+        }
+        GroupIdentity::Hash => {
+            suffix(lws_name, name).is_some()
+                && owner.is_none_or(|owner| {
+                    let prefix = format!("{}-", owner.name);
+                    owner.kind == "ReplicaSet"
+                        && suffix(lws_name, &owner.name).is_some_and(|hash| !hash.contains('-'))
+                        && name
+                            .starts_with(prefix.get(..MAX_GENERATED_PREFIX_LEN).unwrap_or(&prefix))
+                })
+        }
+    }
+}
+
+/// Returns whether `pod` fits as a worker of a current or former leader of `lws`.
+pub(crate) fn is_worker(lws: &Lws, pod: &Meta) -> bool {
+    worker_ordinal(lws, pod).is_some()
+}
+
+fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
+    let (parent, _) = parse_ordinal(&pod.key.name)?;
+    // Earlier upstream builds named the workers of a Hash group after the leader pod.
+    let is_named_after_leader = lws.spec.group_identity() == GroupIdentity::Hash
+        && parent == pod.annotation(annotation::LEADER_NAME);
+    let fits = pod.label(label::WORKER_INDEX) != "0"
+        && (is_group_name(parent, pod) || is_named_after_leader)
+        && pod.owner.as_ref().is_none_or(|owner| {
+            matches!(&*owner.kind, "StatefulSet" | "Pod") && *owner.name == *parent
+        });
+    let ordinals = 1..size(pod).unwrap_or(u32::MAX);
+    ordinal_in(parent, &pod.key.name).filter(|ordinal| fits && ordinals.contains(ordinal))
+}
+
+/// Returns whether `pod` has one of the names that the workers of `leader` get.
+pub(crate) fn has_worker_name(leader: &Pod, worker_sts: Option<&StatefulSet>, pod: &Pod) -> bool {
+    // A StatefulSet that another controller version created may be larger than the leader's size.
+    let replicas = worker_sts
+        .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
+        .and_then(|sts| u32::try_from(sts.replicas).ok());
+    let last = leader
+        .group_size()
+        .map(|size| size.saturating_sub(1))
+        .max(replicas);
+    ordinal_below(leader, pod).is_some_and(|ordinal| last.is_none_or(|last| ordinal <= last))
+}
+
+/// Returns the ordinal of `pod` if it is named like a worker of `leader`, in a group of any size.
+pub(crate) fn ordinal_below(leader: &Pod, pod: &Pod) -> Option<u32> {
+    [&*leader.hostname, &*leader.key().name]
+        .iter()
+        .find_map(|parent| ordinal_in(parent, &pod.key().name))
+        .filter(|ordinal| *ordinal > 0)
+}
+
+/// Returns whether `name` is that of the worker StatefulSet and the Service of the pod's group.
+pub(crate) fn is_group_name(name: &str, pod: &Meta) -> bool {
+    suffix(pod.label(label::NAME), name) == Some(short_key(pod.label(label::GROUP_INDEX)))
+}
+
+/// Parses `<parent>-<ordinal>`. Leading zeros are rejected, so each ordinal has only one name.
+fn ordinal_in(parent: &str, name: &str) -> Option<u32> {
+    let digits = suffix(parent, name).filter(|digits| *digits == "0" || !digits.starts_with('0'));
+    digits?.parse().ok()
+}
+
+fn suffix<'a>(parent: &str, name: &'a str) -> Option<&'a str> {
+    name.strip_prefix(parent)?.strip_prefix('-')
+}
+
+fn size(pod: &Meta) -> Option<u32> {
+    pod.annotation(annotation::SIZE).parse().ok()
+}

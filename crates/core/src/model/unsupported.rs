@@ -1,0 +1,121 @@
+//! Finds and reports the parts of a stored spec that this version does not understand.
+//!
+//! Decoding drops unknown fields and enum values, so their defaults apply. Where acting on a
+//! default could replace or remove running groups, the controllers ask [`Unsupported`] first.
+
+use serde::Serialize;
+use serde_json::Value;
+
+/// Type and reason of the condition, and reason of the event.
+pub const UNSUPPORTED_FIELDS: &str = "UnsupportedFields";
+
+const RESTART_POLICY: &str = ".leaderWorkerTemplate.restartPolicy";
+
+/// Enum fields that decide how groups are built or replaced.
+const ROLLOUT_FIELDS: [&str; 7] = [
+    ".groupIdentity",
+    RESTART_POLICY,
+    ".networkConfig.subdomainPolicy",
+    ".subGroupPolicy.subGroupPolicyType",
+    ".placementPolicy.type",
+    ".placementPolicy.subGroup.type",
+    ".rolloutStrategy.type",
+];
+
+/// The parts of a stored spec that decoding dropped.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Unsupported {
+    /// Paths of unknown fields and enum values, each with its value if that is a string.
+    unknown: Vec<(String, Option<String>)>,
+    /// The error for a known field whose value does not fit its type.
+    error: Option<String>,
+}
+
+impl Unsupported {
+    /// Marks a spec that lost a known field. Nothing may be decided from such a spec: the default
+    /// that replaces the field could scale the workload down.
+    pub(crate) fn undecodable(error: &str) -> Self {
+        Self {
+            unknown: Vec::new(),
+            error: Some(error.to_owned()),
+        }
+    }
+
+    /// Returns whether a known field is missing from the decoded spec.
+    pub fn is_undecodable(&self) -> bool {
+        self.error.is_some()
+    }
+
+    /// Compares a stored spec with its decoded form.
+    pub fn find(stored: &Value, decoded: &impl Serialize) -> Self {
+        let mut found = Self::default();
+        found.compare("spec", stored, serde_json::to_value(decoded).ok().as_ref());
+        found
+    }
+
+    fn compare(&mut self, path: &str, stored: &Value, decoded: Option<&Value>) {
+        let is_empty =
+            stored.is_null() || stored == "" || stored.as_array().is_some_and(Vec::is_empty);
+        if is_empty || decoded == Some(stored) {
+            return;
+        }
+        let Some(decoded) = decoded else {
+            return self
+                .unknown
+                .push((path.to_owned(), stored.as_str().map(str::to_owned)));
+        };
+        for (name, field) in stored.as_object().into_iter().flatten() {
+            self.compare(&format!("{path}.{name}"), field, decoded.get(name));
+        }
+        for (index, item) in stored.as_array().into_iter().flatten().enumerate() {
+            self.compare(&format!("{path}[{index}]"), item, decoded.get(index));
+        }
+    }
+
+    /// Returns whether the desired template, or the way to roll it out, is unknown.
+    pub fn blocks_rollout(&self) -> bool {
+        ROLLOUT_FIELDS.iter().any(|field| self.has(field))
+    }
+
+    /// Returns whether it is unknown if a failed group may be deleted.
+    pub fn blocks_recreation(&self) -> bool {
+        self.has(RESTART_POLICY)
+    }
+
+    /// Returns whether it is unknown where the replica count of a role comes from.
+    pub fn blocks_scaling(&self) -> bool {
+        self.has(".scaling.mode")
+    }
+
+    fn has(&self, suffix: &str) -> bool {
+        self.unknown.iter().any(|(path, _)| path.ends_with(suffix))
+    }
+
+    /// Describes what is unknown, and the consequence.
+    pub(crate) fn message(&self) -> String {
+        if let Some(error) = &self.error {
+            return format!("Reconciliation is paused because the spec cannot be decoded: {error}");
+        }
+        let effect = if self.blocks_scaling() {
+            "Scaling and rollouts are paused because of"
+        } else if self.blocks_recreation() {
+            "Rollouts and group recreation are paused because of"
+        } else if self.blocks_rollout() {
+            "Rollouts are paused because of"
+        } else {
+            "Ignoring"
+        };
+        let fields: Vec<String> = self
+            .unknown
+            .iter()
+            .map(|(path, value)| match value {
+                Some(value) => format!("{path}={value:?}"),
+                None => path.clone(),
+            })
+            .collect();
+        format!(
+            "{effect} fields or values that this controller version does not support: {}",
+            fields.join(", ")
+        )
+    }
+}

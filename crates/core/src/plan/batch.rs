@@ -1,0 +1,47 @@
+//! Limits on the size of one reconcile.
+//!
+//! A small manifest can request a very large change. Planning it in batches bounds the memory of a
+//! plan and returns the worker to other objects in between.
+
+use std::time::Duration;
+
+use crate::plan::{Intent, Step};
+
+/// The number of objects or groups after which a reconcile defers further changes of one type.
+pub(crate) const BATCH_SIZE: usize = 100;
+
+/// The delay before the next batch, unless a watch event triggers it earlier.
+pub(crate) const NEXT_BATCH_DELAY: Duration = Duration::from_secs(1);
+
+const BATCH_BYTES: usize = 1 << 20;
+const MAX_MESSAGES: usize = 10;
+
+/// The number and JSON size of the objects that a plan creates.
+#[derive(Debug, Default)]
+pub(crate) struct CreateBatch {
+    objects: usize,
+    bytes: usize,
+}
+
+impl CreateBatch {
+    /// Counts `step` if it creates an object.
+    pub(crate) fn record(&mut self, step: &Step) {
+        if let Intent::Create { body, .. } = &step.intent {
+            self.objects += 1;
+            self.bytes += body.to_string().len();
+        }
+    }
+
+    /// Returns whether further objects must wait for the next reconcile.
+    pub(crate) fn is_full(&self) -> bool {
+        self.objects >= BATCH_SIZE || self.bytes >= BATCH_BYTES
+    }
+}
+
+/// Keeps the first messages and replaces the others with their count.
+pub(crate) fn truncate_messages(messages: &mut Vec<String>) {
+    if messages.len() > MAX_MESSAGES {
+        let omitted = messages.split_off(MAX_MESSAGES).len();
+        messages.push(format!("and {omitted} more"));
+    }
+}

@@ -1,0 +1,85 @@
+//! The conditions that deployment tools read.
+//!
+//! Helm and Flux use kstatus, which treats a custom resource as complete unless its generation is
+//! unobserved or it has a true `Reconciling` or `Stalled` condition. By convention these
+//! conditions are present only while they are true.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+
+use crate::plan::events::correlator::truncate;
+
+/// The desired state is not reached yet. Absent while [`STALLED`] is present, because kstatus
+/// reads only the first of the two.
+pub const RECONCILING: &str = "Reconciling";
+/// The desired state cannot be reached without a user. Tools may fail a release at once, so this
+/// is not for errors that a retry can resolve.
+pub const STALLED: &str = "Stalled";
+/// A child object cannot be created or updated.
+pub const REPLICA_FAILURE: &str = "ReplicaFailure";
+
+/// The reason and message of a true condition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cause {
+    /// The reason, in CamelCase.
+    pub reason: String,
+    /// The message.
+    pub message: String,
+}
+
+impl Cause {
+    /// Creates a cause, shortening a message that is too long for an event.
+    pub fn new(reason: &str, message: impl Into<String>) -> Self {
+        let mut message = message.into();
+        truncate(&mut message);
+        let reason = reason.to_owned();
+        Self { reason, message }
+    }
+}
+
+/// Returns the condition of type `kind` if it is true.
+pub fn find_true<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
+    conditions
+        .iter()
+        .find(|condition| condition.type_ == kind && condition.status == "True")
+}
+
+/// Sets the condition of type `kind` to true, or removes it if there is no cause.
+pub fn set_or_remove(
+    conditions: &mut Vec<Condition>,
+    kind: &str,
+    cause: Option<Cause>,
+    generation: i64,
+    now: Timestamp,
+) {
+    let Some(Cause { reason, message }) = cause else {
+        return conditions.retain(|condition| condition.type_ != kind);
+    };
+    let condition = Condition {
+        type_: kind.to_owned(),
+        status: "True".to_owned(),
+        reason,
+        message,
+        observed_generation: Some(generation),
+        last_transition_time: Time(now),
+    };
+    put(conditions, condition);
+}
+
+/// Adds or replaces a condition and returns whether that changed anything. The transition time
+/// changes only with the status.
+pub fn put(conditions: &mut Vec<Condition>, mut new: Condition) -> bool {
+    let Some(old) = conditions
+        .iter_mut()
+        .find(|condition| condition.type_ == new.type_)
+    else {
+        conditions.push(new);
+        return true;
+    };
+    if old.status == new.status {
+        new.last_transition_time = old.last_transition_time.clone();
+    }
+    let changed = *old != new;
+    *old = new;
+    changed
+}

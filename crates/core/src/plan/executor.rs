@@ -1,0 +1,644 @@
+//! Turns the steps of a plan into API requests and interprets the responses.
+//!
+//! An [`Intent`] can need several [`Request`]s: for example, a create that finds the name taken is
+//! followed by a GET. One request is in flight at a time, so the simulator can inject a crash or a
+//! lost response at every point.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1 as core;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::model::{Meta, Service, Target, Uid, wire};
+use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, Written, is_rejection};
+use crate::plan::ownership::{Ownership, judge};
+use crate::plan::{Accept, IfFailed, Intent, Propagation, Step, Subresource};
+
+/// One request to the API server.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Request {
+    /// POST.
+    Create {
+        /// The object.
+        target: Target,
+        /// The complete object.
+        body: Arc<Value>,
+        /// Whether the `managedFields` of the response are needed.
+        claim: bool,
+    },
+    /// POST with `dryRun=All`, which stores nothing.
+    DryRun {
+        /// The object to check.
+        target: Target,
+        /// The complete object.
+        body: Arc<Value>,
+    },
+    /// GET.
+    Read {
+        /// The object.
+        target: Target,
+    },
+    /// PATCH, `application/apply-patch+yaml`, forced.
+    Apply {
+        /// The object.
+        target: Target,
+        /// Body with `metadata.uid`.
+        body: Value,
+    },
+    /// PATCH, `application/merge-patch+json`.
+    Patch {
+        /// The object.
+        target: Target,
+        /// The subresource to patch.
+        subresource: Subresource,
+        /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
+        body: Value,
+    },
+    /// PATCH of the status, `application/strategic-merge-patch+json`: lists of conditions are merged by type.
+    MergeStatus {
+        /// The object.
+        target: Target,
+        /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
+        body: Value,
+    },
+    /// DELETE with a UID precondition.
+    Delete {
+        /// The object.
+        target: Target,
+        /// The UID.
+        uid: Uid,
+        /// The optional resourceVersion precondition.
+        resource_version: Option<Arc<str>>,
+        /// The propagation policy.
+        propagation: Propagation,
+    },
+}
+
+impl Request {
+    /// Returns the object that the request addresses.
+    pub fn target(&self) -> &Target {
+        match self {
+            Self::Create { target, .. }
+            | Self::DryRun { target, .. }
+            | Self::Read { target }
+            | Self::Apply { target, .. }
+            | Self::Patch { target, .. }
+            | Self::MergeStatus { target, .. }
+            | Self::Delete { target, .. } => target,
+        }
+    }
+
+    /// Returns whether the metadata of the response is sufficient.
+    pub fn reads_metadata_only(&self) -> bool {
+        match self {
+            Self::Create { claim, .. } => !claim,
+            Self::Patch { .. } | Self::MergeStatus { .. } | Self::DryRun { .. } => true,
+            // The response to a DELETE can be a `Status`.
+            Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } => false,
+        }
+    }
+
+    /// Returns whether the request can change stored objects.
+    pub fn is_write(&self) -> bool {
+        !matches!(self, Self::Read { .. } | Self::DryRun { .. })
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum State {
+    /// The current step has not started.
+    Ready,
+    /// The main request of the step is next or in flight.
+    Sent,
+    /// A create found the name taken, and the existing object is read.
+    ReadingExisting,
+    /// The `managedFields` are read so that they can be upgraded before an apply.
+    ReadingManagedFields,
+    /// The `managedFields` are upgraded, before an apply or after a create.
+    UpgradingManagedFields { apply_follows: bool },
+}
+
+/// A list of steps in execution.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Executor {
+    steps: Vec<Arc<Step>>,
+    position: usize,
+    state: State,
+    /// The object whose `managedFields` are upgraded.
+    upgrading: Option<Value>,
+    outcome: Outcome,
+}
+
+impl Executor {
+    /// Creates an executor for `steps`.
+    pub fn new(steps: Vec<Step>) -> Self {
+        let responses = vec![None; steps.len()];
+        Self {
+            steps: steps.into_iter().map(Arc::new).collect(),
+            position: 0,
+            state: State::Ready,
+            upgrading: None,
+            outcome: Outcome {
+                responses,
+                ..Outcome::default()
+            },
+        }
+    }
+
+    /// Returns the next request, or `None` when execution has finished.
+    pub fn next_request(&mut self) -> Option<Request> {
+        let step = self.steps.get(self.position)?;
+        let target = step.intent.target().clone();
+        let request = match (&self.state, &step.intent) {
+            (State::Ready, Intent::Apply { claim: true, .. }) => {
+                self.state = State::ReadingManagedFields;
+                Request::Read { target }
+            }
+            (State::Ready | State::Sent, intent) => {
+                let request = request(intent);
+                self.state = State::Sent;
+                request
+            }
+            (State::ReadingExisting | State::ReadingManagedFields, _) => Request::Read { target },
+            (State::UpgradingManagedFields { .. }, _) => Request::Patch {
+                target,
+                subresource: Subresource::None,
+                body: managed_fields_patch(self.upgrading.as_ref().unwrap_or(&Value::Null)),
+            },
+        };
+        Some(request)
+    }
+
+    /// Returns all steps, in order.
+    pub fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().map(|step| &**step)
+    }
+
+    /// Returns the current step.
+    pub fn step(&self) -> Option<&Step> {
+        self.steps.get(self.position).map(|step| &**step)
+    }
+
+    /// Returns the outcome so far.
+    pub fn outcome(&self) -> &Outcome {
+        &self.outcome
+    }
+
+    /// Consumes the executor and returns the outcome.
+    pub fn finish(self) -> Outcome {
+        self.outcome
+    }
+
+    /// Handles the response to the last request from [`Self::next_request`].
+    pub fn handle_response(&mut self, response: Result<Value, Failure>) {
+        let Some(step) = self.steps.get(self.position).cloned() else {
+            return;
+        };
+        match (self.state.clone(), response) {
+            (State::Ready | State::Sent, Ok(object)) => self.done(&step, object),
+            (State::Ready | State::Sent, Err(failure)) => self.failed(&step, failure),
+            (State::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
+            (State::ReadingManagedFields, Ok(object)) => {
+                self.upgrade_managed_fields(&step, object, true)
+            }
+            (
+                State::UpgradingManagedFields {
+                    apply_follows: true,
+                },
+                Ok(object),
+            ) => {
+                self.expect_version(&step, &object);
+                self.state = State::Sent;
+            }
+            (
+                State::UpgradingManagedFields {
+                    apply_follows: false,
+                },
+                Ok(object),
+            ) => {
+                self.expect_version(&step, &object);
+                self.advance();
+            }
+            // A failed upgrade after a create is retried before the next apply.
+            (
+                State::UpgradingManagedFields {
+                    apply_follows: false,
+                },
+                Err(_),
+            ) => self.advance(),
+            (
+                State::ReadingExisting
+                | State::ReadingManagedFields
+                | State::UpgradingManagedFields {
+                    apply_follows: true,
+                },
+                Err(failure),
+            ) => self.failed(&step, failure),
+        }
+    }
+
+    fn done(&mut self, step: &Step, object: Value) {
+        match &step.intent {
+            Intent::Delete { target, uid, .. } => {
+                let written = Written {
+                    target: target.clone(),
+                    uid: uid.clone(),
+                    expectation: Expectation::Deleted,
+                };
+                self.outcome.written.push(written);
+            }
+            Intent::Create { .. }
+            | Intent::Apply { .. }
+            | Intent::Patch { .. }
+            | Intent::SetCondition { .. } => self.expect_version(step, &object),
+            Intent::DryRun { .. } => {}
+        }
+        self.outcome.notices.extend(step.on_success.iter().cloned());
+        if matches!(step.intent, Intent::Create { claim: true, .. }) {
+            self.store_response(object.clone());
+            self.upgrade_managed_fields(step, object, false)
+        } else {
+            self.store_response(object);
+            self.advance()
+        }
+    }
+
+    fn failed(&mut self, step: &Step, failure: Failure) {
+        match (&step.intent, failure.class) {
+            (Intent::DryRun { .. }, ErrorKind::Rejected) if is_rejection(&failure.message) => {
+                let doing = step.doing.as_deref().unwrap_or_default();
+                self.outcome.rejected_dry_run = Some(format!("{doing}: {}", failure.message));
+                self.report(step, failure);
+            }
+            (Intent::DryRun { .. }, ErrorKind::AlreadyExists | ErrorKind::Rejected) => {
+                self.done(step, Value::Null)
+            }
+            (
+                Intent::Delete {
+                    target,
+                    uid,
+                    resource_version,
+                    ..
+                },
+                class @ (ErrorKind::NotFound | ErrorKind::Conflict),
+            ) if class == ErrorKind::NotFound || resource_version.is_none() => {
+                // The object is already deleted, but the cache has yet to observe that.
+                let written = Written {
+                    target: target.clone(),
+                    uid: uid.clone(),
+                    expectation: Expectation::Deleted,
+                };
+                self.outcome.written.push(written);
+                self.advance();
+            }
+            (Intent::Create { .. }, ErrorKind::AlreadyExists)
+                if self.state != State::ReadingExisting =>
+            {
+                self.state = State::ReadingExisting
+            }
+            (intent, ErrorKind::NotFound | ErrorKind::Conflict) => {
+                self.outcome.conflict = true;
+                if let Some(conflicting) = conflicting_version(intent) {
+                    self.outcome.written.push(conflicting);
+                }
+                self.stop();
+            }
+            (_, ErrorKind::NamespaceTerminating) => self.stop(),
+            (
+                _,
+                ErrorKind::AlreadyExists
+                | ErrorKind::Rejected
+                | ErrorKind::Throttled
+                | ErrorKind::Unknown,
+            ) => self.report(step, failure),
+        }
+    }
+
+    fn check_existing(&mut self, step: &Step, object: Value) {
+        let Intent::Create { body, accept, .. } = &step.intent else {
+            return self.advance();
+        };
+        let by = match accept {
+            Accept::Controlled { by, .. }
+            | Accept::Serving { by, .. }
+            | Accept::Staying { by, .. }
+            | Accept::SameData { by } => by,
+        };
+        let meta = metadata(&object);
+        let ownership = judge(&meta, by);
+        match (accept, ownership) {
+            (Accept::SameData { .. }, Ownership::Ours)
+                if object.get("data") == body.get("data") =>
+            {
+                self.accept(step, object)
+            }
+            (Accept::Controlled { .. } | Accept::Serving { .. }, Ownership::Ours) => {
+                self.accept(step, object)
+            }
+            (Accept::Staying { .. }, Ownership::Ours) if !meta.is_terminating() => {
+                self.accept(step, object)
+            }
+            (Accept::Controlled { .. } | Accept::Serving { .. }, Ownership::Leftover)
+            | (Accept::Staying { .. }, Ownership::Ours | Ownership::Leftover) => {
+                self.outcome.conflict = true;
+                self.stop();
+            }
+            (Accept::Staying { foreign, .. }, Ownership::Foreign) => {
+                self.outcome.notices.push((**foreign).clone());
+                self.fail(step, exists(foreign.note.clone()));
+            }
+            // Without the name label the Service is not watched, so no expectation is recorded.
+            (Accept::Serving { selector, .. }, Ownership::Foreign) if serves(&object, selector) => {
+                self.store_response(object);
+                self.advance();
+            }
+            (
+                Accept::Controlled { foreign, .. } | Accept::Serving { foreign, .. },
+                Ownership::Foreign,
+            ) => self.report(step, exists(foreign.clone())),
+            (Accept::SameData { .. }, _) => {
+                let message = format!(
+                    "{} {} already exists with other data",
+                    step.intent.target().kind.name(),
+                    meta.key
+                );
+                self.report(step, exists(message));
+            }
+        }
+    }
+
+    /// Accepts an object that an earlier reconcile created, without repeating its event.
+    fn accept(&mut self, step: &Step, object: Value) {
+        self.expect_version(step, &object);
+        self.store_response(object);
+        self.advance();
+    }
+
+    fn report(&mut self, step: &Step, failure: Failure) {
+        if let Some(notice) = &step.on_failure {
+            self.outcome
+                .notices
+                .push(notice.clone().because(&failure.message));
+        }
+        self.fail(step, failure);
+    }
+
+    /// Records a failure without an event, and applies the step's error policy.
+    fn fail(&mut self, step: &Step, failure: Failure) {
+        if self.outcome.failure.is_none() {
+            let message = match &step.doing {
+                Some(doing) => format!("{doing}: {}", failure.message),
+                None => failure.message,
+            };
+            self.outcome.failure = Some(Failure { message, ..failure });
+            self.outcome.failed_at = Some(self.position);
+        }
+        match step.if_failed {
+            IfFailed::Stop => self.stop(),
+            IfFailed::Report => self.position = self.steps.len(),
+            IfFailed::Continue => self.advance(),
+            IfFailed::LeavePart => {
+                self.advance();
+                while self.step().is_some_and(|next| next.part == step.part) {
+                    self.advance();
+                }
+            }
+        }
+    }
+
+    fn upgrade_managed_fields(&mut self, step: &Step, object: Value, apply_follows: bool) {
+        let meta = metadata(&object);
+        let is_same = match &step.intent {
+            Intent::Apply {
+                uid,
+                resource_version,
+                ..
+            } => {
+                meta.uid == *uid
+                    && resource_version
+                        .as_ref()
+                        .is_none_or(|version| *version == meta.resource_version)
+            }
+            Intent::Create { .. }
+            | Intent::Patch { .. }
+            | Intent::SetCondition { .. }
+            | Intent::DryRun { .. }
+            | Intent::Delete { .. } => true,
+        };
+        if !is_same {
+            self.outcome.conflict = true;
+            return self.stop();
+        }
+        self.upgrading = Some(object);
+        self.state = State::UpgradingManagedFields { apply_follows };
+    }
+
+    fn expect_version(&mut self, step: &Step, object: &Value) {
+        let read = |field| {
+            let value = object.get("metadata").and_then(|meta| meta.get(field));
+            value.and_then(Value::as_str).unwrap_or_default()
+        };
+        let version = read("resourceVersion");
+        if version.is_empty() {
+            return;
+        }
+        self.outcome.written.push(Written {
+            target: step.intent.target().clone(),
+            uid: read("uid").into(),
+            expectation: Expectation::Version(version.into()),
+        });
+    }
+
+    fn store_response(&mut self, object: Value) {
+        if let Some(slot) = self.outcome.responses.get_mut(self.position) {
+            *slot = Some(object);
+        }
+    }
+
+    fn advance(&mut self) {
+        self.position += 1;
+        self.state = State::Ready;
+    }
+
+    fn stop(&mut self) {
+        self.outcome.stopped = true;
+        self.position = self.steps.len();
+    }
+}
+
+fn exists(message: String) -> Failure {
+    Failure {
+        class: ErrorKind::AlreadyExists,
+        message,
+        retry_after: None,
+    }
+}
+
+fn conflicting_version(intent: &Intent) -> Option<Written> {
+    let (Intent::Patch {
+        target,
+        uid,
+        resource_version: Some(version),
+        ..
+    }
+    | Intent::SetCondition {
+        target,
+        uid,
+        resource_version: Some(version),
+        ..
+    }
+    | Intent::Delete {
+        target,
+        uid,
+        resource_version: Some(version),
+        ..
+    }) = intent
+    else {
+        return None;
+    };
+    Some(Written {
+        target: target.clone(),
+        uid: uid.clone(),
+        expectation: Expectation::NotVersion(version.clone()),
+    })
+}
+
+fn request(intent: &Intent) -> Request {
+    match intent {
+        Intent::DryRun { target, body } => Request::DryRun {
+            target: target.clone(),
+            body: body.clone(),
+        },
+        Intent::Create {
+            target,
+            body,
+            claim,
+            accept: _,
+        } => Request::Create {
+            target: target.clone(),
+            body: body.clone(),
+            claim: *claim,
+        },
+        Intent::Apply {
+            target,
+            uid,
+            resource_version,
+            body,
+            claim,
+        } => Request::Apply {
+            target: target.clone(),
+            // The `managedFields` upgrade has already checked the version, and changed it.
+            body: with_identity(body, uid, resource_version.as_deref().filter(|_| !*claim)),
+        },
+        Intent::Patch {
+            target,
+            uid,
+            resource_version,
+            subresource,
+            body,
+        } => Request::Patch {
+            target: target.clone(),
+            subresource: *subresource,
+            body: with_identity(body, uid, resource_version.as_deref()),
+        },
+        Intent::SetCondition {
+            target,
+            uid,
+            resource_version,
+            condition,
+        } => Request::MergeStatus {
+            target: target.clone(),
+            body: with_identity(
+                &json!({"status": {"conditions": [condition]}}),
+                uid,
+                resource_version.as_deref(),
+            ),
+        },
+        Intent::Delete {
+            target,
+            uid,
+            resource_version,
+            propagation,
+        } => Request::Delete {
+            target: target.clone(),
+            uid: uid.clone(),
+            resource_version: resource_version.clone(),
+            propagation: *propagation,
+        },
+    }
+}
+
+fn with_identity(body: &Value, uid: &Uid, resource_version: Option<&str>) -> Value {
+    let mut body = body.clone();
+    json_patch::merge(&mut body, &json!({"metadata": {"uid": uid.as_str()}}));
+    if let Some(version) = resource_version {
+        json_patch::merge(
+            &mut body,
+            &json!({"metadata": {"resourceVersion": version}}),
+        );
+    }
+    body
+}
+
+/// Builds a patch that converts the `managedFields` entry of a POST into an apply entry. Otherwise
+/// a later apply could not remove the fields that the POST set.
+fn managed_fields_patch(object: &Value) -> Value {
+    let meta = metadata(object);
+    let mut entries = object
+        .pointer("/metadata/managedFields")
+        .cloned()
+        .unwrap_or_else(|| json!([]));
+    if meta.owner.is_none()
+        && let Some(entries) = entries.as_array_mut()
+    {
+        take_over_restored_fields(entries);
+    }
+    for entry in entries.as_array_mut().into_iter().flatten() {
+        let is_posted = entry["manager"] == lws_api::names::FIELD_MANAGER
+            && entry["operation"] == "Update"
+            && entry
+                .get("subresource")
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .is_empty();
+        if is_posted {
+            entry["operation"] = json!("Apply");
+        }
+    }
+    json!({"metadata": {"uid": meta.uid.as_str(), "resourceVersion": &*meta.resource_version, "managedFields": entries}})
+}
+
+/// Takes ownership of the fields that a restore tool set when it created a workload. Otherwise an
+/// apply could never remove one of them, such as a renamed container.
+fn take_over_restored_fields(entries: &mut Vec<Value>) {
+    let manager = lws_api::names::FIELD_MANAGER;
+    let is_creator = |entry: &Value| entry.pointer("/fieldsV1/f:spec/f:selector").is_some();
+    let Some(position) = entries.iter().position(is_creator) else {
+        return;
+    };
+    let mut creator = entries.remove(position);
+    json_patch::merge(
+        &mut creator,
+        &json!({"manager": manager, "operation": "Apply"}),
+    );
+    entries.retain(|entry| entry["manager"] != manager);
+    entries.push(creator);
+}
+
+fn serves(object: &Value, selector: &BTreeMap<String, String>) -> bool {
+    let service = core::Service::deserialize(object).map(Service::from);
+    service.is_ok_and(|service| service.serves(selector))
+}
+
+fn metadata(object: &Value) -> Meta {
+    object
+        .get("metadata")
+        .and_then(|meta| wire::Metadata::deserialize(meta).ok())
+        .unwrap_or_default()
+        .meta
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,105 @@
+//! The results of executing a plan, from which statuses and retries are derived.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::model::{Target, Uid};
+use crate::plan::events::Notice;
+
+/// The category of a failed request, which determines how it is retried.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ErrorKind {
+    /// The object does not exist.
+    NotFound,
+    /// A UID or resourceVersion precondition failed.
+    Conflict,
+    /// A create found the name taken.
+    AlreadyExists,
+    /// Validation, admission or authorization rejected the request.
+    Rejected,
+    /// Too many requests.
+    Throttled,
+    /// A timeout, or a transport or server error. The write may have been committed.
+    Unknown,
+    /// The namespace is being deleted.
+    NamespaceTerminating,
+}
+
+/// A failed request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// Kind of failure.
+    pub class: ErrorKind,
+    /// The error message.
+    pub message: String,
+    /// The server's `Retry-After`.
+    pub retry_after: Option<Duration>,
+}
+
+/// A write that the cache must observe before its key is reconciled again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Written {
+    /// The object.
+    pub target: Target,
+    /// Its UID.
+    pub uid: Uid,
+    /// The state to wait for.
+    pub expectation: Expectation,
+}
+
+/// The cache state that shows that a write has been observed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Expectation {
+    /// This version of the object, or a newer one.
+    Version(Arc<str>),
+    /// A deletion timestamp, or no object of that UID.
+    Deleted,
+    /// Any version except this one, which caused a conflict.
+    NotVersion(Arc<str>),
+}
+
+/// The result of executing a list of steps.
+#[derive(Clone, Debug, PartialEq, Default)]
+pub struct Outcome {
+    /// The writes to wait for.
+    pub written: Vec<Written>,
+    /// Events to post.
+    pub notices: Vec<Notice>,
+    /// The object that each step wrote or accepted, indexed by step.
+    pub responses: Vec<Option<Value>>,
+    /// The first failure.
+    pub failure: Option<Failure>,
+    /// Position of the step that failed first.
+    pub failed_at: Option<usize>,
+    /// The reason for which the API server rejected a dry run.
+    pub rejected_dry_run: Option<String>,
+    /// Whether a write conflicted because the cache was stale.
+    pub conflict: bool,
+    /// Whether the reconcile was aborted, in which case no status is written.
+    pub stopped: bool,
+}
+
+impl Outcome {
+    /// Returns whether every step succeeded.
+    pub fn is_complete(&self) -> bool {
+        self.failure.is_none() && !self.conflict && !self.stopped
+    }
+}
+
+/// Parts of denials that say nothing about the template. The API server has no structured cause
+/// for them.
+const UNRELATED: [&str; 4] = [
+    // Quota is checked last, and the old groups still hold it.
+    "exceeded quota:",
+    "status unknown for quota:",
+    // The manager was upgraded without its ClusterRole.
+    "cannot create resource",
+    "does not support dry run",
+];
+
+/// Returns whether the message of a denied dry run shows a fault of the template.
+pub fn is_rejection(message: &str) -> bool {
+    !UNRELATED.iter().any(|part| message.contains(part))
+}

@@ -1,0 +1,207 @@
+//! Whose is the object under a name that we need? (ORD-135; ownership is by UID)
+//!
+//! Decides from the object's metadata and the expected controller alone. An object that is not
+//! [`Ownership::Ours`] is changed only if it has no controller and is ours by name, labels and
+//! selector.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_api::names::{annotation, label};
+use serde_json::json;
+
+use crate::model::identity::short_key;
+use crate::model::{Kind, Lws, Meta, ObjectKey, Pairs, Service, StatefulSet, Uid};
+use crate::plan::{Intent, Step, Subresource, Why};
+
+/// The controller that an object of ours has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Expected {
+    /// Kind, e.g. `LeaderWorkerSet` or `Pod`.
+    pub kind: &'static str,
+    /// Name.
+    pub name: String,
+    /// UID.
+    pub uid: Uid,
+}
+
+/// ORD-135: what an object under a wanted name is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ownership {
+    /// Controlled by the expected UID; may be terminating.
+    Ours,
+    /// Of a predecessor, or terminating: it will be collected; wait.
+    Leftover,
+    /// Everything else: never touched.
+    Foreign,
+}
+
+/// ORD-135: judges `meta` for the controller `expected`.
+pub fn judge(meta: &Meta, expected: &Expected) -> Ownership {
+    if meta.is_controlled_by(&expected.uid) {
+        return Ownership::Ours;
+    }
+    let of_predecessor = meta
+        .owner
+        .as_ref()
+        .is_some_and(|owner| owner.kind == expected.kind && owner.name.as_ref() == expected.name);
+    if meta.is_terminating() || of_predecessor {
+        Ownership::Leftover
+    } else {
+        Ownership::Foreign
+    }
+}
+
+/// ORD-135: a leader workload without controller that is plainly that of the set `lws` is adopted. `selector` is its `matchLabels`.
+pub fn is_orphan(meta: &Meta, selector: Option<&Pairs>, lws: &ObjectKey) -> bool {
+    !meta.is_terminating()
+        && meta.owner.is_none()
+        && meta.label(label::NAME) == lws.name.as_ref()
+        && selector == Some(&Pairs::all(Some(&leader_selector(lws))))
+}
+
+/// Returns the name of a group's worker StatefulSet and Service, for either identity.
+pub(crate) fn group_name(lws: &ObjectKey, group_index: &str) -> String {
+    format!("{}-{}", lws.name, short_key(group_index))
+}
+
+/// Returns whether `set` is a worker StatefulSet of `lws` by name, labels and selector.
+pub(crate) fn is_worker_set(set: &StatefulSet, lws: &ObjectKey) -> bool {
+    let (meta, name) = (&set.meta, &*set.key().name);
+    let selector = [label::NAME, label::GROUP_INDEX, label::GROUP_KEY]
+        .map(|key| (key.to_owned(), meta.label(key).to_owned()));
+    let has_group_name = name == group_name(lws, meta.label(label::GROUP_INDEX))
+        || name == set.template_annotations.text(annotation::LEADER_NAME);
+    has_group_name
+        && meta.label(label::NAME) == &*lws.name
+        && set.selector == Some(Pairs::all(Some(&selector.into())))
+}
+
+/// Returns the group index if `service` is the ownerless Service of one group of `lws`.
+pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) -> Option<&'a str> {
+    let index = service.selector.get(label::GROUP_INDEX)?;
+    let is_ours = service.meta.is_adoptable()
+        && service.meta.label(label::NAME) == &*lws.name
+        && *service.meta.key.name == group_name(lws, index)
+        && service.serves(&BTreeMap::from([
+            (label::NAME.to_owned(), lws.name.to_string()),
+            (label::GROUP_INDEX.to_owned(), index.clone()),
+        ]));
+    is_ours.then_some(index)
+}
+
+/// Builds the reference from a child to its controller.
+pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
+    OwnerReference {
+        api_version: kind.api_version().to_owned(),
+        kind: kind.name().to_owned(),
+        name: owner.key.name.to_string(),
+        uid: owner.uid.to_string(),
+        controller: Some(true),
+        block_owner_deletion: Some(true),
+    }
+}
+
+/// Builds the step that ends a reconcile if the cached owner is stale.
+///
+/// It precedes adoption: an owner that was just deleted with `--cascade=orphan` must not take its
+/// children back, or the garbage collector would delete them.
+pub(crate) fn check_owner(kind: Kind, owner: &Meta) -> Step {
+    Step::new(
+        Why::OwnerCheck,
+        Intent::confirm(kind, owner, Subresource::Status),
+    )
+}
+
+/// Builds the step that sets the owners of an orphan.
+pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> Step {
+    let body = json!({"metadata": {"ownerReferences": owners}});
+    Step::new(
+        Why::OrphanAdopted,
+        Intent::patch_unchanged(kind, orphan, body),
+    )
+}
+
+/// Selector of the leader workload (ORD-60).
+pub fn leader_selector(lws: &ObjectKey) -> BTreeMap<String, String> {
+    BTreeMap::from([
+        (label::NAME.to_owned(), lws.name.to_string()),
+        (label::WORKER_INDEX.to_owned(), "0".to_owned()),
+    ])
+}
+
+/// The controller that objects of this set have.
+pub(crate) fn controller(lws: &Lws) -> Expected {
+    Expected {
+        kind: Kind::LeaderWorkerSet.name(),
+        name: lws.key().name.to_string(),
+        uid: lws.meta.uid.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::model::{StatefulSet, wire};
+
+    fn set(mut metadata: serde_json::Value, selector: serde_json::Value) -> StatefulSet {
+        metadata["labels"] = json!({label::NAME: "demo"});
+        let object = json!({"metadata": metadata, "spec": {"selector": {"matchLabels": selector}}});
+        serde_json::from_value::<wire::StatefulSet>(object)
+            .expect("a statefulset")
+            .into()
+    }
+
+    fn owned(kind: &str, name: &str, uid: &str) -> serde_json::Value {
+        json!({"ownerReferences": [{"apiVersion": "v", "kind": kind, "name": name, "uid": uid, "controller": true}]})
+    }
+
+    #[test]
+    fn ord_135_lws_api_31_ours_leftover_foreign() {
+        let expected = Expected {
+            kind: "Pod",
+            name: "demo-0".into(),
+            uid: "new".into(),
+        };
+        let judged = |metadata| judge(&set(metadata, json!({})).meta, &expected);
+        assert_eq!(judged(owned("Pod", "demo-0", "new")), Ownership::Ours);
+        assert_eq!(judged(owned("Pod", "demo-0", "old")), Ownership::Leftover);
+        assert_eq!(judged(owned("Pod", "demo-1", "old")), Ownership::Foreign);
+        assert_eq!(
+            judged(owned("LeaderWorkerSet", "demo-0", "old")),
+            Ownership::Foreign
+        );
+        assert_eq!(judged(json!({})), Ownership::Foreign);
+        assert_eq!(
+            judged(json!({"deletionTimestamp": "2026-01-01T00:00:00Z"})),
+            Ownership::Leftover
+        );
+    }
+
+    #[test]
+    fn ord_135_lws_api_31_orphan_needs_label_selector_and_no_controller() {
+        let key = ObjectKey::new("ns", "demo");
+        let selector = json!(leader_selector(&key));
+        let is_orphan =
+            |set: &StatefulSet, lws: &ObjectKey| is_orphan(&set.meta, set.selector.as_ref(), lws);
+        assert!(is_orphan(&set(json!({}), selector.clone()), &key));
+        assert!(!is_orphan(&set(json!({}), json!({"app": "x"})), &key));
+        assert!(!is_orphan(
+            &set(owned("LeaderWorkerSet", "demo", "old"), selector.clone()),
+            &key
+        ));
+        assert!(!is_orphan(
+            &set(
+                json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
+                selector.clone()
+            ),
+            &key
+        ));
+        assert!(!is_orphan(
+            &set(json!({}), selector),
+            &ObjectKey::new("ns", "other")
+        ));
+    }
+}

@@ -1,0 +1,37 @@
+//! Reports unsupported fields in a condition and an event.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use crate::model::unsupported::{UNSUPPORTED_FIELDS, Unsupported};
+use crate::plan::conditions;
+use crate::plan::conditions::Cause;
+use crate::plan::events::{Action, Notice, Reference};
+
+impl Unsupported {
+    /// Sets or removes the condition. Returns an event if its message is new.
+    pub(crate) fn report(
+        &self,
+        object: impl Into<Reference>,
+        generation: i64,
+        conditions: &mut Vec<Condition>,
+        now: Timestamp,
+    ) -> Option<Notice> {
+        let cause =
+            (*self != Self::default()).then(|| Cause::new(UNSUPPORTED_FIELDS, self.message()));
+        let known = conditions::find_true(conditions, UNSUPPORTED_FIELDS);
+        let event = cause
+            .as_ref()
+            .filter(|cause| known.is_none_or(|known| known.message != cause.message))
+            .map(|cause| {
+                Notice::warning(
+                    object,
+                    UNSUPPORTED_FIELDS,
+                    Action::Ignore,
+                    cause.message.clone(),
+                )
+            });
+        conditions::set_or_remove(conditions, UNSUPPORTED_FIELDS, cause, generation, now);
+        event
+    }
+}

@@ -1,0 +1,200 @@
+//! What a change does to the groups of a set with Hash identity, before it is applied.
+//!
+//! Decides from the set as it would be and from its leaders as they are. Which group goes when, is up to the Deployment; how many are made anew,
+//! and how far the ready ones sink meanwhile, follows from its rules: it takes away what is not ready first, and of what is ready no more
+//! than the budget allows, but all of that at once.
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::label;
+
+use super::ordinal::{Unclear, is_new_template, running};
+use crate::controllers::leaderworkerset::Snapshot;
+use crate::controllers::leaderworkerset::hash::baseline::baseline;
+use crate::controllers::leaderworkerset::leader_workload::Workload;
+use crate::controllers::leaderworkerset::plan_builder::current_revision;
+use crate::controllers::leaderworkerset::rollout::Budget;
+use crate::model::{Kind, Pod};
+
+/// How many groups a change touches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Exchange {
+    /// The template is another one than that of the Deployment.
+    pub template_changed: bool,
+    /// Groups that are made anew.
+    pub replaced: u32,
+    /// Groups that come in addition.
+    pub created: u32,
+    /// Groups that go, broken ones first.
+    pub removed: u32,
+    /// Groups that are ready at the start.
+    pub ready: u32,
+    /// The fewest groups that are ready at a time, if none of the others fails.
+    pub lowest: u32,
+    /// The most groups at a time, without those that are ending.
+    pub highest: u32,
+}
+
+impl Exchange {
+    /// A set that does not exist yet.
+    pub fn of_nothing(budget: Budget) -> Self {
+        Self::new(budget, false, Groups::default(), None)
+    }
+
+    /// A set that runs `old` with every group ready, and gets `new`.
+    pub fn from_rest(budget: Budget, old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> Self {
+        let template_changed = is_new_template(old, new);
+        let groups = u32::try_from(old.replicas()).unwrap_or_default();
+        let groups = Groups {
+            all: groups,
+            ready: groups,
+            updated: if template_changed { 0 } else { groups },
+        };
+        Self::new(budget, template_changed, groups, Some(groups.all))
+    }
+
+    /// What runs now. The set of the snapshot may have another spec than the stored one.
+    ///
+    /// # Errors
+    /// When the Deployment is not the set's, or the budget cannot be read.
+    pub fn of(snapshot: &Snapshot) -> Result<Self, Unclear> {
+        let lws = &*snapshot.lws;
+        let deployment = snapshot.deployment.as_deref().map(Workload::from);
+        let (budget, workload) = running(lws, deployment)?;
+        let Some(workload) = workload else {
+            return Ok(Self::of_nothing(budget));
+        };
+        let revision = current_revision(snapshot, Kind::Deployment, Some(workload));
+        let leaders = snapshot.leaders.iter().map(|leader| &**leader);
+        let groups = Groups::of(leaders.filter(|leader| leader.is_hash()), &revision.key);
+        let baseline = baseline(snapshot, budget, &revision);
+        Ok(Self::new(
+            budget,
+            revision.template_changed,
+            groups,
+            baseline,
+        ))
+    }
+
+    fn new(budget: Budget, template_changed: bool, groups: Groups, baseline: Option<u32>) -> Self {
+        let desired = budget.desired_replicas;
+        let kept = groups.all.min(desired);
+        let replaced = kept.saturating_sub(groups.updated);
+        let is_rolled = replaced > 0;
+        let floor = if is_rolled {
+            budget.floor(baseline)
+        } else {
+            desired
+        };
+        let more = if is_rolled { budget.max_surge } else { 0 };
+        Self {
+            template_changed,
+            replaced,
+            created: desired - kept,
+            removed: groups.all - kept,
+            ready: groups.ready,
+            lowest: groups.ready.min(floor),
+            highest: groups.all.max(desired + more),
+        }
+    }
+}
+
+/// The groups that are not ending.
+#[derive(Clone, Copy, Debug, Default)]
+struct Groups {
+    all: u32,
+    ready: u32,
+    updated: u32,
+}
+
+impl Groups {
+    fn of<'a>(leaders: impl Iterator<Item = &'a Pod>, revision: &str) -> Self {
+        let mut groups = Self::default();
+        for leader in leaders.filter(|leader| !leader.meta.is_terminating()) {
+            groups.all += 1;
+            groups.ready += u32::from(leader.is_running_and_ready());
+            groups.updated += u32::from(leader.meta.label(label::REVISION) == revision);
+        }
+        groups
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::controllers::leaderworkerset::tests::fixture::{bare, demo_with, key_of, leader};
+    use crate::model::Lws;
+
+    fn set(replicas: i32, size: i32, (surge, unavailable): (Value, Value)) -> Lws {
+        let limits = json!({"maxSurge": surge, "maxUnavailable": unavailable});
+        demo_with(json!({"spec": {
+            "replicas": replicas,
+            "groupIdentity": "Hash",
+            "leaderWorkerTemplate": {"size": size},
+            "rolloutStrategy": {"rollingUpdateConfiguration": limits},
+        }}))
+    }
+
+    /// replaced, created, removed, lowest, highest
+    fn numbers(exchange: Exchange) -> [u32; 5] {
+        let Exchange {
+            replaced,
+            created,
+            removed,
+            lowest,
+            highest,
+            ..
+        } = exchange;
+        [replaced, created, removed, lowest, highest]
+    }
+
+    #[test]
+    fn hash_18_exchange_of_a_set_at_rest() {
+        for (before, after, is_new, limits, expected) in [
+            (4, 4, true, (json!(0), json!(1)), [4, 0, 0, 3, 4]),
+            (4, 4, true, (json!(1), json!(0)), [4, 0, 0, 4, 5]),
+            (4, 4, true, (json!("50%"), json!("50%")), [4, 0, 0, 2, 6]),
+            (4, 4, true, (json!(0), json!(0)), [4, 0, 0, 3, 4]),
+            (4, 6, true, (json!(0), json!(3)), [4, 2, 0, 1, 6]),
+            (4, 6, true, (json!(0), json!(1)), [4, 2, 0, 3, 6]),
+            (6, 4, true, (json!(0), json!(1)), [4, 0, 2, 3, 6]),
+            (4, 4, false, (json!(0), json!(1)), [0, 0, 0, 4, 4]),
+            (4, 6, false, (json!(0), json!(1)), [0, 2, 0, 4, 6]),
+            (6, 4, false, (json!(0), json!(1)), [0, 0, 2, 4, 6]),
+        ] {
+            let old = set(before, 2, limits.clone());
+            let new = set(after, if is_new { 3 } else { 2 }, limits.clone());
+            let budget = Budget::of(&new.spec).unwrap();
+            let exchange = Exchange::from_rest(budget, &old.spec, &new.spec);
+            assert_eq!(exchange.template_changed, is_new);
+            assert_eq!(
+                numbers(exchange),
+                expected,
+                "{before} to {after}, {limits:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn hash_18_exchange_of_a_set_that_is_not_there() {
+        let set = set(3, 2, (json!(1), json!(0)));
+        let exchange = Exchange::of(&bare(set)).unwrap();
+        assert_eq!(numbers(exchange), [0, 3, 0, 0, 3]);
+    }
+
+    #[test]
+    fn hash_18_exchange_counts_the_leaders_that_stay() {
+        let set = set(3, 2, (json!(0), json!(1)));
+        let key = key_of(&set);
+        let pod = |revision: &str, is_ready: bool| {
+            leader("a", json!({label::REVISION: revision}), is_ready)
+        };
+        let mut leaving = pod("old", true);
+        leaving.meta.deleted = Some(jiff::Timestamp::UNIX_EPOCH);
+        let leaders = [pod("old", true), pod(&key, false), leaving];
+        let groups = Groups::of(leaders.iter(), &key);
+        let exchange = Exchange::new(Budget::of(&set.spec).unwrap(), false, groups, None);
+        assert_eq!(numbers(exchange), [1, 1, 0, 1, 3]);
+    }
+}

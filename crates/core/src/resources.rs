@@ -1,0 +1,133 @@
+//! Builders for the objects that the controllers create and apply.
+//!
+//! Objects are built from typed structs and returned as JSON, because the user's pod and claim
+//! templates stay raw to preserve fields that are newer than `k8s-openapi`. Builders never fail: a
+//! malformed template yields an object that the API server rejects with its own error.
+
+pub mod affinity;
+pub mod child_lws;
+pub mod claims;
+pub mod dry_run;
+pub mod leader_deployment;
+pub mod leader_sts;
+pub mod leader_template;
+mod pod_template;
+pub(crate) mod requests;
+pub mod revision;
+pub mod role_scaler;
+pub mod service;
+pub(crate) mod status;
+pub mod worker_sts;
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::label;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use crate::model::{Kind, Lws, Meta, Pairs, is_tool_key};
+use crate::plan::ownership::controller_reference;
+
+/// Labels, annotations or an equality selector.
+type StringMap = BTreeMap<String, String>;
+
+/// Returns the number of pods per group, including the leader. It is at least 1.
+pub fn group_size(spec: &LeaderWorkerSetSpec) -> u32 {
+    u32::try_from(spec.size()).unwrap_or_default().max(1)
+}
+
+/// Serializes the top-level fields that differ from `T::default()`, for use in a patch.
+pub(crate) fn non_default_fields<T: Serialize + Default>(value: &T) -> Map<String, Value> {
+    let Value::Object(mut fields) = to_json(value) else {
+        return Map::new();
+    };
+    let defaults = to_json(T::default());
+    fields.retain(|name, field| defaults.get(name) != Some(field));
+    fields
+}
+
+/// Serializes an API type. This cannot fail, because all of their map keys are strings.
+pub(crate) fn to_json(value: impl Serialize) -> Value {
+    serde_json::to_value(value).unwrap_or_default()
+}
+
+/// Builds a custom resource from its metadata and spec.
+pub(crate) fn custom_resource(kind: Kind, metadata: ObjectMeta, spec: impl Serialize) -> Value {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Object<S> {
+        api_version: &'static str,
+        kind: &'static str,
+        metadata: ObjectMeta,
+        spec: S,
+    }
+    to_json(Object {
+        api_version: kind.api_version(),
+        kind: kind.name(),
+        metadata,
+        spec,
+    })
+}
+
+/// Inserts raw JSON into the spec of a serialized object.
+fn set_spec_field(object: &mut Value, name: &str, value: Value) {
+    if let Some(Value::Object(spec)) = object.get_mut("spec") {
+        spec.insert(name.to_owned(), value);
+    }
+}
+
+/// Builds the metadata of an object that `owner` controls, in the owner's namespace.
+pub(crate) fn owned_metadata(
+    name: &str,
+    labels: StringMap,
+    owner_kind: Kind,
+    owner: &Meta,
+) -> ObjectMeta {
+    ObjectMeta {
+        name: Some(name.to_owned()),
+        namespace: Some(owner.key.namespace.to_string()),
+        labels: Some(labels),
+        owner_references: Some(vec![controller_reference(owner_kind, owner)]),
+        ..Default::default()
+    }
+}
+
+/// Copies labels or annotations of a LeaderWorkerSet and applies `overrides`. Keys of deployment
+/// tools are skipped, because those tools would treat the copy as theirs and prune it.
+fn inherit(source: &Pairs, overrides: StringMap) -> StringMap {
+    let mut map = string_map(source.iter().filter(|(key, _)| !is_tool_key(key)));
+    map.extend(overrides);
+    map
+}
+
+/// Returns the label that names the LeaderWorkerSet, together with `others`.
+pub(crate) fn lws_labels(lws: &Lws, others: &[(&str, &str)]) -> StringMap {
+    let name = (label::NAME, &*lws.key().name);
+    string_map(others.iter().copied().chain([name]))
+}
+
+pub(crate) fn string_map(
+    pairs: impl IntoIterator<Item = (impl ToString, impl ToString)>,
+) -> StringMap {
+    pairs
+        .into_iter()
+        .map(|(key, value)| (key.to_string(), value.to_string()))
+        .collect()
+}
+
+fn match_labels(labels: StringMap) -> LabelSelector {
+    LabelSelector {
+        match_labels: Some(labels),
+        match_expressions: None,
+    }
+}
+
+/// Converts a count to the API's `int32`, saturating on overflow.
+pub(crate) fn int32(count: u32) -> i32 {
+    i32::try_from(count).unwrap_or(i32::MAX)
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,232 @@
+//! The child LeaderWorkerSets of a DisaggregatedSet: one per slice, revision and role.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::disaggregatedset::Role;
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RollingUpdateConfiguration, RolloutStrategy};
+use lws_api::names::{ds_annotation, ds_env, ds_label};
+use lws_api::template::PodTemplate;
+use serde_json::{Value, json};
+
+use super::affinity::Placement;
+use super::{StringMap, custom_resource, int32, non_default_fields, owned_metadata, string_map};
+use crate::model::{Ds, Kind};
+
+/// The label that selects one role of one slice across revisions, unless the user sets it.
+pub const APP_LABEL: &str = "app";
+
+/// The inputs of a child LeaderWorkerSet.
+#[derive(Clone, Copy, Debug)]
+pub struct ChildSet<'a> {
+    /// The DisaggregatedSet.
+    pub set: &'a Ds,
+    /// The role from its spec.
+    pub role: &'a Role,
+    /// The index of the slice.
+    pub slice: u32,
+    /// The revision in the child's name and labels.
+    pub revision: &'a str,
+    /// The hash of the current roles. It differs from `revision` if that revision was adopted.
+    pub content_hash: &'a str,
+    /// The number of groups at creation.
+    pub replicas: u32,
+    /// The number of groups after the rollout, for the `initial-replicas` annotation.
+    pub initial_replicas: u32,
+    /// `maxSurge` and `maxUnavailable` in groups.
+    pub budget: (u32, u32),
+}
+
+/// Returns the default value of [`APP_LABEL`].
+pub fn default_app(ds: &str, slice: u32, role: &str) -> String {
+    format!("{ds}-{slice}-{role}")
+}
+
+/// Returns the name of a child.
+pub fn name(ds: &str, slice: u32, revision: &str, role: &str) -> String {
+    format!("{ds}-{slice}-{revision}-{role}")
+}
+
+/// Builds a child LeaderWorkerSet.
+pub fn child_set(child: &ChildSet<'_>) -> Value {
+    let mut spec = child.spec().unwrap_or_default();
+    spec.replicas = Some(int32(child.replicas));
+    // A role without a spec yields no template, so the API server rejects its child.
+    custom_resource(
+        Kind::LeaderWorkerSet,
+        child.metadata(),
+        non_default_fields(&spec),
+    )
+}
+
+impl ChildSet<'_> {
+    fn metadata(&self) -> ObjectMeta {
+        let role = self.role.metadata.clone().unwrap_or_default();
+        let mut labels = role.labels.unwrap_or_default();
+        labels.extend(self.labels(labels.contains_key(APP_LABEL)));
+        let mut annotations = role.annotations.unwrap_or_default();
+        annotations.extend(string_map([
+            (ds_annotation::CONTENT_HASH, self.content_hash),
+            (
+                ds_annotation::INITIAL_REPLICAS,
+                &self.initial_replicas.to_string(),
+            ),
+        ]));
+        let name = name(
+            &self.set.key().name,
+            self.slice,
+            self.revision,
+            &self.role.name,
+        );
+        let mut metadata = owned_metadata(&name, labels, Kind::DisaggregatedSet, &self.set.meta);
+        metadata.annotations = Some(annotations);
+        // Children do not block the foreground deletion of their DisaggregatedSet.
+        for owner in metadata.owner_references.iter_mut().flatten() {
+            owner.block_owner_deletion = None;
+        }
+        metadata
+    }
+
+    /// Returns the labels that the controller adds to the child and its pod templates.
+    fn labels(&self, has_app_label: bool) -> StringMap {
+        let (ds, role) = (&*self.set.key().name, self.role.name.as_str());
+        let mut labels = string_map([
+            (ds_label::NAME, ds),
+            (ds_label::ROLE, role),
+            (ds_label::SLICE, &self.slice.to_string()),
+            (ds_label::REVISION, self.revision),
+        ]);
+        if !has_app_label {
+            labels.insert(APP_LABEL.to_owned(), default_app(ds, self.slice, role));
+        }
+        labels
+    }
+
+    fn spec(&self) -> Option<LeaderWorkerSetSpec> {
+        let mut spec = self.role.spec.clone()?;
+        if let Some(strategy) = &mut spec.rollout_strategy
+            && let Some(configuration) = &mut strategy.rolling_update_configuration
+        {
+            *configuration = rolling_update(self.budget, configuration.partition);
+        }
+        let group = &mut spec.leader_worker_template;
+        for template in group
+            .leader_template
+            .iter_mut()
+            .chain([&mut group.worker_template])
+        {
+            if template.as_value().is_object() {
+                *template = self.pod_template(template);
+            }
+        }
+        Some(spec)
+    }
+
+    fn pod_template(&self, template: &PodTemplate) -> PodTemplate {
+        let mut template = template.as_value().clone();
+        let labels = self.labels(template.pointer("/metadata/labels/app").is_some());
+        json_patch::merge(&mut template, &json!({"metadata": {"labels": labels}}));
+        Placement::new(&self.set.key().name, &self.set.spec, self.slice).add_to(&mut template);
+        PodTemplate::new(template)
+    }
+}
+
+/// Builds the merge patch that sets a child's `maxSurge` and `maxUnavailable`, in that order.
+pub fn budget_patch(budget: (u32, u32)) -> Value {
+    let spec = LeaderWorkerSetSpec {
+        rollout_strategy: Some(RolloutStrategy {
+            type_: None,
+            rolling_update_configuration: Some(rolling_update(budget, None)),
+        }),
+        ..Default::default()
+    };
+    json!({"spec": non_default_fields(&spec)})
+}
+
+/// Converts a budget to integers. A percentage could round to 0 while the child is being scaled.
+fn rolling_update(
+    (surge, unavailable): (u32, u32),
+    partition: Option<i32>,
+) -> RollingUpdateConfiguration {
+    RollingUpdateConfiguration {
+        partition,
+        max_surge: Some(IntOrString::Int(int32(surge))),
+        max_unavailable: Some(IntOrString::Int(int32(unavailable))),
+    }
+}
+
+/// Returns whether the pod webhook sets this variable. Release 0.1.0 wrote them into templates.
+pub fn is_injected(variable: &Value) -> bool {
+    let name = variable.get("name").and_then(Value::as_str);
+    name.is_some_and(|name| ds_env::ALL.contains(&name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::fixture::ds_with;
+
+    fn built(patch: Value) -> Value {
+        let mut role = json!({"name": "prefill", "spec": {"replicas": 4, "leaderWorkerTemplate": {
+            "workerTemplate": {"spec": {"containers": [{"name": "c", "image": "i"}]}},
+        }}});
+        json_patch::merge(&mut role, &patch);
+        let set = ds_with(
+            "pd",
+            json!({"roles": [role], "placementPolicy": {"type": "ExclusiveSlice", "topology": "rack"}}),
+            json!({"metadata": {"labels": {"team": "of the set alone"}}}),
+        );
+        let child = ChildSet {
+            set: &set,
+            role: &set.spec.roles[0],
+            slice: 1,
+            revision: "907fa611",
+            content_hash: "907fa611",
+            replicas: 0,
+            initial_replicas: 4,
+            budget: (1, 0),
+        };
+        child_set(&child)
+    }
+
+    #[test]
+    fn builds_child_lws() {
+        let metadata =
+            json!({"labels": {"queue": "q", ds_label::ROLE: "mine"}, "annotations": {"a": "b"}});
+        let leader = json!({"metadata": {"labels": {"l": "1"}}, "spec": {
+            "initContainers": [{"name": "first"}], "containers": [{"name": "c"}],
+        }});
+        let child = built(json!({
+            "metadata": metadata,
+            "spec": {
+                "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": {"maxSurge": "25%", "maxUnavailable": "0%"}},
+                "leaderWorkerTemplate": {"size": 2, "leaderTemplate": leader},
+            },
+        }));
+        insta::assert_snapshot!(serde_saphyr::to_string(&child).unwrap());
+    }
+
+    #[test]
+    fn app_label_is_set_only_where_the_user_has_none() {
+        let own = json!({"metadata": {"labels": {"app": "mine"}}});
+        let in_template = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": own}}});
+        for (patch, expected) in [
+            (json!({}), ["pd-1-prefill", "pd-1-prefill"]),
+            (own, ["mine", "pd-1-prefill"]),
+            (in_template, ["pd-1-prefill", "mine"]),
+        ] {
+            let child = built(patch);
+            let template = &child["spec"]["leaderWorkerTemplate"]["workerTemplate"];
+            assert_eq!(
+                [&child, template].map(|object| object["metadata"]["labels"]["app"].clone()),
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn does_not_add_a_rollout_strategy() {
+        assert_eq!(built(json!({}))["spec"].get("rolloutStrategy"), None);
+        let odd = built(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": null}}}));
+        assert_eq!(odd["spec"]["replicas"], 0);
+    }
+}

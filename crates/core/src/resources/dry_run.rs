@@ -1,0 +1,233 @@
+//! Asks the API server whether it accepts a new template before any group is deleted for it.
+//!
+//! Workloads and pods are both checked. Only a workload is denied for `restartPolicy: Never`, and
+//! only a pod for Pod Security, a LimitRange or a missing ServiceAccount. A rejection is stored in
+//! the `Stalled` condition, so it survives a restart of the manager.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{annotation, label};
+use serde_json::{Value, json};
+
+use crate::model::identity::group_key;
+use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
+use crate::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
+use crate::plan::outcome::Outcome;
+use crate::plan::{IfFailed, Intent, Step, Why};
+use crate::resources::group_size;
+use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
+use crate::resources::leader_sts::{LeaderSet, leader_set};
+use crate::resources::worker_sts::{GroupTemplate, worker_set};
+
+/// Reason of the `Stalled` condition while the API server rejects a template.
+pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
+
+/// How long server errors may last before they count as a rejection. Deployment tools give up on a
+/// stalled set, so a single error must not count.
+const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
+
+/// Returns whether a rejection lasts until the template changes. A policy can change by itself.
+pub(crate) fn is_permanent(message: &str) -> bool {
+    message.contains("\" is invalid: ")
+}
+
+/// Returns whether the user turned the check off for a set.
+pub(crate) fn is_skipped(set: &Meta) -> bool {
+    set.annotation(annotation::SKIP_DRY_RUN) == "true"
+}
+
+/// Returns the dry runs for a revision. If one fails, all later steps of the plan are skipped.
+pub(crate) fn steps(lws: &Lws, revision: &str) -> Vec<Step> {
+    let step = |(target, body)| {
+        Step::new(
+            Why::TemplateChanged,
+            Intent::DryRun {
+                target,
+                body: Arc::new(body),
+            },
+        )
+        .doing(prefix(revision))
+        .if_failed(IfFailed::Report)
+    };
+    objects(lws, revision).into_iter().map(step).collect()
+}
+
+fn prefix(revision: &str) -> String {
+    format!("Dry run of revision {revision} failed")
+}
+
+/// Returns the stored rejection of `revision`, unless the spec changed since.
+pub(crate) fn recorded(set: &Meta, conditions: &[Condition], revision: &str) -> Option<String> {
+    find_true(conditions, STALLED)
+        .filter(|stalled| stalled.observed_generation == Some(set.generation))
+        .filter(|stalled| stalled.message.starts_with(&prefix(revision)))
+        .map(|stalled| stalled.message.clone())
+}
+
+/// Returns the rejection to report after `steps` ran.
+///
+/// A recorded message stays until the dry runs pass. Otherwise a message that differs on every
+/// attempt would cause a status write, and with it the next attempt.
+pub(crate) fn rejection(
+    recorded: Option<&str>,
+    steps: &[Step],
+    outcome: &Outcome,
+) -> Option<String> {
+    let last = steps
+        .iter()
+        .rposition(|step| step.why == Why::TemplateChanged);
+    let has_passed = last
+        .and_then(|last| outcome.responses.get(last))
+        .is_some_and(Option::is_some);
+    let message = recorded.or(outcome.rejected_dry_run.as_deref());
+    message.filter(|_| !has_passed).map(str::to_owned)
+}
+
+/// Returns the error of a dry run that was neither accepted nor rejected.
+pub(crate) fn server_error<'a>(steps: &[Step], outcome: &'a Outcome) -> Option<&'a str> {
+    let (step, failure) = (steps.get(outcome.failed_at?)?, outcome.failure.as_ref()?);
+    (step.why == Why::TemplateChanged && outcome.rejected_dry_run.is_none())
+        .then_some(failure.message.as_str())
+}
+
+/// Returns whether the dry run of `revision` has been failing for too long to hold up scaling.
+pub(crate) fn is_overdue(conditions: &[Condition], revision: &str, now: Timestamp) -> bool {
+    find_true(conditions, REPLICA_FAILURE).is_some_and(|failure| {
+        failure.message.starts_with(&prefix(revision))
+            && now.duration_since(failure.last_transition_time.0) >= ERROR_TOLERANCE
+    })
+}
+
+/// Builds the workloads and pods of the first group of `lws`.
+///
+/// They have their real names. The API server reports a name conflict only after validation and
+/// admission, so `AlreadyExists` means that it accepts the object.
+pub fn objects(lws: &Lws, revision: &str) -> Vec<(Target, Value)> {
+    let name = &*lws.key().name;
+    let leader = format!("{name}-0");
+    let (kind, leaders) = leader_workload(lws, revision);
+    let mut objects = vec![
+        (Kind::Pod, leader.clone(), pod(&leaders, &leader)),
+        (kind, name.to_owned(), leaders),
+    ];
+    if let Some(workers) = worker_workload(lws, revision, &leader) {
+        let worker = format!("{leader}-1");
+        let pod = pod(&workers, &worker);
+        objects.extend([
+            (Kind::Pod, worker, pod),
+            (Kind::StatefulSet, leader, workers),
+        ]);
+    }
+    // Policies may forbid objects without an owner, and webhooks may look up a controller. The
+    // owner need not exist yet, so it is not marked as the controller.
+    let owner = json!({
+        "apiVersion": Kind::LeaderWorkerSet.api_version(),
+        "kind": Kind::LeaderWorkerSet.name(),
+        "name": name,
+        "uid": "dry-run",
+    });
+    let complete = |(kind, name, mut body): (Kind, String, Value)| {
+        let key = lws.key().sibling(&name);
+        let metadata =
+            json!({"name": name, "namespace": &*key.namespace, "ownerReferences": [owner]});
+        json_patch::merge(&mut body, &json!({"metadata": metadata}));
+        (Target { kind, key }, body)
+    };
+    objects.into_iter().map(complete).collect()
+}
+
+fn leader_workload(lws: &Lws, revision_key: &str) -> (Kind, Value) {
+    let replicas = u32::try_from(lws.spec.replicas()).unwrap_or_default();
+    match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => {
+            let set = LeaderSet {
+                lws,
+                revision_key,
+                desired_replicas: replicas,
+                replicas,
+                partition: 0,
+                max_unavailable: 1,
+                parallel_hint: false,
+                membership: None,
+            };
+            (Kind::StatefulSet, leader_set(&set))
+        }
+        GroupIdentity::Hash => {
+            let deployment = LeaderDeployment {
+                lws,
+                revision_key,
+                replicas,
+                parallel_hint: false,
+                membership: None,
+            };
+            (Kind::Deployment, leader_deployment(&deployment))
+        }
+    }
+}
+
+fn worker_workload(lws: &Lws, revision: &str, leader: &str) -> Option<Value> {
+    if group_size(&lws.spec) == 1 {
+        return None;
+    }
+    let labels = json!({
+        label::REVISION: revision,
+        label::GROUP_INDEX: "0",
+        label::GROUP_KEY: group_key(&lws.key().namespace, leader),
+    });
+    let template = lws.spec.leader_worker_template.leader_template();
+    let containers = template.as_value().pointer("/spec/containers");
+    let leader = json!({
+        "metadata": {"name": leader, "labels": labels},
+        "spec": {"hostname": leader, "subdomain": &*lws.key().name, "containers": containers},
+    });
+    let leader = Pod::from(serde_json::from_value::<wire::Pod>(leader).ok()?);
+    Some(worker_set(&GroupTemplate {
+        lws,
+        spec: &lws.spec,
+        leader: &leader,
+        topology: None,
+        membership: None,
+    }))
+}
+
+/// Builds a pod as the controller of `workload` would.
+fn pod(workload: &Value, name: &str) -> Value {
+    let mut pod = json!({
+        "apiVersion": Kind::Pod.api_version(),
+        "kind": Kind::Pod.name(),
+        "metadata": {
+            "labels": workload.pointer("/spec/template/metadata/labels"),
+            "annotations": workload.pointer("/spec/template/metadata/annotations"),
+        },
+        "spec": workload.pointer("/spec/template/spec"),
+    });
+    if let Some(service) = workload.pointer("/spec/serviceName") {
+        let list = |path: &str| {
+            workload
+                .pointer(path)
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten()
+        };
+        let claims: Vec<&str> = list("/spec/volumeClaimTemplates")
+            .filter_map(|claim| claim.pointer("/metadata/name")?.as_str())
+            .collect();
+        let names: BTreeSet<&str> = claims.iter().copied().collect();
+        let own = list("/spec/template/spec/volumes").filter(|volume| {
+            volume["name"]
+                .as_str()
+                .is_none_or(|name| !names.contains(name))
+        });
+        let claimed = claims.iter().map(|claim| {
+            json!({"name": claim, "persistentVolumeClaim": {"claimName": format!("{claim}-{name}")}})
+        });
+        let volumes: Vec<Value> = claimed.chain(own.cloned()).collect();
+        let spec = json!({"hostname": name, "subdomain": service, "volumes": volumes});
+        json_patch::merge(&mut pod, &json!({"spec": spec}));
+    }
+    pod
+}

@@ -1,0 +1,191 @@
+//! The leader Deployment of a LeaderWorkerSet with Hash identity.
+
+use k8s_openapi::api::apps::v1::{
+    Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,
+};
+use k8s_openapi::api::core::v1::PodReadinessGate;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::names::{GROUP_READY, annotation};
+use lws_api::template::PodTemplate;
+use serde_json::Value;
+
+use super::leader_template::{LeaderTemplate, metadata};
+use super::{group_size, int32, match_labels, set_spec_field, to_json};
+use crate::model::{IntOrPercent, Lws, Membership};
+use crate::plan::ownership::leader_selector;
+use crate::revision::without_nulls;
+
+/// Annotations with this prefix belong to the Deployment controller.
+const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
+
+/// The inputs of the leader Deployment.
+#[derive(Clone, Copy, Debug)]
+pub struct LeaderDeployment<'a> {
+    /// The current LeaderWorkerSet.
+    pub lws: &'a Lws,
+    /// The value of the revision label.
+    pub revision_key: &'a str,
+    /// The desired number of groups.
+    pub replicas: u32,
+    /// Whether leaders are annotated with the `Parallel` termination policy.
+    pub parallel_hint: bool,
+    /// The gang of the leaders, if gang scheduling is enabled.
+    pub membership: Option<&'a Membership>,
+}
+
+/// Builds the Deployment for a create or a server-side apply.
+pub fn leader_deployment(input: &LeaderDeployment<'_>) -> Value {
+    let lws = input.lws;
+    let mut metadata = metadata(lws, input.revision_key, input.replicas);
+    if let Some(annotations) = &mut metadata.annotations {
+        annotations.retain(|key, _| !key.starts_with(DEPLOYMENT_PREFIX));
+    }
+    let mut deployment = to_json(Deployment {
+        metadata,
+        spec: DeploymentSpec {
+            replicas: Some(int32(input.replicas)),
+            selector: match_labels(leader_selector(lws.key())),
+            strategy: Some(strategy(lws)),
+            ..Default::default()
+        },
+        status: None,
+    });
+    let leaders = LeaderTemplate {
+        lws,
+        revision_key: input.revision_key,
+        parallel_hint: input.parallel_hint,
+        membership: input.membership,
+    };
+    set_spec_field(&mut deployment, "template", template(&leaders));
+    deployment
+}
+
+fn strategy(lws: &Lws) -> DeploymentStrategy {
+    let (mut unavailable, surge) = (lws.spec.max_unavailable(), lws.spec.max_surge());
+    // A LeaderWorkerSet with 0 replicas may set both limits to 0, but a Deployment may not.
+    let is_zero =
+        |limit: &IntOrString| IntOrPercent::parse(limit).is_some_and(IntOrPercent::is_zero);
+    if is_zero(&unavailable) && is_zero(&surge) {
+        unavailable = IntOrString::Int(1);
+    }
+    DeploymentStrategy {
+        type_: Some("RollingUpdate".to_owned()),
+        rolling_update: Some(RollingUpdateDeployment {
+            max_unavailable: Some(unavailable),
+            max_surge: Some(surge),
+        }),
+    }
+}
+
+/// Builds the pod template of the Deployment.
+pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
+    let lws = leaders.lws;
+    let template = lws.spec.leader_worker_template.leader_template();
+    let mut patch = leaders.patch();
+    patch.annotate(annotation::GROUP_IDENTITY, "Hash");
+    patch.spec.subdomain = Some(lws.key().name.to_string());
+    patch.spec.readiness_gates = (group_size(&lws.spec) > 1).then(|| readiness_gates(template));
+    patch.apply(template)
+}
+
+/// Returns the user's gates, followed by the one that makes the Deployment wait for the workers.
+fn readiness_gates(template: &PodTemplate) -> Vec<Value> {
+    let group_ready = to_json(PodReadinessGate {
+        condition_type: GROUP_READY.to_owned(),
+    });
+    let existing = template
+        .spec_field("readinessGates")
+        .and_then(Value::as_array);
+    let mut gates: Vec<_> = existing.into_iter().flatten().map(without_nulls).collect();
+    gates.retain(|gate| *gate != group_ready);
+    gates.push(group_ready);
+    gates
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::resources::tests::{demo, lws};
+
+    fn built(patch: Value) -> Value {
+        let mut set = demo();
+        json_patch::merge(&mut set, &json!({"spec": {"groupIdentity": "Hash"}}));
+        json_patch::merge(&mut set, &patch);
+        let lws = lws(set);
+        let mut built = leader_deployment(&LeaderDeployment {
+            lws: &lws,
+            revision_key: "key",
+            replicas: 2,
+            parallel_hint: false,
+            membership: None,
+        });
+        built.sort_all_objects();
+        built
+    }
+
+    #[test]
+    fn builds_leader_deployment() {
+        insta::assert_yaml_snapshot!(built(json!({})));
+    }
+
+    #[test]
+    fn does_not_copy_deployment_controller_annotations() {
+        let custom =
+            json!({"metadata": {"annotations": {"deployment.kubernetes.io/revision": "7"}}});
+        assert_eq!(
+            built(custom)["metadata"]["annotations"],
+            json!({"note": "a", annotation::REPLICAS: "2"})
+        );
+    }
+
+    #[test]
+    fn appends_the_group_readiness_gate() {
+        let gates = |size: u32, user: Value| {
+            let template =
+                json!({"leaderTemplate": {"spec": {"readinessGates": user}}, "size": size});
+            built(json!({"spec": {"leaderWorkerTemplate": template}}))["spec"]["template"]["spec"]
+                .get("readinessGates")
+                .cloned()
+        };
+        let (generated, custom) = (
+            json!({"conditionType": GROUP_READY}),
+            json!({"conditionType": "x"}),
+        );
+        assert_eq!(gates(2, json!([custom])), Some(json!([custom, generated])));
+        assert_eq!(gates(2, json!([generated])), Some(json!([generated])));
+        assert_eq!(gates(2, json!("malformed")), Some(json!([generated])));
+        assert_eq!(gates(1, Value::Null), None, "a group of one is its leader");
+        assert_eq!(gates(1, json!([custom])), Some(json!([custom])));
+    }
+
+    #[test]
+    fn subdomain_is_the_lws_name() {
+        let template = json!({"leaderTemplate": {"spec": {"subdomain": "custom"}}});
+        let built = built(json!({"spec": {"leaderWorkerTemplate": template}}));
+        assert_eq!(built["spec"]["template"]["spec"]["subdomain"], "demo");
+    }
+
+    #[test]
+    fn copies_rollout_limits_unless_both_are_zero() {
+        for (unavailable, surge, written) in [
+            (json!(1), json!(0), json!(1)),
+            (json!("25%"), json!("25%"), json!("25%")),
+            (json!("25%"), json!(0), json!("25%")),
+            (json!(0), json!("50%"), json!(0)),
+            (json!("15%"), json!("15%"), json!("15%")),
+            (json!(0), json!(0), json!(1)),
+            (json!("0%"), json!("0%"), json!(1)),
+            (json!(0), json!("0%"), json!(1)),
+        ] {
+            let numbers = json!({"maxUnavailable": unavailable, "maxSurge": surge});
+            let strategy = json!({"rolloutStrategy": {"rollingUpdateConfiguration": numbers}});
+            let built = built(json!({"spec": strategy}));
+            assert_eq!(
+                built["spec"]["strategy"],
+                json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": written, "maxSurge": surge}}),
+            );
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! The metadata and pod template that the leader StatefulSet and the leader Deployment share.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_api::leaderworkerset::SubdomainPolicy;
+use lws_api::names::{annotation, label, role};
+
+use super::pod_template::TemplatePatch;
+use super::{inherit, lws_labels, owned_metadata, string_map};
+use crate::model::{Kind, Lws, Membership};
+
+/// The inputs of the leader pod template.
+#[derive(Clone, Copy, Debug)]
+pub struct LeaderTemplate<'a> {
+    /// The current LeaderWorkerSet. Leaders are never built from a stored revision.
+    pub lws: &'a Lws,
+    /// The value of the revision label.
+    pub revision_key: &'a str,
+    /// Whether leaders are annotated with the `Parallel` termination policy.
+    pub parallel_hint: bool,
+    /// The gang of the leaders, if gang scheduling is enabled.
+    pub membership: Option<&'a Membership>,
+}
+
+/// Builds the metadata of the leader StatefulSet or Deployment.
+pub(super) fn metadata(lws: &Lws, revision_key: &str, desired_replicas: u32) -> ObjectMeta {
+    let labels = [(label::REVISION, revision_key), (label::ROLE, role::LEADER)];
+    let labels = inherit(&lws.meta.labels, lws_labels(lws, &labels));
+    let annotations = string_map([(annotation::REPLICAS, desired_replicas)]);
+    ObjectMeta {
+        annotations: Some(inherit(&lws.meta.annotations, annotations)),
+        ..owned_metadata(&lws.key().name, labels, Kind::LeaderWorkerSet, &lws.meta)
+    }
+}
+
+impl LeaderTemplate<'_> {
+    /// Returns the labels and annotations of leader pods.
+    pub(super) fn patch(&self) -> TemplatePatch {
+        let spec = &self.lws.spec;
+        let labels = [
+            (label::WORKER_INDEX, "0"),
+            (label::REVISION, self.revision_key),
+        ];
+        let mut patch = TemplatePatch::new(lws_labels(self.lws, &labels), spec, self.membership);
+        // Unlike workers, leaders also get the default type. Omitting it would restart them.
+        if let Some(policy) = &spec.leader_worker_template.sub_group_policy {
+            patch.annotate_subgroup_type(policy.policy_type());
+        }
+        if spec.subdomain_policy() == SubdomainPolicy::UniquePerReplica {
+            patch.annotate(annotation::SUBDOMAIN_POLICY, "UniquePerReplica");
+        }
+        if self.parallel_hint {
+            patch.annotate(annotation::POD_TERMINATION_POLICY, "Parallel");
+        }
+        patch
+    }
+}

@@ -1,0 +1,88 @@
+//! The fields that the controller adds to the user's leader and worker pod templates.
+
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, SubGroupPolicyType};
+use lws_api::names::annotation;
+use lws_api::template::PodTemplate;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::{StringMap, group_size, non_default_fields, to_json};
+use crate::model::Membership;
+use crate::revision::without_nulls;
+
+/// A merge patch for a pod template.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct TemplatePatch {
+    metadata: MetadataPatch,
+    pub spec: SpecPatch,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct MetadataPatch {
+    labels: StringMap,
+    annotations: StringMap,
+}
+
+/// A subset of `PodSpec`. That type always serializes `containers`, which would erase the user's.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SpecPatch {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subdomain: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node_selector: Option<StringMap>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub readiness_gates: Option<Vec<Value>>,
+}
+
+impl TemplatePatch {
+    /// Creates a patch with `labels` and the annotations that the pod webhook reads on every pod.
+    pub fn new(
+        labels: StringMap,
+        spec: &LeaderWorkerSetSpec,
+        membership: Option<&Membership>,
+    ) -> Self {
+        let mut patch = Self::default();
+        patch.metadata.labels = labels;
+        patch.annotate(annotation::SIZE, group_size(spec));
+        if let Some(key) = spec.group_topology().filter(|key| !key.is_empty()) {
+            patch.annotate(annotation::EXCLUSIVE_TOPOLOGY, key);
+        }
+        if let Some(policy) = &spec.leader_worker_template.sub_group_policy {
+            if let Some(type_) = policy.sub_group_policy_type {
+                patch.annotate_subgroup_type(type_);
+            }
+            if let Some(size) = policy.sub_group_size {
+                patch.annotate(annotation::SUBGROUP_SIZE, size);
+            }
+            if let Some(key) = spec.subgroup_topology().filter(|key| !key.is_empty()) {
+                patch.annotate(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, key);
+            }
+        }
+        if let Some(Membership { level, workload }) = membership {
+            patch.annotate(annotation::WORKLOAD_AWARE_SCHEDULING, level.as_str());
+            patch.annotate(annotation::WORKLOAD_NAME, workload);
+        }
+        patch
+    }
+
+    pub fn annotate(&mut self, key: &str, value: impl ToString) {
+        self.metadata
+            .annotations
+            .insert(key.to_owned(), value.to_string());
+    }
+
+    pub fn annotate_subgroup_type(&mut self, type_: SubGroupPolicyType) {
+        if let Value::String(name) = to_json(type_) {
+            self.annotate(annotation::SUBGROUP_POLICY_TYPE, name);
+        }
+    }
+
+    /// Returns the patched template. Nulls are removed, because server-side apply would otherwise
+    /// take ownership of those fields.
+    pub fn apply(&self, template: &PodTemplate) -> Value {
+        let mut template = without_nulls(template.as_value());
+        json_patch::merge(&mut template, &non_default_fields(self).into());
+        template
+    }
+}

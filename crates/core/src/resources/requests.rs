@@ -1,0 +1,189 @@
+//! The total resource requests of a group.
+//!
+//! Each pod is counted as in Kubernetes, except that a limit without a request does not count:
+//! the API server copies limits to requests in pods, but not in templates.
+
+use std::collections::BTreeMap;
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::template::{ContainerRef, PodTemplate};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::group_size;
+use crate::model::Quantity;
+
+/// Quantities by resource name.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Requests(BTreeMap<String, Quantity>);
+
+impl Requests {
+    /// Sums the requests of a leader and its workers.
+    pub fn for_group(spec: &LeaderWorkerSetSpec) -> Self {
+        let template = &spec.leader_worker_template;
+        let mut total = Self::for_pod(template.leader_template());
+        let workers = group_size(spec) - 1;
+        if workers > 0 {
+            let mut requests = Self::for_pod(&template.worker_template);
+            for quantity in requests.0.values_mut() {
+                *quantity = quantity.saturating_mul(workers);
+            }
+            total.add(&requests);
+        }
+        total
+    }
+
+    fn for_pod(template: &PodTemplate) -> Self {
+        let requests = |container: ContainerRef<'_>| {
+            Self::parse(container.as_value().pointer("/resources/requests"))
+        };
+        let mut total = Self::default();
+        for container in template.containers() {
+            total.add(&requests(container));
+        }
+        // Init containers run one at a time, alongside the sidecars that were started before them.
+        let (mut sidecars, mut init_peak) = (Self::default(), Self::default());
+        for container in template.init_containers() {
+            let mut running = requests(container);
+            if container.as_value().get("restartPolicy") == Some(&Value::from("Always")) {
+                total.add(&running);
+                sidecars.add(&running);
+            } else {
+                // `total` already covers the resources that only sidecars request.
+                for (resource, quantity) in &mut running.0 {
+                    if let Some(sidecar) = sidecars.0.get(resource) {
+                        *quantity = quantity.saturating_add(sidecar);
+                    }
+                }
+                init_peak.raise_to(&running);
+            }
+        }
+        total.raise_to(&init_peak);
+        // Pod-level requests replace those of the containers.
+        let pod_level = Self::parse(template.as_value().pointer("/spec/resources/requests"));
+        total.0.extend(pod_level.0);
+        total.add(&Self::parse(template.spec_field("overhead")));
+        total
+    }
+
+    /// Parses a resource list. Invalid entries are skipped, because the API server rejects the pod.
+    fn parse(list: Option<&Value>) -> Self {
+        let entries = list.and_then(Value::as_object).into_iter().flatten();
+        let valid = entries
+            .filter_map(|(resource, value)| Some((resource.clone(), Quantity::parse(value)?)))
+            .filter(|(_, quantity)| quantity.nanos().is_some());
+        Self(valid.collect())
+    }
+
+    fn add(&mut self, other: &Self) {
+        for (resource, quantity) in &other.0 {
+            self.0
+                .entry(resource.clone())
+                .and_modify(|sum| *sum = sum.saturating_add(quantity))
+                .or_insert_with(|| quantity.clone());
+        }
+    }
+
+    fn raise_to(&mut self, other: &Self) {
+        for (resource, quantity) in &other.0 {
+            if quantity.nanos() > self.0.get(resource).and_then(Quantity::nanos) {
+                self.0.insert(resource.clone(), quantity.clone());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn pod_requests(spec: Value) -> Value {
+        json!(Requests::for_pod(&PodTemplate::new(json!({"spec": spec}))))
+    }
+
+    fn requesting(requests: Value) -> Value {
+        json!({"resources": {"requests": requests}})
+    }
+
+    #[test]
+    fn computes_effective_pod_requests() {
+        let sidecar = |cpu: &str| {
+            let mut container = requesting(json!({"cpu": cpu}));
+            container["restartPolicy"] = json!("Always");
+            container
+        };
+        let cpu = |quantity: &str| requesting(json!({"cpu": quantity}));
+        for (name, spec, expected) in [
+            (
+                "sum of containers",
+                json!({"containers": [requesting(json!({"cpu": "1500m", "memory": "1Gi"})), requesting(json!({"cpu": 1, "memory": "512Mi"}))]}),
+                json!({"cpu": "2500m", "memory": "1536Mi"}),
+            ),
+            (
+                "a limit does not count",
+                json!({"containers": [{"resources": {"limits": {"cpu": "1"}}}]}),
+                json!({}),
+            ),
+            (
+                "the largest init container",
+                json!({"containers": [cpu("1")], "initContainers": [cpu("2"), cpu("3")]}),
+                json!({"cpu": "3"}),
+            ),
+            (
+                "sidecars keep running",
+                json!({"containers": [cpu("2")], "initContainers": [sidecar("1"), cpu("1")]}),
+                json!({"cpu": "3"}),
+            ),
+            (
+                "an init container alongside the sidecars before it",
+                json!({"containers": [cpu("1")], "initContainers": [sidecar("1"), cpu("4"), sidecar("2")]}),
+                json!({"cpu": "5"}),
+            ),
+            (
+                "pod-level requests take precedence",
+                json!({"containers": [requesting(json!({"cpu": "4", "nvidia.com/gpu": "8"}))], "resources": {"requests": {"cpu": "2"}}}),
+                json!({"cpu": "2", "nvidia.com/gpu": "8"}),
+            ),
+            (
+                "overhead is added",
+                json!({"containers": [cpu("1")], "overhead": {"cpu": "250m", "memory": "120Mi"}}),
+                json!({"cpu": "1250m", "memory": "120Mi"}),
+            ),
+            (
+                "malformed",
+                json!({"containers": [requesting(json!({"cpu": "x", "memory": "-1"})), requesting(json!(3))], "overhead": []}),
+                json!({}),
+            ),
+        ] {
+            assert_eq!(pod_requests(spec), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn formats_sums_like_kubernetes() {
+        for (one, other, sum) in [
+            ("1", "2", "3"),
+            ("500m", "500m", "1"),
+            ("1n", "1u", "1001n"),
+            ("2k", "3000", "5k"),
+            ("1Gi", "1Gi", "2Gi"),
+            ("1Gi", "1000", "1073742824"),
+            ("0", "1Mi", "1Mi"),
+            ("512", "512Mi", "536871424"),
+            ("100Ki", "0.5", "102400500m"),
+            ("1e3", "1", "1001"),
+            ("0.0000000001", "0", "1n"),
+            ("8Ei", "8Ei", "16Ei"),
+            ("512Ki", "512Ki", "1Mi"),
+        ] {
+            let quantity = |text: &str| Quantity::parse(&json!(text)).expect("a quantity");
+            assert_eq!(
+                quantity(one).saturating_add(&quantity(other)).to_string(),
+                sum,
+                "{one} + {other}"
+            );
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The worker StatefulSet of one group.
+
+use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetOrdinals, StatefulSetSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::{annotation, label, role};
+use serde_json::Value;
+
+use super::claims::add_claims;
+use super::pod_template::TemplatePatch;
+use super::{
+    StringMap, group_size, inherit, int32, lws_labels, match_labels, owned_metadata,
+    set_spec_field, string_map, to_json,
+};
+use crate::model::{Kind, Lws, Membership, Pod};
+
+/// The inputs of a worker StatefulSet.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupTemplate<'a> {
+    /// The current LeaderWorkerSet, which provides labels and annotations.
+    pub lws: &'a Lws,
+    /// The spec at the leader's revision. Its size must be greater than 1.
+    pub spec: &'a LeaderWorkerSetSpec,
+    /// The leader pod. It must have a hostname and a subdomain.
+    pub leader: &'a Pod,
+    /// The key and value of the node label that the workers must share with the leader.
+    pub topology: Option<(&'a str, &'a str)>,
+    /// The gang of the workers, if gang scheduling is enabled.
+    pub membership: Option<&'a Membership>,
+}
+
+/// Returns the name of a leader's worker StatefulSet.
+pub fn worker_set_name(leader: &Pod) -> &str {
+    if leader.hostname.is_empty() {
+        &leader.key().name
+    } else {
+        &leader.hostname
+    }
+}
+
+/// Builds the StatefulSet. Its pod template is never updated: a rollout replaces the whole group.
+pub fn worker_set(group: &GroupTemplate<'_>) -> Value {
+    let (lws, leader) = (group.lws, group.leader);
+    let from_leader = |key| (key, leader.meta.label(key));
+    let selector = [label::GROUP_INDEX, label::GROUP_KEY].map(from_leader);
+    let mut pod_labels = lws_labels(lws, &selector);
+    pod_labels.extend(string_map([from_leader(label::REVISION)]));
+    let mut labels = inherit(&lws.meta.labels, pod_labels.clone());
+    labels.insert(label::ROLE.to_owned(), role::WORKER.to_owned());
+    let mut sts = to_json(StatefulSet {
+        metadata: ObjectMeta {
+            namespace: Some(lws.key().namespace.to_string()),
+            annotations: Some(inherit(&lws.meta.annotations, StringMap::new())),
+            ..owned_metadata(worker_set_name(leader), labels, Kind::Pod, &leader.meta)
+        },
+        spec: StatefulSetSpec {
+            service_name: Some(leader.subdomain.to_string()),
+            replicas: Some(int32(group_size(group.spec)) - 1),
+            pod_management_policy: Some("Parallel".to_owned()),
+            // Index 0 is the leader.
+            ordinals: Some(StatefulSetOrdinals { start: Some(1) }),
+            selector: match_labels(lws_labels(lws, &selector)),
+            ..Default::default()
+        },
+        status: None,
+    });
+    set_spec_field(&mut sts, "template", template(group, pod_labels));
+    add_claims(
+        &mut sts,
+        &group.spec.leader_worker_template,
+        &lws.key().namespace,
+    );
+    sts
+}
+
+fn template(group: &GroupTemplate<'_>, labels: StringMap) -> Value {
+    let (leader, namespace) = (group.leader, &group.lws.key().namespace);
+    let address = format!("{}.{}.{namespace}", leader.hostname, leader.subdomain);
+    let mut patch = TemplatePatch::new(labels, group.spec, group.membership);
+    patch.annotate(annotation::LEADER_NAME, &leader.key().name);
+    patch.annotate(annotation::LEADER_ADDRESS, address);
+    if leader.is_hash() {
+        patch.annotate(annotation::GROUP_IDENTITY, "Hash");
+    }
+    if leader.requests_tpus {
+        patch.annotate(annotation::LEADER_REQUESTS_TPUS, true);
+    }
+    patch.spec.node_selector = group.topology.map(|label| string_map([label]));
+    let mut template = patch.apply(&group.spec.leader_worker_template.worker_template);
+    // The pod webhook sets this label. A value copied from a leader would mark workers as leaders.
+    if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
+        labels.remove(label::WORKER_INDEX);
+    }
+    template
+}

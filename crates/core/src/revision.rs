@@ -1,0 +1,11 @@
+//! Hashing and comparison of templates, shared by LeaderWorkerSets and DisaggregatedSets.
+//!
+//! [`normalize`] decides whether two templates are equivalent and may learn new equivalences. The
+//! hashes are part of object names and must never change, so they do not depend on it.
+
+pub(crate) mod ds_hash;
+pub(crate) mod fnv;
+mod normalize;
+mod schema_defaults;
+
+pub(crate) use normalize::{normalize, without_nulls};

@@ -1,0 +1,162 @@
+//! The Workloads and PodGroups of native gang scheduling (`scheduling.k8s.io`).
+
+use k8s_openapi::api::scheduling::v1beta1 as api;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_api::names::GROUP;
+use serde_json::{Value, json};
+
+use crate::model::{
+    Disruption, Kind, Lws, Meta, ObjectKey, Policy, StoredTemplate, Terms, Workload,
+};
+use crate::plan::ownership::controller_reference;
+use crate::resources::{int32, lws_labels, owned_metadata, string_map, to_json};
+use crate::scheduling::Template;
+
+/// The inputs of a PodGroup.
+#[derive(Clone, Copy, Debug)]
+pub struct PodGroupBody<'a> {
+    /// The LeaderWorkerSet that controls the PodGroup.
+    pub lws: &'a Lws,
+    /// The name of the PodGroup.
+    pub name: &'a str,
+    /// The labels of the PodGroup.
+    pub labels: &'a [(&'static str, String)],
+    /// The Workload as an additional owner. `None` if scheduling is delegated to a parent.
+    pub workload: Option<&'a Meta>,
+    /// The Workload name and template name in `spec.workloadRef`.
+    pub made_from: (&'a str, &'a str),
+    /// The scheduling settings.
+    pub terms: &'a Terms,
+}
+
+/// Builds the Workload of a LeaderWorkerSet.
+pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Value {
+    let templates = templates
+        .iter()
+        .map(|template| pod_group_template(template.name, &template.terms));
+    to_json(api::Workload {
+        metadata: owned_metadata(
+            &key.name,
+            lws_labels(lws, &[]),
+            Kind::LeaderWorkerSet,
+            &lws.meta,
+        ),
+        spec: api::WorkloadSpec {
+            controller_ref: Some(api::TypedLocalObjectReference {
+                api_group: Some(GROUP.to_owned()),
+                kind: Kind::LeaderWorkerSet.name().to_owned(),
+                name: lws.key().name.to_string(),
+            }),
+            pod_group_templates: Some(templates.collect()),
+            ..Default::default()
+        },
+    })
+}
+
+/// Builds the merge patch that changes the policies of a Workload's templates. It repeats their
+/// other fields, because a merge patch replaces the whole list.
+pub fn workload_policy_patch(
+    stored: &Workload,
+    policy: impl Fn(&StoredTemplate) -> Policy,
+) -> Value {
+    let templates = stored
+        .templates
+        .iter()
+        .map(|template| api::PodGroupTemplate {
+            scheduling_policy: scheduling_policy(policy(template)),
+            priority: template.priority,
+            preemption_policy: template.preemption_policy.as_deref().map(str::to_owned),
+            ..pod_group_template(&template.name, &template.terms)
+        });
+    let spec = api::WorkloadSpec {
+        pod_group_templates: Some(templates.collect()),
+        ..Default::default()
+    };
+    json!({"spec": spec})
+}
+
+/// Builds a PodGroup.
+pub fn pod_group(input: &PodGroupBody<'_>) -> Value {
+    let labels = string_map(input.labels.iter().cloned());
+    let mut metadata = owned_metadata(input.name, labels, Kind::LeaderWorkerSet, &input.lws.meta);
+    let owners = metadata.owner_references.get_or_insert_default();
+    owners.extend(input.workload.map(workload_reference));
+    let (workload_name, template_name) = input.made_from;
+    let template = pod_group_template(template_name, input.terms);
+    to_json(api::PodGroup {
+        metadata,
+        spec: api::PodGroupSpec {
+            workload_ref: Some(api::WorkloadReference {
+                workload_name: workload_name.to_owned(),
+                template_name: template.name,
+            }),
+            scheduling_policy: template.scheduling_policy,
+            scheduling_constraints: template.scheduling_constraints,
+            disruption_mode: template.disruption_mode,
+            resource_claims: template.resource_claims,
+            priority_class_name: template.priority_class_name,
+            ..Default::default()
+        },
+        status: None,
+    })
+}
+
+/// Builds the merge patch that changes the policy of a PodGroup.
+pub fn pod_group_policy_patch(policy: Policy) -> Value {
+    let spec = api::PodGroupSpec {
+        scheduling_policy: scheduling_policy(policy),
+        ..Default::default()
+    };
+    json!({"spec": spec})
+}
+
+/// Returns a non-controlling owner reference to a Workload.
+pub fn workload_reference(workload: &Meta) -> OwnerReference {
+    OwnerReference {
+        controller: None,
+        block_owner_deletion: None,
+        ..controller_reference(Kind::Workload, workload)
+    }
+}
+
+fn pod_group_template(name: &str, terms: &Terms) -> api::PodGroupTemplate {
+    let topology = terms
+        .topology
+        .iter()
+        .map(|key| api::TopologyConstraint { key: key.clone() });
+    let constraints = api::PodGroupSchedulingConstraints {
+        topology: Some(topology.collect()),
+    };
+    let claims = terms.claims.iter().map(|claim| api::PodGroupResourceClaim {
+        name: claim.name.clone(),
+        resource_claim_name: claim.claim.clone(),
+        resource_claim_template_name: claim.template.clone(),
+    });
+    api::PodGroupTemplate {
+        name: name.to_owned(),
+        scheduling_policy: scheduling_policy(terms.policy),
+        scheduling_constraints: (!terms.topology.is_empty()).then_some(constraints),
+        disruption_mode: terms.disruption.map(|mode| api::DisruptionMode {
+            single: (mode == Disruption::Single).then(|| api::SingleDisruptionMode(json!({}))),
+            all: (mode == Disruption::All).then(|| api::AllDisruptionMode(json!({}))),
+        }),
+        resource_claims: (!terms.claims.is_empty()).then(|| claims.collect()),
+        priority_class_name: Some(terms.priority_class.clone()).filter(|name| !name.is_empty()),
+        ..Default::default()
+    }
+}
+
+fn scheduling_policy(policy: Policy) -> api::PodGroupSchedulingPolicy {
+    match policy {
+        Policy::Basic => api::PodGroupSchedulingPolicy {
+            basic: Some(api::BasicSchedulingPolicy(json!({}))),
+            gang: None,
+        },
+        Policy::Gang { min_count } => api::PodGroupSchedulingPolicy {
+            basic: None,
+            gang: Some(api::GangSchedulingPolicy {
+                min_count: int32(min_count),
+            }),
+        },
+    }
+}

@@ -1,0 +1,147 @@
+//! The Volcano PodGroup of one group.
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::{annotation, label};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::model::{Kind, Lws, Meta};
+use crate::resources::requests::Requests;
+use crate::resources::{custom_resource, lws_labels, owned_metadata, string_map};
+
+/// The inputs of a Volcano PodGroup.
+#[derive(Clone, Copy, Debug)]
+pub struct VolcanoGroupBody<'a> {
+    /// The current LeaderWorkerSet.
+    pub lws: &'a Lws,
+    /// The spec at the group's revision.
+    pub spec: &'a LeaderWorkerSetSpec,
+    /// The name of the PodGroup.
+    pub name: &'a str,
+    /// The group index label of the pods.
+    pub group: &'a str,
+    /// The revision label of the pods.
+    pub revision: &'a str,
+    /// The number of pods that must be schedulable before any is scheduled.
+    pub min_member: u32,
+    /// Whether `minResources` reserves capacity for the whole group.
+    pub reserves: bool,
+    /// The kind and metadata of the controlling owner.
+    pub owner: (Kind, &'a Meta),
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PodGroupSpec<'a> {
+    min_member: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_resources: Option<Requests>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    queue: Option<&'a str>,
+}
+
+/// Builds the PodGroup. It inherits the queue and the Volcano annotations of the LeaderWorkerSet.
+pub fn volcano_group(input: &VolcanoGroupBody<'_>) -> Value {
+    let (lws, (owner_kind, owner)) = (input.lws, input.owner);
+    let labels = [
+        (label::GROUP_INDEX, input.group),
+        (label::REVISION, input.revision),
+    ];
+    let mut metadata = owned_metadata(input.name, lws_labels(lws, &labels), owner_kind, owner);
+    let annotations = lws.meta.annotations.iter();
+    let inherited = annotations.filter(|(key, _)| key.starts_with(annotation::VOLCANO_PREFIX));
+    metadata.annotations = Some(string_map(inherited)).filter(|map| !map.is_empty());
+    let spec = PodGroupSpec {
+        min_member: input.min_member,
+        min_resources: input.reserves.then(|| Requests::for_group(input.spec)),
+        queue: lws.meta.annotations.get(annotation::VOLCANO_QUEUE_NAME),
+    };
+    custom_resource(Kind::VolcanoPodGroup, metadata, spec)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::resources::group_size;
+    use crate::resources::tests::lws;
+
+    fn set(size: i64, leader: Option<&str>, worker: &str) -> Lws {
+        let template = |cpu: &str| {
+            let requests = json!({"requests": {"cpu": cpu}});
+            json!({"spec": {"containers": [{"name": "c", "image": "i", "resources": requests}]}})
+        };
+        let mut group = json!({"size": size, "workerTemplate": template(worker)});
+        if let Some(cpu) = leader {
+            group["leaderTemplate"] = template(cpu);
+        }
+        lws(json!({
+            "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
+            "metadata": {"name": "lws", "namespace": "ns", "uid": "set", "annotations": {
+                "scheduling.volcano.sh/queue-name": "q1", "volcano.sh/network-topology-mode": "hard", "team": "a",
+            }},
+            "spec": {"replicas": 2, "leaderWorkerTemplate": group},
+        }))
+    }
+
+    fn body(lws: &Lws) -> Value {
+        let mut leader = lws.meta.clone();
+        leader.key = lws.key().sibling("lws-1");
+        leader.uid = "leader".into();
+        volcano_group(&VolcanoGroupBody {
+            lws,
+            spec: &lws.spec,
+            name: "lws-1-dd6699c7c",
+            group: "1",
+            revision: "dd6699c7c",
+            min_member: group_size(&lws.spec),
+            reserves: true,
+            owner: (Kind::Pod, &leader),
+        })
+    }
+
+    #[test]
+    fn builds_pod_group() {
+        assert_eq!(
+            body(&set(3, Some("1"), "2")),
+            json!({
+                "apiVersion": "scheduling.volcano.sh/v1beta1", "kind": "PodGroup",
+                "metadata": {
+                    "name": "lws-1-dd6699c7c", "namespace": "ns",
+                    "labels": {
+                        "leaderworkerset.sigs.k8s.io/name": "lws", "leaderworkerset.sigs.k8s.io/group-index": "1",
+                        "leaderworkerset.sigs.k8s.io/template-revision-hash": "dd6699c7c",
+                    },
+                    "annotations": {"volcano.sh/network-topology-mode": "hard"},
+                    "ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "lws-1", "uid": "leader",
+                        "controller": true, "blockOwnerDeletion": true}],
+                },
+                "spec": {"minMember": 3, "minResources": {"cpu": "5"}, "queue": "q1"},
+            })
+        );
+    }
+
+    #[test]
+    fn min_resources_cover_the_whole_group() {
+        for (size, leader, worker, min_member, cpu) in [
+            (3, Some("1"), "2", 3, "5"),
+            (2, None, "2", 2, "4"),
+            (1, Some("1"), "2", 1, "1"),
+            (4, Some("500m"), "500m", 4, "2"),
+        ] {
+            let spec = body(&set(size, leader, worker))["spec"].clone();
+            assert_eq!(spec["minMember"], min_member);
+            assert_eq!(spec["minResources"], json!({"cpu": cpu}));
+        }
+    }
+
+    #[test]
+    fn omits_absent_annotations_and_queue() {
+        let mut lws = set(2, None, "x");
+        lws.meta.annotations = Default::default();
+        let body = body(&lws);
+        assert_eq!(body["metadata"].get("annotations"), None);
+        assert_eq!(body["spec"], json!({"minMember": 2, "minResources": {}}));
+    }
+}

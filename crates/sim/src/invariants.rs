@@ -1,0 +1,228 @@
+//! The invariants that are checked for every plan, after every write and on convergence.
+//!
+//! These checks are independent oracles: they deliberately recompute what the planners compute.
+
+mod claims;
+mod commits;
+mod convergence;
+mod decisions;
+pub mod ds;
+pub mod gang;
+mod placement;
+pub(crate) mod updated;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use commits::{WriteContext, check_commit};
+pub use convergence::{check_converged, check_deletions};
+pub use decisions::check_decision;
+use serde_json::Value;
+
+use crate::apiserver::Kind;
+
+/// A property that must hold in every run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter)]
+pub enum Invariant {
+    /// The manager changes only objects that it owns or adopts.
+    Ownership,
+    /// A write affects only the object instance and version that was planned for.
+    Preconditions,
+    /// The manager never changes a user's spec, labels or annotations.
+    SpecUnchanged,
+    /// Only the holder of the Lease writes.
+    SingleWriter,
+    /// No child is created for a terminating owner.
+    NoCreateWhileTerminating,
+    /// Conditions and counts agree with the observed state.
+    AccurateStatus,
+    /// Only groups that match the spec are reported as updated.
+    UpdatedReplicas,
+    /// Once faults end, the desired groups become ready and writes stop.
+    Converges,
+    /// No surplus StatefulSets, leaders or revisions remain.
+    NoExtraObjects,
+    /// Deleting a resource or a namespace finishes and leaves nothing behind.
+    DeletionCompletes,
+    /// A PersistentVolumeClaim is deleted only as the retention policy specifies.
+    ClaimRetention,
+    /// A leader has at most one worker StatefulSet, and its group at most `size` pods.
+    GroupShape,
+    /// Pods have the documented labels and environment variables.
+    PodContract,
+    /// Workers follow the startup policy and their leader's topology domain.
+    WorkerStartup,
+    /// Workers are not created while their predecessors hold their names.
+    NoNameConflicts,
+    /// A Hash leader is marked ready only if its workers are available.
+    GroupReadiness,
+    /// A replacement group is scheduled only when the replacement policy allows it.
+    ReplacementGate,
+    /// A group is recreated after a failure that the active manager observed.
+    FailedGroupRecreated,
+    /// A group is recreated only after its own failure, and only once.
+    RecreateOnlyAfterFailure,
+    /// The reason that the manager gives for deleting a pod is true.
+    JustifiedPodDeletion,
+    /// `RecreateGroupAfterStart` does not recreate a group with a pending pod.
+    PendingGroupKept,
+    /// Recreations are counted and stop at `maxGroupRestarts`.
+    RestartBudget,
+    /// Recreations wait for `restartBackoff`.
+    RestartBackoff,
+    /// A revision identifies one template, and workers have their leader's revision.
+    RevisionConsistency,
+    /// The partition only falls during a rollout.
+    PartitionNeverRises,
+    /// A rollout keeps the ready groups that `maxUnavailable` requires.
+    MaxUnavailable,
+    /// A rollout stays within `maxSurge` and keeps surge groups while it needs them.
+    MaxSurge,
+    /// Every group at or above the user's partition is eventually updated.
+    RolloutCompletes,
+    /// Every pod joins its own group's PodGroup, which exists and has the right size.
+    GangMembership,
+    /// The Workload and the PodGroups match `spec.scheduling`.
+    SchedulingObjects,
+    /// A PodGroup is deleted exactly when no pod needs it.
+    PodGroupLifetime,
+    /// A new child is unique, has the target revision, and starts empty in a rollout.
+    ChildCreation,
+    /// The template of a child LeaderWorkerSet is never edited.
+    ChildTemplateUnchanged,
+    /// A DisaggregatedSet rollout keeps each role's `maxSurge` and `maxUnavailable`.
+    RoleBudgets,
+    /// Old revisions shrink one at a time and in proportion while the target grows.
+    RolesAdvanceTogether,
+    /// An old revision keeps all of its roles or none.
+    WholeRevisions,
+    /// A revision is deleted only after it is drained.
+    DrainBeforeDelete,
+    /// Roles and sub-roles get the replicas that their spec or scaler specifies.
+    RoleReplicas,
+    /// A slice's steps affect only its children, and only removed slices are deleted.
+    SliceIsolation,
+    /// The recorded initial size of an old revision never changes.
+    InitialReplicas,
+    /// In a planned removal, workers outlive their leader.
+    LeaderStopsFirst,
+}
+
+/// A violation of an invariant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// The violated invariant.
+    pub invariant: Invariant,
+    /// A description of the offending state.
+    pub message: String,
+}
+
+/// Creates a violation.
+pub fn violated(invariant: Invariant, message: impl Into<String>) -> Violation {
+    Violation {
+        invariant,
+        message: message.into(),
+    }
+}
+
+/// What is known of every object that ever was.
+#[derive(Clone, Debug)]
+pub struct Known {
+    /// Kind.
+    pub kind: Kind,
+    /// Name.
+    pub name: String,
+    /// UID of its controller.
+    pub controller: Option<String>,
+}
+
+/// History of a run.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    /// Every object by UID.
+    pub known: BTreeMap<String, Known>,
+    /// Incidents by UID of the leader.
+    pub incidents: BTreeMap<String, u32>,
+    /// Leaders with an incident that must be answered, and which of our processes knew the pod that failed.
+    pub owed: BTreeMap<String, BTreeSet<usize>>,
+    /// Leaders that we deleted.
+    pub deleted_leaders: BTreeSet<String>,
+    /// An answer was lost, a process died, or two led.
+    pub may_repeat: bool,
+    /// FM-12: our clock was wrong at some time.
+    pub clock_stepped: bool,
+    /// Leaders that were ready at some time.
+    pub ready_leaders: BTreeSet<String>,
+    /// Recreations by set, revision and group index, since the last recovery.
+    pub recreations: BTreeMap<(String, String, String), u32>,
+    /// Highest partition that the user asked for.
+    pub user_partition: i64,
+    /// Our writes.
+    pub writes: u64,
+    /// Pods that were deleted, by name.
+    pub pod_deletions: BTreeMap<String, u32>,
+    /// Worker sets that were made before their maker had been told of a pod under one of their names.
+    pub blind_sets: BTreeSet<String>,
+    /// Failed creates of pods by the StatefulSet controller, by name, in the last minute.
+    pub failed_creates: BTreeMap<String, Vec<u64>>,
+}
+
+impl History {
+    /// The UID of the leader that a pod belongs to by its chain of controllers, be it that leader itself.
+    pub fn leader_of(&self, pod: &Value) -> Option<String> {
+        self.leader_by(crate::actors::controller(pod)?["uid"].as_str()?, pod)
+    }
+
+    /// The same of a pod that somebody orphaned, as it was before.
+    fn former_leader_of(&self, pod: &Value) -> Option<String> {
+        let known = self.known.get(crate::actors::uid(pod))?;
+        self.leader_by(known.controller.as_ref()?, pod)
+    }
+
+    fn leader_by(&self, owner: &str, pod: &Value) -> Option<String> {
+        let set = self.known.get(owner)?;
+        match &set.controller {
+            Some(above) if self.known.get(above).is_some_and(|k| k.kind == Kind::Pod) => {
+                Some(above.clone())
+            }
+            _ if crate::actors::label(pod, lws_api::names::label::WORKER_INDEX) == "0" => {
+                Some(crate::actors::uid(pod).to_owned())
+            }
+            _ => None,
+        }
+    }
+
+    /// HASH-65: recreations count on for another group.
+    fn inherit(&mut self, from: &str, to: &str) {
+        let slots = self.recreations.keys();
+        let is_from = |slot: &&(String, String, String)| format!("{}/{}", slot.1, slot.2) == from;
+        let found = slots.clone().find(is_from).cloned();
+        if let (Some(old), Some((revision, group))) = (found, to.rsplit_once('/')) {
+            let count = self.recreations.remove(&old).unwrap_or_default();
+            let new = (old.0, revision.to_owned(), group.to_owned());
+            self.recreations.insert(new, count);
+        }
+    }
+
+    /// S-1: the chain of controllers of `uid` ends at a set.
+    pub fn is_ours(&self, uid: &str) -> bool {
+        let mut uid = uid.to_owned();
+        for _ in 0..6 {
+            match self.known.get(&uid) {
+                Some(known) if known.kind == Kind::LeaderWorkerSet => return true,
+                Some(Known {
+                    controller: Some(above),
+                    ..
+                }) => uid.clone_from(above),
+                // A restored leader workload has pods before its set adopts it.
+                Some(known) if matches!(known.kind, Kind::StatefulSet | Kind::Deployment) => {
+                    return self
+                        .known
+                        .values()
+                        .any(|set| set.kind == Kind::LeaderWorkerSet && set.name == known.name);
+                }
+                Some(_) | None => return false,
+            }
+        }
+        false
+    }
+}

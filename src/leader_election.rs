@@ -1,0 +1,314 @@
+//! Sends the Lease requests that [`Elector`] asks for, and extends the write fence on each renewal.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt as _};
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use kube::api::PostParams;
+use kube::runtime::watcher;
+use kube::runtime::watcher::Event;
+use kube::{Api, Client, Resource as _};
+use lws_core::runtime::leader_election::{Decision, Elector, Failed, Record, TimingError, Timings};
+use prometheus::{IntCounter, IntGauge};
+use tokio::time::Instant;
+
+use crate::config::LeaderElection;
+use crate::events::Poster;
+use crate::fence::Fence;
+use crate::{identity, informer};
+
+/// A fatal leader election error.
+#[derive(Debug, thiserror::Error)]
+pub enum LeaseError {
+    /// The timings are inconsistent.
+    #[error(transparent)]
+    Timing(#[from] TimingError),
+    /// The lock type has been removed from client-go.
+    #[error("resource lock {0:?} was removed, migrate to leases")]
+    Removed(String),
+    /// The lock type is unknown.
+    #[error("invalid lock type {0:?}, only leases is supported")]
+    Lock(String),
+    /// The Lease was lost, so the process must exit.
+    #[error("leader election lost")]
+    Lost,
+}
+
+/// The leader election metrics.
+#[derive(Clone, Debug)]
+pub struct Gauges {
+    /// Whether this replica holds the Lease.
+    pub leads: IntGauge,
+    /// The number of times that the Lease had to be read.
+    pub slow: IntCounter,
+}
+
+/// The leader election loop of one replica.
+pub struct Election {
+    api: Api<Lease>,
+    poster: Poster,
+    name: String,
+    namespace: String,
+    me: String,
+    timeout: Duration,
+    elector: Elector,
+    fence: Fence,
+    gauges: Gauges,
+    started: Instant,
+    /// The last observed Lease. Writes preserve the fields that the election does not use.
+    last: Lease,
+}
+
+impl Election {
+    /// Creates a candidate with a unique identity.
+    ///
+    /// # Errors
+    /// Fails if the lock type or the timings are invalid.
+    pub fn new(
+        client: Client,
+        settings: &LeaderElection,
+        fence: Fence,
+        gauges: Gauges,
+    ) -> Result<Self, LeaseError> {
+        check_lock(&settings.resource_lock)?;
+        let timings = Timings::new(
+            settings.lease_duration.0,
+            settings.renew_deadline.0,
+            settings.retry_period.0,
+        )?;
+        let (namespace, me) = (identity::operator_namespace(), identity::new_identity());
+        Ok(Self {
+            api: Api::namespaced(client.clone(), &namespace),
+            poster: Poster::new(client),
+            name: settings.resource_name.clone(),
+            namespace,
+            timeout: timings.request_timeout(),
+            elector: Elector::new(&me, timings),
+            me,
+            fence,
+            gauges,
+            started: Instant::now(),
+            last: Lease::default(),
+        })
+    }
+
+    /// Runs the election until `release` completes, then releases the Lease. Calls `lead` once,
+    /// when the Lease is acquired.
+    ///
+    /// # Errors
+    /// Returns [`LeaseError::Lost`] if the Lease could not be renewed.
+    pub async fn run(
+        mut self,
+        lead: impl FnOnce(),
+        release: impl Future<Output = ()>,
+    ) -> Result<(), LeaseError> {
+        let config = watcher::Config::default().fields(&format!("metadata.name={}", self.name));
+        let mut events = pin!(informer::events(self.api.clone(), config));
+        let mut release = pin!(release);
+        let mut lead = Some(lead);
+        loop {
+            let decision = self.elector.decide(self.now());
+            tokio::select! {
+                biased;
+                () = &mut release => break,
+                result = self.execute(decision, &mut events) => result?,
+            }
+            self.gauges.leads.set(self.elector.is_leader().into());
+            if let Some(lead) = lead.take_if(|_| self.elector.is_leader()) {
+                tracing::info!(target: "setup", identity = self.me, "became leader");
+                lead();
+                tokio::spawn(self.post_event("became leader"));
+            }
+        }
+        self.release().await;
+        Ok(())
+    }
+
+    async fn execute(
+        &mut self,
+        decision: Decision,
+        events: &mut (impl Stream<Item = watcher::Result<Event<Lease>>> + Unpin),
+    ) -> Result<(), LeaseError> {
+        match decision {
+            Decision::Lost => {
+                self.fence.close();
+                tracing::error!(target: "setup", identity = self.me, "stopped leading");
+                return Err(LeaseError::Lost);
+            }
+            Decision::Read => {
+                self.gauges.slow.inc();
+                self.read().await;
+            }
+            Decision::Acquire | Decision::Renew => {
+                self.write(self.elector.claim(Timestamp::now())).await
+            }
+            Decision::Wait(until) => tokio::select! {
+                () = tokio::time::sleep_until(self.started + until) => {}
+                Some(event) = events.next() => self.handle_watch_event(event),
+            },
+        }
+        Ok(())
+    }
+
+    fn now(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    /// Stores the Lease as the base of the next write.
+    fn keep(&mut self, lease: Option<Lease>) -> Option<Record> {
+        let record = lease.as_ref().map(record);
+        self.last = lease.unwrap_or_default();
+        record
+    }
+
+    fn observe(&mut self, lease: Option<Lease>) {
+        let record = self.keep(lease);
+        self.elector.observe(record, self.now(), fastrand::f64());
+    }
+
+    fn handle_watch_event(&mut self, event: watcher::Result<Event<Lease>>) {
+        let is_watched = match event {
+            Ok(Event::Init) => return,
+            Ok(Event::InitApply(lease) | Event::Apply(lease)) => {
+                self.observe(Some(lease));
+                true
+            }
+            Ok(Event::Delete(_)) => {
+                self.observe(None);
+                true
+            }
+            Ok(Event::InitDone) => true,
+            Err(error) => {
+                tracing::warn!(%error, "watch of the Lease failed, trying again");
+                false
+            }
+        };
+        self.elector
+            .watching(is_watched, self.now(), fastrand::f64());
+    }
+
+    async fn read(&mut self) {
+        let sent = self.now();
+        let error = match tokio::time::timeout(self.timeout, self.api.get_opt(&self.name)).await {
+            Ok(Ok(lease)) => {
+                let record = self.keep(lease);
+                return self.elector.read(record, self.now(), fastrand::f64());
+            }
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "request timed out".to_owned(),
+        };
+        tracing::warn!(target: "setup", error, "the Lease could not be read");
+        self.elector.read_failed(sent);
+    }
+
+    /// Compare-and-swap: creates the Lease, or replaces the version that was seen.
+    async fn write(&mut self, record: Record) {
+        let sent = self.now();
+        let lease = self.lease(&record);
+        let parameters = PostParams::default();
+        let request = async {
+            if record.version.is_empty() {
+                self.api.create(&parameters, &lease).await
+            } else {
+                self.api.replace(&self.name, &parameters, &lease).await
+            }
+        };
+        match tokio::time::timeout(self.timeout, request).await {
+            Ok(Ok(lease)) => {
+                self.elector
+                    .succeeded(crate::leader_election::record(&lease), sent);
+                self.last = lease;
+                if let Some(fence) = self.elector.fence() {
+                    self.fence
+                        .hold(self.started + fence.until, self.started + fence.hard);
+                }
+            }
+            Ok(Err(error)) => {
+                let is_other_version =
+                    matches!(&error, kube::Error::Api(status) if matches!(status.code, 404 | 409));
+                let kind = if is_other_version {
+                    Failed::Conflict
+                } else {
+                    Failed::Otherwise
+                };
+                self.failed(&error.to_string(), kind, sent);
+            }
+            Err(_) => self.failed("request timed out", Failed::Otherwise, sent),
+        }
+    }
+
+    fn failed(&mut self, error: &str, kind: Failed, sent: Duration) {
+        tracing::warn!(target: "setup", error, ?kind, "a request of the leader election failed");
+        self.elector.failed(kind, sent);
+    }
+
+    /// Releases the Lease. It is read first, because a cancelled renewal may have been committed.
+    async fn release(mut self) {
+        if !self.elector.is_leader() {
+            return;
+        }
+        self.fence.close();
+        self.gauges.leads.set(0);
+        self.read().await;
+        if let Some(record) = self.elector.release(Timestamp::now()) {
+            self.write(record).await;
+            tracing::info!(target: "setup", "the Lease was given back");
+            self.post_event("stopped leading").await;
+        }
+    }
+
+    /// Posts an event on the Lease.
+    fn post_event(&self, message: &str) -> impl Future<Output = ()> + Send + use<> {
+        let note = format!("{} {message}", self.me);
+        let lease = self.last.object_ref(&());
+        let poster = self.poster.clone();
+        async move { poster.post_lease_event(&lease, &note).await }
+    }
+
+    fn lease(&self, record: &Record) -> Lease {
+        let mut lease = self.last.clone();
+        lease.metadata.name = Some(self.name.clone());
+        lease.metadata.namespace = Some(self.namespace.clone());
+        lease.metadata.managed_fields = None;
+        lease.metadata.resource_version =
+            Some(record.version.to_string()).filter(|version| !version.is_empty());
+        let spec = lease.spec.get_or_insert_default();
+        spec.holder_identity = Some(record.holder.to_string());
+        spec.lease_duration_seconds = record.duration_seconds;
+        spec.acquire_time = record.acquired.map(MicroTime);
+        spec.renew_time = record.renewed.map(MicroTime);
+        spec.lease_transitions = Some(record.transitions);
+        lease
+    }
+}
+
+fn record(lease: &Lease) -> Record {
+    let absent = LeaseSpec::default();
+    let spec = lease.spec.as_ref().unwrap_or(&absent);
+    let text = |text: &Option<String>| -> Arc<str> { text.as_deref().unwrap_or_default().into() };
+    Record {
+        version: text(&lease.metadata.resource_version),
+        holder: text(&spec.holder_identity),
+        duration_seconds: spec.lease_duration_seconds,
+        acquired: spec.acquire_time.as_ref().map(|time| time.0),
+        renewed: spec.renew_time.as_ref().map(|time| time.0),
+        transitions: spec.lease_transitions.unwrap_or_default(),
+    }
+}
+
+fn check_lock(kind: &str) -> Result<(), LeaseError> {
+    match kind {
+        "leases" => Ok(()),
+        "endpoints" | "configmaps" | "endpointsleases" | "configmapsleases" => {
+            Err(LeaseError::Removed(kind.to_owned()))
+        }
+        other => Err(LeaseError::Lock(other.to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests;
