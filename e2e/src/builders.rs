@@ -192,7 +192,8 @@ impl From<DsBuilder> for Value {
 
 fn default_role(name: &str, replicas: i64) -> Value {
     let pod = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
-    json!({"name": name, "spec": {"replicas": replicas, "leaderWorkerTemplate": {"size": 1, "workerTemplate": pod}}})
+    let group = json!({"size": 1, "workerTemplate": pod});
+    json!({"name": name, "spec": {"replicas": replicas, "leaderWorkerTemplate": group}})
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! [`on_shared_cluster`] and [`on_own_cluster`] run a test in a new namespace and pass it a
 //! [`TestContext`]. Watches copy every change in the namespace into a [`NamespaceState`], so a test
 //! can wait for a state and then check the history that led to it. KWOK makes pods ready, unless
-//! the test acts as the kubelet itself (see [`LwsBuilder::manual`] and [`TestContext::make_ready`]).
+//! the test acts as the kubelet (see [`LwsBuilder::manual`] and [`TestContext::make_ready`]).
 //!
 //! A failing test prints the namespace's objects, their history and the end of the manager's log.
 //! A test also fails if RBAC denied any request of the manager.

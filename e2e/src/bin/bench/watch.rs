@@ -15,7 +15,9 @@ use crate::objects::NAMESPACE;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The output format, with one line per watch event.
-const FIELDS: &str = "jsonpath={.metadata.name}|{.metadata.generation}|{.status.observedGeneration}|{.spec.replicas}|{.status.readyReplicas}|{.status.updatedReplicas}|{.status.conditions[?(@.type==\"Available\")].status}{\"\\n\"}";
+const FIELDS: &str = "jsonpath={.metadata.name}|{.metadata.generation}|{.status.observedGeneration}|\
+    {.spec.replicas}|{.status.readyReplicas}|{.status.updatedReplicas}|\
+    {.status.conditions[?(@.type==\"Available\")].status}{\"\\n\"}";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {

@@ -263,7 +263,7 @@ impl Soak {
         Ok(())
     }
 
-    /// Returns the time until everything is available and the manager is idle, or `None` on timeout.
+    /// Returns the time until all sets are available and the manager is idle, or `None` on timeout.
     fn wait_for_convergence(&mut self) -> Result<Option<Duration>> {
         let start = Instant::now();
         while start.elapsed() < CONVERGENCE_TIMEOUT {
