@@ -26,7 +26,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::admission::{admit, environments, parse};
+use crate::webhook::{admit, environments, parse};
 
 /// Enough rounds for a DisaggregatedSet to get the workers of its first group.
 const ROUNDS: usize = 5;

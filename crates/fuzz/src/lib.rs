@@ -11,6 +11,7 @@ mod controllers;
 mod expand;
 pub mod mutation;
 mod round_trip;
+mod webhook;
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! Prints what a set of two groups of three is made of, once it runs: kind and name of every object, and which of them controls it.
+//! Prints the kind, name and owner of every object of a running LeaderWorkerSet, as JSON.
 
 use lws_sim::actors::user::UserAction;
 use lws_sim::apiserver::{Kind, text};

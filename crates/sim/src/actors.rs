@@ -1,4 +1,6 @@
-//! Everybody in the cluster but us: each is a function from the store to the next single write, so that others can come in between.
+//! Models of the Kubernetes controllers, the kubelet and users.
+//!
+//! Each actor reads the current store and proposes a single write, so that actors can interleave.
 
 pub mod autoscaler;
 pub mod capacity;
@@ -22,28 +24,28 @@ use serde_json::Value;
 
 use crate::apiserver::{part, text};
 
-/// The UID of an object.
+/// Returns the UID of an object.
 pub fn uid(object: &Value) -> &str {
     text(object, "/metadata/uid").unwrap_or_default()
 }
 
-/// The owner reference with `controller: true`.
+/// Returns the owner reference with `controller: true`.
 pub fn controller(object: &Value) -> Option<&Value> {
     owners(object).find(|owner| owner["controller"] == true)
 }
 
-/// All owner references.
+/// Returns all owner references.
 pub fn owners(object: &Value) -> impl Iterator<Item = &Value> {
     let owners = part(object, "/metadata/ownerReferences").and_then(Value::as_array);
     owners.into_iter().flatten()
 }
 
-/// A label.
+/// Returns a label, or an empty string.
 pub fn label<'a>(object: &'a Value, name: &str) -> &'a str {
     member(object, "labels", name)
 }
 
-/// An annotation.
+/// Returns an annotation, or an empty string.
 pub fn annotation<'a>(object: &'a Value, name: &str) -> &'a str {
     member(object, "annotations", name)
 }
@@ -52,14 +54,14 @@ fn member<'a>(object: &'a Value, map: &str, name: &str) -> &'a str {
     object["metadata"][map][name].as_str().unwrap_or_default()
 }
 
-/// A number by JSON pointer, 0 if absent.
+/// Returns the integer at a JSON pointer, or 0.
 pub fn number(object: &Value, pointer: &str) -> i64 {
     part(object, pointer)
         .and_then(Value::as_i64)
         .unwrap_or_default()
 }
 
-/// Phase Running and condition Ready.
+/// Returns whether a pod is Running and Ready.
 pub fn is_ready(pod: &Value) -> bool {
     let ready = part(pod, "/status/conditions").and_then(Value::as_array);
     text(pod, "/status/phase") == Some("Running")
@@ -69,7 +71,7 @@ pub fn is_ready(pod: &Value) -> bool {
             .any(|c| c["type"] == "Ready" && c["status"] == "True")
 }
 
-/// Restarts of the first container.
+/// Returns the restart count of the first container.
 pub fn restarts(pod: &Value) -> i64 {
     number(pod, "/status/containerStatuses/0/restartCount")
 }

@@ -1,7 +1,7 @@
-//! The API server of the simulated cluster: versioned objects, a watch log, optimistic concurrency, preconditions, finalizers, grace periods.
+//! A fake API server with resource versions, watches, preconditions, finalizers and grace periods.
 //!
-//! Objects are JSON as on the wire. Every write bumps one version counter and appends to the log; a reader at version `v` sees what the log up to `v`
-//! says. Nothing here knows of controllers; who writes is a word in the log for reports.
+//! Objects are stored as JSON. Every write appends to a log, from which watches and stale LISTs are
+//! served. The `by` argument of a write identifies its author for invariants and reports.
 
 pub mod api;
 mod apply;
@@ -21,71 +21,72 @@ use serde_json::{Map, Value, json};
 
 /// Finalizer of an object that waits for its dependents.
 pub const FOREGROUND: &str = "foregroundDeletion";
-/// Finalizer of an object whose dependents are to lose it as their owner.
+/// Finalizer of an object whose dependents are being orphaned.
 pub const ORPHAN: &str = "orphan";
 
-/// Answer to a request: the object as it is stored now, or why not.
+/// The stored object, or an API error.
 pub type Response = Result<Arc<Value>, Failure>;
 
-/// What happened to an object.
+/// The type of a watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// It was created.
+    /// The object was created.
     Added,
-    /// It was changed.
+    /// The object was updated.
     Modified,
-    /// It is gone; the event carries its last state.
+    /// The object was removed. The event carries its last state.
     Deleted,
 }
 
 /// An entry of the watch log.
 #[derive(Clone, Debug)]
 pub struct Commit {
-    /// Version that the write made.
+    /// The store version after the write.
     pub version: u64,
-    /// When.
+    /// The time of the write.
     pub at: Timestamp,
-    /// Who wrote.
+    /// The author. Manager replicas start with `lws`.
     pub by: &'static str,
-    /// What happened.
+    /// The event type.
     pub change: Change,
-    /// The object's name.
+    /// The object's key.
     pub key: Key,
     /// The object after the write.
     pub object: Arc<Value>,
-    /// The object before it.
+    /// The object before the write.
     pub before: Option<Arc<Value>>,
 }
 
-/// How dependents of a deleted object end.
+/// A deletion propagation policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Cascade {
-    /// Collected after it is gone.
+    /// Dependents are deleted after the owner.
     Background,
-    /// It waits for its blocking dependents.
+    /// The owner waits for its blocking dependents.
     Foreground,
-    /// They lose their owner reference.
+    /// Dependents lose their owner reference.
     Orphan,
 }
 
 /// A delete request.
 #[derive(Clone, Debug)]
 pub struct Deletion {
-    /// Precondition.
+    /// The required UID.
     pub uid: Option<String>,
-    /// Precondition.
+    /// The required resourceVersion.
     pub version: Option<String>,
-    /// What follows for dependents.
+    /// The propagation policy.
     pub cascade: Cascade,
-    /// Seconds until a pod is removed; `None`: its own grace period.
+    /// Overrides a pod's grace period, in seconds.
     pub grace: Option<i64>,
 }
 
-/// The store.
+/// All objects and the log of all writes.
 #[derive(Clone, Debug)]
 pub struct Store {
     version: u64,
-    /// Versions are counted by kind and UIDs by name, so that writes which do not touch each other lead to the same state in any order.
+    /// Resource versions are counted per kind, and UIDs per name, so that independent writes
+    /// commute. Exhaustive search relies on this to merge states.
     versions: BTreeMap<Kind, u64>,
     instances: BTreeMap<Key, u32>,
     generated: u64,
@@ -96,7 +97,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// An empty store at a time.
+    /// Creates an empty store.
     pub fn new(now: Timestamp) -> Self {
         Self {
             version: 1,
@@ -110,58 +111,58 @@ impl Store {
         }
     }
 
-    /// Version of the newest write.
+    /// Returns the version of the latest write.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// How often objects of a kind were written.
+    /// Returns the number of writes to a kind.
     pub fn writes(&self, kind: Kind) -> u64 {
         self.versions.get(&kind).copied().unwrap_or_default()
     }
 
-    /// What our admission in front of it knows.
+    /// Returns the configuration of the admission webhooks.
     pub fn admission(&self) -> Environment {
         self.admission
     }
 
-    /// From now on our admission knows this.
+    /// Configures the admission webhooks.
     pub fn set_admission(&mut self, environment: Environment) {
         self.admission = environment;
     }
 
-    /// The clock that creation and deletion times are taken from.
+    /// Sets the clock for creation and deletion timestamps.
     pub fn set_now(&mut self, now: Timestamp) {
         self.now = now;
     }
 
-    /// The log after a version, oldest first.
+    /// Returns the log after a version, oldest first.
     pub fn since(&self, version: u64) -> impl Iterator<Item = &Commit> {
         let start = self.log.partition_point(|commit| commit.version <= version);
         self.log.iter().skip(start)
     }
 
-    /// The whole log, oldest first.
+    /// Returns the whole log, oldest first.
     pub fn log(&self) -> &[Commit] {
         &self.log
     }
 
-    /// One object.
+    /// Returns an object.
     pub fn get(&self, key: &Key) -> Option<&Arc<Value>> {
         self.objects.get(key)
     }
 
-    /// All objects of a kind, by name.
+    /// Returns the objects of a kind, ordered by namespace and name.
     pub fn list(&self, kind: Kind) -> impl Iterator<Item = (&Key, &Arc<Value>)> {
         self.objects.iter().filter(move |(key, _)| key.kind == kind)
     }
 
-    /// All objects.
+    /// Returns all objects.
     pub fn all(&self) -> impl Iterator<Item = (&Key, &Arc<Value>)> {
         self.objects.iter()
     }
 
-    /// The objects of a kind as a reader at `version` sees them.
+    /// Returns the objects of a kind as of `version`.
     pub fn list_at(&self, kind: Kind, version: u64) -> BTreeMap<Key, Arc<Value>> {
         let mut objects = BTreeMap::new();
         for commit in self
@@ -181,7 +182,7 @@ impl Store {
         objects
     }
 
-    /// POST.
+    /// Creates an object.
     pub fn create(&mut self, by: &'static str, key: Key, mut object: Value) -> Response {
         if self.objects.contains_key(&key) {
             let being_deleted = self.objects.get(&key).is_some_and(|o| is_terminating(o));
@@ -229,7 +230,7 @@ impl Store {
         Ok(self.commit(by, key, object, Change::Added))
     }
 
-    /// POST with `generateName`: the name is made here.
+    /// Creates an object from `metadata.generateName`.
     pub fn generate(
         &mut self,
         by: &'static str,
@@ -243,7 +244,7 @@ impl Store {
         self.create(by, Key::new(kind, namespace, &name), object)
     }
 
-    /// Server-side apply, forced; the body carries the UID.
+    /// Performs a forced server-side apply. The body must carry the UID.
     pub fn apply(&mut self, by: &'static str, key: &Key, body: &Value) -> Response {
         let uid = body
             .pointer("/metadata/uid")
@@ -264,12 +265,12 @@ impl Store {
         self.update(by, key, &live, object)
     }
 
-    /// Merge patch of the object or of its status.
+    /// Merge-patches an object or its status.
     pub fn patch(&mut self, by: &'static str, key: &Key, status: bool, body: &Value) -> Response {
         self.admit_patch(by, key, status, body, |_, _| Ok(()))
     }
 
-    /// A patch whose outcome is changed or refused by admission, which sees the object before it, too.
+    /// Merge-patches an object and passes the new and old versions to `admission`.
     pub fn admit_patch(
         &mut self,
         by: &'static str,
@@ -303,7 +304,7 @@ impl Store {
         self.update(by, key, &live, object)
     }
 
-    /// DELETE.
+    /// Deletes an object, or marks it as terminating if it has finalizers or a grace period.
     pub fn delete(&mut self, by: &'static str, key: &Key, deletion: &Deletion) -> Response {
         let Some(live) = self.objects.get(key).cloned() else {
             return Err(fail(ErrorKind::NotFound, format!("{key} not found")));
@@ -329,7 +330,7 @@ impl Store {
         }
     }
 
-    /// What a kubelet does when the containers of a terminating pod have ended.
+    /// Completes a pod's graceful deletion, as the kubelet does once the containers exit.
     pub fn end(&mut self, by: &'static str, key: &Key) {
         let Some(live) = self.objects.get(key).cloned() else {
             return;
@@ -416,7 +417,7 @@ impl Store {
     }
 }
 
-/// Empty lists and maps are not stored.
+/// Removes null and empty fields, which the API server does not store.
 fn drop_empty(members: &mut Map<String, Value>) {
     members.retain(|_, member| match member {
         Value::Null => false,
@@ -426,7 +427,7 @@ fn drop_empty(members: &mut Map<String, Value>) {
     });
 }
 
-/// A new object has no status but the one that it begins with.
+/// Replaces a submitted status with the kind's initial status.
 fn begin(kind: Kind, object: &mut Value) {
     match kind {
         Kind::Pod => set(object, "status", json!({"phase": "Pending"})),
@@ -517,7 +518,7 @@ fn mark_deleted(object: &mut Value, now: Timestamp, grace: i64, finalizer: Optio
     if shorter {
         meta.insert("deletionGracePeriodSeconds".into(), json!(grace));
     }
-    // The policy of this request takes the place of an earlier one's.
+    // This request's propagation policy replaces that of an earlier deletion.
     let mut list = meta
         .get("finalizers")
         .and_then(Value::as_array)
@@ -553,12 +554,12 @@ fn grace_left(object: &Value) -> i64 {
         .unwrap_or(0)
 }
 
-/// A deletion timestamp is set.
+/// Returns whether an object has a deletion timestamp.
 pub fn is_terminating(object: &Value) -> bool {
     part(object, "/metadata/deletionTimestamp").is_some_and(|t| !t.is_null())
 }
 
-/// The finalizers.
+/// Returns an object's finalizers.
 pub fn finalizers(object: &Value) -> Vec<&str> {
     part(object, "/metadata/finalizers")
         .and_then(Value::as_array)
@@ -568,12 +569,12 @@ pub fn finalizers(object: &Value) -> Vec<&str> {
         .collect()
 }
 
-/// A text member by JSON pointer.
+/// Returns the string at a JSON pointer.
 pub fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
     part(object, pointer).and_then(Value::as_str)
 }
 
-/// A member by JSON pointer whose names need no escapes; what does need them costs a search in every name.
+/// Resolves a JSON pointer. It does not unescape, which is faster than [`Value::pointer`].
 pub fn part<'a>(object: &'a Value, pointer: &str) -> Option<&'a Value> {
     let mut names = pointer.split('/').skip(1);
     names.try_fold(object, |value, name| match value {
@@ -583,7 +584,7 @@ pub fn part<'a>(object: &'a Value, pointer: &str) -> Option<&'a Value> {
     })
 }
 
-/// The metadata, made if it is missing.
+/// Returns the metadata, inserting it if it is missing.
 pub fn metadata(object: &mut Value) -> &mut Map<String, Value> {
     if !object.get("metadata").is_some_and(Value::is_object) {
         set(object, "metadata", json!({}));
@@ -593,7 +594,7 @@ pub fn metadata(object: &mut Value) -> &mut Map<String, Value> {
         .expect("metadata was just made an object")
 }
 
-/// Sets a top-level member.
+/// Sets a top-level field.
 pub fn set(object: &mut Value, name: &str, value: Value) {
     if !object.is_object() {
         *object = json!({});

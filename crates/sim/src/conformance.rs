@@ -1,7 +1,8 @@
-//! Whether the simulated cluster is like a real one: random requests are made to both, and answers and objects must be equal.
+//! Comparison of the simulator with a real control plane.
 //!
-//! A [`Trace`] is a list of requests, made from a seed. [`Simulated`] makes them here; the tests of the real control plane make the same there. After
-//! each request everybody comes to rest, and the [`View`]s of both, in which what cannot be equal is masked, are compared.
+//! A [`Trace`] is a random list of requests. [`Simulated`] sends them to the simulator, and an
+//! end-to-end test sends them to a real cluster. After each request both converge, and their
+//! responses and [`View`]s must be equal.
 
 mod families;
 mod mask;

@@ -15,28 +15,28 @@ use crate::invariants::Violation;
 use crate::random::Random;
 use crate::world::{Setup, World};
 
-/// Every so many states at the bound one is run to its end.
+/// One in this many states at the depth limit is run to convergence.
 const SAMPLE: u64 = 128;
 
-/// How far it goes.
+/// The limits of a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Bound {
     /// Steps from the start.
     pub depth: u8,
-    /// Crashes of our process, anywhere.
+    /// Maximum number of manager crashes on a path.
     pub crashes: u8,
 }
 
-/// What was explored.
+/// Statistics of a search.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Explored {
     /// Distinct states that were expanded.
     pub states: u64,
-    /// Steps between them.
+    /// Transitions taken.
     pub steps: u64,
     /// States at the depth limit.
     pub ends: u64,
-    /// How long it took.
+    /// Elapsed time.
     pub time: Duration,
 }
 
@@ -55,28 +55,28 @@ impl fmt::Display for Explored {
     }
 }
 
-/// A way to a violation.
+/// A counterexample.
 #[derive(Clone, Debug)]
 pub struct Found {
-    /// What is wrong.
+    /// The violation.
     pub violation: Violation,
-    /// The steps that lead there.
+    /// The steps that lead to it.
     pub way: Vec<String>,
 }
 
 struct Search {
     bound: Bound,
-    /// States with the depth that was left when they were entered.
+    /// The greatest remaining depth with which each state was visited.
     seen: Mutex<HashMap<u64, u8>>,
     steps: AtomicU64,
     ends: AtomicU64,
     found: Mutex<Option<Found>>,
 }
 
-/// Takes every order of steps from a cluster at rest, in which people then do `deeds`.
+/// Runs `setup` to convergence, then explores every interleaving that follows `user_actions`.
 ///
 /// # Errors
-/// The first violation, with the way to it.
+/// The first counterexample found.
 pub fn explore(
     setup: &Setup,
     user_actions: &[UserAction],
@@ -112,7 +112,7 @@ pub fn explore(
 }
 
 impl Search {
-    /// The first steps are dealt out to all cores.
+    /// Expands the first levels breadth-first and distributes the subtrees over all cores.
     fn all(&self, start: &World) {
         let mut roots = vec![(start.clone(), self.bound.crashes, Vec::new())];
         let mut left = self.bound.depth;
@@ -154,7 +154,7 @@ impl Search {
         }
     }
 
-    /// All states that are one step away.
+    /// Returns the successors of a state.
     fn next(&self, world: &World, crashes: u8, way: &[String]) -> Vec<(World, u8, Vec<String>)> {
         let longer = |step: String| way.iter().cloned().chain([step]).collect::<Vec<_>>();
         let mut all = Vec::new();
@@ -193,7 +193,7 @@ impl Search {
         }
     }
 
-    /// Runs one state at the bound to its end.
+    /// Runs a sample of the leaves to convergence.
     fn end(&self, world: &World, way: &[String]) {
         let number = self.ends.fetch_add(1, Ordering::Relaxed);
         if !number.is_multiple_of(SAMPLE) {

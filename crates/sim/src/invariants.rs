@@ -124,14 +124,14 @@ pub fn violated(invariant: Invariant, message: impl Into<String>) -> Violation {
     }
 }
 
-/// What is known of every object that ever was.
+/// The record of an object, which outlives its deletion.
 #[derive(Clone, Debug)]
 pub struct Known {
     /// Kind.
     pub kind: Kind,
     /// Name.
     pub name: String,
-    /// UID of its controller.
+    /// UID of the most recent controller.
     pub controller: Option<String>,
 }
 
@@ -140,39 +140,39 @@ pub struct Known {
 pub struct History {
     /// Every object by UID.
     pub known: BTreeMap<String, Known>,
-    /// Incidents by UID of the leader.
+    /// Number of pod deletions and restarts in each group, by leader UID.
     pub incidents: BTreeMap<String, u32>,
-    /// Leaders with an incident that must be answered, and which of our processes knew the pod that failed.
+    /// Leaders that must be recreated, with the managers that had the failed pod in their cache.
     pub owed: BTreeMap<String, BTreeSet<usize>>,
-    /// Leaders that we deleted.
+    /// Leaders that a manager deleted.
     pub deleted_leaders: BTreeSet<String>,
-    /// An answer was lost, a process died, or two led.
+    /// A write may be repeated, because of a lost response, a crash or two active managers.
     pub may_repeat: bool,
-    /// FM-12: our clock was wrong at some time.
+    /// The manager's clock has jumped, so backoff durations cannot be checked.
     pub clock_stepped: bool,
     /// Leaders that were ready at some time.
     pub ready_leaders: BTreeSet<String>,
-    /// Recreations by set, revision and group index, since the last recovery.
+    /// Recreations by LeaderWorkerSet, revision and group index, since the last recovery.
     pub recreations: BTreeMap<(String, String, String), u32>,
-    /// Highest partition that the user asked for.
+    /// Highest partition that the user specified.
     pub user_partition: i64,
-    /// Our writes.
+    /// Number of writes by managers.
     pub writes: u64,
-    /// Pods that were deleted, by name.
+    /// Number of deletions, by pod name.
     pub pod_deletions: BTreeMap<String, u32>,
-    /// Worker sets that were made before their maker had been told of a pod under one of their names.
+    /// Worker StatefulSets that were planned before a conflicting pod had reached the cache.
     pub blind_sets: BTreeSet<String>,
-    /// Failed creates of pods by the StatefulSet controller, by name, in the last minute.
+    /// Times of the StatefulSet controller's failed creates in the last minute, by pod name.
     pub failed_creates: BTreeMap<String, Vec<u64>>,
 }
 
 impl History {
-    /// The UID of the leader that a pod belongs to by its chain of controllers, be it that leader itself.
+    /// Returns the UID of a pod's leader by following controller references. A leader is its own.
     pub fn leader_of(&self, pod: &Value) -> Option<String> {
         self.leader_by(crate::actors::controller(pod)?["uid"].as_str()?, pod)
     }
 
-    /// The same of a pod that somebody orphaned, as it was before.
+    /// Returns the leader that a pod had before it was orphaned.
     fn former_leader_of(&self, pod: &Value) -> Option<String> {
         let known = self.known.get(crate::actors::uid(pod))?;
         self.leader_by(known.controller.as_ref()?, pod)
@@ -191,7 +191,7 @@ impl History {
         }
     }
 
-    /// HASH-65: recreations count on for another group.
+    /// Moves a recreation count to the Hash group that replaces another.
     fn inherit(&mut self, from: &str, to: &str) {
         let slots = self.recreations.keys();
         let is_from = |slot: &&(String, String, String)| format!("{}/{}", slot.1, slot.2) == from;
@@ -203,7 +203,7 @@ impl History {
         }
     }
 
-    /// S-1: the chain of controllers of `uid` ends at a set.
+    /// Returns whether an object's controller references lead to a LeaderWorkerSet.
     pub fn is_ours(&self, uid: &str) -> bool {
         let mut uid = uid.to_owned();
         for _ in 0..6 {

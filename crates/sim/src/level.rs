@@ -1,6 +1,6 @@
 //! The size of randomized tests, selected by `LWS_TEST_LEVEL`.
 
-/// How much a test explores.
+/// The size of a test run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// Plain `cargo test`.

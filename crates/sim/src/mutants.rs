@@ -12,7 +12,7 @@ use lws_api::names::ds_annotation::INITIAL_REPLICAS;
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::{disaggregatedset, leaderworkerset};
-use lws_core::model::{Lws, Meta, Owner, Phase, Pod};
+use lws_core::model::{Kind, Lws, Meta, Owner, Phase, Pod, Target, Uid};
 use lws_core::plan::{Intent, Propagation, Step, Subresource, Why};
 use serde_json::{Value, json};
 
@@ -43,7 +43,7 @@ pub enum Mutant {
     KeepsControllerRevisions,
     /// Retains exhausted groups in a terminating namespace.
     IgnoresNamespaceDeletion,
-    /// Deletes claims on scale-down regardless of the policy.
+    /// Deletes claims instead of marking them for deletion on scale-down.
     IgnoresRetentionPolicy,
     /// Creates one worker too many.
     ExtraWorker,
@@ -123,17 +123,9 @@ impl Mutation {
     }
 
     fn mutate_spec(self, lws: &mut Arc<Lws>) {
-        match self.0 {
-            Some(IgnoresGangPolicy) => {
-                let basic = json!({"replica": {"schedulingPolicy": {"basic": {}}}});
-                Arc::make_mut(lws).spec.scheduling = serde_json::from_value(basic).ok();
-            }
-            Some(IgnoresRetentionPolicy) => {
-                let template = &mut Arc::make_mut(lws).spec.leader_worker_template;
-                template.persistent_volume_claim_retention_policy =
-                    serde_json::from_value(json!({"whenScaled": "Delete"})).ok();
-            }
-            _ => {}
+        if self.is(IgnoresGangPolicy) {
+            let basic = json!({"replica": {"schedulingPolicy": {"basic": {}}}});
+            Arc::make_mut(lws).spec.scheduling = serde_json::from_value(basic).ok();
         }
     }
 
@@ -259,12 +251,7 @@ impl Mutation {
                 }
                 DeletesUndrained => {
                     step.why = Why::RevisionDrained;
-                    step.intent = Intent::Delete {
-                        target: target.clone(),
-                        uid: uid.clone(),
-                        resource_version: None,
-                        propagation: Propagation::Background,
-                    };
+                    step.intent = delete(target, uid);
                 }
                 _ => {}
             }
@@ -279,6 +266,15 @@ fn owner(api_version: &'static str, kind: &'static str, meta: &Meta) -> Owner {
         kind: kind.into(),
         name: meta.key.name.clone(),
         uid: meta.uid.clone(),
+    }
+}
+
+fn delete(target: &Target, uid: &Uid) -> Intent {
+    Intent::Delete {
+        target: target.clone(),
+        uid: uid.clone(),
+        resource_version: None,
+        propagation: Propagation::Background,
     }
 }
 
@@ -331,6 +327,11 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
         }
         (DeletesInForeground, _, Intent::Delete { propagation, .. }) => {
             *propagation = Propagation::Foreground;
+        }
+        (IgnoresRetentionPolicy, _, Intent::Patch { target, uid, .. })
+            if target.kind == Kind::PersistentVolumeClaim =>
+        {
+            step.intent = delete(target, uid);
         }
         (DeletesRunningLeader, Why::GroupFailed, _) => step.why = Why::LeaderOver,
         (RemovesLiveSlice, Why::RevisionDrained, _) => step.why = Why::SliceRemoved,

@@ -4,7 +4,7 @@
 //! discards all of this state.
 
 pub mod candidate;
-mod told;
+mod watches;
 mod work;
 
 use std::collections::BTreeMap;
@@ -14,8 +14,8 @@ use jiff::Timestamp;
 use lws_core::model::{ObjectKey, Target};
 pub use lws_core::runtime::Controller;
 use lws_core::runtime::{Action, Config, Dequeued, ReconcileOutcome, Runtime};
-pub use told::apply as apply_event;
-use told::{apply, is_selected, relist, written};
+pub use watches::apply as apply_event;
+use watches::{apply, is_selected, relist, written};
 use work::Phase;
 pub use work::{Decision, Flight, Work};
 
@@ -158,8 +158,7 @@ impl ManagerState {
         let Some(candidate) = &self.candidate else {
             return true;
         };
-        let is_held = candidate.fence().is_some_and(|fence| now < fence.until);
-        is_held
+        candidate.fence().is_some_and(|fence| now < fence.until)
     }
 
     /// Returns whether writes in flight have passed their deadline.
@@ -167,8 +166,7 @@ impl ManagerState {
         let Some(candidate) = &self.candidate else {
             return false;
         };
-        let is_past = candidate.fence().is_none_or(|fence| now >= fence.hard);
-        is_past
+        candidate.fence().is_none_or(|fence| now >= fence.hard)
     }
 
     /// Hashes the state that affects future behavior. A watch counts as its undelivered events.

@@ -1,4 +1,4 @@
-//! The whole simulated cluster at one moment, and its steps. A step is one enabled action, picked by weight; nothing else moves.
+//! The simulation loop. Each step performs one enabled action, chosen at random by weight.
 
 mod actions;
 mod checks;
@@ -9,8 +9,8 @@ mod fault_injection;
 mod faults;
 mod gangs;
 mod leaders;
+mod managers;
 mod nodes;
-mod ours;
 mod setup;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -58,49 +58,49 @@ enum Action {
     UserAction,
 }
 
-/// Faults that last.
+/// Faults that last for a period. Durations are virtual times since the start.
 #[derive(Clone, Debug, Default)]
 struct ActiveFaults {
-    /// FM-9: the API server is down until then.
+    /// The end of an API server outage.
     server_down: Duration,
-    /// FM-10, FM-17: no pod is admitted until then.
+    /// The time until which pod creations are rejected.
     pods_refused: Duration,
-    /// FM-7: all requests of ours fail until then.
+    /// The time until which the manager's requests fail.
     we_fail: Duration,
-    /// FM-12: how far our clock is off.
+    /// The skew of the manager's clock.
     clock_off: SignedDuration,
-    /// FM-13: an actor, and until when it stands still.
+    /// A paused actor and the time at which it resumes.
     paused: (u64, Duration),
-    /// FM-14: a node that is away.
+    /// An unreachable node.
     away: Option<nodes::Away>,
-    /// FM-11: processes of ours that stand still, and until when.
+    /// Frozen managers and the times at which they resume.
     stopped: BTreeMap<usize, Duration>,
 }
 
-/// The cluster.
+/// The complete state of a simulation.
 #[derive(Clone, Debug)]
 pub struct World {
     /// The API server.
     pub store: Store,
     /// Virtual time since the start.
     pub now: Duration,
-    /// Our processes; `None` is one that is down.
+    /// The manager replicas. `None` is a replica that is down.
     pub processes: Vec<Option<ManagerState>>,
-    /// History for the judge.
+    /// History for the LeaderWorkerSet invariants.
     pub history: History,
-    /// The same of DisaggregatedSets.
+    /// History for the DisaggregatedSet invariants.
     pub ds_history: ds::History,
-    /// The same of gangs.
+    /// History for the gang scheduling invariants.
     pub gang_history: gang::History,
     /// Steps taken.
     pub steps: u64,
-    /// Requests of ours that were sent.
+    /// Number of requests that managers have sent.
     pub requests: u64,
-    /// Why we wrote, by version.
+    /// The reason of each write by a manager, by store version.
     pub whys: BTreeMap<u64, String>,
-    /// Faults that met a request, by fault and kind of request.
+    /// Number of requests hit by a fault, by fault and request reason.
     pub coverage: BTreeMap<(&'static str, &'static str), u64>,
-    /// The crash of the setup happened.
+    /// True once the crash in the setup has happened.
     pub reached_crash_point: bool,
     setup: Setup,
     user_actions: VecDeque<UserAction>,
@@ -113,26 +113,26 @@ pub struct World {
     starved: u64,
     first_lists_behind: u64,
     active_faults: ActiveFaults,
-    /// Processes that were started.
+    /// Number of candidates started, which keeps their identities unique.
     started: u64,
-    /// Every order is taken: nothing is left to chance.
+    /// True while exhaustive search chooses the steps.
     exploring: bool,
-    /// What an autoscaler reckons with, if there is one: work for so many groups.
+    /// The autoscaler's load, in groups, or `None` without an autoscaler.
     work: Option<i64>,
-    /// Places that the scheduler has given to pods.
+    /// The scheduler's reservations.
     assumed: scheduler::Assumed,
-    /// What the cluster would do, as of a version of the store.
+    /// The actors' possible actions, cached for a store version.
     cluster: (u64, Vec<(Arc<Action>, u64)>),
 }
 
 impl World {
-    /// The cluster before anything happens: three nodes, our processes not yet started.
+    /// Creates a cluster with three nodes and no running manager.
     pub fn new(setup: Setup) -> Self {
         let mut store = Store::new(at(Duration::ZERO));
         for name in NODES {
             let body = json!({"kind": "Node", "metadata": {"labels": {"rack": name}}});
             let made = store.create("admin", Key::new(Kind::Node, "", name), body);
-            assert!(made.is_ok(), "an empty store takes a node");
+            assert!(made.is_ok(), "failed to create a node");
         }
         if let Some(field) = &setup.gangs {
             store.set_admission(GangConfig::environment());
@@ -171,12 +171,15 @@ impl World {
         }
     }
 
-    /// How it was set up.
+    /// Returns the setup.
     pub fn setup(&self) -> &Setup {
         &self.setup
     }
 
-    /// Runs until all is quiet and nobody has anything left to do, or a property is violated.
+    /// Runs until the script has finished and the cluster has converged.
+    ///
+    /// # Errors
+    /// The first violation, or `Converges` if the step limit is reached.
     pub fn run(&mut self) -> Result<(), Violation> {
         let limit = self.setup.fault_steps + 30_000;
         while self.steps < limit {
@@ -187,7 +190,7 @@ impl World {
         Err(violated(Invariant::Converges, "the step limit was reached"))
     }
 
-    /// One step; false when there is nothing to do.
+    /// Takes one step. Returns false if the run has finished.
     pub(crate) fn step(&mut self) -> Result<bool, Violation> {
         self.steps += 1;
         self.now += STEP;
@@ -217,7 +220,6 @@ impl World {
         Ok(true)
     }
 
-    /// FM-12: our clock.
     fn our_clock(&self) -> Timestamp {
         at(self.now) + self.active_faults.clock_off
     }
@@ -232,7 +234,7 @@ impl World {
 
     fn end_faults(&mut self) {
         self.faults_over = true;
-        // What a watch that stood still held back is written only now.
+        // Restart the convergence timer, because stalled watches deliver their events only now.
         self.last_write = self.now;
         self.active_faults = ActiveFaults::default();
         for memory in self.processes.iter_mut().flatten() {
@@ -245,7 +247,7 @@ impl World {
         self.end_changes_of_places();
     }
 
-    /// A replica that lost its lease ends.
+    /// Stops one of two active managers, as losing the Lease would.
     fn one_leader(&mut self) {
         if self.setup.election {
             return;
@@ -258,7 +260,7 @@ impl World {
         }
     }
 
-    /// Nothing is enabled: the next deed that waited for this, or time passes.
+    /// Advances the clock or the script when no action is enabled.
     fn idle(&mut self) -> Result<bool, Violation> {
         let deadline = self
             .processes
@@ -310,7 +312,7 @@ impl World {
         self.processes.iter().flatten().any(|memory| memory.leads) || !self.setup.election
     }
 
-    /// When an elector has something to do.
+    /// Returns the earliest leader election timer.
     fn next_election(&self) -> Option<Duration> {
         let processes = self.processes.iter().flatten();
         let candidates = processes.filter_map(|memory| memory.candidate.as_ref());
@@ -319,7 +321,7 @@ impl World {
     }
 }
 
-/// The clock of the API server.
+/// Converts virtual time to the API server's wall clock.
 fn at(now: Duration) -> Timestamp {
     let start = Timestamp::from_second(1_767_225_600).unwrap_or_default();
     start + SignedDuration::try_from(now).unwrap_or_default()

@@ -1,7 +1,7 @@
-//! The horizontal autoscaler of Kubernetes 1.37 with a metric of pods. It knows nothing of a set but its scale subresource: numbers, and a selector.
+//! A HorizontalPodAutoscaler with a per-pod metric, which reads only the scale subresource.
 //!
-//! Work is shared out among the groups that serve, and all pods of a group are as busy as each other. So it matters that the selector finds one
-//! pod of each group.
+//! Load is spread over the ready groups, and all pods of a group report the same utilization. The
+//! result is therefore correct only if the selector matches one pod per group.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use serde_json::Value;
 use super::{is_ready, label, number};
 use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
-/// Groups at most.
+/// The autoscaler's `maxReplicas`.
 pub const MOST: i64 = 6;
 
-/// The number of groups that a set should have instead of that which it has, when there is work for so many.
+/// Returns the new replica count for a load measured in groups, or `None` if it is unchanged.
 pub fn next(store: &Store, key: &Key, work: i64) -> Option<i64> {
     let set = store.get(key)?;
     let selector = text(set, "/status/hpaPodSelector").filter(|selector| !selector.is_empty())?;
@@ -25,12 +25,12 @@ pub fn next(store: &Store, key: &Key, work: i64) -> Option<i64> {
     let found = || pods.iter().filter(|pod| is_selected(pod, selector));
     let ready = count(found().filter(|pod| is_ready(pod)).count());
     let others = count(found().count()) - ready;
-    // Without replicas it is off, and without metrics it does nothing.
+    // The HPA is disabled at zero replicas and does nothing without metrics.
     if wanted == 0 || ready == 0 || serving == 0 {
         return None;
     }
     let busy = (ready * work + serving - 1) / serving;
-    // Pods that tell nothing are idle when there should be more, and fully busy when there should be fewer.
+    // Pods without metrics count as idle for a scale-up and as busy for a scale-down.
     let should = match work.cmp(&serving) {
         std::cmp::Ordering::Greater => busy.max(wanted),
         std::cmp::Ordering::Less => (busy + others).min(wanted),
@@ -44,7 +44,7 @@ fn count(pods: usize) -> i64 {
     i64::try_from(pods).unwrap_or(i64::MAX)
 }
 
-/// Pods of the set that do not end.
+/// Returns the pods that are neither terminating nor failed.
 fn pods<'a>(store: &'a Store, set: &Key) -> Vec<&'a Arc<Value>> {
     let all = store.list(Kind::Pod).filter(|(key, pod)| {
         key.namespace == set.namespace && label(pod, labels::NAME) == &*set.name
@@ -73,7 +73,7 @@ mod tests {
     const LEADERS: &str =
         "leaderworkerset.sigs.k8s.io/name=demo,leaderworkerset.sigs.k8s.io/worker-index=0";
 
-    /// A set of so many groups of two pods, of which some are ready.
+    /// Builds a LeaderWorkerSet with groups of two pods and the given readiness.
     fn set(wanted: i64, groups: &[bool], selector: &str) -> (Store, Key) {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::LeaderWorkerSet, "default", "demo");
@@ -98,15 +98,15 @@ mod tests {
     }
 
     #[test]
-    fn there_are_as_many_groups_as_there_is_work_for() {
+    fn replicas_follow_the_load() {
         for (wanted, groups, work, should) in [
             (2, vec![true, true], 2, None),
             (2, vec![true, true], 4, Some(4)),
             (2, vec![true, true], 1, Some(1)),
             (2, vec![true, true], 99, Some(MOST)),
-            // Those that come are not counted twice.
+            // Starting groups are not requested twice.
             (4, vec![true, true, false, false], 4, None),
-            // Those that tell nothing may be busy.
+            // Pods without metrics may be busy.
             (3, vec![true, true, false], 1, Some(2)),
             (2, vec![false, false], 4, None),
             (0, vec![true], 4, None),
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn it_needs_a_selector_and_believes_it() {
+    fn selector_determines_the_counted_pods() {
         let (store, key) = set(2, &[true, true], "");
         assert_eq!(next(&store, &key, 3), None);
         let (store, key) = set(2, &[true, true], "leaderworkerset.sigs.k8s.io/name=demo");

@@ -1,6 +1,7 @@
-//! What is below a child LeaderWorkerSet, as it looks from outside: a StatefulSet, leaders of groups of one pod, and the status of the child.
+//! A fast model of a DisaggregatedSet's child: a StatefulSet, single-pod groups and a status.
 //!
-//! Each of them lags behind the other by itself. Nothing here is a rollout: the template of a child is never edited.
+//! Each of them lags independently. Rollouts are not modeled, because the template of a child never
+//! changes.
 
 use std::sync::Arc;
 
@@ -17,21 +18,21 @@ const BY: &str = "child-controller";
 /// One write.
 #[derive(Clone, Debug)]
 pub enum Move {
-    /// The StatefulSet is created.
+    /// Creates the StatefulSet.
     Make,
-    /// One that nobody owns any more is taken over.
+    /// Adopts an orphaned StatefulSet.
     Adopt,
-    /// It gets the replicas of the child.
+    /// Copies the child's replicas to the StatefulSet.
     Scale,
-    /// It has seen its spec.
+    /// Updates the StatefulSet's `observedGeneration`.
     Observe,
-    /// The child's status.
+    /// Updates the child's status.
     Report(Value),
-    /// A leader is created.
+    /// Creates a leader.
     Raise(i64),
-    /// A leader is deleted.
+    /// Deletes a leader.
     End(Key),
-    /// A pod finds no place.
+    /// Marks a pod as unschedulable.
     Refuse(Key),
 }
 
@@ -40,13 +41,12 @@ fn below(child: &Key, kind: Kind, suffix: &str) -> Key {
     Key::new(kind, &child.namespace, &name)
 }
 
-/// The number of a leader of `child`.
 fn ordinal(child: &Key, pod: &Key) -> Option<i64> {
     let number = pod.name.strip_prefix(&*child.name)?.strip_prefix('-')?;
     number.parse().ok()
 }
 
-/// The leaders of a child with their numbers, those of its StatefulSet only.
+/// Returns the leaders that a child's StatefulSet controls, with their ordinals.
 pub fn leaders<'a>(
     store: &'a Store,
     child: &'a Key,
@@ -58,7 +58,7 @@ pub fn leaders<'a>(
         .filter(move |(_, _, pod)| controller(pod).is_some_and(|by| by["uid"] == owner))
 }
 
-/// What could be written next below the child `key`.
+/// Returns the possible next writes for a child.
 pub fn moves(store: &Store, key: &Key, child: &Value) -> Vec<Move> {
     let set = store.get(&below(key, Kind::StatefulSet, ""));
     let Some(set) = set.filter(|_| !is_terminating(child)) else {
@@ -107,7 +107,7 @@ fn of_workload(key: &Key, child: &Value, set: &Value, store: &Store) -> Vec<Move
     moves
 }
 
-/// What the kubelet does with a leader next. `has_room`: another pod finds a place.
+/// Returns a pod's next kubelet event, or as `Err` the write that marks it unschedulable.
 pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, Move> {
     match kubelet::next(pod) {
         Some(Event::Bind) if !has_room => {
@@ -118,7 +118,7 @@ pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, 
                 Err(Move::Refuse(key.clone()))
             }
         }
-        // The moment between is of no interest here.
+        // Skipping the state between started and ready saves steps.
         Some(Event::Start) if text(pod, "/spec/containers/0/image") != Some(kubelet::BROKEN) => {
             Ok(Some(Event::Ready))
         }
@@ -126,13 +126,13 @@ pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, 
     }
 }
 
-/// Makes a move. `bound`: new pods have a place at once.
+/// Performs a write. With `bound`, new pods are created on a node.
 pub fn perform(store: &mut Store, key: &Key, step: Move, bound: bool, now: Timestamp) {
     let set = below(key, Kind::StatefulSet, "");
     let Some(child) = store.get(key).cloned() else {
         return;
     };
-    // What came in between makes a move void; the next one is made from what is there then.
+    // A failed write is recomputed from the new state in a later step.
     let _ = match step {
         Move::Make => store.create(BY, set, workload(key, &child)),
         Move::Adopt => {
@@ -210,7 +210,7 @@ fn leader(key: &Key, child: &Value, workload: &Value, ordinal: i64, bound: bool)
     })
 }
 
-/// Whether the object is a child of a DisaggregatedSet, or below one.
+/// Returns whether an object descends from a DisaggregatedSet.
 pub fn is_below(object: &Value) -> bool {
     !label(object, lws_api::names::ds_label::NAME).is_empty()
         || owners(object).any(|owner| owner["kind"] == "LeaderWorkerSet")

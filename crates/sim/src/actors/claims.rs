@@ -1,5 +1,7 @@
-//! Volume claims of StatefulSets: made before their pods, named after them, and owned as the retention policy of the set says, so that the garbage
-//! collector takes them with the set or with a pod that is one too many.
+//! The StatefulSet controller's handling of PersistentVolumeClaims.
+//!
+//! Claims are created before their pod. The retention policy determines their owner, and the
+//! garbage collector deletes them with that owner.
 
 use serde_json::{Value, json};
 
@@ -7,7 +9,7 @@ use super::stateful_set::{Write, owner};
 use super::{controller, owners, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
-/// The claims of one pod, and whether its set still wants the pod.
+/// The claims of one pod.
 pub(super) struct Claims<'a> {
     pub(super) key: &'a Key,
     pub(super) set: &'a Value,
@@ -16,7 +18,7 @@ pub(super) struct Claims<'a> {
 }
 
 impl Claims<'_> {
-    /// The claim that is made next.
+    /// Returns the write that creates the next missing claim.
     pub(super) fn missing(&self, store: &Store) -> Option<Write> {
         let mut templates = self.templates();
         let template = templates.find(|template| store.get(&self.name(template)).is_none())?;
@@ -27,7 +29,7 @@ impl Claims<'_> {
         Some(Write::Create(self.name(template), body))
     }
 
-    /// A claim whose owners are not those that the policy asks for. `pod` is there.
+    /// Returns a patch for the next claim whose owners do not match the retention policy.
     pub(super) fn to_own(&self, store: &Store, pod: &Value) -> Option<Write> {
         let wanted = self.owners(Some(pod));
         let mut names = self.templates().map(|template| self.name(template));
@@ -62,7 +64,8 @@ impl Claims<'_> {
         self.set["spec"]["persistentVolumeClaimRetentionPolicy"][when] == "Delete"
     }
 
-    /// A pod that is one too many owns its claims if they go with it; else the set does, if they go with that.
+    /// Returns the desired owner: a scaled-down pod for `whenScaled: Delete`, otherwise the
+    /// StatefulSet for `whenDeleted: Delete`.
     fn owners(&self, pod: Option<&Value>) -> Vec<Value> {
         match pod {
             Some(pod) if !self.is_wanted && self.deletes("whenScaled") => {

@@ -1,4 +1,4 @@
-//! The Deployment controller of Kubernetes 1.37: it sees the truth, and makes one write at a time.
+//! The Deployment controller of Kubernetes 1.37.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::DefaultHasher;
@@ -10,24 +10,24 @@ use serde_json::{Value, json};
 use super::{annotation, controller, label, number, owners, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
-/// Label of a ReplicaSet and its pods that tells its template from others of the Deployment.
+/// The label that identifies the template of a ReplicaSet and its pods.
 pub const HASH: &str = "pod-template-hash";
 const REVISION: &str = "deployment.kubernetes.io/revision";
 const DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
 const MOST: &str = "deployment.kubernetes.io/max-replicas";
 
-/// What this controller, or that of ReplicaSets, would write next.
+/// A write by the Deployment or ReplicaSet controller.
 #[derive(Clone, Debug)]
 pub enum Write {
-    /// A ReplicaSet.
+    /// Creates a ReplicaSet.
     Create(Key, Value),
-    /// A pod, whose name begins with that of the key.
+    /// Creates a pod, with the key's name as `generateName`.
     Generate(Key, Value),
-    /// A pod or a ReplicaSet.
+    /// Deletes a pod or a ReplicaSet by UID.
     Delete(Key, String),
-    /// Owner, size or annotations.
+    /// Patches owners, replicas or annotations.
     Patch(Key, Value),
-    /// The status.
+    /// Patches the status.
     Status(Key, Value),
 }
 
@@ -38,7 +38,7 @@ struct Sync<'a> {
     sets: Vec<(&'a Key, &'a Arc<Value>)>,
 }
 
-/// The next write for the Deployment `key`, if one is due.
+/// Returns the next write for a Deployment.
 pub fn next(store: &Store, key: &Key) -> Option<Write> {
     let deployment = store.get(key)?;
     let is_its = |set: &Value| match controller(set) {
@@ -69,7 +69,7 @@ pub fn next(store: &Store, key: &Key) -> Option<Write> {
     work.or_else(|| sync.clean_up()).or_else(|| sync.status())
 }
 
-/// The selector of a Deployment or ReplicaSet finds the object.
+/// Returns whether a workload's selector matches an object.
 pub(super) fn selects(set: &Value, object: &Value) -> bool {
     let selector = set["spec"]["selector"]["matchLabels"].as_object();
     selector.is_some_and(|wanted| {
@@ -79,7 +79,7 @@ pub(super) fn selects(set: &Value, object: &Value) -> bool {
     })
 }
 
-/// The object gets `set` as its controller.
+/// Returns the patch that adopts an object.
 pub(super) fn own(key: &Key, object: &Value, kind: &str, set: (&Key, &Value)) -> Write {
     let all: Vec<Value> = owners(object)
         .cloned()
@@ -105,7 +105,7 @@ fn revision(set: &Value) -> i64 {
     annotation(set, REVISION).parse().unwrap_or(0)
 }
 
-/// A number, or a part of `all` that is rounded up or down.
+/// Resolves an integer or a percentage of `all`, rounding up or down.
 pub fn resolve(value: &Value, all: i64, up: bool) -> i64 {
     let percent = value.as_str().and_then(|text| text.strip_suffix('%'));
     let part = percent.and_then(|number| number.parse::<i64>().ok());
@@ -118,7 +118,7 @@ impl Sync<'_> {
         replicas(self.deployment)
     }
 
-    /// What may be missing and what may be there beyond what is wanted; one may be missing if both come to nothing.
+    /// Returns `maxUnavailable` and `maxSurge`. If both resolve to 0, `maxUnavailable` is 1.
     fn budget(&self) -> (i64, i64) {
         let rolling = &self.deployment["spec"]["strategy"]["rollingUpdate"];
         let all = self.wanted();
@@ -149,7 +149,7 @@ impl Sync<'_> {
         Self::template(set) == self.deployment["spec"]["template"]
     }
 
-    /// The oldest one of the current template.
+    /// Returns the oldest ReplicaSet with the current template.
     fn newest(&self) -> Option<(&Key, &Arc<Value>)> {
         self.sets.iter().copied().find(|(_, set)| self.is_new(set))
     }
@@ -171,7 +171,7 @@ impl Sync<'_> {
         Some(own(key, set, "Deployment", (self.key, self.deployment)))
     }
 
-    /// A ReplicaSet with pods was made for another number of them.
+    /// Returns whether `spec.replicas` changed since an active ReplicaSet was last sized.
     fn is_scaled(&self) -> bool {
         let wanted = self.wanted().to_string();
         let desired = |set: &Value| annotation(set, DESIRED).to_owned();
@@ -188,7 +188,8 @@ impl Sync<'_> {
         (replicas(set) != size.max(0) || !is_told).then(|| Write::Patch(key.clone(), patch))
     }
 
-    /// All in proportion, unless only one has pods, or the new one has all of them.
+    /// Scales the ReplicaSets proportionally, unless only one is active or the new one is
+    /// saturated.
     fn scale(&self) -> Option<Write> {
         let mut active: Vec<_> = self.active().collect();
         if active.len() <= 1 {
@@ -208,7 +209,7 @@ impl Sync<'_> {
         }
         let allowed = if self.wanted() > 0 { self.most() } else { 0 };
         let add = allowed - active.iter().map(|(_, set)| replicas(set)).sum::<i64>();
-        // The biggest come first, and of equal ones the newer when there are to be more.
+        // The largest comes first. Ties favor the newer ReplicaSet in a scale-up.
         active.sort_by_key(|(key, set)| (text(set, "/metadata/creationTimestamp"), *key));
         if add > 0 {
             active.reverse();
@@ -239,7 +240,7 @@ impl Sync<'_> {
         } else if before == 0 {
             0
         } else {
-            // Rounded to the nearest.
+            // Round to the nearest integer.
             let size = (2 * replicas(set) * self.most() + before) / (2 * before);
             size - replicas(set)
         };
@@ -259,7 +260,7 @@ impl Sync<'_> {
             .or_else(|| self.shrink(new))
     }
 
-    /// The new one has the highest revision number, and the Deployment tells it.
+    /// Gives the new ReplicaSet the highest revision number and copies it to the Deployment.
     fn number(&self, key: &Key, new: &Value) -> Option<Write> {
         let newest = self.old().map(|(_, set)| revision(set)).max().unwrap_or(0);
         let told = |key: &Key, object: &Value, number: i64| {
@@ -313,7 +314,7 @@ impl Sync<'_> {
         (size != has).then(|| self.resize(key, new, size)).flatten()
     }
 
-    /// Old pods that do not serve go first, then others as far as what may be missing allows.
+    /// Scales old ReplicaSets down within `maxUnavailable`, unavailable pods first.
     fn shrink(&self, new: &Value) -> Option<Write> {
         let sum = |of: fn(&Value) -> i64| self.sets.iter().map(|(_, set)| of(set)).sum::<i64>();
         let least = self.wanted() - self.budget().0;
@@ -342,7 +343,7 @@ impl Sync<'_> {
             && of("observedGeneration") >= number(self.deployment, "/metadata/generation")
     }
 
-    /// Old ReplicaSets without pods go, but for the newest few.
+    /// Deletes empty ReplicaSets beyond `revisionHistoryLimit`.
     fn clean_up(&self) -> Option<Write> {
         if is_terminating(self.deployment) || !(self.is_complete() || self.is_paused()) {
             return None;
@@ -363,7 +364,7 @@ impl Sync<'_> {
         Some(Write::Delete(key.clone(), uid(set).to_owned()))
     }
 
-    /// The status, with so many more collisions of names.
+    /// Computes the status, adding `collisions` to `collisionCount`.
     fn told(&self, collisions: i64) -> Value {
         let sum = |name: &str| {
             let of = |set: &Value| set["status"][name].as_i64().unwrap_or(0);

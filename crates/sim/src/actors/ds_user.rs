@@ -1,4 +1,4 @@
-//! People and autoscalers: a set in short, and what they change of it at any moment.
+//! A builder for DisaggregatedSet manifests, and the edits that users and autoscalers perform.
 
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
@@ -9,31 +9,31 @@ use crate::actors::{annotation, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 use crate::random::Random;
 
-/// Name of the set that runs use.
+/// The name of the DisaggregatedSet that scenarios use.
 pub const NAME: &str = "demo";
 
-/// The key of the set.
+/// Returns the key of that DisaggregatedSet.
 pub fn key() -> Key {
     user::key(Kind::DisaggregatedSet, NAME)
 }
 
-/// A role in short.
+/// A role with single-pod groups.
 #[derive(Clone, Debug)]
 pub struct Role {
-    /// Its name.
+    /// The role's name.
     pub name: &'static str,
     /// Groups per slice.
     pub replicas: i64,
     /// `maxSurge` and `maxUnavailable`.
     pub budget: (Value, Value),
-    /// Its number comes from a scaler.
+    /// Takes the replicas from a role scaler.
     pub external: bool,
-    /// Its sub-roles.
+    /// Names and replicas of the sub-roles.
     pub sub_roles: Vec<(&'static str, i64)>,
 }
 
 impl Role {
-    /// A role with so many groups and this budget.
+    /// Creates a statically scaled role.
     pub fn new(name: &'static str, replicas: i64, (surge, unavailable): (i64, i64)) -> Self {
         Self {
             name,
@@ -64,19 +64,19 @@ impl Role {
     }
 }
 
-/// A set in short.
+/// The spec of a DisaggregatedSet.
 #[derive(Clone, Debug)]
 pub struct DsSpec {
-    /// Its roles.
+    /// The roles.
     pub roles: Vec<Role>,
-    /// Its slices.
+    /// Number of slices.
     pub slices: i64,
     /// `scaleDownDuringRollout`.
     pub policy: &'static str,
 }
 
 impl DsSpec {
-    /// One slice of these roles.
+    /// Creates a spec with one slice and the `Deferred` policy.
     pub fn of(roles: impl Into<Vec<Role>>) -> Self {
         Self {
             roles: roles.into(),
@@ -103,37 +103,37 @@ impl DsSpec {
     }
 }
 
-/// What somebody changes. Roles are named by their position.
+/// An edit. Roles are selected by index, modulo the number of roles.
 #[derive(Clone, Debug)]
 pub enum DsEdit {
-    /// The image of a role.
+    /// Sets the image of a role.
     Image(u64, &'static str),
-    /// The image of all roles.
+    /// Sets the image of all roles.
     Images(&'static str),
-    /// The groups of a role, also those of its first sub-role.
+    /// Sets the replicas of a role and of its first sub-role.
     Replicas(u64, i64),
-    /// The groups of all roles.
+    /// Sets the replicas of all roles.
     All(i64),
-    /// A role comes.
+    /// Adds a role.
     Add(&'static str, i64),
-    /// A role goes.
+    /// Removes a role.
     Remove(u64),
-    /// A role is called otherwise.
+    /// Renames a role.
     Rename(u64, &'static str),
-    /// The number of slices.
+    /// Sets the number of slices.
     Slices(i64),
-    /// Who says how many groups a role has.
+    /// Enables or disables external scaling of a role.
     External(u64, bool),
-    /// An autoscaler scales a role.
+    /// Sets the replicas of a role's scaler.
     Scale(u64, i64),
-    /// The budget of a role.
+    /// Sets a role's `maxSurge` and `maxUnavailable`.
     Budget(u64, Value, Value),
-    /// `scaleDownDuringRollout`.
+    /// Sets `scaleDownDuringRollout`.
     Policy(&'static str),
 }
 
 impl DsEdit {
-    /// What somebody does on a whim.
+    /// Draws a random edit.
     pub fn random(random: &mut Random) -> Self {
         let role = random.below(3);
         let image = random.pick(&["v1", "v2", "v3"]).copied().unwrap_or("v1");
@@ -159,7 +159,7 @@ impl DsEdit {
         }
     }
 
-    /// The object that is patched, and how; nothing where it makes no sense.
+    /// Returns the target and the merge patch, or `None` if the edit does not apply.
     pub fn patch(&self, store: &Store) -> Option<(Key, Value)> {
         let set = store.get(&key()).filter(|set| !is_terminating(set))?;
         let mut roles = set["spec"]["roles"].as_array()?.clone();
@@ -207,7 +207,7 @@ fn spec(members: &Value) -> Option<(Key, Value)> {
     Some((key(), json!({"spec": members})))
 }
 
-/// A budget.
+/// Draws `maxSurge` and `maxUnavailable`.
 pub fn budget(random: &mut Random) -> (Value, Value) {
     match random.below(8) {
         0..=2 => (json!(0), json!(1)),
@@ -218,7 +218,7 @@ pub fn budget(random: &mut Random) -> (Value, Value) {
     }
 }
 
-/// How changes of the number of groups meet a rollout.
+/// Draws a value of `scaleDownDuringRollout`.
 pub fn policy(random: &mut Random) -> &'static str {
     if random.chance(700) {
         "Deferred"
@@ -253,7 +253,8 @@ fn set_mode(role: &mut Value, is_external: bool) {
     }
 }
 
-/// CEL-1, and names that are there once: what the API server's schema refuses.
+/// Mirrors the CRD's validation: names are unique, and either all static roles are empty or none
+/// is.
 fn is_accepted(roles: &[Value]) -> bool {
     let mut names: Vec<_> = roles.iter().map(|role| text(role, "/name")).collect();
     names.sort_unstable();
@@ -269,8 +270,10 @@ fn is_accepted(roles: &[Value]) -> bool {
     names.len() == all && !is_mixed
 }
 
-/// What somebody does to a child that only the controller should touch. Groups of a child with sub-roles are left alone: nothing more is planned for one
-/// whose counts do not sum up (section 12.2 of the rules).
+/// Draws a manual edit of a child.
+///
+/// Children with sub-roles are skipped, because the controller stops planning for a child whose
+/// sub-role counts do not add up to its replicas.
 pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
     let children = store.list(Kind::LeaderWorkerSet);
     let is_divided = |child: &Value| !annotation(child, ds_annotation::SUBROLE_REPLICAS).is_empty();

@@ -1,4 +1,4 @@
-//! People and others who edit what is not theirs, or try to.
+//! Random edits that affect gang scheduling.
 
 use lws_api::names::label as labels;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::actors::{label, number, owners};
 use crate::apiserver::{Key, Kind, Store};
 use crate::random::Random;
 
-/// A patch of a Workload or PodGroup of a set by somebody else.
+/// Draws a third-party patch of a Workload or PodGroup.
 pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
     let of_sets = |kind| {
         let all = store.list(kind);
@@ -40,7 +40,7 @@ pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
     Some((key.clone(), patch))
 }
 
-/// An edit of the spec that concerns gangs: most are refused.
+/// Draws an edit of `spec.scheduling` or the group size. Admission rejects most of them.
 pub fn edit(lws: &Value, random: &mut Random) -> Value {
     let size = 2 + i64::try_from(random.below(2)).unwrap_or(0);
     let is_counted = number(

@@ -1,4 +1,4 @@
-//! The garbage collector: background, foreground and orphan deletion, owners by UID, one write at a time.
+//! The garbage collector, with background, foreground and orphan propagation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,24 +8,24 @@ use serde_json::{Value, json};
 use super::{owners, uid};
 use crate::apiserver::{Cascade, FOREGROUND, Key, ORPHAN, Store, finalizers, is_terminating};
 
-/// What the collector would write next about an object.
+/// A write by the garbage collector.
 #[derive(Clone, Debug)]
 pub enum Write {
-    /// It has no owner left, or its owner waits for its end.
+    /// Deletes an object whose owners are all deleted or in foreground deletion.
     Delete(Key, String, Cascade),
-    /// The object's dependents are gone: this finalizer goes.
+    /// Removes the finalizer of an owner whose dependents have been handled.
     Release(Key, Value),
-    /// An object loses the reference to an owner that is gone, is going, or lets it go.
+    /// Removes an owner reference.
     Orphan(Key, Value),
 }
 
-/// Objects by UID.
+/// Indexes all objects by UID.
 pub fn by_uid(store: &Store) -> BTreeMap<&str, &Arc<Value>> {
     let all = store.all().map(|(_, object)| object);
     all.map(|object| (uid(object), object)).collect()
 }
 
-/// The next write about `object`, if one is due.
+/// Returns the next write for an object.
 pub fn next(
     store: &Store,
     alive: &BTreeMap<&str, &Arc<Value>>,

@@ -1,4 +1,4 @@
-//! Scheduler and kubelet: pods are bound, start, become ready, and end; on a bad day they restart, flap or fail.
+//! The pod lifecycle: binding, startup, readiness, termination and failures.
 
 use serde_json::{Value, json};
 
@@ -7,38 +7,38 @@ use crate::apiserver::{is_terminating, text};
 
 /// Image whose container never becomes ready.
 pub const BROKEN: &str = "broken";
-/// Annotation of a pod whose status is set by hand.
+/// Annotation of a pod whose status the test sets itself.
 pub const MANUAL: &str = "e2e.lws/manual-status";
 
 /// Label of a pod that does not become ready.
 pub const HELD: &str = "held-unready";
 
 const READY: &str = "Ready";
-/// Condition of a pod whose containers are ready, whatever its readiness gates say.
+/// The condition for container readiness, which ignores readiness gates.
 pub const CONTAINERS: &str = "ContainersReady";
 
-/// What happens to a pod next.
+/// A transition in a pod's lifecycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// It gets a node.
+    /// The pod is bound to a node.
     Bind,
-    /// Its containers start.
+    /// The containers start.
     Start,
-    /// Its containers become ready, and it does if its readiness gates are open.
+    /// The containers become ready, and so does the pod if its readiness gates are True.
     Ready,
-    /// Its readiness gates show in its readiness.
+    /// The Ready condition catches up with the readiness gates.
     Gates,
-    /// Its containers have ended.
+    /// The containers exit.
     End,
     /// A container is restarted in place.
     Restart,
-    /// It stops being ready for a while.
+    /// The pod becomes unready temporarily.
     Flap,
-    /// It is evicted.
+    /// The pod is evicted.
     Fail,
 }
 
-/// What happens to `pod` in the ordinary course of things.
+/// Returns the next event in the absence of failures.
 pub fn next(pod: &Value) -> Option<Event> {
     if is_terminating(pod) {
         return (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then_some(Event::End);
@@ -68,7 +68,7 @@ fn conditions(pod: &Value) -> impl Iterator<Item = &Value> {
     all.into_iter().flatten()
 }
 
-/// A condition is True.
+/// Returns whether a condition is True.
 pub fn holds(pod: &Value, kind: &str) -> bool {
     conditions(pod).any(|c| c["type"] == kind && c["status"] == "True")
 }
@@ -82,7 +82,7 @@ fn are_gates_open(pod: &Value) -> bool {
     gates(pod).all(|gate| holds(pod, gate["conditionType"].as_str().unwrap_or_default()))
 }
 
-/// The conditions of the kubelet, and after them those that gates wait for, which are not its own.
+/// Returns the kubelet's conditions followed by the existing readiness gate conditions.
 fn with_conditions(pod: &Value, own: &[(&str, bool)]) -> Vec<Value> {
     let waits_for = |kind: &Value| gates(pod).any(|gate| gate["conditionType"] == *kind);
     let others = conditions(pod).filter(|c| waits_for(&c["type"])).cloned();
@@ -93,7 +93,7 @@ fn with_conditions(pod: &Value, own: &[(&str, bool)]) -> Vec<Value> {
     own.chain(others).collect()
 }
 
-/// What may happen to `pod` on a bad day.
+/// Returns the failures that are possible in the pod's current state.
 pub fn failures(pod: &Value) -> &'static [Event] {
     if is_terminating(pod) || text(pod, "/status/phase") != Some("Running") {
         return &[];
@@ -105,7 +105,7 @@ pub fn failures(pod: &Value) -> &'static [Event] {
     }
 }
 
-/// The pod after `event`, as a patch and whether it goes to the status; nothing for [`Event::End`].
+/// Returns whether an event targets the status, and its patch. Container exit has no patch.
 pub fn patch(pod: &Value, event: Event, node: &str) -> Option<(bool, Value)> {
     let running = |restarts: i64, ready: bool| {
         let last = if restarts > 0 {

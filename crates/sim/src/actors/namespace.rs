@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 use super::uid;
 use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating};
 
-/// Finalizer of a namespace, for as long as something is in it.
+/// The finalizer that keeps a namespace until it is empty.
 pub const FINALIZER: &str = "kubernetes";
 
-/// What the controller would write next.
+/// A write by the namespace controller.
 #[derive(Clone, Debug)]
 pub enum Write {
-    /// Something is in a namespace that ends.
+    /// Deletes an object in a terminating namespace.
     Delete(Key, String),
-    /// Nothing is left in the namespace.
+    /// Removes the finalizer of an empty namespace.
     Release(Key, Value),
 }
 
@@ -54,14 +54,14 @@ mod tests {
     use crate::apiserver::{Cascade, Deletion};
 
     #[test]
-    fn a_namespace_takes_nothing_new_and_goes_when_it_is_empty() {
+    fn terminating_namespace_rejects_creates_and_is_removed_when_empty() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let namespace = Key::new(Kind::Namespace, "", "default");
         let service = |name| Key::new(Kind::Service, "default", name);
         let held = json!({"metadata": {"finalizers": [FINALIZER]}});
         store.create("user", namespace.clone(), held).unwrap();
         store.create("user", service("a"), json!({})).unwrap();
-        assert!(next(&store).is_empty(), "it does not end");
+        assert!(next(&store).is_empty(), "the namespace is active");
         let deletion = Deletion {
             uid: None,
             version: None,

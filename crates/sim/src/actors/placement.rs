@@ -1,4 +1,4 @@
-//! Where the scheduler of Kubernetes 1.37 lets a pod go that is placed by itself: its node selector, and what pods require of each other.
+//! The scheduler's filters for node selectors and required pod affinity and anti-affinity.
 
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ use crate::apiserver::{Key, Kind, Store};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
-/// Whether the pod may go to the node of this name.
+/// Returns whether a pod can be bound to a node.
 pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
     let Some(pod) = store.get(key) else {
         return false;
@@ -33,7 +33,7 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
         && terms(pod, "podAffinity").all(|term| {
             let found = others().filter(|(other, _)| selects(term, other));
             let places: Vec<&str> = found.map(|(_, place)| place).collect();
-            // The first of those that want to be together goes anywhere.
+            // The first pod that matches its own affinity term can be placed anywhere.
             let is_first = places.is_empty() && selects(term, pod);
             is_first || places.iter().any(|place| is_here(term, place))
         })
@@ -49,7 +49,6 @@ fn terms<'a>(pod: &'a Value, kind: &str) -> impl Iterator<Item = &'a Value> {
     terms.into_iter().flatten()
 }
 
-/// The selector of a term finds the pod.
 fn selects(term: &Value, pod: &Value) -> bool {
     let expressions = term["labelSelector"]["matchExpressions"].as_array();
     expressions.into_iter().flatten().all(|expression| {
@@ -73,7 +72,7 @@ mod tests {
 
     use super::*;
 
-    /// Two racks, and a pod of group `a` in the first.
+    /// Builds two racks with a pod of group `a` in the first.
     fn cluster() -> Store {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         for (node, rack) in [("n0", "r0"), ("n1", "r0"), ("n2", "r1")] {
@@ -105,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_keep_together_and_apart() {
+    fn affinity_gives_each_group_its_own_rack() {
         let mut store = cluster();
         let own = pod(&mut store, "a1", "a", json!({}));
         assert_eq!(places(&store, &own), ["n0", "n1"]);
@@ -114,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn others_may_want_to_be_alone() {
+    fn anti_affinity_of_existing_pods_applies() {
         let mut store = cluster();
         let key = Key::new(Kind::Pod, "default", "plain");
         let body = json!({"metadata": {"labels": {"group": "c"}}, "spec": {"nodeSelector": {"rack": "r0"}}});

@@ -1,4 +1,4 @@
-//! The ReplicaSet controller of Kubernetes 1.37: it sees the truth, and makes one write at a time.
+//! The ReplicaSet controller of Kubernetes 1.37.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use super::deployment::{Write, own, owner, selects};
 use super::{annotation, controller, is_ready, number, owners, restarts, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
-/// Annotation of a pod that says how much its end costs.
+/// The annotation that ranks pods for a scale-down.
 pub(super) const COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
-/// One set with its pods that count.
+/// A ReplicaSet and its active pods.
 struct Sync<'a> {
     key: &'a Key,
     set: &'a Value,
     pods: Vec<(&'a Key, &'a Arc<Value>)>,
 }
 
-/// What may be written next for the set `key`. While a pod cannot be made, the status is told all the same.
+/// Returns the possible next writes. A failing pod creation does not block the status update.
 pub fn next(store: &Store, key: &Key) -> Vec<Write> {
     let Some(set) = store.get(key) else {
         return Vec::new();
@@ -49,7 +49,6 @@ pub fn next(store: &Store, key: &Key) -> Vec<Write> {
     }
 }
 
-/// It is not over, and not about to be.
 fn is_active(pod: &Value) -> bool {
     !is_terminating(pod) && !matches!(text(pod, "/status/phase"), Some("Failed" | "Succeeded"))
 }
@@ -102,7 +101,7 @@ impl Sync<'_> {
         Some(Write::Delete((*key).clone(), uid(pod).to_owned()))
     }
 
-    /// Pods of all sets of the same Deployment.
+    /// Returns the active pods of all ReplicaSets of the same Deployment.
     fn siblings<'a>(&self, store: &'a Store) -> Vec<&'a Arc<Value>> {
         let above = |set: &Value| controller(set).map(|owner| owner["uid"].clone());
         let own = above(self.set);

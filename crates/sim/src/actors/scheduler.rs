@@ -1,6 +1,7 @@
-//! The scheduler of Kubernetes 1.37 where pods are scheduled in groups (SCH-1 … SCH-12 of the rules on gangs) and nodes have limited places.
+//! The gang scheduler of Kubernetes 1.37, on nodes with limited capacity.
 //!
-//! A cycle gives places to as many pods of a PodGroup as its policy asks for, or to none; then its pods are bound one by one.
+//! A scheduling cycle reserves nodes for at least `minCount` pods of a PodGroup, or for none. The
+//! pods are then bound one at a time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,54 +14,54 @@ use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, part, text}
 
 const SCHEDULED: &str = "PodGroupInitiallyScheduled";
 
-/// Places that pods were given and are not bound to yet: node by UID of the pod.
+/// The reserved node of each unbound pod, by pod UID.
 #[derive(Clone, Debug, Default)]
 pub struct Assumed(BTreeMap<String, String>);
 
-/// What the scheduler does next.
+/// A step of the scheduler.
 #[derive(Clone, Debug)]
 pub enum Move {
-    /// The pods of a PodGroup, or one without, get places in one cycle: UID of the PodGroup, and UID and node of each.
+    /// Reserves nodes. Holds the PodGroup's UID, if any, and each pod's UID and node.
     Place(Option<String>, Vec<(String, String)>),
-    /// A pod is bound to its place.
+    /// Binds a pod to its reserved node.
     Bind(Key, String),
-    /// A PodGroup is told what became of it.
+    /// Updates the status of a PodGroup.
     Tell(Key, Value),
 }
 
-/// A node, and how many more pods it takes.
+/// A node and its free capacity, in pods.
 struct Node<'a> {
     name: &'a str,
     object: &'a Value,
     free: i64,
 }
 
-/// Whether a pod takes a place, or waits for one.
+/// Returns whether a pod is in a non-terminal phase and therefore needs capacity.
 pub fn is_live(pod: &Value) -> bool {
     !matches!(text(pod, "/status/phase"), Some("Failed" | "Succeeded"))
 }
 
-/// The node that a pod is bound to.
+/// Returns the node that a pod is bound to.
 pub fn node_of(pod: &Value) -> Option<&str> {
     text(pod, "/spec/nodeName")
 }
 
-/// The PodGroup that a pod names.
+/// Returns the name of a pod's PodGroup.
 pub fn group_of(pod: &Value) -> Option<&str> {
     text(pod, "/spec/schedulingGroup/podGroupName")
 }
 
-/// The least number of pods of a PodGroup that are scheduled together; none if each is by itself.
+/// Returns a PodGroup's `minCount`, or `None` for the basic policy.
 pub fn least(group: &Value) -> Option<i64> {
     part(group, "/spec/schedulingPolicy/gang/minCount").and_then(Value::as_i64)
 }
 
-/// Places of a node.
+/// Returns the number of pods that a node can hold.
 pub fn places(node: &Value) -> i64 {
     number(node, "/status/allocatable/pods")
 }
 
-/// Live pods that name a PodGroup.
+/// Returns the non-terminal pods that reference a PodGroup.
 pub fn members<'a>(
     store: &'a Store,
     namespace: &'a str,
@@ -72,18 +73,18 @@ pub fn members<'a>(
 }
 
 impl Assumed {
-    /// Pods have been given places.
+    /// Records reservations.
     pub fn assume(&mut self, places: Vec<(String, String)>) {
         self.0.extend(places);
     }
 
-    /// The place of a pod that is not bound yet.
+    /// Returns the node reserved for a pod.
     fn of(&self, pod: &Value) -> Option<&str> {
         let place = self.0.get(uid(pod)).filter(|_| !is_terminating(pod));
         place.map(String::as_str)
     }
 
-    /// What is bound or gone has no place that it waits for.
+    /// Drops the reservations of bound and deleted pods.
     pub fn tidy(&mut self, store: &Store) {
         let waits = |id: &String| {
             let mut pods = store.list(Kind::Pod).map(|(_, pod)| pod);
@@ -93,7 +94,7 @@ impl Assumed {
     }
 }
 
-/// All that the scheduler could do next.
+/// Returns the possible next steps.
 pub fn next(store: &Store, assumed: &Assumed) -> Vec<Move> {
     let mut moves = Vec::new();
     for (key, pod) in store.list(Kind::Pod) {
@@ -116,7 +117,6 @@ pub fn next(store: &Store, assumed: &Assumed) -> Vec<Move> {
     moves
 }
 
-/// Neither gated nor going, and without a place.
 fn is_candidate(pod: &Value, assumed: &Assumed) -> bool {
     let gates = pod["spec"]["schedulingGates"].as_array();
     let is_gated = gates.is_some_and(|gates| !gates.is_empty());
@@ -142,7 +142,7 @@ fn nodes<'a>(store: &'a Store, assumed: &Assumed) -> Vec<Node<'a>> {
         .collect()
 }
 
-/// Gives places to as many of these pods as there is room for, on the emptiest node first.
+/// Assigns as many pods as fit, each to the emptiest node.
 fn fill(nodes: &[Node<'_>], pods: &[&str]) -> Vec<(String, String)> {
     let mut free: Vec<(i64, &str)> = nodes.iter().map(|node| (node.free, node.name)).collect();
     let mut places = Vec::new();
@@ -157,7 +157,7 @@ fn fill(nodes: &[Node<'_>], pods: &[&str]) -> Vec<(String, String)> {
     places
 }
 
-/// SCH-1, SCH-3, SCH-8, SCH-9: one cycle of a PodGroup, or what it is told.
+/// Runs one scheduling cycle for a PodGroup, or updates its condition.
 fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<Move> {
     let all: Vec<&Arc<Value>> = members(store, &key.namespace, &key.name)
         .map(|(_, pod)| pod)
@@ -198,7 +198,7 @@ fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<M
     is_news.then(|| tell(key, "False", "Unschedulable"))
 }
 
-/// The nodes that all pods of a PodGroup may be on together.
+/// Groups the nodes into the topology domains that a PodGroup can still use.
 fn domains<'a>(group: &Value, nodes: Vec<Node<'a>>, placed: &[String]) -> Vec<Vec<Node<'a>>> {
     let Some(topology) = text(group, "/spec/schedulingConstraints/topology/0/key") else {
         return vec![nodes];
@@ -223,13 +223,12 @@ fn is_told(group: &Value, status: &str) -> bool {
     conditions.any(|one| one["type"] == SCHEDULED && one["status"] == status)
 }
 
-/// SCH-6.
 fn tell(key: &Key, status: &str, reason: &str) -> Move {
     let condition = json!({"type": SCHEDULED, "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
     Move::Tell(key.clone(), json!({"status": {"conditions": [condition]}}))
 }
 
-/// API-12: PodGroups that end, and that no pod needs any more, with what is left of their finalizers.
+/// Returns patches that remove the protection finalizer from terminating, unused PodGroups.
 pub fn released(store: &Store) -> Vec<(Key, Value)> {
     let groups = store.list(Kind::PodGroup);
     let ending = groups.filter(|(key, group)| {
@@ -280,7 +279,7 @@ mod tests {
         }
     }
 
-    /// Pods that are bound in the end.
+    /// Runs the scheduler until it is idle and returns the number of bound pods.
     fn settle(store: &mut Store) -> usize {
         let mut assumed = Assumed::default();
         while let Some(first) = next(store, &assumed).into_iter().next() {
@@ -303,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_bound_whole_or_not_at_all() {
+    fn gang_is_bound_completely_or_not_at_all() {
         let mut store = cluster(&[2, 3]);
         pod_group(&mut store, "a", gang(3));
         pod_group(&mut store, "b", gang(3));
@@ -354,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_group_is_kept_while_a_pod_names_it() {
+    fn referenced_pod_group_is_protected() {
         let mut store = cluster(&[1]);
         pod_group(&mut store, "a", gang(1));
         pods(&mut store, "a", &["a0"]);

@@ -1,4 +1,4 @@
-//! The StatefulSet controller of Kubernetes 1.37: it sees the truth, and makes one write at a time.
+//! The StatefulSet controller of Kubernetes 1.37.
 
 use std::collections::BTreeMap;
 use std::collections::hash_map::DefaultHasher;
@@ -8,29 +8,29 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::claims::Claims;
+use super::deployment::{resolve, selects};
 use super::{controller, is_ready, label, number, owners, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
-/// Label of a pod that names the revision of its set.
+/// The pod label that holds the StatefulSet revision.
 pub const REVISION: &str = "controller-revision-hash";
 
-/// Label of a revision.
 const HASH: &str = "controller.kubernetes.io/hash";
 
-/// What the controller would write next.
+/// A write by the StatefulSet controller.
 #[derive(Clone, Debug)]
 pub enum Write {
-    /// A pod or a revision.
+    /// Creates a pod, a claim or a ControllerRevision.
     Create(Key, Value),
-    /// A pod.
+    /// Deletes a pod by UID.
     Delete(Key, String),
-    /// A pod or a revision gets or loses its owner, or a revision becomes the newest again.
+    /// Changes an object's owners or a revision number.
     Patch(Key, Value),
-    /// The set's status.
+    /// Patches the status.
     Status(Key, Value),
 }
 
-/// One set with what is its own.
+/// A StatefulSet with its pods and revisions.
 struct Sync<'a> {
     key: &'a Key,
     set: &'a Value,
@@ -40,13 +40,13 @@ struct Sync<'a> {
     current: String,
 }
 
-/// The next write for the set `key`, if one is due. `gate`: feature MaxUnavailableStatefulSet.
+/// Returns the next write for a StatefulSet. `gate` enables `MaxUnavailableStatefulSet`.
 pub fn next(store: &Store, key: &Key, gate: bool) -> Option<Write> {
     let set = store.get(key)?;
     let update = revision_name(key, set);
     let revisions = revisions(store, key, set);
     let stored = text(set, "/status/currentRevision").unwrap_or_default();
-    // A set that ends keeps what it had, although its revisions go before it.
+    // A terminating StatefulSet keeps `currentRevision` even after that revision is deleted.
     let is_known = revisions.keys().any(|revision| *revision.name == *stored)
         || (is_terminating(set) && !stored.is_empty());
     let sync = Sync {
@@ -67,7 +67,7 @@ pub fn next(store: &Store, key: &Key, gate: bool) -> Option<Write> {
             .or_else(|| sync.pod(store, gate))
     };
     match work {
-        // A create that cannot succeed does not keep the status from being told.
+        // A name conflict does not block the status update.
         Some(Write::Create(key, _)) if store.get(&key).is_some() => {
             sync.status().or(sync.pod(store, gate))
         }
@@ -94,7 +94,7 @@ fn pods<'a>(store: &'a Store, key: &Key, set: &Value) -> BTreeMap<i64, &'a Arc<V
         .collect()
 }
 
-/// Revisions of the set, and such that nobody owns but its selector finds.
+/// Returns the matching revisions that are owned by the StatefulSet or orphaned.
 fn revisions<'a>(store: &'a Store, key: &Key, set: &Value) -> BTreeMap<&'a Key, &'a Arc<Value>> {
     store
         .list(Kind::ControllerRevision)
@@ -104,15 +104,6 @@ fn revisions<'a>(store: &'a Store, key: &Key, set: &Value) -> BTreeMap<&'a Key, 
                 && controller(object).is_none_or(|owner| owner["uid"] == uid(set))
         })
         .collect()
-}
-
-fn selects(set: &Value, object: &Value) -> bool {
-    let selector = set["spec"]["selector"]["matchLabels"].as_object();
-    selector.is_some_and(|wanted| {
-        wanted
-            .iter()
-            .all(|(name, value)| label(object, name) == value)
-    })
 }
 
 fn ordinal(set: &Key, pod: &Key) -> Option<i64> {
@@ -193,7 +184,7 @@ impl Sync<'_> {
         Some(Write::Patch(key.clone(), patch))
     }
 
-    /// The revision of the template is there, and is the newest.
+    /// Ensures that the template's revision exists and has the highest number.
     fn revision(&self, store: &Store) -> Option<Write> {
         let namespace = &self.key.namespace;
         let key = Key::new(Kind::ControllerRevision, namespace, &self.update);
@@ -231,7 +222,8 @@ impl Sync<'_> {
         }
     }
 
-    /// Policy OrderedReady: nothing goes on before a pod serves, and nothing is taken away before all serve.
+    /// Implements `OrderedReady`: each pod waits for its predecessors, and scale-down waits for
+    /// all.
     fn pod_in_order(&self, store: &Store, gate: bool) -> Option<Write> {
         for n in self.wanted() {
             match self.pods.get(&n) {
@@ -262,7 +254,7 @@ impl Sync<'_> {
         }
     }
 
-    /// The retention policy shows in the owners of claims before their pods are taken away.
+    /// Updates the owners of claims, which must happen before their pods are deleted.
     fn claim(&self, store: &Store) -> Option<Write> {
         self.pods.iter().find_map(|(ordinal, pod)| {
             let name = text(pod, "/metadata/name").unwrap_or_default();
@@ -270,7 +262,7 @@ impl Sync<'_> {
         })
     }
 
-    /// A pod, or first a claim of it.
+    /// Creates a missing claim, or otherwise the pod.
     fn create(&self, store: &Store, ordinal: i64) -> Write {
         let name = format!("{}-{ordinal}", self.key.name);
         let claims = self.claims(&name, ordinal);
@@ -332,7 +324,8 @@ impl Sync<'_> {
         None
     }
 
-    /// What serves is taken as far as the budget allows; before, with policy Parallel, all old pods that do not serve.
+    /// Deletes outdated pods within `maxUnavailable`. With `Parallel`, unavailable ones are deleted
+    /// first and regardless of the budget.
     fn update_many(&self) -> Option<Write> {
         let from = self.start() + self.partition();
         let mine = || self.wanted().filter_map(|n| self.pods.get(&n));
@@ -351,13 +344,10 @@ impl Sync<'_> {
         (i64::try_from(missing).unwrap_or(i64::MAX) < self.budget()).then(|| self.delete(pod))
     }
 
-    /// `maxUnavailable`, of which a part is rounded up, and which is one at least.
+    /// Returns `maxUnavailable`, rounded up and at least 1.
     fn budget(&self) -> i64 {
         let budget = &self.set["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"];
-        let percent = budget.as_str().and_then(|text| text.strip_suffix('%'));
-        let part = percent.and_then(|number| number.parse::<i64>().ok());
-        let part = part.map(|percent| (self.replicas() * percent + 99) / 100);
-        part.or(budget.as_i64()).unwrap_or(1).max(1)
+        resolve(budget, self.replicas(), true).max(1)
     }
 
     fn delete(&self, pod: &Value) -> Write {
@@ -394,7 +384,7 @@ impl Sync<'_> {
     }
 }
 
-/// Reference to a set as the controller.
+/// Returns a controller reference to a StatefulSet.
 pub(super) fn owner(key: &Key, set: &Value) -> Value {
     json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": &*key.name, "uid": uid(set), "controller": true, "blockOwnerDeletion": true})
 }

@@ -1,4 +1,4 @@
-//! The Deployment and ReplicaSet controllers alone.
+//! Tests of the Deployment and ReplicaSet models.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -47,7 +47,7 @@ fn next(store: &Store) -> Option<Write> {
     of_sets.or_else(|| deployment::next(store, &key(Kind::Deployment, "demo")))
 }
 
-/// Goes on until nothing is due and all pods are ready; the most pods and the fewest ready ones on the way.
+/// Runs until convergence. Returns the maximum number of pods and the minimum number of ready pods.
 fn settle(store: &mut Store) -> (usize, usize) {
     let (mut most, mut fewest) = (0, usize::MAX);
     for _ in 0..2000 {
@@ -63,7 +63,7 @@ fn settle(store: &mut Store) -> (usize, usize) {
             return (most, fewest);
         }
     }
-    panic!("it does not settle");
+    panic!("the Deployment did not converge");
 }
 
 fn deployed(replicas: i64, unavailable: &Value, surge: &Value) -> Store {
@@ -91,9 +91,8 @@ fn image(image: &str) -> Value {
     json!({"template": {"spec": {"containers": [{"name": "c", "image": image}]}}})
 }
 
-/// The table of the rule.
 #[test]
-fn a_rollout_keeps_to_its_numbers() {
+fn rollout_respects_max_surge_and_max_unavailable() {
     for (replicas, unavailable, surge, most, fewest) in [
         (4, json!(1), json!(0), 4, 3),
         (4, json!("25%"), json!("25%"), 5, 3),
@@ -115,7 +114,7 @@ fn a_rollout_keeps_to_its_numbers() {
 }
 
 #[test]
-fn the_old_template_has_its_old_replica_set() {
+fn rollback_reuses_the_old_replica_set() {
     let mut store = deployed(2, &json!(1), &json!(0));
     let first: Vec<String> = store
         .list(Kind::ReplicaSet)
@@ -137,7 +136,7 @@ fn the_old_template_has_its_old_replica_set() {
 fn replica_sets_shrink_in_proportion() {
     let mut store = deployed(10, &json!(0), &json!(5));
     edit(&mut store, &image("broken"));
-    // Fifteen pods, five of them of the new template, and none of those ready.
+    // This stalls at 15 pods, of which the 5 new ones are unready.
     while let Some(write) = next(&store) {
         perform(&mut store, write);
     }
@@ -154,7 +153,7 @@ fn replica_sets_shrink_in_proportion() {
 }
 
 #[test]
-fn old_replica_sets_go_but_for_the_newest() {
+fn history_limit_prunes_old_replica_sets() {
     let mut store = deployed(1, &json!(1), &json!(0));
     edit(&mut store, &json!({"revisionHistoryLimit": 2}));
     for number in 2..7 {
@@ -164,9 +163,8 @@ fn old_replica_sets_go_but_for_the_newest() {
     assert_eq!(store.list(Kind::ReplicaSet).count(), 3);
 }
 
-/// The first three rows of the table of the rule.
 #[test]
-fn the_least_useful_pod_goes_first() {
+fn scale_down_prefers_cheap_unbound_and_unready_pods() {
     let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
     let running = json!({"phase": "Running"});
     let mut store = Store::new(Timestamp::UNIX_EPOCH);

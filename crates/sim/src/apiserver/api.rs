@@ -1,4 +1,4 @@
-//! The front of the API server: admission by our real functions, then the store.
+//! Request handling: the real admission code, followed by the store.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::apiserver;
 use crate::apiserver::{Cascade, Deletion, Key, Kind, Response, Store};
 
-/// Performs a request of ours.
+/// Serves a request from the manager.
 pub fn perform(store: &mut Store, by: &'static str, request: &Request) -> Response {
     let object = change(store, by, request)?;
     Ok(if request.reads_metadata_only() {
@@ -54,7 +54,7 @@ fn change(store: &mut Store, by: &'static str, request: &Request) -> Response {
     }
 }
 
-/// A strategic merge patch of a status: conditions are merged by type.
+/// Applies a strategic merge patch to a status, merging conditions by type.
 fn merge_status(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Response {
     const CONDITIONS: &str = "/status/conditions";
     let list = |object: &Value| {
@@ -77,7 +77,7 @@ fn merge_status(store: &mut Store, by: &'static str, key: &Key, body: &Value) ->
     store.patch(by, key, true, &body)
 }
 
-/// POST through admission.
+/// Admits and creates an object.
 pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) -> Response {
     let meta = apiserver::metadata(&mut body);
     meta.insert("namespace".into(), key.namespace.as_ref().into());
@@ -133,7 +133,7 @@ fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Fail
     }
 }
 
-/// POST with `generateName`; a pod has no name yet when it is admitted.
+/// Creates an object from `generateName`. As in Kubernetes, admission sees no name.
 pub fn generate(store: &mut Store, by: &'static str, key: &Key, mut body: Value) -> Response {
     apiserver::metadata(&mut body).insert("generateName".into(), key.name.as_ref().into());
     if key.kind == Kind::Pod {
@@ -142,7 +142,7 @@ pub fn generate(store: &mut Store, by: &'static str, key: &Key, mut body: Value)
     store.generate(by, key.kind, &key.namespace, body)
 }
 
-/// A merge patch through admission.
+/// Admits and applies a merge patch.
 pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Response {
     let environment = store.admission();
     store.admit_patch(by, key, false, body, |new, old| {
@@ -162,12 +162,12 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Re
     })
 }
 
-/// A merge patch of the scale subresource. No webhook sees it (REG-3).
+/// Patches the scale subresource, which bypasses the webhooks.
 pub fn scale(store: &mut Store, by: &'static str, key: &Key, replicas: i64) -> Response {
     store.patch(by, key, false, &json!({"spec": {"replicas": replicas}}))
 }
 
-/// A user's edit of a set: a merge patch of its spec.
+/// Merge-patches a spec as the user.
 pub fn edit(store: &mut Store, key: &Key, spec: &Value) -> Response {
     patch(store, "user", key, &json!({"spec": spec}))
 }

@@ -1,7 +1,8 @@
-//! Server-side apply for the objects that we apply, with one manager `lws` and whoever else writes.
+//! A simplified server-side apply.
 //!
-//! Field ownership is kept in `metadata.managedFields` as the configuration that was written, not as a field set: enough to tell which fields a later
-//! apply drops, and that a POST's fields are owned apart from an apply's (KRS-54).
+//! `metadata.managedFields` holds the submitted configuration instead of a field set. That is
+//! enough to compute the fields that a later apply removes, and to model that a create and an apply
+//! own their fields separately even under the same field manager.
 
 use serde_json::{Value, json};
 
@@ -9,13 +10,13 @@ use super::metadata;
 
 const MANAGER: &str = "lws";
 
-/// Notes what a POST of ours wrote.
+/// Records the fields that a create owns.
 pub fn posted(by: &str, body: &Value, object: &mut Value) {
     let operation = json!([{"manager": manager(by), "operation": "Update", "fieldsV1": body}]);
     metadata(object).insert("managedFields".into(), operation);
 }
 
-/// Applies `body`: fields of the last apply that it leaves out go, unless a POST owns them; the rest is merged.
+/// Merges `body` and removes previously applied fields that it omits, unless a create owns them.
 pub fn apply(by: &str, body: &Value, object: &mut Value) {
     let mut body = body.clone();
     for name in ["uid", "managedFields"] {
@@ -116,7 +117,7 @@ fn merge(live: &mut Value, new: &Value) {
     }
 }
 
-/// Lists whose items have a name, or a UID as owner references do, are merged by it.
+/// Returns whether a list is merged by the name or UID of its items.
 fn is_keyed(list: &[Value]) -> bool {
     !list.is_empty() && list.iter().all(|item| item_key(item).is_some())
 }
@@ -136,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_left_out_field_goes_only_when_the_post_was_claimed() {
+    fn omitted_field_is_removed_only_after_managed_fields_upgrade() {
         let posted_body =
             json!({"metadata": {"labels": {"team": "x", "name": "demo"}}, "spec": {"replicas": 1}});
         let new = json!({"metadata": {"labels": {"name": "demo"}}, "spec": {"replicas": 2}});

@@ -1,10 +1,10 @@
-//! Defaults of the API server that somebody in the cluster reads.
+//! The API server defaults that the manager or an actor depends on.
 
 use serde_json::{Value, json};
 
 use super::Kind;
 
-/// Fills the defaults of a kind into an object that is written.
+/// Applies the defaults of a kind.
 pub fn fill(kind: Kind, object: &mut Value) {
     match kind {
         Kind::StatefulSet => stateful_set(object),

@@ -1,15 +1,15 @@
-//! Workloads and PodGroups as the API server of Kubernetes 1.37 keeps them (API-1 … API-12 of the rules on gangs).
+//! Defaulting and validation of Workloads and PodGroups in Kubernetes 1.37.
 
 use serde_json::{Map, Value, json};
 
 use super::{finalizers, metadata};
 
-/// Finalizer that keeps a PodGroup as long as a pod that may run names it.
+/// The finalizer that keeps a PodGroup while a non-terminal pod references it.
 pub const PROTECTION: &str = "scheduling.k8s.io/podgroup-protection";
 
 const TOO_MANY: usize = 8;
 
-/// API-10: the template of a Workload has no such default.
+/// Defaults `disruptionMode`. Workload templates have no such default.
 pub(super) fn fill_pod_group(object: &mut Value) {
     if let Some(spec) = object.pointer_mut("/spec").and_then(Value::as_object_mut) {
         spec.entry("disruptionMode")
@@ -17,7 +17,7 @@ pub(super) fn fill_pod_group(object: &mut Value) {
     }
 }
 
-/// API-9, API-12: a new PodGroup has no status, and is protected.
+/// Clears the status of a new PodGroup and adds the protection finalizer.
 pub(super) fn begin_pod_group(object: &mut Value) {
     if let Some(members) = object.as_object_mut() {
         members.remove("status");
@@ -29,7 +29,7 @@ pub(super) fn begin_pod_group(object: &mut Value) {
     metadata(object).insert("finalizers".to_owned(), json!(all));
 }
 
-/// API-1 … API-4.
+/// Returns the first validation error of a Workload.
 pub(super) fn check_workload(old: Option<&Value>, new: &Value) -> Option<&'static str> {
     let templates = templates(new);
     if new["spec"].get("compositePodGroupTemplates").is_some() {
@@ -63,7 +63,7 @@ pub(super) fn check_workload(old: Option<&Value>, new: &Value) -> Option<&'stati
     (fixed(old) != fixed(new)).then_some("spec.podGroupTemplates: only counts may change")
 }
 
-/// API-5, API-6.
+/// Returns the first validation error of a PodGroup.
 pub(super) fn check_pod_group(old: Option<&Value>, new: &Value) -> Option<&'static str> {
     let spec = &new["spec"];
     if !is_policy_valid(spec) {
@@ -77,7 +77,7 @@ pub(super) fn check_pod_group(old: Option<&Value>, new: &Value) -> Option<&'stat
     (fixed(old?) != fixed(new)).then_some("spec: only the count may change")
 }
 
-/// API-14: gates can only be removed.
+/// Rejects scheduling gates that are added to an existing pod.
 pub(super) fn check_gates(old: &Value, new: &Value) -> Option<&'static str> {
     let gates = |pod: &Value| {
         let list = pod["spec"]["schedulingGates"].as_array().cloned();
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_workload_only_counts_change() {
+    fn workload_is_immutable_except_for_min_count() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::Workload, "default", "w");
         let refused = store.create("user", key.clone(), workload(&[0]));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_pod_group_only_the_count_changes() {
+    fn pod_group_is_immutable_except_for_min_count() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::PodGroup, "default", "g");
         let mut body = pod_group();
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_pod_group_waits_for_its_protection() {
+    fn finalizer_delays_pod_group_deletion() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::PodGroup, "default", "g");
         store.create("user", key.clone(), pod_group()).unwrap();

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Kinds that the simulated cluster knows.
+/// A kind that the fake API server serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::EnumIter)]
 pub enum Kind {
     /// `leaderworkerset.x-k8s.io/v1`.
@@ -61,7 +61,7 @@ impl From<lws_core::model::Kind> for Kind {
 }
 
 impl Kind {
-    /// Whether the API server counts changes of its spec.
+    /// Returns whether the kind has `metadata.generation`.
     pub fn has_generation(self) -> bool {
         matches!(
             self,
@@ -75,7 +75,7 @@ impl Kind {
         )
     }
 
-    /// Name of the kind.
+    /// Returns the value of the `kind` field.
     pub fn name(self) -> &'static str {
         match self {
             Self::LeaderWorkerSet => "LeaderWorkerSet",
@@ -97,7 +97,7 @@ impl Kind {
     }
 }
 
-/// An object by kind, namespace and name.
+/// The identity of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
     /// Kind.
@@ -109,7 +109,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// The key of an object.
+    /// Creates a key.
     pub fn new(kind: Kind, namespace: &str, name: &str) -> Self {
         Self {
             kind,

@@ -1,11 +1,11 @@
-//! What the API server refuses, as far as somebody here tries it.
+//! The built-in validation rules that tests can trigger.
 
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
 use super::{Kind, fail, finalizers, gang, is_terminating, text};
 
-/// Members of a StatefulSet's spec that may change.
+/// The mutable fields of a StatefulSet's spec.
 const CHANGEABLE: [&str; 7] = [
     "replicas",
     "ordinals",
@@ -16,7 +16,7 @@ const CHANGEABLE: [&str; 7] = [
     "minReadySeconds",
 ];
 
-/// A new object, or a change of one.
+/// Validates a create, or an update of `old`.
 pub fn check(kind: Kind, old: Option<&Value>, new: &Value) -> Result<(), Failure> {
     let reason = match kind {
         Kind::StatefulSet => stateful_set(old, new),
@@ -43,7 +43,7 @@ pub fn check(kind: Kind, old: Option<&Value>, new: &Value) -> Result<(), Failure
     }
 }
 
-/// What StatefulSets and Deployments have in common.
+/// Validates the fields that StatefulSets and Deployments share.
 fn workload(new: &Value) -> Option<&'static str> {
     let spec = &new["spec"];
     if spec["replicas"]
@@ -95,7 +95,7 @@ fn revision(old: Option<&Value>, new: &Value) -> Option<&'static str> {
     (old?["data"] != new["data"]).then_some("data: field is immutable")
 }
 
-/// Images may change, a pod may be bound, and gates may be opened.
+/// Allows only changes to images, the node, tolerations and scheduling gates.
 fn pod(old: Option<&Value>, new: &Value) -> Option<&'static str> {
     let comparable = |pod: &Value| {
         let mut spec = pod["spec"].clone();
@@ -122,7 +122,7 @@ fn new_finalizer(old: &Value, new: &Value) -> Option<&'static str> {
     )
 }
 
-/// A name that the API server takes for an object of the kind.
+/// Validates `metadata.name`.
 pub fn check_name(kind: Kind, object: &Value) -> Result<(), Failure> {
     let name = text(object, "/metadata/name").unwrap_or_default();
     let longest = if kind == Kind::Service { 63 } else { 253 };

@@ -1,4 +1,4 @@
-//! Families of traces. Objects have few names, so that requests meet what others left.
+//! Trace generators. They use few object names, so that requests interact.
 
 use serde_json::{Value, json};
 
@@ -7,20 +7,20 @@ use crate::actors::kubelet::MANUAL;
 use crate::apiserver::{Cascade, Kind};
 use crate::random::Random;
 
-/// A family: its name, whether our controllers take part, and how its traces are made.
+/// A name, whether the manager runs, and a generator.
 type Family = (&'static str, bool, fn(&mut Random) -> Vec<Operation>);
 
 /// All families.
 pub const ALL: [Family; 6] = [
     ("objects", false, objects),
     ("owners", false, owners),
-    ("sets", false, sets),
-    ("pods of sets", false, pods_of_sets),
-    ("deletion of sets", false, deletion_of_sets),
+    ("StatefulSets", false, sets),
+    ("pods of StatefulSets", false, pods_of_sets),
+    ("deletion of StatefulSets", false, deletion_of_sets),
     ("groups", true, groups),
 ];
 
-/// Requests of a trace.
+/// Number of requests in a trace of standalone objects.
 const LENGTH: usize = 12;
 
 fn named(kind: Kind, name: &str) -> Named {
@@ -30,48 +30,35 @@ fn named(kind: Kind, name: &str) -> Named {
     }
 }
 
-fn one<T: Clone>(random: &mut Random, of: &[T]) -> T {
-    random.pick(of).cloned().unwrap_or_else(|| of[0].clone())
-}
-
 fn fence(random: &mut Random) -> Fence {
-    one(
-        random,
-        &[
-            Fence::Absent,
-            Fence::Absent,
-            Fence::Right,
-            Fence::Right,
-            Fence::Wrong,
-        ],
-    )
+    random.choose(&[
+        Fence::Absent,
+        Fence::Absent,
+        Fence::Right,
+        Fence::Right,
+        Fence::Wrong,
+    ])
 }
 
 fn cascade(random: &mut Random) -> Option<Cascade> {
-    one(
-        random,
-        &[
-            None,
-            Some(Cascade::Background),
-            Some(Cascade::Foreground),
-            Some(Cascade::Orphan),
-        ],
-    )
+    random.choose(&[
+        None,
+        Some(Cascade::Background),
+        Some(Cascade::Foreground),
+        Some(Cascade::Orphan),
+    ])
 }
 
 fn many(random: &mut Random, make: impl Fn(&mut Random) -> Operation) -> Vec<Operation> {
     (0..LENGTH).map(|_| make(random)).collect()
 }
 
-/// Services, revisions and pods by themselves: names, preconditions, finalizers, apply.
+/// Exercises names, preconditions, finalizers and apply on standalone objects.
 fn objects(random: &mut Random) -> Vec<Operation> {
     many(random, |random| {
         let target = named(
-            one(
-                random,
-                &[Kind::Service, Kind::ControllerRevision, Kind::Pod],
-            ),
-            one(random, &["a", "a", "b"]),
+            random.choose(&[Kind::Service, Kind::ControllerRevision, Kind::Pod]),
+            random.choose(&["a", "a", "b"]),
         );
         match random.below(12) {
             0..4 => Operation::Create(target.clone(), plain(random, target.kind)),
@@ -98,29 +85,26 @@ fn objects(random: &mut Random) -> Vec<Operation> {
                 fence(random),
                 fence(random),
                 cascade(random),
-                one(random, &[None, None, Some(0)]),
+                random.choose(&[None, None, Some(0)]),
             ),
         }
     })
 }
 
 fn apply_fence(random: &mut Random) -> Fence {
-    // Our controller always sends a UID: without one an apply would create.
-    one(random, &[Fence::Right, Fence::Right, Fence::Wrong])
+    // The manager always sends a UID, because an apply without one could create the object.
+    random.choose(&[Fence::Right, Fence::Right, Fence::Wrong])
 }
 
 fn image(random: &mut Random) -> &'static str {
-    one(
-        random,
-        &["example.com/a:1", "example.com/a:2", "example.com/a:3"],
-    )
+    random.choose(&["example.com/a:1", "example.com/a:2", "example.com/a:3"])
 }
 
 fn labels(random: &mut Random) -> Value {
     let mut labels = json!({"app": "x"});
     for name in ["one", "two"] {
         if random.chance(400) {
-            labels[name] = json!(one(random, &["1", "2"]));
+            labels[name] = json!(random.choose(&["1", "2"]));
         }
     }
     labels
@@ -131,7 +115,7 @@ fn metadata_patch(random: &mut Random) -> Value {
         0 => json!({"finalizers": ["example.com/hold"]}),
         1 | 2 => json!({"finalizers": null}),
         3 => json!({"labels": {"one": null}}),
-        _ => json!({"labels": labels(random), "annotations": {"note": one(random, &["1", "2"])}}),
+        _ => json!({"labels": labels(random), "annotations": {"note": random.choose(&["1", "2"])}}),
     }
 }
 
@@ -166,9 +150,9 @@ fn applied(random: &mut Random, kind: Kind) -> Value {
     }
 }
 
-/// Services that own each other: what the garbage collector does.
+/// Exercises garbage collection with Services that own each other.
 fn owners(random: &mut Random) -> Vec<Operation> {
-    // Whether a dependent that does not block its owner goes before the owner is held by something else is a race.
+    // With finalizers, the deletion of non-blocking dependents is a race, so all of them block.
     let is_held = random.chance(400);
     let mut operations: Vec<Operation> = Vec::new();
     for (index, name) in ["a", "b", "c", "d"].into_iter().enumerate() {
@@ -186,7 +170,7 @@ fn owners(random: &mut Random) -> Vec<Operation> {
         operations.push(Operation::Create(named(Kind::Service, name), body));
     }
     operations.extend((0..5).map(|_| {
-        let target = named(Kind::Service, one(random, &["a", "a", "b", "c", "d"]));
+        let target = named(Kind::Service, random.choose(&["a", "a", "b", "c", "d"]));
         match random.below(5) {
             0 => Operation::Patch(
                 target,
@@ -206,12 +190,11 @@ fn owners(random: &mut Random) -> Vec<Operation> {
     operations
 }
 
-/// A set with up to four pods.
 fn stateful_set(random: &mut Random) -> Value {
     let mut spec = json!({
         "replicas": 1 + random.below(3),
         "serviceName": "x",
-        "podManagementPolicy": one(random, &["Parallel", "Parallel", "OrderedReady"]),
+        "podManagementPolicy": random.choose(&["Parallel", "Parallel", "OrderedReady"]),
         "selector": {"matchLabels": {"app": "x"}},
         "template": {
             "metadata": {"labels": {"app": "x"}},
@@ -233,14 +216,14 @@ fn stateful_set(random: &mut Random) -> Value {
 }
 
 fn budget(random: &mut Random) -> Value {
-    one(random, &[json!(1), json!(2), json!("50%")])
+    random.choose(&[json!(1), json!(2), json!("50%")])
 }
 
 fn template(image: &str) -> Value {
     json!({"spec": {"template": {"spec": {"containers": [{"name": "c", "image": image}]}}}})
 }
 
-/// An edit of the set as users and controllers make them.
+/// Draws an edit of the StatefulSet, which may be invalid.
 fn edit(random: &mut Random) -> Operation {
     let set = named(Kind::StatefulSet, "s");
     let patch = |body| Operation::Patch(set.clone(), Fence::Absent, Fence::Absent, body);
@@ -256,22 +239,19 @@ fn edit(random: &mut Random) -> Operation {
         ),
         9 => patch(json!({"spec": {"ordinals": {"start": random.below(3)}}})),
         10 => patch(
-            json!({"metadata": {"annotations": {"note": one(random, &["1", "2"])}, "labels": {"one": "1"}}}),
+            json!({"metadata": {"annotations": {"note": random.choose(&["1", "2"])}, "labels": {"one": "1"}}}),
         ),
-        _ => patch(one(
-            random,
-            &[
-                json!({"spec": {"serviceName": "y"}}),
-                json!({"spec": {"podManagementPolicy": "Parallel"}}),
-                json!({"spec": {"selector": {"matchLabels": {"app": "y"}}}}),
-                json!({"spec": {"replicas": -1}}),
-                json!({"spec": {"template": {"metadata": {"labels": {"app": "y"}}}}}),
-            ],
-        )),
+        _ => patch(random.choose(&[
+            json!({"spec": {"serviceName": "y"}}),
+            json!({"spec": {"podManagementPolicy": "Parallel"}}),
+            json!({"spec": {"selector": {"matchLabels": {"app": "y"}}}}),
+            json!({"spec": {"replicas": -1}}),
+            json!({"spec": {"template": {"metadata": {"labels": {"app": "y"}}}}}),
+        ])),
     }
 }
 
-/// One set that is edited.
+/// Edits a StatefulSet repeatedly.
 fn sets(random: &mut Random) -> Vec<Operation> {
     let mut operations = vec![Operation::Create(
         named(Kind::StatefulSet, "s"),
@@ -281,7 +261,7 @@ fn sets(random: &mut Random) -> Vec<Operation> {
     operations
 }
 
-/// A set whose pods are deleted, fail, become ready by hand, and change their labels.
+/// Deletes, fails and relabels the pods of a StatefulSet, and changes their readiness.
 fn pods_of_sets(random: &mut Random) -> Vec<Operation> {
     let mut set = stateful_set(random);
     let by_hand = random.chance(500);
@@ -290,11 +270,14 @@ fn pods_of_sets(random: &mut Random) -> Vec<Operation> {
     }
     let mut operations = vec![Operation::Create(named(Kind::StatefulSet, "s"), set)];
     operations.extend((0..9).map(|_| {
-        let pod = named(Kind::Pod, one(random, &["s-0", "s-1", "s-1", "s-2", "s-3"]));
+        let pod = named(
+            Kind::Pod,
+            random.choose(&["s-0", "s-1", "s-1", "s-2", "s-3"]),
+        );
         match random.below(10) {
             0..3 => edit(random),
             3 | 4 => Operation::PatchStatus(pod, fence(random), Fence::Absent, ready(true)),
-            // KWOK leaves a running pod alone, a kubelet would make it ready again.
+            // A kubelet would restore readiness but KWOK does not, so this needs a manual status.
             5 if by_hand => Operation::PatchStatus(pod, Fence::Absent, Fence::Absent, ready(false)),
             6 => Operation::PatchStatus(
                 pod,
@@ -313,7 +296,7 @@ fn pods_of_sets(random: &mut Random) -> Vec<Operation> {
                 fence(random),
                 Fence::Absent,
                 None,
-                one(random, &[None, Some(0)]),
+                random.choose(&[None, Some(0)]),
             ),
         }
     }));
@@ -325,7 +308,7 @@ fn ready(is_ready: bool) -> Value {
     json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": word}]}})
 }
 
-/// Sets that are deleted in each way, made anew, and find pods and revisions of their predecessors.
+/// Deletes and recreates a StatefulSet, which then finds its predecessor's pods and revisions.
 fn deletion_of_sets(random: &mut Random) -> Vec<Operation> {
     let set = named(Kind::StatefulSet, "s");
     let mut operations = vec![Operation::Create(set.clone(), stateful_set(random))];
@@ -333,9 +316,10 @@ fn deletion_of_sets(random: &mut Random) -> Vec<Operation> {
         operations.push(edit(random));
     }
     for _ in 0..2 {
-        // What is done to a set that is going is left to chance by the garbage collector.
+        // Edits of a terminating StatefulSet race with the garbage collector, so the finalizer is
+        // removed before the next edit.
         let is_held = random.chance(300);
-        let pod = named(Kind::Pod, one(random, &["s-0", "s-1"]));
+        let pod = named(Kind::Pod, random.choose(&["s-0", "s-1"]));
         if is_held {
             let hold = json!({"metadata": {"finalizers": ["example.com/hold"]}});
             let pod = pod.clone();
@@ -366,7 +350,7 @@ fn deletion_of_sets(random: &mut Random) -> Vec<Operation> {
     operations
 }
 
-/// A LeaderWorkerSet under our controllers, edited and damaged.
+/// Edits a LeaderWorkerSet and deletes its children while the manager runs.
 fn groups(random: &mut Random) -> Vec<Operation> {
     let set = named(Kind::LeaderWorkerSet, "demo");
     let mut operations = vec![Operation::Create(set.clone(), groups_wanted(random))];
@@ -377,7 +361,7 @@ fn groups(random: &mut Random) -> Vec<Operation> {
             2 => patch(json!({"leaderWorkerTemplate": {"size": 1 + random.below(3)}})),
             3 => Operation::Scale(set.clone(), i64::try_from(random.below(4)).unwrap_or(0)),
             4 => patch(json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": random.below(3)}}})),
-            5 => patch(json!({"networkConfig": {"subdomainPolicy": one(random, &["Shared", "UniquePerReplica"])}})),
+            5 => patch(json!({"networkConfig": {"subdomainPolicy": random.choose(&["Shared", "UniquePerReplica"])}})),
             6 => delete(random, Kind::StatefulSet, &["demo", "demo-0", "demo-1"]),
             7 => delete(random, Kind::Service, &["demo", "demo-0"]),
             _ => delete(random, Kind::Pod, &["demo-0", "demo-1", "demo-0-1", "demo-1-1", "demo-1-2"]),
@@ -396,7 +380,7 @@ fn groups(random: &mut Random) -> Vec<Operation> {
 }
 
 fn delete(random: &mut Random, kind: Kind, names: &[&str]) -> Operation {
-    let target = named(kind, one(random, names));
+    let target = named(kind, random.choose(names));
     Operation::Delete(target, Fence::Right, Fence::Absent, None, None)
 }
 
@@ -407,19 +391,19 @@ fn group_pod(random: &mut Random) -> Value {
 fn groups_wanted(random: &mut Random) -> Value {
     let mut group = json!({
         "size": 1 + random.below(3),
-        "restartPolicy": one(random, &["RecreateGroupOnPodRestart", "None"]),
+        "restartPolicy": random.choose(&["RecreateGroupOnPodRestart", "None"]),
         "workerTemplate": group_pod(random),
     });
     if random.chance(300) {
         group["leaderTemplate"] = group_pod(random);
     }
     let (surge, partition) = (random.below(2), random.below(2));
-    // With a partition, whether a new set surges for a moment depends on which group is ready first.
+    // With a partition, a brief initial surge depends on which group becomes ready first.
     let surge = if partition == 0 { surge } else { 0 };
     let rolling = json!({"maxUnavailable": 1, "maxSurge": surge, "partition": partition});
     json!({"spec": {
         "replicas": 1 + random.below(3),
-        "startupPolicy": one(random, &["LeaderCreated", "LeaderReady"]),
+        "startupPolicy": random.choose(&["LeaderCreated", "LeaderReady"]),
         "leaderWorkerTemplate": group,
         "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": rolling},
     }})

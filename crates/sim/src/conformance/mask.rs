@@ -1,29 +1,29 @@
-//! What is not compared, and why: one table. Everything else is.
+//! The fields that conformance tests ignore, each with its reason.
 
 use serde_json::{Value, json};
 
 use crate::apiserver::Kind;
 
-/// What happens to a member.
+/// The treatment of a field.
 #[derive(Clone, Copy)]
 enum How {
-    /// It is left out.
+    /// Ignores the field.
     Out,
-    /// It is left out if it has this value, as JSON.
+    /// Ignores the field if it has this JSON value.
     OutIf(&'static str),
-    /// Only whether it is there counts.
+    /// Compares only the field's presence.
     Present,
 }
 
 use How::{Out, OutIf, Present};
 
 struct Rule {
-    /// `None`: of all kinds.
+    /// The kind, or `None` for all kinds.
     kind: Option<Kind>,
-    /// Members from the top; `*` is every item of a list.
+    /// A slash-separated path in which `*` matches every list item.
     path: &'static str,
     how: How,
-    #[expect(dead_code, reason = "it is written down for the reader")]
+    #[expect(dead_code, reason = "documents the rule")]
     why: &'static str,
 }
 
@@ -36,12 +36,14 @@ const fn rule(kind: Option<Kind>, path: &'static str, how: How, why: &'static st
     }
 }
 
-const CHANCE: &str = "another one on each cluster";
+const CHANCE: &str = "differs between clusters";
 const ELSEWHERE: &str = "compared in another form";
-const DEFAULT: &str = "a default that nobody in the simulated cluster reads";
+const DEFAULT: &str = "a default that no simulated component reads";
 const PLACED: &str = "which node or address is up to the scheduler";
 const TOKEN: &str = "admission of service accounts is not simulated";
-const REPORTED: &str = "details of a kubelet's report that nobody here reads";
+const REPORTED: &str = "kubelet status that no simulated component reads";
+
+const POD: Option<Kind> = Some(Kind::Pod);
 
 const RULES: [Rule; 49] = [
     rule(
@@ -63,7 +65,7 @@ const RULES: [Rule; 49] = [
         None,
         "metadata/managedFields",
         Out,
-        "kept in another form; what follows from it is seen in the objects",
+        "stored in a different format; its effects are compared",
     ),
     rule(None, "metadata/creationTimestamp", Present, CHANCE),
     rule(None, "metadata/deletionTimestamp", Present, CHANCE),
@@ -75,31 +77,31 @@ const RULES: [Rule; 49] = [
         DEFAULT,
     ),
     rule(
-        Some(Kind::Pod),
+        POD,
         "metadata/labels/topology.kubernetes.io~1zone",
         Out,
         PLACED,
     ),
     rule(
-        Some(Kind::Pod),
+        POD,
         "metadata/labels/topology.kubernetes.io~1region",
         Out,
         PLACED,
     ),
     rule(
-        Some(Kind::Pod),
+        POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids",
         Out,
         CHANCE,
     ),
     rule(
-        Some(Kind::Pod),
+        POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids-leader",
         Out,
         CHANCE,
     ),
     rule(
-        Some(Kind::Pod),
+        POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-recreate-pending",
         Present,
         CHANCE,
@@ -110,70 +112,35 @@ const RULES: [Rule; 49] = [
         Present,
         CHANCE,
     ),
-    rule(Some(Kind::Pod), "spec/nodeName", Present, PLACED),
-    rule(Some(Kind::Pod), "spec/volumes", Out, TOKEN),
+    rule(POD, "spec/nodeName", Present, PLACED),
+    rule(POD, "spec/volumes", Out, TOKEN),
+    rule(POD, "spec/containers/*/volumeMounts", Out, TOKEN),
+    rule(POD, "spec/initContainers/*/volumeMounts", Out, TOKEN),
+    rule(POD, "spec/serviceAccount", Out, TOKEN),
+    rule(POD, "spec/serviceAccountName", Out, TOKEN),
     rule(
-        Some(Kind::Pod),
-        "spec/containers/*/volumeMounts",
-        Out,
-        TOKEN,
-    ),
-    rule(
-        Some(Kind::Pod),
-        "spec/initContainers/*/volumeMounts",
-        Out,
-        TOKEN,
-    ),
-    rule(Some(Kind::Pod), "spec/serviceAccount", Out, TOKEN),
-    rule(Some(Kind::Pod), "spec/serviceAccountName", Out, TOKEN),
-    rule(
-        Some(Kind::Pod),
+        POD,
         "spec/tolerations",
         Out,
         "admission of tolerations is not simulated",
     ),
-    rule(Some(Kind::Pod), "spec/priority", OutIf("0"), DEFAULT),
-    rule(Some(Kind::Pod), "spec/preemptionPolicy", Out, DEFAULT),
-    rule(Some(Kind::Pod), "spec/enableServiceLinks", Out, DEFAULT),
-    rule(
-        Some(Kind::Pod),
-        "status/conditions/*/lastProbeTime",
-        Out,
-        CHANCE,
-    ),
-    rule(
-        Some(Kind::Pod),
-        "status/conditions/*/lastTransitionTime",
-        Out,
-        CHANCE,
-    ),
-    rule(
-        Some(Kind::Pod),
-        "status/conditions/*/observedGeneration",
-        Out,
-        REPORTED,
-    ),
-    rule(Some(Kind::Pod), "status/conditions/*/reason", Out, REPORTED),
-    rule(
-        Some(Kind::Pod),
-        "status/conditions/*/message",
-        Out,
-        REPORTED,
-    ),
-    rule(Some(Kind::Pod), "status/containerStatuses", Out, REPORTED),
-    rule(
-        Some(Kind::Pod),
-        "status/initContainerStatuses",
-        Out,
-        REPORTED,
-    ),
-    rule(Some(Kind::Pod), "status/startTime", Out, CHANCE),
-    rule(Some(Kind::Pod), "status/hostIP", Out, PLACED),
-    rule(Some(Kind::Pod), "status/hostIPs", Out, PLACED),
-    rule(Some(Kind::Pod), "status/podIP", Out, PLACED),
-    rule(Some(Kind::Pod), "status/podIPs", Out, PLACED),
-    rule(Some(Kind::Pod), "status/qosClass", Out, DEFAULT),
-    rule(Some(Kind::Pod), "status/observedGeneration", Out, REPORTED),
+    rule(POD, "spec/priority", OutIf("0"), DEFAULT),
+    rule(POD, "spec/preemptionPolicy", Out, DEFAULT),
+    rule(POD, "spec/enableServiceLinks", Out, DEFAULT),
+    rule(POD, "status/conditions/*/lastProbeTime", Out, CHANCE),
+    rule(POD, "status/conditions/*/lastTransitionTime", Out, CHANCE),
+    rule(POD, "status/conditions/*/observedGeneration", Out, REPORTED),
+    rule(POD, "status/conditions/*/reason", Out, REPORTED),
+    rule(POD, "status/conditions/*/message", Out, REPORTED),
+    rule(POD, "status/containerStatuses", Out, REPORTED),
+    rule(POD, "status/initContainerStatuses", Out, REPORTED),
+    rule(POD, "status/startTime", Out, CHANCE),
+    rule(POD, "status/hostIP", Out, PLACED),
+    rule(POD, "status/hostIPs", Out, PLACED),
+    rule(POD, "status/podIP", Out, PLACED),
+    rule(POD, "status/podIPs", Out, PLACED),
+    rule(POD, "status/qosClass", Out, DEFAULT),
+    rule(POD, "status/observedGeneration", Out, REPORTED),
     rule(
         Some(Kind::StatefulSet),
         "spec/revisionHistoryLimit",
@@ -196,7 +163,7 @@ const RULES: [Rule; 49] = [
         Some(Kind::ControllerRevision),
         "data/spec/template/$patch",
         Out,
-        "the store keeps what the patch makes",
+        "the simulator stores the template instead of a patch",
     ),
     rule(
         Some(Kind::Service),
@@ -220,7 +187,7 @@ const RULES: [Rule; 49] = [
         Some(Kind::Service),
         "spec/clusterIPs",
         Out,
-        "spec.clusterIP once more",
+        "duplicates spec.clusterIP",
     ),
     rule(
         Some(Kind::LeaderWorkerSet),
@@ -230,7 +197,7 @@ const RULES: [Rule; 49] = [
     ),
 ];
 
-/// Defaults of a pod's spec, wherever there is one.
+/// Defaults that are ignored in every pod spec.
 const POD_DEFAULTS: [(&str, &str); 14] = [
     ("dnsPolicy", "\"ClusterFirst\""),
     ("restartPolicy", "\"Always\""),
@@ -254,14 +221,14 @@ const POD_DEFAULTS: [(&str, &str); 14] = [
     ("containers/*/ports/*/protocol", "\"TCP\""),
 ];
 
-/// Where pods' specs are.
+/// The location of the pod spec in each kind.
 const POD_SPECS: [(Kind, &str); 3] = [
     (Kind::Pod, "spec"),
     (Kind::StatefulSet, "spec/template/spec"),
     (Kind::ControllerRevision, "data/spec/template/spec"),
 ];
 
-/// Conditions of a pod that somebody in the cluster reads.
+/// The pod conditions that are compared.
 const CONDITIONS: [&str; 1] = ["Ready"];
 
 /// Masks an object.
@@ -329,7 +296,7 @@ fn mask(value: &mut Value, path: &str, how: How) {
     }
 }
 
-/// Null, zero counts and empty members mean the same as none.
+/// Removes null, zero and empty fields, which are equivalent to absent ones.
 fn prune(value: &mut Value) {
     match value {
         Value::Object(members) => {

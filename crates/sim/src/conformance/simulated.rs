@@ -1,4 +1,4 @@
-//! The simulated side: requests to the store, and rest after each.
+//! The simulator's side of a conformance test.
 
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
@@ -9,23 +9,23 @@ use crate::apiserver;
 use crate::apiserver::{Cascade, Deletion, Key, Response, api, text};
 use crate::world::{Setup, World};
 
-/// A rule of API servers that a simulated one can be made to break, to show that traces notice.
+/// A deliberate API server bug, which shows that the traces detect differences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Break {
-    /// UIDs and versions in requests count for nothing.
+    /// Ignores UID and resourceVersion preconditions.
     Preconditions,
-    /// Dependents always go in the background.
+    /// Always uses background propagation.
     Propagation,
-    /// What an applier no longer names stays.
+    /// Treats server-side apply as a merge patch.
     Ownership,
 }
 
 impl Break {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 3] = [Self::Preconditions, Self::Propagation, Self::Ownership];
 }
 
-/// A simulated cluster that is given requests.
+/// A simulated cluster that executes a trace.
 pub struct Simulated {
     world: World,
     namespace: String,
@@ -34,7 +34,7 @@ pub struct Simulated {
 }
 
 impl Simulated {
-    /// An empty cluster. What happens is in `namespace`; with `ours`, one process of ours runs.
+    /// Creates an empty cluster, with or without a manager, that sends requests to `namespace`.
     pub fn new(seed: u64, namespace: &str, ours: bool) -> Self {
         let setup = Setup {
             seed,
@@ -49,7 +49,7 @@ impl Simulated {
         }
     }
 
-    /// The same with a broken rule.
+    /// Injects an API server bug.
     pub fn broken(self, rule: Break) -> Self {
         Self {
             broken: Some(rule),
@@ -65,7 +65,7 @@ impl Simulated {
         Key::new(named.kind, &self.namespace, &named.name)
     }
 
-    /// Makes a request. The answer is a line: code, reason, and whether the object was changed.
+    /// Sends a request. Returns the status code and reason, or whether the object changed.
     pub fn make(&mut self, operation: &Operation) -> String {
         let key = self.key(operation.target());
         let live = self.world.store.get(&key).cloned();
@@ -130,7 +130,10 @@ impl Simulated {
         }
     }
 
-    /// Everybody does what is due, until nobody has anything left to do; a violated property is an error.
+    /// Runs until convergence and returns the namespace's objects.
+    ///
+    /// # Errors
+    /// If an invariant is violated.
     pub fn rest(&mut self) -> Result<View, String> {
         let outcome = self.world.run();
         outcome.map_err(|violation| format!("the simulated cluster: {violation:?}"))?;
@@ -149,7 +152,7 @@ impl Simulated {
     }
 }
 
-/// Without a policy, that of an earlier deletion stands.
+/// Returns the policy of an earlier deletion, which a request without a policy keeps.
 fn as_before(live: Option<&Value>) -> Cascade {
     let held = live.map(apiserver::finalizers).unwrap_or_default();
     if held.contains(&apiserver::ORPHAN) {
@@ -161,7 +164,7 @@ fn as_before(live: Option<&Value>) -> Cascade {
     }
 }
 
-/// What an API server answers.
+/// Returns the HTTP status code and reason of an error.
 fn reason(failure: &Failure) -> String {
     let reason = match failure.class {
         ErrorKind::NotFound => "404 NotFound",

@@ -1,4 +1,4 @@
-//! Requests of a trace. They name what they mean; UIDs and versions are looked up when a request is made.
+//! Cluster-independent requests. UIDs and resource versions are resolved when a request is sent.
 
 use std::fmt;
 
@@ -14,21 +14,21 @@ pub const NOBODY: &str = "00000000-0000-0000-0000-000000000000";
 /// A version that no object has.
 pub const NO_VERSION: &str = "9223372036854775807";
 
-/// Requests of one family, made from a seed.
+/// A sequence of requests generated from a seed.
 #[derive(Clone, Debug)]
 pub struct Trace {
     /// The seed.
     pub seed: u64,
-    /// What the requests are about.
+    /// The name of the generator.
     pub family: &'static str,
-    /// Whether our controllers take part.
+    /// True if the manager must run.
     pub is_ours: bool,
-    /// They, in order.
+    /// The requests, in order.
     pub operations: Vec<Operation>,
 }
 
 impl Trace {
-    /// The trace of a seed. Families take turns, so that a range of seeds has them all.
+    /// Generates a trace. Consecutive seeds cycle through all generators.
     pub fn of(seed: u64) -> Self {
         let mut random = Random::new(seed);
         let turn = usize::try_from(seed).unwrap_or(0) % families::ALL.len();
@@ -42,7 +42,7 @@ impl Trace {
     }
 }
 
-/// An object by kind and name.
+/// The kind and name of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Named {
     /// Kind.
@@ -60,16 +60,16 @@ impl fmt::Display for Named {
 /// A precondition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fence {
-    /// None.
+    /// No precondition.
     Absent,
-    /// It holds, if the object is there.
+    /// The object's current value, if it exists.
     Right,
-    /// It does not hold.
+    /// A value that does not match.
     Wrong,
 }
 
 impl Fence {
-    /// The value to send, given that of the object.
+    /// Returns the value to send, given the object's current value.
     pub fn value(self, live: Option<&str>, wrong: &str) -> Option<String> {
         match self {
             Self::Absent => None,
@@ -84,9 +84,9 @@ impl Fence {
 pub enum Operation {
     /// POST.
     Create(Named, Value),
-    /// POST with `generateName`: the name stands for the prefix.
+    /// POST with the name as `generateName`.
     Generate(Named, Value),
-    /// Server-side apply as our controller does: its manager, forced, with the UID.
+    /// Forced server-side apply with a UID, as the manager sends it.
     Apply(Named, Fence, Value),
     /// Merge patch of the object with UID and version.
     Patch(Named, Fence, Fence, Value),
@@ -99,7 +99,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// What it is about.
+    /// Returns the target object.
     pub fn target(&self) -> &Named {
         match self {
             Self::Create(named, ..)
@@ -112,8 +112,9 @@ impl Operation {
         }
     }
 
-    /// Whether a request that was taken changed something that is compared. Of a new object and of a
-    /// deletion, which the garbage collector may have answered meanwhile, it is not asked.
+    /// Returns whether a successful request changed a compared field.
+    ///
+    /// Generated objects and deletions always count, because their result cannot be read reliably.
     pub fn is_changed(&self, before: Option<&Value>, after: Option<&Value>) -> bool {
         let visible = |object: Option<&Value>| {
             let mut object = object.cloned().unwrap_or_default();
@@ -123,7 +124,7 @@ impl Operation {
         matches!(self, Self::Generate(..) | Self::Delete(..)) || visible(before) != visible(after)
     }
 
-    /// The body to send, given the object as it is: with the UID and version that are wanted, and with the real UIDs of owners.
+    /// Builds the request body, resolving preconditions and the UIDs of owners.
     pub fn body(&self, live: Option<&Value>, owner: impl Fn(&Named) -> Option<String>) -> Value {
         let text = |pointer: &str| {
             live.and_then(|o| o.pointer(pointer))
@@ -162,7 +163,7 @@ impl Operation {
     }
 }
 
-/// Owner references in a trace have no UID: it is that of the owner now.
+/// Fills in the current UID of each owner reference.
 fn name_owners(body: &mut Value, owner: impl Fn(&Named) -> Option<String>) {
     let references = body.pointer_mut("/metadata/ownerReferences");
     for reference in references

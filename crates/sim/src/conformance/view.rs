@@ -1,4 +1,4 @@
-//! All objects of a namespace at rest, in a form that two clusters can have in common.
+//! The objects of a converged namespace, normalized so that two clusters can be compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Named, mask};
 use crate::apiserver::{Kind, text};
 
-/// What has been seen of a cluster so far: it tells which object of a name this is, and which revision of a set.
+/// Stable aliases for the UIDs, revision names and generated names observed in a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Names {
     uids: BTreeMap<Named, Vec<String>>,
@@ -20,7 +20,7 @@ pub struct Names {
 pub struct View(BTreeMap<String, Value>);
 
 impl View {
-    /// The view of some objects.
+    /// Masks and normalizes objects.
     pub fn of(objects: &[(Named, Value)], names: &mut Names) -> Self {
         let (live, ending) = (uids(objects, |_| true), uids(objects, is_ending));
         let objects: Vec<_> = objects
@@ -49,7 +49,7 @@ fn uids(objects: &[(Named, Value)], belongs: impl Fn(&Value) -> bool) -> BTreeSe
         .collect()
 }
 
-/// Whether an object waits for the deletion of its dependents.
+/// Returns whether an object is in foreground deletion.
 fn is_ending(object: &Value) -> bool {
     let finalizers = object.pointer("/metadata/finalizers");
     let mut finalizers = finalizers.and_then(Value::as_array).into_iter().flatten();
@@ -57,15 +57,15 @@ fn is_ending(object: &Value) -> bool {
         && finalizers.any(|finalizer| finalizer == "foregroundDeletion")
 }
 
-/// Whether Kubernetes itself is of two minds on an object: a revision of a set that ends is deleted by the garbage
-/// collector and made again by the set's controller whenever it looks, and who is last is up to chance.
+/// Returns whether an object's existence is a race. During foreground deletion of a StatefulSet,
+/// the garbage collector deletes its revisions while the StatefulSet controller recreates them.
 fn is_contested(named: &Named, object: &Value, ending: &BTreeSet<&str>) -> bool {
     named.kind == Kind::ControllerRevision
         && text(object, "/metadata/ownerReferences/0/uid").is_some_and(|uid| ending.contains(uid))
 }
 
-/// Leaves out what is up to chance in a StatefulSet: what one that ends tells of its revisions, since they are, and in how many steps the leaders of a
-/// LeaderWorkerSet were rolled, which depends on how many groups get ready between two looks.
+/// Removes timing-dependent fields: the revisions of a terminating StatefulSet, and the generation
+/// of a leader StatefulSet, which depends on how many groups become ready between reconciles.
 fn leave_chance_out(set: &mut Value) {
     let is_ending = is_ending(set);
     let is_ours =
@@ -92,7 +92,7 @@ impl Names {
             if !uids.contains(&uid) {
                 uids.push(uid);
             }
-            // Five letters are the API server's; a set numbers its pods.
+            // The API server appends 5 characters, whereas a StatefulSet appends an ordinal.
             if let Some(prefix) = text(object, "/metadata/generateName")
                 && named.name.len() == prefix.len() + 5
             {
@@ -124,7 +124,7 @@ impl Names {
         }
     }
 
-    /// A name as both clusters have it.
+    /// Returns the alias of a name.
     fn name(&self, name: &str) -> String {
         let known = self.revisions.get(name).or(self.generated.get(name));
         known.map_or_else(|| name.to_owned(), Clone::clone)
@@ -145,9 +145,9 @@ impl Names {
                 .as_str()
                 .is_some_and(|uid| live.contains(uid));
             reference["uid"] = json!(if is_live {
-                "of what lives"
+                "existing owner"
             } else {
-                "of what is gone"
+                "deleted owner"
             });
         }
         self.rename(object);
@@ -163,7 +163,7 @@ impl Names {
     }
 }
 
-/// Where the simulated and the real view are not equal, one line each.
+/// Describes each difference between the simulated and the real view.
 pub fn differences(simulated: &View, real: &View) -> Vec<String> {
     let mut lines = Vec::new();
     let names: BTreeSet<&String> = simulated.0.keys().chain(real.0.keys()).collect();
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_is_not_compared_while_its_set_waits_for_dependents() {
+    fn revisions_are_ignored_during_foreground_deletion() {
         let seen = |finalizer| View::of(&objects(finalizer), &mut Names::default()).0;
         let ending = seen("foregroundDeletion");
         assert_eq!(ending.keys().collect::<Vec<_>>(), ["StatefulSet s"]);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn number_of_steps_of_a_rollout_is_not_compared() {
+    fn generation_of_leader_statefulset_is_ignored() {
         let set = |generation: i64, owner: &str| {
             let set = json!({
                 "metadata": {"generation": generation, "ownerReferences": [{"kind": owner}]},

@@ -1,7 +1,7 @@
-//! A PersistentVolumeClaim is deleted only when the retention policy of its set says so.
+//! Checks that a PersistentVolumeClaim is deleted only as its retention policy specifies.
 //!
-//! Uses only the history of the set as the user sees it. For the claims of a role, that is the
-//! DisaggregatedSet, whatever happens to its children.
+//! The check reads only the history of the user's resource. For the claims of a role, that is the
+//! DisaggregatedSet and not its children.
 
 use lws_api::names::{ds_label, label as labels};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! What must hold after every commit, on the store.
+//! LeaderWorkerSet invariants that are checked after every write.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,29 +13,29 @@ use crate::actors::kubelet::{CONTAINERS, holds};
 use crate::actors::{annotation, controller, is_ready, label, number, restarts, uid};
 use crate::apiserver::{Change, Commit, Kind, Store, is_terminating, text};
 
-/// Who makes a commit of ours, and why.
+/// The manager's state behind a write. It is empty for writes by other actors.
 #[derive(Clone, Debug, Default)]
 pub struct WriteContext {
-    /// Why; nothing if it is not ours.
+    /// The reason of the step.
     pub why: Option<Why>,
-    /// The UID that was decided on, for deletes.
+    /// The UID that a deletion was planned for.
     pub decided: Option<String>,
-    /// Key of the revision that the leader set was seen to have.
+    /// The revision of the leader StatefulSet in the snapshot.
     pub seen_revision: Option<String>,
-    /// Up to which version its process had been told of pods.
+    /// The version of the pod watch when the snapshot was taken.
     pub pods_seen: u64,
-    /// The DisaggregatedSet that it was decided from.
+    /// The snapshot, if a DisaggregatedSet was reconciled.
     pub seen_roles: Option<Arc<lws_core::controllers::disaggregatedset::Snapshot>>,
 }
 
-/// Takes a commit into the history and judges it.
+/// Records a write in the history and checks it.
 pub fn check_commit(
     store: &Store,
     history: &mut History,
     commit: &Commit,
     context: &WriteContext,
 ) -> Result<(), Violation> {
-    // Whose it was before counts: what a write of ours makes of it is not known yet.
+    // Check before recording, or a write that takes ownership would justify itself.
     ownership(history, commit, context)?;
     learn(history, commit);
     match commit.key.kind {
@@ -79,17 +79,17 @@ fn learn(history: &mut History, commit: &Commit) {
     }
 }
 
-/// A deletion or restart of a pod of a group whose leader lives is an incident of that leader.
+/// Records deletions and restarts of a pod as failures of its group.
 fn learn_pod(history: &mut History, commit: &Commit) {
     let pod = &commit.object;
-    // HASH-25: the readiness of a Hash leader is that of its group.
+    // A Hash leader's Ready condition includes its workers, so use container readiness.
     let is_hash = annotation(pod, names::GROUP_IDENTITY) == "Hash";
     let is_ready = is_ready(pod) || (is_hash && holds(pod, CONTAINERS));
     if is_ready && label(pod, labels::WORKER_INDEX) == "0" {
         history.ready_leaders.insert(uid(pod).to_owned());
     }
     let Some(before) = &commit.before else { return };
-    // A pod that restarted before it was adopted counts for the leader that it comes to.
+    // A restart before adoption counts as a failure of the adopting group.
     let leader = history.leader_of(pod);
     if restarts(pod) > 0 && leader != history.leader_of(before) {
         history
@@ -103,7 +103,7 @@ fn learn_pod(history: &mut History, commit: &Commit) {
             .pod_deletions
             .entry(commit.key.name.to_string())
             .or_default() += 1;
-        // Who learns of the end of an orphan by a list knew it as a member of its group.
+        // After a relist, the manager may see the deletion without having seen the orphaning.
         let former = history.former_leader_of(before);
         if let Some(leader) = former.filter(|_| controller(before).is_none()) {
             history.incidents.entry(leader).or_default();
@@ -116,7 +116,7 @@ fn learn_pod(history: &mut History, commit: &Commit) {
     }
 }
 
-/// S-20 counts only what its maker could know.
+/// Exempts a worker StatefulSet from the name conflict check if the pod cache was stale.
 fn learn_blind_set(store: &Store, history: &mut History, commit: &Commit, context: &WriteContext) {
     let names = format!("{}-", commit.key.name);
     let is_news =
@@ -127,7 +127,7 @@ fn learn_blind_set(store: &Store, history: &mut History, commit: &Commit, contex
     }
 }
 
-/// S-1, S-2.
+/// Checks that the manager writes only to owned or adoptable objects, with the planned UID.
 fn ownership(
     history: &mut History,
     commit: &Commit,
@@ -157,7 +157,7 @@ fn ownership(
     if !is_orphan && !history.is_ours(uid(before)) {
         return Err(violated(
             Invariant::Ownership,
-            format!("{} is not ours", commit.key),
+            format!("{} is not owned by the controller", commit.key),
         ));
     }
     Ok(())
@@ -171,7 +171,7 @@ fn set(history: &mut History, commit: &Commit, _: &WriteContext) -> Result<(), V
     if ours && before["spec"] != new["spec"] {
         return Err(violated(
             Invariant::SpecUnchanged,
-            "we changed the spec of the set",
+            "the manager changed the spec",
         ));
     }
     if ours {
@@ -193,7 +193,7 @@ fn set(history: &mut History, commit: &Commit, _: &WriteContext) -> Result<(), V
         if strip(before) != strip(new) {
             return Err(violated(
                 Invariant::SpecUnchanged,
-                "we changed labels or annotations of the user",
+                "the manager changed user labels or annotations",
             ));
         }
     }
@@ -209,7 +209,8 @@ fn set(history: &mut History, commit: &Commit, _: &WriteContext) -> Result<(), V
     status(before, new)
 }
 
-/// S-13: a count never falls. It may go (FAIL-74, FAIL-76, FAIL-77), and then its group begins anew.
+/// Checks that restart counts never decrease. Recovery, scale-down and rollouts may remove a count,
+/// which resets the group's budget.
 fn counts(history: &mut History, before: &Value, new: &Value) -> Result<(), Violation> {
     let read = |lws: &Value| -> BTreeMap<String, u32> {
         serde_json::from_str(annotation(lws, names::GROUP_RESTART_COUNTS)).unwrap_or_default()
@@ -217,7 +218,7 @@ fn counts(history: &mut History, before: &Value, new: &Value) -> Result<(), Viol
     let now = read(new);
     let before = read(before);
     for (key, count) in before.clone() {
-        // HASH-65: another group of the revision takes it over.
+        // With Hash identity, a replacement group of the same revision inherits the count.
         let revision = |key: &str| {
             key.rsplit_once('/')
                 .map(|(revision, _)| revision.to_owned())
@@ -243,7 +244,7 @@ fn counts(history: &mut History, before: &Value, new: &Value) -> Result<(), Viol
     Ok(())
 }
 
-/// S-17.
+/// Checks `observedGeneration`, mutually exclusive conditions and transition times.
 fn status(before: &Value, new: &Value) -> Result<(), Violation> {
     let observed = |o: &Value| number(o, "/status/observedGeneration");
     if observed(new) > number(new, "/metadata/generation") || observed(new) < observed(before) {
@@ -307,7 +308,7 @@ fn stateful_set(
     }
 }
 
-/// S-3, S-4, S-8, S-12.
+/// Checks the owner, revision, timing and placement of a new worker StatefulSet.
 fn worker_set(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let set = &commit.object;
     let Some(owner) = controller(set).and_then(|o| o["uid"].as_str()) else {
@@ -324,7 +325,7 @@ fn worker_set(store: &Store, history: &History, commit: &Commit) -> Result<(), V
     if of_leader > 1 {
         return Err(violated(
             Invariant::GroupShape,
-            format!("leader {owner} has two worker sets"),
+            format!("leader {owner} has two worker StatefulSets"),
         ));
     }
     let Some((_, leader)) = store.list(Kind::Pod).find(|(_, pod)| uid(pod) == owner) else {
@@ -357,7 +358,7 @@ fn worker_set(store: &Store, history: &History, commit: &Commit) -> Result<(), V
     if waits && !history.ready_leaders.contains(owner) {
         return Err(violated(
             Invariant::WorkerStartup,
-            format!("{} came before its leader was ready", commit.key),
+            format!("{} was created before its leader was ready", commit.key),
         ));
     }
     placement::follows(store, set, leader)
@@ -372,7 +373,8 @@ fn deployment(commit: &Commit, context: &WriteContext) -> Result<(), Violation> 
     }
 }
 
-/// S-8: leaders of another template are of another revision, or none would notice that the old ones are not updated.
+/// Checks that a new leader template has a new revision. Otherwise old leaders would count as
+/// updated.
 fn same_template(before: &Value, new: &Value) -> Result<(), Violation> {
     let same = label(before, labels::REVISION) == label(new, labels::REVISION);
     if same && before["spec"]["template"] != new["spec"]["template"] {
@@ -384,7 +386,8 @@ fn same_template(before: &Value, new: &Value) -> Result<(), Violation> {
     Ok(())
 }
 
-/// S-9. Who sees the leader set still under the revision before, and finds the new one there, holds it to be new: then the partition may rise.
+/// Checks that the partition does not rise. A manager whose snapshot still had the previous
+/// revision is starting a rollout, so it may raise the partition.
 fn partition(
     history: &History,
     before: &Value,
@@ -424,7 +427,7 @@ fn pod(
     if matches!(context.why, Some(Why::GroupFailed | Why::BudgetExhausted)) {
         return recreation(store, history, pod, commit, context);
     }
-    // S-21: which groups go when there are to be fewer is not for us to say.
+    // The manager never scales down by deleting pods. Kubernetes selects those.
     let is_over = matches!(text(pod, "/status/phase"), Some("Failed" | "Succeeded"));
     match context.why {
         Some(Why::LeaderOver) if is_over => Ok(()),
@@ -442,12 +445,12 @@ fn pod(
         }
         why => Err(violated(
             Invariant::JustifiedPodDeletion,
-            format!("{} was deleted by us, {why:?}", commit.key),
+            format!("{} was deleted without justification: {why:?}", commit.key),
         )),
     }
 }
 
-/// S-18: a pod of a set has what its containers count on, and agrees with its leader about it.
+/// Checks a new pod's labels and environment variables, also against its leader.
 fn contract(store: &Store, history: &History, pod: &Value) -> Result<(), Violation> {
     let Some(leader) = history.leader_of(pod) else {
         return Ok(());
@@ -493,7 +496,7 @@ fn variable<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
     variables.iter().find(|v| v["name"] == name)?["value"].as_str()
 }
 
-/// S-3: pods of a group by the chain of their controllers.
+/// Checks that a group has at most `size` live pods.
 fn group_shape(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let pod = &commit.object;
     let Some(leader) = history.leader_of(pod) else {
@@ -515,7 +518,7 @@ fn group_shape(store: &Store, history: &History, commit: &Commit) -> Result<(), 
     Ok(())
 }
 
-/// S-6, S-13, S-14: a leader that we end.
+/// Checks that deleting a leader follows a failure and respects the restart budget and backoff.
 fn recreation(
     store: &Store,
     history: &mut History,
@@ -526,27 +529,27 @@ fn recreation(
     let id = uid(leader).to_owned();
     let fresh = commit.before.as_deref().is_some_and(|b| !is_terminating(b));
     if !history.deleted_leaders.insert(id.clone()) {
-        // Whoever could not learn that it was done does it again.
+        // A manager that never received the response repeats the deletion.
         if history.may_repeat {
             return Ok(());
         }
         return Err(violated(
             Invariant::RecreateOnlyAfterFailure,
-            format!("{} was ended twice", commit.key),
+            format!("{} was deleted twice", commit.key),
         ));
     }
     if !history.incidents.contains_key(&id) {
         return Err(violated(
             Invariant::RecreateOnlyAfterFailure,
             format!(
-                "{} ({id}) was ended without an incident of its own",
+                "{} ({id}) was deleted without a failure in its group",
                 commit.key
             ),
         ));
     }
     if fresh && context.why == Some(Why::BudgetExhausted) && !history.may_repeat && !is_kept(leader)
     {
-        let text = format!("{} is ended for good, and nothing keeps it", commit.key);
+        let text = format!("{} is exhausted but not retained", commit.key);
         return Err(violated(Invariant::RestartBudget, text));
     }
     if !fresh || context.why != Some(Why::GroupFailed) {
@@ -583,7 +586,8 @@ fn recreation(
     backoff(template, before, leader, commit)
 }
 
-/// FAIL-72: the leader is marked, and held, so that nobody makes it anew.
+/// Returns whether a leader is marked as exhausted and has the finalizer that blocks its
+/// recreation.
 fn is_kept(leader: &Value) -> bool {
     let finalizers = leader["metadata"]["finalizers"].as_array();
     let is_held = finalizers.is_some_and(|all| all.iter().any(|one| one == BUDGET_FINALIZER));
@@ -620,7 +624,7 @@ fn backoff(
     Ok(())
 }
 
-/// S-8: revisions of ours are never modified.
+/// Checks that the manager modifies ControllerRevisions only to adopt them.
 fn revision(commit: &Commit, context: &WriteContext) -> Result<(), Violation> {
     let is_edit = context.why.is_some_and(|why| why != Why::OrphanAdopted);
     if commit.change == Change::Modified && is_edit && context.decided.is_none() {

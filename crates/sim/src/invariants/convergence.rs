@@ -1,4 +1,4 @@
-//! What must hold when all is quiet (L-1 … L-3, L-5, S-4).
+//! LeaderWorkerSet invariants that are checked on convergence.
 
 mod hash;
 
@@ -14,7 +14,7 @@ use crate::actors::scheduler::members;
 use crate::actors::{annotation, controller, is_ready, label, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 
-/// Judges a store in which nothing happens any more, and in which the processes `leading` of ours lead.
+/// Checks a converged cluster. `leading` holds the indexes of the active managers.
 pub fn check_converged(
     store: &Store,
     history: &History,
@@ -29,7 +29,7 @@ pub fn check_converged(
     recreated(store, history, leading)
 }
 
-/// Judges only what has ended, where something keeps sets from becoming whole.
+/// Checks only cleanup and recreation, for clusters in which groups cannot become ready.
 pub fn check_deletions(
     store: &Store,
     history: &History,
@@ -40,7 +40,6 @@ pub fn check_deletions(
     recreated(store, history, leading)
 }
 
-/// L-5.
 fn nothing_left_behind(store: &Store, sets: &[(&Key, &Arc<Value>)]) -> Result<(), Violation> {
     let alive: BTreeSet<&str> = sets.iter().map(|(key, _)| &*key.name).collect();
     let left = store.all().find(|(key, object)| {
@@ -60,7 +59,7 @@ fn nothing_left_behind(store: &Store, sets: &[(&Key, &Arc<Value>)]) -> Result<()
     }
 }
 
-/// What somebody orphaned stays for good, with all that it controls.
+/// Returns whether an object or one of its controllers is orphaned, and so is never collected.
 fn is_of_an_orphan(store: &Store, object: &Value) -> bool {
     let Some(owner) = controller(object) else {
         return true;
@@ -69,18 +68,18 @@ fn is_of_an_orphan(store: &Store, object: &Value) -> bool {
     owner.is_some_and(|(_, owner)| is_of_an_orphan(store, owner))
 }
 
-/// A PodGroup stays as long as a pod names it, whoever has the pod.
+/// Returns whether an object is a PodGroup that a pod's reference still protects.
 fn is_named(store: &Store, key: &Key) -> bool {
     key.kind == Kind::PodGroup && members(store, &key.namespace, &key.name).next().is_some()
 }
 
-/// L-3: a group with an incident that who leads knew of is another group now.
+/// Checks that every group whose failure an active manager could observe was recreated.
 fn recreated(store: &Store, history: &History, leading: &BTreeSet<usize>) -> Result<(), Violation> {
     let is_owed = |pod: &Value| {
         let knew = history.owed.get(uid(pod));
         knew.is_some_and(|knew| !knew.is_disjoint(leading))
     };
-    // Whom somebody orphaned is not ours any more, unless he is adopted: a ReplicaSet takes nobody who is over, or of another template.
+    // Orphans are exempt: a ReplicaSet adopts neither terminal pods nor those of another template.
     let kept = store
         .list(Kind::Pod)
         .find(|(_, pod)| is_owed(pod) && !is_terminating(pod) && controller(pod).is_some());
@@ -88,7 +87,7 @@ fn recreated(store: &Store, history: &History, leading: &BTreeSet<usize>) -> Res
         Some((key, pod)) => Err(violated(
             Invariant::FailedGroupRecreated,
             format!(
-                "group of {key} ({}) was not recreated after its incident",
+                "group of {key} ({}) was not recreated after a failure",
                 uid(pod)
             ),
         )),
@@ -121,7 +120,7 @@ impl Converged<'_> {
         if is_terminating(self.lws) {
             return Err(violated(
                 Invariant::DeletionCompletes,
-                "the set is still ending",
+                "the resource is still terminating",
             ));
         }
         if self.lws["spec"]["groupIdentity"] == "Hash" {
@@ -129,7 +128,10 @@ impl Converged<'_> {
         }
         let replicas = self.wants("/spec/replicas");
         let Some(leader_set) = self.store.get(&self.named(Kind::StatefulSet, "")) else {
-            return Err(violated(Invariant::Converges, "there is no leader set"));
+            return Err(violated(
+                Invariant::Converges,
+                "the leader StatefulSet is missing",
+            ));
         };
         let runs = number(leader_set, "/spec/replicas");
         let partition = number(leader_set, "/spec/updateStrategy/rollingUpdate/partition");
@@ -154,7 +156,7 @@ impl Converged<'_> {
         if partition != user_partition {
             return Err(violated(
                 Invariant::RolloutCompletes,
-                format!("the partition rests at {partition}"),
+                format!("the partition is stuck at {partition}"),
             ));
         }
         for index in 0..replicas {
@@ -187,7 +189,7 @@ impl Converged<'_> {
         pods.filter(|pod| label(pod, labels::NAME) == &*self.key.name)
     }
 
-    /// A retained leader keeps its name also when it was orphaned on its way out: nobody adopts it any more.
+    /// Includes orphans, because a terminating leader is never adopted but still holds its name.
     fn has_exhausted(&self) -> bool {
         self.labelled()
             .any(|pod| annotation(pod, names::RESTART_BUDGET_EXHAUSTED) == "true")
@@ -234,13 +236,13 @@ impl Converged<'_> {
         if is_ours == (size == 1) {
             return Err(violated(
                 Invariant::Converges,
-                format!("worker set of group {index}"),
+                format!("missing or surplus StatefulSet in group {index}"),
             ));
         }
         Ok(())
     }
 
-    /// S-4, and no strangers.
+    /// Checks that there are no surplus leaders or worker StatefulSets.
     fn children(&self, runs: i64) -> Result<(), Violation> {
         let sets = self
             .store
@@ -248,7 +250,7 @@ impl Converged<'_> {
             .filter(|(_, set)| label(set, labels::NAME) == &*self.key.name)
             .count();
         let leaders = self.pods().filter(is_leader).count();
-        // A leader that was orphaned on its way out is nobody's, and its worker set goes with it.
+        // An orphaned, terminating leader still owns its worker StatefulSet.
         let owners = self.labelled().filter(is_leader).count();
         if sets > owners + 1 || i64::try_from(leaders).unwrap_or(0) > runs {
             return Err(violated(
@@ -264,7 +266,7 @@ impl Converged<'_> {
             text(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
         let services = self.store.list(Kind::Service).count();
         let leaders = self.pods().filter(is_leader);
-        // The Service of a retained leader went when that was deleted.
+        // The Service of a retained leader may already have been collected.
         let (ending, live): (Vec<_>, Vec<_>) = leaders.partition(|pod| is_terminating(pod));
         let (least, most) = if unique {
             (live.len(), live.len() + ending.len() + 1)
@@ -287,12 +289,12 @@ impl Converged<'_> {
             .filter(|(_, r)| controller(r).is_some_and(|c| c["uid"] == uid(self.lws)))
             .map(|(_, r)| label(r, labels::REVISION))
             .collect();
-        // ORD-40: one key is left; it may have been made twice, once while the other was not seen.
+        // One revision remains. A stale cache may have caused one duplicate of it.
         let (all, keys) = (ours.len(), ours.iter().collect::<BTreeSet<_>>().len());
         if keys == 0 || (partition == 0 && (keys > 1 || all > 2)) {
             return Err(violated(
                 Invariant::NoExtraObjects,
-                format!("{all} revisions of {keys} keys at rest"),
+                format!("{all} revisions with {keys} hashes remain"),
             ));
         }
         Ok(())

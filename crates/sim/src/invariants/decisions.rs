@@ -1,4 +1,4 @@
-//! What must hold for every decision, given what was seen (S-7, S-10, S-11, S-17).
+//! LeaderWorkerSet invariants that are checked for every plan, against its snapshot.
 
 mod hash;
 
@@ -16,10 +16,10 @@ use crate::actors::{controller, number};
 use crate::apiserver::text;
 use crate::replica::Decision;
 
-/// Judges a decision.
+/// Checks a plan.
 pub fn check_decision(decision: &Decision<'_>) -> Result<(), Violation> {
     match decision {
-        // Judged by what is about them.
+        // The `ds` module checks these.
         Decision::Roles(..) => Ok(()),
         Decision::Set(snapshot, steps) => {
             let dying = snapshot.lws.meta.is_terminating();
@@ -56,7 +56,8 @@ pub fn check_decision(decision: &Decision<'_>) -> Result<(), Violation> {
     }
 }
 
-/// S-15: RecreateGroupAfterStart ends no group that has a pending pod, unless that was decided before.
+/// Checks that `RecreateGroupAfterStart` spares a group with a pending pod, unless the group had
+/// already started or was marked for recreation.
 fn not_while_pending(
     snapshot: &GroupSnapshot,
     leader: &Pod,
@@ -104,7 +105,6 @@ fn not_while_pending(
     Ok(())
 }
 
-/// S-7.
 fn no_birth_in_the_dying(steps: &[Step], owner: &str, dying: bool) -> Result<(), Violation> {
     let births = steps.iter().filter_map(|step| match &step.intent {
         Intent::Create { body, .. } => Some(body),
@@ -118,7 +118,7 @@ fn no_birth_in_the_dying(steps: &[Step], owner: &str, dying: bool) -> Result<(),
         if dying && controller(body).is_some_and(|c| c["uid"] == owner) {
             return Err(violated(
                 Invariant::NoCreateWhileTerminating,
-                format!("a child for {owner}, which is ending"),
+                format!("a child for {owner}, which is terminating"),
             ));
         }
     }
@@ -135,7 +135,7 @@ fn leader_set(step: &Step) -> Option<&Value> {
 
 struct Seen {
     ready: bool,
-    /// It is on its way out, however ready it is until then.
+    /// The group is terminating, although it may still be ready.
     ends: bool,
     updated: bool,
 }
@@ -166,7 +166,7 @@ fn seen(snapshot: &Snapshot, index: i64, key: &str) -> Option<Seen> {
     })
 }
 
-/// S-11.
+/// Checks that replicas stay within `maxSurge` and that surge groups are not removed early.
 fn surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
     let Ok(budget) = Budget::of(&snapshot.lws.spec) else {
         return Ok(());
@@ -203,7 +203,7 @@ fn surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
     if replicas - wanted < missing.min(i64::from(budget.max_surge)) {
         return Err(violated(
             Invariant::MaxSurge,
-            format!("surge is given up with {undone} groups to go"),
+            format!("surge is removed with {undone} groups pending"),
         ));
     }
     Ok(())
@@ -242,7 +242,7 @@ fn availability(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The status says that the set is available.
+/// Returns whether a step sets Available to True.
 fn is_available(step: &Step) -> bool {
     let Intent::Patch { body, .. } = &step.intent else {
         return false;
@@ -254,7 +254,7 @@ fn is_available(step: &Step) -> bool {
         .any(|c| c["type"] == "Available" && c["status"] == "True")
 }
 
-/// S-17: Available only if all groups were seen ready.
+/// Checks that all groups are ready in the snapshot.
 fn available(snapshot: &Snapshot) -> Result<(), Violation> {
     let wanted = i64::from(snapshot.lws.spec.replicas());
     let ready = (0..wanted)

@@ -12,14 +12,14 @@ pub use convergence::check_converged;
 /// History of the gangs of a run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// PodGroups whose pods were given places together, by UID.
+    /// UIDs of the PodGroups that were scheduled as a gang.
     pub placed: BTreeSet<String>,
-    /// Names of the PodGroups that somebody else ended, by UID.
+    /// Names of the PodGroups that another actor deleted, by UID.
     pub ended_by_others: BTreeMap<String, String>,
-    /// Names of all PodGroups that ever were.
+    /// Names of all PodGroups ever created.
     pub names: BTreeSet<String>,
-    /// The version that made a pod, by its UID.
+    /// The store version at each pod's creation, by UID.
     pub born: BTreeMap<String, u64>,
-    /// The leader that names a PodGroup, by the name.
+    /// The UID of each PodGroup's leader, by PodGroup name.
     pub leaders: BTreeMap<String, String>,
 }

@@ -1,4 +1,4 @@
-//! S-12 where groups are placed exclusively.
+//! The check for exclusive placement.
 
 use lws_api::names::annotation as names;
 use serde_json::Value;
@@ -8,7 +8,7 @@ use crate::actors::label;
 use crate::actors::scheduler::node_of;
 use crate::apiserver::{Key, Kind, Store};
 
-/// Workers are sent to the domain of their leader, which has a node by then.
+/// Checks that the leader is bound and that the workers select its topology domain.
 pub(super) fn follows(store: &Store, set: &Value, leader: &Value) -> Result<(), Violation> {
     let template = &set["spec"]["template"];
     let Some(topology) = template["metadata"]["annotations"][names::EXCLUSIVE_TOPOLOGY].as_str()
@@ -21,7 +21,7 @@ pub(super) fn follows(store: &Store, set: &Value, leader: &Value) -> Result<(), 
     if domain.is_some() && sent == domain {
         Ok(())
     } else {
-        let text = format!("workers are sent to {sent:?}, their leader is in {domain:?}");
+        let text = format!("workers select {sent:?}, their leader is in {domain:?}");
         Err(violated(Invariant::WorkerStartup, text))
     }
 }

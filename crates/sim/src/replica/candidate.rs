@@ -1,5 +1,4 @@
-//! One process's part in the election: the real elector, whose requests are sent, committed and answered in steps of their own, and which a watch of
-//! the Lease that may lag tells of the others (LE-2 … LE-8).
+//! Drives the real leader elector with interleaved requests and a Lease watch that can lag.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,50 +24,47 @@ enum Flight {
     Committed(Ask, Duration, Result<Option<Record>, Failed>),
 }
 
-/// LE-8: how far a process is that ends in good order.
+/// The progress of releasing the Lease during a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leave {
-    /// It does not end.
+    /// No shutdown has started.
     Stays,
-    /// It reads the Lease: a renewal may have been cut off.
+    /// The Lease must be read first, because a cancelled renewal may have been committed.
     Reads,
-    /// It gives the Lease back.
+    /// The release must be sent.
     GivesBack,
-    /// It has given it back, or tried to.
+    /// The release was attempted.
     Gone,
 }
 
-/// A process that stands for election.
+/// A replica's leader election state.
 #[derive(Clone, Debug)]
 pub struct Candidate {
-    /// What the Lease calls it.
+    /// The replica's holder identity.
     pub me: String,
     elector: Elector,
     flight: Flight,
     leave: Leave,
-    /// Writes of the Lease that its watch has told of; nothing without a watch.
+    /// Number of Lease writes that the watch has delivered, or `None` without a watch.
     watched: Option<u64>,
     mutation: Mutation,
 }
 
-/// The Lease.
+/// Returns the key of the Lease.
 pub fn key() -> Key {
     Key::new(Kind::Lease, "lws-system", "lws")
 }
 
-/// Who holds it.
+/// Returns the holder of the Lease.
 pub fn holder(store: &Store) -> Option<&str> {
     text(store.get(&key())?, "/spec/holderIdentity")
 }
 
 impl Candidate {
-    /// A new process, with the times that are the default.
-    ///
-    /// # Panics
-    /// Never: the default times hold together.
+    /// Creates a candidate with the default timings.
     pub fn new(me: String, mutation: Mutation) -> Self {
         let [lease, renew, retry] = [15, 10, 2].map(Duration::from_secs);
-        let timings = Timings::new(lease, renew, retry).expect("the default times hold together");
+        let timings = Timings::new(lease, renew, retry).expect("the default timings are valid");
         Self {
             elector: Elector::new(&me, timings),
             me,
@@ -90,7 +86,7 @@ impl Candidate {
         }
     }
 
-    /// Whether it has something to do now.
+    /// Returns whether the candidate can take a step.
     pub fn is_due(&self, now: Duration) -> bool {
         match self.flight {
             Flight::Idle if self.leave != Leave::Stays => true,
@@ -99,12 +95,12 @@ impl Candidate {
         }
     }
 
-    /// It waits for the API server.
+    /// Returns whether a request is waiting for the API server.
     pub fn needs_server(&self) -> bool {
         matches!(self.flight, Flight::Sent(..))
     }
 
-    /// When it has something to do.
+    /// Returns the time of the next step.
     pub fn deadline(&self, now: Duration) -> Option<Duration> {
         match self.decide(now) {
             Decision::Wait(until) => Some(until),
@@ -112,35 +108,35 @@ impl Candidate {
         }
     }
 
-    /// LE-7: it has lost, and its process ends.
+    /// Returns whether leadership was lost, after which the process must exit.
     pub fn has_lost(&self, now: Duration) -> bool {
         let stays = matches!(self.flight, Flight::Idle) && self.leave == Leave::Stays;
         stays && self.decide(now) == Decision::Lost
     }
 
-    /// SHD-1: its process has finished its work, and ends. A renewal that is on its way is cut off.
+    /// Starts releasing the Lease and cancels any renewal in flight.
     pub fn begin_to_leave(&mut self) {
         self.flight = Flight::Idle;
         self.leave = Leave::Reads;
     }
 
-    /// It gives the Lease back, or has done so.
+    /// Returns whether the release has started.
     pub fn is_leaving(&self) -> bool {
         self.leave != Leave::Stays
     }
 
-    /// It has given the Lease back, or learnt that it could not.
+    /// Returns whether the release has succeeded or failed.
     pub fn has_left(&self) -> bool {
         self.leave == Leave::Gone && matches!(self.flight, Flight::Idle)
     }
 
-    /// Whether the watch of the Lease is to begin, or has something to tell.
+    /// Returns whether the Lease watch must start or has an undelivered event.
     pub fn has_news(&self, store: &Store) -> bool {
         self.watched
             .is_none_or(|told| told < store.writes(Kind::Lease))
     }
 
-    /// The watch begins with what is there, and then tells of one write after the other.
+    /// Delivers the current Lease to a new watch, or otherwise the next event.
     pub fn see(&mut self, store: &Store, now: Duration) {
         let (told, record) = match self.watched {
             None => (store.writes(Kind::Lease), store.get(&key()).cloned()),
@@ -152,18 +148,18 @@ impl Candidate {
         self.elector.watching(true, now, 0.5);
     }
 
-    /// The watch breaks.
+    /// Disconnects the watch.
     pub fn lose_sight(&mut self, now: Duration) {
         self.watched = None;
         self.elector.watching(false, now, 0.5);
     }
 
-    /// It leads, as far as it knows.
+    /// Returns whether the candidate considers itself the leader.
     pub fn is_leader(&self) -> bool {
         self.elector.is_leader()
     }
 
-    /// LE-7: between which times it may write.
+    /// Returns the deadlines for writes, or `None` if it must not write.
     pub fn fence(&self) -> Option<Fence> {
         if self.is_leaving() {
             None
@@ -172,7 +168,7 @@ impl Candidate {
         }
     }
 
-    /// The next stage of its request. `failure` befalls a request that is committed now.
+    /// Advances the current request. `failure` applies if the request reaches the API server now.
     pub fn step(
         &mut self,
         store: &mut Store,
@@ -207,7 +203,6 @@ impl Candidate {
         }
     }
 
-    /// LE-8.
     fn go(&mut self, now: Duration, wall: Timestamp) {
         let release = self.elector.release(wall);
         match (self.leave, release) {
@@ -240,12 +235,12 @@ impl Candidate {
     }
 }
 
-/// What befalls a request of the elector.
+/// An injected failure of a Lease request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It fails before it is taken.
+    /// The request fails before it is committed.
     NotTaken,
-    /// It is taken, and the answer is lost.
+    /// The request is committed, but the response is lost.
     NotAnswered,
 }
 
@@ -273,7 +268,7 @@ fn perform(store: &mut Store, by: &'static str, ask: &Ask) -> Result<Option<Reco
     }
 }
 
-/// The Lease after its write of this number.
+/// Returns the Lease at a resource version.
 fn lease_at(store: &Store, number: u64) -> Option<Arc<Value>> {
     let number = number.to_string();
     let of_lease = |commit: &&Commit| {
@@ -307,7 +302,7 @@ fn read(lease: &Value) -> Record {
 mod tests {
     use super::*;
 
-    /// Steps one candidate for a time, and says when it led.
+    /// Runs a candidate between two times, in seconds, and returns when it became the leader.
     fn until(candidate: &mut Candidate, store: &mut Store, from: u64, to: u64) -> Option<Duration> {
         let mut now = Duration::from_secs(from);
         while now < Duration::from_secs(to) {
@@ -323,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_candidate_waits_until_the_lease_is_over() {
+    fn standby_waits_for_the_lease_to_expire() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let mut first = Candidate::new("a".to_owned(), Mutation::default());
         assert!(until(&mut first, &mut store, 0, 1).is_some());
@@ -336,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn who_leaves_lets_the_next_take_over_at_once() {
+    fn released_lease_is_acquired_immediately() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let mut first = Candidate::new("a".to_owned(), Mutation::default());
         assert!(until(&mut first, &mut store, 0, 1).is_some());
@@ -361,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_that_breaks_begins_with_what_is_there() {
+    fn reconnected_watch_starts_from_the_current_lease() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let mut candidate = Candidate::new("a".to_owned(), Mutation::default());
         candidate.see(&store, Duration::ZERO);

@@ -112,12 +112,12 @@ impl Work {
 
 /// Planned steps and their snapshot, for checking invariants.
 pub enum Decision<'a> {
-    /// A plan for a set.
+    /// A plan for a LeaderWorkerSet.
     Set(&'a leaderworkerset::Snapshot, &'a [Step]),
     /// The status writes of a LeaderWorkerSet.
     Report(&'a leaderworkerset::Snapshot, &'a [Step]),
     /// A plan for a group.
     Group(&'a group::GroupSnapshot, &'a [Step]),
-    /// A plan for a DisaggregatedSet, or the report on it.
+    /// A plan or the status writes of a DisaggregatedSet.
     Roles(&'a disaggregatedset::Snapshot, &'a [Step], Timestamp),
 }

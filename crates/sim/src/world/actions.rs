@@ -1,4 +1,4 @@
-//! What could happen next, with weights, and the one that is picked.
+//! Enumerates, weights and performs actions.
 
 use std::sync::Arc;
 
@@ -46,7 +46,6 @@ impl World {
         actions
     }
 
-    /// FM-13.
     fn is_paused(&self, actor: u64) -> bool {
         self.active_faults.paused.0 == actor && self.active_faults.paused.1 > self.now
     }
@@ -125,13 +124,14 @@ impl World {
         self.is_server_down() || held.is_some_and(|until| *until > self.now)
     }
 
-    /// FM-11: the process stands still.
+    /// Returns whether a manager process is frozen.
     fn is_stopped(&self, index: usize) -> bool {
         let until = self.active_faults.stopped.get(&index);
         until.is_some_and(|until| *until > self.now)
     }
 
-    /// Whether a reconcile can go on. What was sent goes on without its process; LE-7: nothing is sent after the fence.
+    /// Returns whether a reconcile can advance. A sent request reaches the API server even if its
+    /// process is frozen, but no request is sent after the Lease's write deadline.
     fn goes_on(&self, memory: &ManagerState, work: &Work, is_stopped: bool) -> bool {
         let is_sent = matches!(work.flight, Flight::Sent(_));
         let is_idle = matches!(work.flight, Flight::Idle);
@@ -141,7 +141,7 @@ impl World {
         !waits && (!is_idle || memory.may_write(self.now))
     }
 
-    /// What the cluster would do, with the number of the actor.
+    /// Returns the possible actions of Kubernetes, each with the index of its actor.
     fn enabled_of_cluster(&self) -> Vec<(Action, u64)> {
         if let Some(ds) = self.ds() {
             return self.enabled_with_ds(&ds);
@@ -185,7 +185,8 @@ impl World {
             .collect()
     }
 
-    /// The StatefulSet controller backs off after a failed create, and containers take their time to end.
+    /// Returns whether an action is delayed by backoff, termination time, capacity or a node
+    /// outage.
     fn is_waiting(&self, action: &Action) -> bool {
         if self.is_out_of_reach(action) || self.lacks_capacity(action) {
             return true;
@@ -202,7 +203,7 @@ impl World {
         let Action::Sets(stateful_set::Write::Create(key, body)) = action else {
             return false;
         };
-        // A changed set is looked at again at once, and its revision is made before its pods.
+        // Backoff delays only pods. An updated StatefulSet gets its new revision immediately.
         if key.kind != Kind::Pod {
             return false;
         }
@@ -282,7 +283,7 @@ impl World {
     }
 }
 
-/// How often an actor comes to its turn.
+/// Returns the relative probability of an actor's actions.
 fn weight_of(actor: u64) -> u64 {
     match actor {
         DEPLOYMENTS | REPLICA_SETS => 3,

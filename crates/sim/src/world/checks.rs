@@ -1,4 +1,4 @@
-//! Commits are shown to the judge, and what the judge needs to know beyond them is worked out.
+//! Passes writes and converged states to the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::invariants::{ds, gang};
 use crate::replica::ManagerState;
 
 impl World {
-    /// Judges all commits that were not judged yet.
+    /// Checks all writes since the previous call.
     pub(super) fn check_commits(&mut self, context: &WriteContext) -> Result<(), Violation> {
         while let Some(commit) = self.store.log().get(self.judged).cloned() {
             self.judged += 1;
@@ -60,10 +60,10 @@ impl World {
         }
     }
 
-    /// Judges what has come to rest.
+    /// Checks a converged cluster.
     ///
     /// # Errors
-    /// What does not hold.
+    /// The first violation.
     pub fn check_converged(&self) -> Result<(), Violation> {
         let mut namespaces = self.store.list(Kind::Namespace);
         if let Some((key, _)) = namespaces.find(|(_, namespace)| is_terminating(namespace)) {
@@ -84,10 +84,11 @@ impl World {
         check_converged(&self.store, &self.history, &leading)
     }
 
-    /// L-3: synced replicas knew the pod as a member of its group when it failed, and its set wants groups recreated.
+    /// Records that a group must be recreated, if its restart policy requires that and a synced
+    /// manager had the failed pod in its cache.
     fn owe(&mut self, commit: &crate::apiserver::Commit, before: &BTreeMap<String, u32>) {
         let pod = ObjectKey::new(&commit.key.namespace, &commit.key.name);
-        // FAIL-36: without the StatefulSet of the pod there is no chain to the leader.
+        // A pod can be traced to its leader only while its StatefulSet exists.
         let owner = crate::actors::controller(&commit.object).and_then(|o| o["uid"].as_str());
         let knows = |memory: &ManagerState| {
             let known = memory.runtime.cache().pod(&pod);
@@ -122,7 +123,7 @@ impl World {
             .iter()
             .filter(|(leader, count)| before.get(*leader) != Some(count))
             .map(|(leader, _)| leader.clone());
-        // FAIL-35: a leftover of another revision is no worker of this leader.
+        // A leftover pod of another revision does not belong to this leader.
         let revision = label(&commit.object, lws_api::names::label::REVISION);
         let is_same = |leader: &String| {
             self.store.list(Kind::Pod).any(|(_, pod)| {
@@ -135,7 +136,7 @@ impl World {
         }
     }
 
-    /// Pods that ended, whoever ended them.
+    /// Returns the number of pod deletions by any actor.
     pub fn pod_deletions(&self) -> u64 {
         self.history
             .pod_deletions
@@ -144,7 +145,7 @@ impl World {
             .sum()
     }
 
-    /// Groups that ended, by their leaders.
+    /// Returns the number of leader deletions by any actor.
     pub fn group_deletions(&self) -> u64 {
         if self.setup.hash {
             return self.deleted_leaders().len().try_into().unwrap_or(u64::MAX);
@@ -156,7 +157,7 @@ impl World {
             .sum()
     }
 
-    /// The last commits but renewals of the Lease, for a report.
+    /// Formats the most recent writes, except Lease renewals.
     pub fn last_commits(&self, number: usize) -> String {
         let renews = |c: &&Commit| c.key.kind == Kind::Lease && c.change == Change::Modified;
         let told: Vec<_> = self.store.log().iter().filter(|c| !renews(c)).collect();

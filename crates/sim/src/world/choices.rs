@@ -1,4 +1,4 @@
-//! One step of a cluster at a time, chosen from outside, and what tells two clusters apart.
+//! Single-stepping and state hashing for exhaustive search.
 
 use std::sync::Arc;
 
@@ -10,21 +10,21 @@ use crate::random::Random;
 use crate::replica::Watch;
 
 impl World {
-    /// From now on steps are chosen from outside, and time stands still while there are any. People do `deeds`.
+    /// Appends to the script and lets the caller choose steps. Time advances only when idle.
     pub fn explore_with(&mut self, user_actions: &[UserAction]) {
         self.exploring = true;
         self.user_actions.extend(user_actions.iter().cloned());
         self.setup.fault_steps = 0;
     }
 
-    /// Chance takes over again.
+    /// Returns to choosing steps at random.
     pub fn resume_randomly(&mut self, random: Random) {
         self.exploring = false;
         self.random = random;
         self.steps = 0;
     }
 
-    /// How many steps can be chosen from; when nothing can happen, the one is that time passes.
+    /// Returns the number of possible steps. An idle cluster has one, which advances time.
     pub fn choices(&mut self) -> usize {
         self.distinct_actions().len().max(1)
     }
@@ -62,9 +62,9 @@ impl World {
         Ok(())
     }
 
-    /// Takes a step, and says which.
+    /// Takes a step and returns its description and result.
     pub fn choose(&mut self, number: usize) -> (String, Result<(), Violation>) {
-        // Whatever is left to chance within a step comes out the same in every state.
+        // Reset the generator so that equal states have equal successors.
         self.random = Random::new(0);
         match self.distinct_actions().into_iter().nth(number) {
             Some((action, _)) => {
@@ -82,12 +82,12 @@ impl World {
         }
     }
 
-    /// A process of ours that leads is there to be killed.
+    /// Returns whether a manager is active.
     pub fn is_running(&self) -> bool {
         self.processes.iter().flatten().any(|memory| memory.leads)
     }
 
-    /// All that the future depends on.
+    /// Hashes the state that affects future behavior.
     pub fn fingerprint(&self, into: &mut Fingerprint) {
         into.take(&self.now);
         for (key, object) in self.store.all() {

@@ -1,4 +1,4 @@
-//! Writes of everybody else: built-in controllers, the kubelet and people.
+//! Performs the writes of Kubernetes controllers, the kubelet and users.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ impl World {
                             + Duration::from_millis(5)
                                 .saturating_mul(1 << (*attempts).min(17))
                                 .min(Duration::from_secs(1000));
-                        // ORD-84: pods without a controller do not count.
+                        // The manager does not wait for orphans, so conflicts with them are exempt.
                         let holder = self.store.get(&key);
                         let is_owned = holder.is_some_and(|pod| controller(pod).is_some());
                         if !of_group || is_refused || !is_owned {
@@ -73,7 +73,7 @@ impl World {
         }
     }
 
-    /// A scheduling gate of somebody else, as queueing systems set them.
+    /// Adds a third-party scheduling gate, as a queueing system would.
     fn gated(&self, mut pod: Value) -> Value {
         // A leader gets its group index from admission only.
         let index = match label(&pod, names::GROUP_INDEX) {
@@ -88,7 +88,7 @@ impl World {
         pod
     }
 
-    /// When the containers of a terminating pod end.
+    /// Returns the time at which a terminating pod's containers exit.
     pub(super) fn end_of_pod(&self, key: &Key) -> Option<Duration> {
         let pod = self.store.get(key)?;
         let removed: Timestamp = text(pod, "/metadata/deletionTimestamp")?.parse().ok()?;
@@ -98,7 +98,7 @@ impl World {
         Some(since_start + Duration::from_secs(self.setup.termination_seconds))
     }
 
-    /// When pods end that are not to end yet.
+    /// Returns the exit times of all terminating pods.
     pub(super) fn ends_of_pods(&self) -> Vec<Duration> {
         if self.setup.termination_seconds == 0 {
             return Vec::new();
@@ -153,23 +153,26 @@ impl World {
     }
 
     pub(super) fn scale(&mut self, key: &Key, replicas: i64) {
-        // Gone by now: nothing to scale.
+        // The object may have been deleted.
         let _ = api::scale(&mut self.store, "autoscaler", key, replicas);
     }
 
     pub(super) fn bring_work(&mut self, groups: i64) {
         self.work = Some(groups);
-        // What the cluster would do is another now, although nothing was written.
+        // Invalidate the cached actions, which changed without a write.
         self.cluster.0 = 0;
     }
 
     pub(super) fn user_action(&mut self, user_action: UserAction) {
         let demo = user::key(Kind::LeaderWorkerSet, "demo");
-        // What the API server refuses, the user learns; nothing follows.
+        // Random edits are often invalid, so rejections are ignored.
         let _ = match user_action {
             UserAction::Apply(wanted) => {
                 let made = api::create(&mut self.store, "user", demo, wanted.manifest());
-                assert!(made.is_ok(), "the set of a scenario is valid: {made:?}");
+                assert!(
+                    made.is_ok(),
+                    "the scenario's manifest was rejected: {made:?}"
+                );
                 made
             }
             UserAction::Edit(spec) => api::edit(&mut self.store, &demo, &spec),
@@ -223,7 +226,7 @@ impl World {
         cascade: Cascade,
         grace: Option<i64>,
     ) {
-        // Gone, or another by now: nothing to delete.
+        // The object may have been deleted or replaced.
         let _ = self.store.delete(
             by,
             key,
@@ -237,7 +240,7 @@ impl World {
     }
 
     pub(super) fn patch(&mut self, by: &'static str, key: &Key, status: bool, patch: &Value) {
-        // A conflict is tried again when the actor comes next.
+        // The actor retries after a conflict in a later step.
         let _ = self.store.patch(by, key, status, patch);
     }
 }

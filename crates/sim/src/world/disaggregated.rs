@@ -1,4 +1,4 @@
-//! DisaggregatedSets in the cluster: what is below their children, what people do to them, and their judge.
+//! Actions, faults and checks of runs with a DisaggregatedSet.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ impl World {
         self.setup.ds
     }
 
-    /// What the cluster would do below the children, with the number of the actor.
+    /// Returns the possible actions of Kubernetes and the children, each with the index of its
+    /// actor.
     pub(super) fn enabled_with_ds(&self, ds: &DsConfig) -> Vec<(Action, u64)> {
         let mut actions = Vec::new();
         match ds.children {
@@ -45,7 +46,7 @@ impl World {
         actions
     }
 
-    /// One that looks only when everybody else is at rest.
+    /// In lockstep mode, defers reconciles until no other action is enabled.
     pub(super) fn be_patient(&self, actions: &mut Vec<(Arc<Action>, u64)>) {
         let is_look = |action: &Action| matches!(action, Action::Take(..));
         let is_patient = self.setup.ds.is_some_and(|ds| ds.lockstep);
@@ -54,7 +55,7 @@ impl World {
         }
     }
 
-    /// Judges a decision about a DisaggregatedSet, and notes the look at it.
+    /// Records and checks a DisaggregatedSet plan.
     pub(super) fn check_ds_decision(
         history: &mut ds::History,
         decision: &Decision<'_>,
@@ -86,17 +87,17 @@ impl World {
 
     pub(super) fn change(&mut self, change: &ds_user::DsEdit) {
         if let Some((key, patch)) = change.patch(&self.store) {
-            // What the API server refuses, the user learns; nothing follows.
+            // Random edits are often invalid, so rejections are ignored.
             let _ = crate::apiserver::api::patch(&mut self.store, "user", &key, &patch);
         }
     }
 
-    /// FM-15.
+    /// Edits or deletes a random descendant of the DisaggregatedSet.
     pub(super) fn disturb_ds_children(&mut self) {
         if self.random.chance(300) {
             if let Some((key, patch)) = ds_user::tamper(&self.store, &mut self.random) {
-                // Gone, or another by now: nothing to change.
-                let _ = self.store.patch("monkey", &key, false, &patch);
+                // The child may have been deleted or replaced.
+                let _ = self.store.patch("chaos", &key, false, &patch);
             }
             return;
         }
@@ -122,6 +123,6 @@ impl World {
             (_, 1) => Cascade::Foreground,
             (_, _) => Cascade::Background,
         };
-        self.delete("monkey", &key, None, cascade, None);
+        self.delete("chaos", &key, None, cascade, None);
     }
 }

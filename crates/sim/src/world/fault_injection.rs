@@ -1,4 +1,4 @@
-//! What goes wrong between steps: crashes, bad watches, broken pods, and people who delete and edit.
+//! Injects random faults between steps.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::replica::Watch;
 use crate::world::Faults;
 
 impl World {
-    /// What goes wrong in this step.
+    /// Draws the faults of one step.
     pub(super) fn inject_faults(&mut self) -> Result<(), Violation> {
         let faults = self.setup.faults.clone();
         let index = usize::try_from(self.random.below(self.processes.len() as u64)).unwrap_or(0);
@@ -34,7 +34,7 @@ impl World {
                 memory.held.insert(kind, until);
             }
         }
-        // 403, 404: a list is refused for a while.
+        // The relist may fail for a while, as with a 403 or 404 response.
         let is_refused = self.random.chance(300);
         if self.random.chance(faults.cut)
             && let Some(memory) = self.process(index)
@@ -81,7 +81,7 @@ impl World {
         self.check_commits(&WriteContext::default())
     }
 
-    /// FM-2, FM-5, FM-11: the view of the Lease is bad, a process stands still, or one hands over in good order.
+    /// Freezes or shuts down a manager, or disrupts its Lease watch.
     fn disturb_election(&mut self, index: usize, faults: &Faults) {
         let now = self.now;
         if self.random.chance(faults.two_leaders) {
@@ -105,7 +105,6 @@ impl World {
         }
     }
 
-    /// Faults that last for a while.
     fn inject_lasting_faults(&mut self, faults: &Faults) -> Result<(), Violation> {
         if self.random.chance(faults.server_restart) && !self.is_server_down() {
             self.restart_server()?;
@@ -153,7 +152,7 @@ impl World {
         }
     }
 
-    /// FM-15.
+    /// Deletes a random child object with a random propagation policy.
     fn monkey(&mut self) {
         if self.ds().is_some() {
             return self.disturb_ds_children();
@@ -176,10 +175,10 @@ impl World {
             (_, _) => Cascade::Orphan,
         };
         let grace = (key.kind == Kind::Pod && self.random.chance(400)).then_some(0);
-        self.delete("monkey", &key, None, cascade, grace);
+        self.delete("chaos", &key, None, cascade, grace);
     }
 
-    /// FM-19.
+    /// Applies a random edit to the spec.
     pub(super) fn edit(&mut self) {
         if self.ds().is_some() {
             let change = ds_user::DsEdit::random(&mut self.random);

@@ -1,52 +1,52 @@
-//! What may go wrong in a run: one switch per fault model of the test program, as chances per mille.
+//! The rates of random faults.
 
-/// Switches; 0 is off.
+/// Probabilities in thousandths, per step or per request. 0 disables a fault.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
-    /// FM-1: our process dies, per step.
+    /// A manager crashes.
     pub crash: u64,
-    /// FM-2: a watch stands still for a while, per step.
+    /// A watch stalls for up to a minute.
     pub lag: u64,
-    /// FM-3: the first list of a new process comes from an older snapshot.
+    /// A new manager's initial LISTs are stale.
     pub old_lists: u64,
-    /// FM-4: a burst of events of one object arrives as its last one.
+    /// Only the last of several events for an object is delivered.
     pub coalesce: u64,
-    /// FM-5: a watch ends and lists anew, at once or after the list was refused for a while, per step.
+    /// A watch disconnects and relists.
     pub cut: u64,
-    /// FM-5: a watch says nothing for five minutes, per step.
+    /// A watch stalls for 5 minutes.
     pub hang: u64,
-    /// FM-6: a fenced write is refused although nothing changed.
+    /// A patch with a resourceVersion gets a spurious conflict.
     pub conflict: u64,
-    /// FM-7: a request fails before it is taken.
+    /// A request fails or is throttled before it is committed.
     pub error: u64,
-    /// FM-8: a write is taken, and the answer is lost.
+    /// A write is committed, but its response is lost.
     pub lost_response: u64,
-    /// FM-11: a standby leads while the leader still does; with a real election a process stands still. Per step.
+    /// A second manager becomes active. With leader election, one freezes or shuts down instead.
     pub two_leaders: u64,
-    /// FM-13: one actor is starved.
+    /// One actor is starved.
     pub slow: bool,
-    /// FM-14: pods restart, flap and fail, per step.
+    /// A pod restarts, becomes unready or is evicted.
     pub pod_failure: u64,
-    /// FM-15: somebody deletes something, per step.
+    /// A user deletes or edits a child object.
     pub monkey: u64,
-    /// FM-19: the user edits the set, per step.
+    /// A user edits the spec.
     pub edit: u64,
-    /// FM-9: the API server restarts, per step.
+    /// The API server restarts.
     pub server_restart: u64,
-    /// FM-10, FM-17: for a while no pod is admitted, per step.
+    /// Pod creations are rejected for up to 2 minutes.
     pub refuse_pods: u64,
-    /// FM-12: our clock steps, per step.
+    /// The manager's clock jumps by up to an hour.
     pub clock: u64,
-    /// FM-13: one actor stands still for a while, per step.
+    /// An actor pauses for up to 10 minutes.
     pub pause: u64,
-    /// FM-18: a request takes seconds.
+    /// A request takes 1 to 5 seconds.
     pub latency: u64,
-    /// FM-14: a node is away for a while, per step. Only runs that ask for it have this.
+    /// A node is unreachable for up to 15 minutes. No preset enables this.
     pub node_outage: u64,
 }
 
 impl Faults {
-    /// Everything on, at the rates of the test program.
+    /// Enables all faults except node outages.
     pub fn rough() -> Self {
         Self {
             crash: 3,
@@ -72,7 +72,7 @@ impl Faults {
         }
     }
 
-    /// Nobody touches anything, but our view and our writes are as bad as can be.
+    /// Enables the control plane faults, without pod failures, deletions or edits.
     pub fn view() -> Self {
         Self {
             pod_failure: 0,
@@ -82,7 +82,7 @@ impl Faults {
         }
     }
 
-    /// The rates of [`Faults::rough`], each fault on or off by chance.
+    /// Enables each fault of [`Faults::rough`] with a probability of 50%.
     pub fn some(random: &mut crate::random::Random) -> Self {
         let all = Self::rough();
         let mut keep = |rate: u64| if random.chance(500) { rate } else { 0 };

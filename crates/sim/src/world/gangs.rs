@@ -1,4 +1,4 @@
-//! Pods that are scheduled in gangs: nodes with limited places, the scheduler, and what people do to such sets.
+//! Actions, faults and checks of runs with gang scheduling.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use crate::invariants::gang;
 use crate::invariants::{Violation, WriteContext};
 use crate::world::Faults;
 
-/// The nodes have so many places from now on.
+/// Sets the number of pods that each node can hold.
 pub(super) fn set_capacity(store: &mut Store, places: &NodeCapacity) {
     for (name, places) in NODES.iter().zip(places) {
         let key = Key::new(Kind::Node, "", name);
@@ -41,12 +41,12 @@ impl World {
 
     pub(super) fn schedule(&mut self, step: Move) {
         let by = "scheduler";
-        // What a conflict keeps from being done is looked at anew.
+        // The scheduler retries after a conflict in a later step.
         let _ = match step {
             Move::Place(group, places) => {
                 self.gang_history.placed.extend(group);
                 self.assumed.assume(places);
-                // What the cluster would do is another now, although nothing was written.
+                // Invalidate the cached actions, which changed without a write.
                 self.cluster.0 = 0;
                 return;
             }
@@ -61,7 +61,7 @@ impl World {
     }
 
     pub(super) fn release(&mut self, key: &Key, patch: &Value) {
-        // Gone by now: nothing to release.
+        // The PodGroup may have been deleted.
         let _ = self.store.patch("podgroup-protection", key, false, patch);
     }
 
@@ -71,7 +71,7 @@ impl World {
         }
     }
 
-    /// Places that come and go, and edits by foreign hands.
+    /// Changes node capacity and edits scheduling objects at random.
     pub(super) fn disturb_gangs(&mut self, faults: &Faults) {
         let Some(field) = self.setup.gangs else {
             return;
@@ -84,12 +84,12 @@ impl World {
             && self.random.chance(faults.monkey / 2)
             && let Some((key, patch)) = external_edits::tamper(&self.store, &mut self.random)
         {
-            // What the API server refuses, or is gone by now.
-            let _ = self.store.patch("monkey", &key, false, &patch);
+            // Random edits are often invalid, so rejections are ignored.
+            let _ = self.store.patch("chaos", &key, false, &patch);
         }
     }
 
-    /// A part of the edits of a set that is scheduled in gangs concerns just that.
+    /// Replaces a quarter of the random edits with scheduling edits. Returns whether it did.
     pub(super) fn edit_gangs(&mut self) -> bool {
         if self.setup.gangs.is_none() || !self.random.chance(250) {
             return false;

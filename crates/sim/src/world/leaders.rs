@@ -1,4 +1,4 @@
-//! Leaders that Deployments run: their controllers, and what befalls groups whose names nobody knows before.
+//! Runs the Deployment and ReplicaSet controllers, and selects pods without knowing their names.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use crate::actors::{controller, label, replica_set, uid};
 use crate::apiserver::api;
 use crate::apiserver::{Cascade, Key, Kind, is_terminating, text};
 
-/// Number of the Deployment controller among the actors.
+/// The actor index of the Deployment controller.
 pub(super) const DEPLOYMENTS: u64 = 6;
-/// That of the ReplicaSet controller.
+/// The actor index of the ReplicaSet controller.
 pub(super) const REPLICA_SETS: u64 = 7;
 
 impl World {
@@ -33,7 +33,7 @@ impl World {
         of_deployments.chain(of_sets).collect()
     }
 
-    /// The ReplicaSet that the pod is for backs off after a failed create.
+    /// Returns whether a pod's ReplicaSet is backing off after a failed create.
     pub(super) fn is_held_up(&self, pod: &serde_json::Value) -> bool {
         let until = maker(pod).and_then(|maker| self.failed_creates.get(&maker));
         until.is_some_and(|(_, until)| *until > self.now)
@@ -52,7 +52,7 @@ impl World {
         };
         match write {
             Write::Create(key, body) => {
-                // Its name was free when this was decided, and nothing came in between.
+                // The name is free, because the write was computed from the current state.
                 let _ = api::create(&mut self.store, by, key, body);
             }
             Write::Generate(key, body) => self.generate(by, &key, body),
@@ -82,7 +82,7 @@ impl World {
         *until = self.now + pause.min(Duration::from_secs(1000));
     }
 
-    /// Something befalls a pod of a group.
+    /// Applies a fault to a pod of a group.
     pub(super) fn fail_pod(&mut self, place: usize, member: usize, fault: PodFault) {
         let Some(key) = self.member(place, member) else {
             return;
@@ -102,13 +102,13 @@ impl World {
         }
     }
 
-    /// A pod of the group with this place among all leaders, the oldest first.
+    /// Returns a pod by group, oldest leader first, and worker index.
     fn member(&self, place: usize, member: usize) -> Option<Key> {
         let pods = || self.store.list(Kind::Pod);
         let mut leaders: Vec<_> = pods()
             .filter(|(_, pod)| label(pod, labels::WORKER_INDEX) == "0")
             .collect();
-        // Not as text: a time of fewer digits would come after one of more.
+        // Timestamps with fractions of different lengths do not sort correctly as strings.
         let created = |pod| {
             text(pod, "/metadata/creationTimestamp")?
                 .parse::<Timestamp>()
@@ -128,7 +128,7 @@ impl World {
         of_group.map(|(key, _)| key.clone())
     }
 
-    /// UIDs of leaders that ended, in order.
+    /// Returns the UIDs of the deleted leaders, in order.
     pub fn deleted_leaders(&self) -> Vec<&str> {
         let ends = self.store.log().iter().filter(|commit| {
             let before = commit.before.as_ref();
@@ -144,7 +144,7 @@ impl World {
     }
 }
 
-/// The ReplicaSet that makes a pod.
+/// Returns the key of a pod's ReplicaSet.
 fn maker(pod: &serde_json::Value) -> Option<Key> {
     let owner = controller(pod)?;
     let name = owner["name"].as_str()?;

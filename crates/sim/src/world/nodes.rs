@@ -1,4 +1,4 @@
-//! Nodes: which of them pods go to, and what becomes of pods whose node is away for a while (FM-14).
+//! Node selection and node outages.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use crate::actors::scheduler::{is_live, node_of};
 use crate::actors::{is_ready, placement};
 use crate::apiserver::{Cascade, Key, Kind, is_terminating};
 
-/// So long a node is away before its pods are deleted.
+/// The time after which pods on an unreachable node are evicted.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// A node that nobody hears of.
+/// A period during which a node is unreachable.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Away {
     node: &'static str,
@@ -20,7 +20,7 @@ pub(super) struct Away {
 }
 
 impl World {
-    /// The node of a pod is away for so many seconds: what runs there goes on, and nobody can tell.
+    /// Starts an outage of a pod's node.
     pub(super) fn lose_node_of(&mut self, pod: &Key, seconds: u64) {
         let place = self.store.get(pod).and_then(|pod| node_of(pod));
         let node = NODES.into_iter().find(|node| place == Some(*node));
@@ -29,7 +29,7 @@ impl World {
             since: self.now,
             until: self.now + Duration::from_secs(seconds),
         });
-        // What the cluster would do is another now, although nothing was written.
+        // Invalidate the cached actions, which changed without a write.
         self.cluster.0 = 0;
     }
 
@@ -37,13 +37,13 @@ impl World {
         self.active_faults.away.filter(|away| away.until > self.now)
     }
 
-    /// When something is due because of it.
+    /// Returns the times of the eviction and of the node's recovery.
     pub(super) fn ends_of_absence(&self) -> impl Iterator<Item = Duration> {
         let away = self.away().into_iter();
         away.flat_map(|away| [away.since + PATIENCE, away.until])
     }
 
-    /// The controller of nodes: pods there are not ready, and deleted in the end.
+    /// Returns the node controller's actions, which mark pods unready and later evict them.
     pub(super) fn moves_of_nodes(&self) -> Vec<(Action, u64)> {
         let Some(away) = self.away() else {
             return Vec::new();
@@ -64,7 +64,7 @@ impl World {
         }
     }
 
-    /// Whether this waits for a node.
+    /// Returns whether an action must wait for a node or for the eviction timeout.
     pub(super) fn is_out_of_reach(&self, action: &Action) -> bool {
         let away = self.away();
         match action {
@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    /// The node that a pod goes to: `first` if it can.
+    /// Returns a feasible node for a pod, preferring `first`.
     pub(super) fn place(&self, key: &Key, first: &str) -> Option<&'static str> {
         let away = self.away().map(|away| away.node);
         let from = NODES.iter().position(|node| *node == first).unwrap_or(0);

@@ -1,12 +1,11 @@
-//! Traces of the conformance tests: only what does not depend on who is faster can be compared with a real cluster, and what is compared shows when a
-//! rule of API servers is broken.
+//! Checks that conformance traces are independent of timing and detect API server bugs.
 
 use lws_sim::conformance::{Break, Simulated, Trace, differences};
 
-/// Traces that are compared with a real cluster in CI.
+/// Number of traces that are compared with a real cluster in CI.
 const CI: u64 = 50;
 
-/// Where two clusters that are given the same trace part ways.
+/// Returns the first difference between two clusters that execute the same trace.
 fn difference(trace: &Trace, mut clusters: [Simulated; 2]) -> Option<String> {
     trace
         .operations
@@ -32,7 +31,7 @@ fn cluster(seed: u64, trace: &Trace) -> Simulated {
 }
 
 #[test]
-fn outcomes_of_traces_do_not_depend_on_the_order_of_steps() {
+fn traces_are_independent_of_interleaving() {
     let stride = lws_sim::level::stride();
     for trace in (0..120).step_by(stride).map(Trace::of) {
         let clusters = [1, 2].map(|seed| cluster(seed, &trace));
@@ -42,7 +41,7 @@ fn outcomes_of_traces_do_not_depend_on_the_order_of_steps() {
 }
 
 #[test]
-fn every_broken_rule_shows_in_a_trace() {
+fn traces_detect_every_api_server_bug() {
     for rule in Break::ALL {
         let found = (0..CI).map(Trace::of).find_map(|trace| {
             difference(

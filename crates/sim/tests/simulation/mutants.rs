@@ -26,7 +26,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (KeepsDrainedRevisions, Converges, "ds/rollout_without_surge"),
     (KeepsControllerRevisions, NoExtraObjects, "ordinal/rollout"),
     (IgnoresNamespaceDeletion, DeletionCompletes, "ordinal/namespace_deletion_with_exhausted_group"),
-    (IgnoresRetentionPolicy, ClaimRetention, "ownership/scale_down_retain_retain"),
+    (IgnoresRetentionPolicy, ClaimRetention, "ownership/scale_down_retain_delete"),
     (ExtraWorker, GroupShape, "ordinal/rollout"),
     (OmitsRevisionLabel, PodContract, "ordinal/rollout"),
     (IgnoresLeaderReadiness, WorkerStartup, "ordinal/failing_pods"),

@@ -1,4 +1,4 @@
-//! What must hold for a set with Hash identity when all is quiet.
+//! Convergence checks for Hash identity.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ fn leads(pod: &Value) -> bool {
 }
 
 impl Converged<'_> {
-    /// L-1, L-2, S-4: as many whole groups of one revision as are wanted, and nothing else.
+    /// Checks that exactly the desired groups exist, all ready and updated.
     pub(super) fn check_hash(&self) -> Result<(), Violation> {
         let replicas = self.wants("/spec/replicas");
         let Some(deployment) = self.store.get(&self.named(Kind::Deployment, "")) else {
@@ -58,7 +58,8 @@ impl Converged<'_> {
         self.status(replicas)
     }
 
-    /// HASH-68, HASH-72: given up are no more groups than are wanted, the others serve but for what may be missing, and the status says so.
+    /// Checks that exhausted groups are reported, and that the others serve within
+    /// `maxUnavailable`.
     fn degraded(&self, replicas: i64) -> Result<(), Violation> {
         let is_kept = |pod: &Value| annotation(pod, names::RESTART_BUDGET_EXHAUSTED) == "true";
         let count = |holds: &dyn Fn(&Value) -> bool| {
@@ -75,15 +76,15 @@ impl Converged<'_> {
         let is_told = conditions.any(|c| c["type"] == "Degraded" && c["status"] == "True");
         if kept > replicas || serving < replicas - kept - missing || !is_told {
             let text = format!(
-                "{kept} of {replicas} groups are given up, {serving} serve, told: {is_told}"
+                "{kept} of {replicas} groups are exhausted, {serving} serve, Degraded: {is_told}"
             );
             return Err(violated(Invariant::Converges, text));
         }
         Ok(())
     }
 
-    /// Whom somebody orphaned stays for good, and others with him: a group of which a pod is there is not gone (HASH-40), and a leader of another
-    /// revision shows as a rollout (HASH-71).
+    /// Returns whether orphaned pods exist. They block replacements and keep a rollout from
+    /// finishing, so full convergence cannot be expected.
     fn has_orphans(&self) -> bool {
         self.labelled().any(|pod| controller(pod).is_none())
     }
@@ -99,7 +100,7 @@ impl Converged<'_> {
             |property, what: &str| Err(violated(property, format!("group of {name} {what}")));
         let gates = leader["spec"]["schedulingGates"].as_array();
         if gates.is_some_and(|gates| gates.iter().any(|gate| gate["name"] == REPLACEMENT_GATE)) {
-            return wrong(Invariant::Converges, "is held");
+            return wrong(Invariant::Converges, "is gated");
         }
         if i64::try_from(pods.len()) != Ok(size)
             || !pods.iter().all(|pod| is_ready(pod) && !is_terminating(pod))
@@ -122,11 +123,14 @@ impl Converged<'_> {
         let own = sets.filter(|(_, set)| controller(set).is_some_and(|c| c["uid"] == uid(leader)));
         match (own.count(), size) {
             (0, 1) | (1, 2..) => Ok(()),
-            (sets, _) => wrong(Invariant::Converges, &format!("has {sets} worker sets")),
+            (sets, _) => wrong(
+                Invariant::Converges,
+                &format!("has {sets} worker StatefulSets"),
+            ),
         }
     }
 
-    /// S-4: worker sets and Services are those of leaders; exactly those if nothing is in the way.
+    /// Checks the number of StatefulSets and Services. Without `exact`, Services may be missing.
     fn children_of_leaders(&self, exact: bool) -> Result<(), Violation> {
         let leaders = self.labelled().filter(|pod| leads(pod)).count();
         let of = |kind| {

@@ -1,4 +1,4 @@
-//! What must hold for decisions about sets with Hash identity: a second reading of HASH-40, HASH-35 and of what follows from HASH-14 and HASH-65.
+//! Plan checks for Hash identity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use lws_core::plan::{Intent, Step, Why};
 use super::{Invariant, Violation, leader_set, violated};
 use crate::actors::number;
 
-/// Judges a plan for a set.
+/// Checks a LeaderWorkerSet plan.
 pub(super) fn set(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
     let wanted = i64::from(snapshot.lws.spec.replicas());
     for body in steps.iter().filter_map(leader_set) {
@@ -32,7 +32,7 @@ pub(super) fn set(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> 
         is_of_pod && step.why != Why::OrphanObsolete && matches!(step.intent, Intent::Delete { .. })
     };
     if let Some(step) = steps.iter().find(is_end) {
-        let text = format!("the set ends {}", step.intent.target().key.name);
+        let text = format!("the plan deletes pod {}", step.intent.target().key.name);
         return Err(violated(Invariant::JustifiedPodDeletion, text));
     }
     let lifted: Vec<&Arc<Pod>> = steps
@@ -54,13 +54,14 @@ fn is_live(pod: &Pod) -> bool {
     pod.is_leader() && !pod.meta.is_terminating() && !pod.is_exhausted()
 }
 
-/// The ReplicaSet of a leader, with its revision.
+/// Identifies a leader's ReplicaSet by revision and template hash.
 fn made_by(pod: &Pod) -> (&str, &str) {
     let of = |name| pod.meta.label(name);
     (of(label::REVISION), of(label::POD_TEMPLATE_HASH))
 }
 
-/// HASH-40.
+/// Checks that ungated leaders fit within `replicas` and that one stays gated per terminating
+/// group.
 fn admission(snapshot: &Snapshot, lifted: &[&Arc<Pod>]) -> Result<(), Violation> {
     let wanted = snapshot.lws.spec.replicas();
     let refuse = |text: String| Err(violated(Invariant::ReplacementGate, text));
@@ -77,12 +78,14 @@ fn admission(snapshot: &Snapshot, lifted: &[&Arc<Pod>]) -> Result<(), Violation>
         let name = &pod.key().name;
         let is_desired = pod.meta.label(label::REVISION) == desired;
         if desired.is_empty() || !is_desired && is_old_one_too_many(snapshot, desired) {
-            return refuse(format!("{name} may go, and is not of revision {desired:?}"));
+            return refuse(format!(
+                "{name} is ungated but does not have revision {desired:?}"
+            ));
         }
         let count = filled.get(&made_by(pod)).copied().unwrap_or_default();
         if count > wanted {
             return refuse(format!(
-                "{name} may go as one of {count} groups of {wanted}"
+                "{name} is ungated as one of {count} groups of {wanted}"
             ));
         }
     }
@@ -98,14 +101,15 @@ fn admission(snapshot: &Snapshot, lifted: &[&Arc<Pod>]) -> Result<(), Violation>
     };
     if ending > 0 && lifted.len() + ending > gated {
         return refuse(format!(
-            "{} of {gated} gated groups may go while {ending} end",
+            "{} of {gated} gated groups are ungated while {ending} terminate",
             lifted.len()
         ));
     }
     Ok(())
 }
 
-/// HASH-58: the Deployment is about to take old groups away, since enough of the others serve: those that are not ready go first.
+/// Returns whether the Deployment is about to scale old groups down. It removes unready ones first,
+/// so starting an old replacement would be wasted.
 fn is_old_one_too_many(snapshot: &Snapshot, desired: &str) -> bool {
     let spec = &snapshot.lws.spec;
     let budget = Budget::of(spec).ok();
@@ -117,7 +121,7 @@ fn is_old_one_too_many(snapshot: &Snapshot, desired: &str) -> bool {
     count(all) - count(starting) > (i64::from(spec.replicas()) - may_be_missing).max(0)
 }
 
-/// Groups of which a pod is there, but no live leader. All pods of random runs have the label that names their group.
+/// Counts the groups that have pods but no live leader.
 fn ending_groups(pods: &[Arc<Pod>]) -> usize {
     let index = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
     let all: BTreeSet<String> = pods.iter().map(index).collect();
@@ -125,7 +129,7 @@ fn ending_groups(pods: &[Arc<Pod>]) -> usize {
     all.difference(&live).count()
 }
 
-/// S-13, HASH-41, HASH-65: a group that goes takes over a count that nobody has.
+/// Checks that an ungated group inherits an unowned restart count of its revision.
 fn hand_over(snapshot: &Snapshot, steps: &[Step], lifted: &[&Arc<Pod>]) -> Result<(), Violation> {
     let template = &snapshot.lws.spec.leader_worker_template;
     let counts = snapshot
@@ -154,20 +158,17 @@ fn hand_over(snapshot: &Snapshot, steps: &[Step], lifted: &[&Arc<Pod>]) -> Resul
         !counts.contains_key(&key(pod)) && counts.keys().any(|one| is_free(&one))
     });
     match waiting {
-        // What HASH-69 prunes in the same pass is gone before.
+        // The same plan may have pruned the count.
         Some(_) if steps.iter().any(|step| step.why == Why::CountsObsolete) => Ok(()),
         Some(pod) if !is_handed_over => Err(violated(
             Invariant::RestartBudget,
-            format!(
-                "{} begins anew although {counts:?} are there",
-                pod.key().name
-            ),
+            format!("{} inherits none of {counts:?}", pod.key().name),
         )),
         Some(_) | None => Ok(()),
     }
 }
 
-/// HASH-35, HASH-25: the condition says what the workers are, and there are none while the leader is held.
+/// Checks that a gated leader gets no workers and that group readiness requires available workers.
 pub(super) fn group(
     snapshot: &GroupSnapshot,
     leader: &Pod,
@@ -175,7 +176,7 @@ pub(super) fn group(
 ) -> Result<(), Violation> {
     for step in steps {
         if step.why == Why::WorkerSetMissing && leader.is_hash() && leader.is_gated() {
-            let text = format!("workers for {}, which is held", leader.key());
+            let text = format!("workers for {}, which is gated", leader.key());
             return Err(violated(Invariant::ReplacementGate, text));
         }
         let Intent::SetCondition { condition, .. } = &step.intent else {
@@ -185,14 +186,15 @@ pub(super) fn group(
         let workers = workers.filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
         let serve = workers.is_some_and(|set| set.replicas == set.status.available);
         if condition["status"] == "True" && !serve {
-            let text = format!("{} is said to be whole, and is not", leader.key());
+            let text = format!("{} is marked ready without its workers", leader.key());
             return Err(violated(Invariant::GroupReadiness, text));
         }
     }
     Ok(())
 }
 
-/// S-17: Available only without groups that are given up, and with all of one revision. The numbers are the Deployment's, which may be ahead of the pods.
+/// Checks that no group is exhausted and that all share one revision. Counts are not checked,
+/// because they come from the Deployment's status, which may be ahead of the pod cache.
 pub(super) fn available(snapshot: &Snapshot) -> Result<(), Violation> {
     let leaders = || {
         snapshot
@@ -207,7 +209,7 @@ pub(super) fn available(snapshot: &Snapshot) -> Result<(), Violation> {
     if is_given_up || revisions.len() > 1 {
         return Err(violated(
             Invariant::AccurateStatus,
-            format!("Available with groups of {revisions:?}, given up: {is_given_up}"),
+            format!("Available with groups of {revisions:?}, exhausted: {is_given_up}"),
         ));
     }
     Ok(())

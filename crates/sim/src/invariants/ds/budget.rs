@@ -1,28 +1,28 @@
-//! What a step of a rollout may take and add (PLN-1 … PLN-9, PLN-13, PLN-16), worked out from the rules and not from the planner.
+//! An independent oracle for the replicas that one rollout step may add and remove.
 //!
-//! The letters are those of section 9 of the rules for DisaggregatedSets.
+//! All vectors are indexed by role.
 
 use jiff::Timestamp;
 
 use crate::invariants::{Invariant, Violation, violated};
 
-/// A role of the plan.
+/// The desired size and the limits of a role.
 #[derive(Clone, Debug, Default)]
 pub struct Row {
-    /// Its name.
+    /// The role's name.
     pub name: String,
-    /// `d`.
+    /// Desired replicas.
     pub wanted: i64,
-    /// `s`.
+    /// The resolved `maxSurge`.
     pub surge: i64,
-    /// `u`.
+    /// The resolved `maxUnavailable`.
     pub unavailable: i64,
-    /// ROL-13: a pod of the target finds no place since long.
+    /// A pod of the target revision has been unschedulable for at least a minute.
     pub waits: bool,
 }
 
 impl Row {
-    /// A role that is no longer current.
+    /// Creates a role that was removed from the spec.
     pub fn gone(name: &str, unavailable: i64) -> Self {
         Self {
             name: name.to_owned(),
@@ -35,17 +35,17 @@ impl Row {
 /// A revision, with an entry for every role.
 #[derive(Clone, Debug, Default)]
 pub struct Revision {
-    /// Its name.
+    /// The revision hash.
     pub name: String,
-    /// Age of its youngest child.
+    /// Creation time of the newest child.
     pub created: Option<Timestamp>,
-    /// `I`.
+    /// Replicas before draining began.
     pub baseline: Vec<i64>,
-    /// Wanted groups.
+    /// The current `spec.replicas`.
     pub spec: Vec<i64>,
     /// Ready groups.
     pub raw: Vec<i64>,
-    /// Ready groups that stay.
+    /// Ready groups that no pending scale-down removes.
     pub committed: Vec<i64>,
     /// Unready groups that a scale-down removes first.
     pub unready_tail: Vec<i64>,
@@ -65,24 +65,24 @@ impl Revision {
 /// A slice in a rollout.
 #[derive(Clone, Debug, Default)]
 pub struct Slice {
-    /// Immediate.
+    /// True if `scaleDownDuringRollout` is `Immediate`.
     pub advances: bool,
     /// The roles.
     pub rows: Vec<Row>,
     /// Old revisions, newest first.
     pub old: Vec<Revision>,
-    /// The target.
+    /// The target revision.
     pub new: Revision,
 }
 
-/// What a step leads to.
+/// The replicas after a step.
 #[derive(Clone, Debug)]
 pub struct Step {
     /// Position of the old revision that shrinks.
     pub active: Option<usize>,
-    /// `Q`: its groups then.
+    /// Remaining replicas of that revision.
     pub left: Vec<i64>,
-    /// `G`: the groups of the target then.
+    /// Replicas of the target revision.
     pub grown: Vec<i64>,
 }
 
@@ -100,7 +100,8 @@ fn at(list: &[i64], role: usize) -> i64 {
     list.get(role).copied().unwrap_or(0)
 }
 
-/// PLN-1, PLN-2: `counts` if every required role has some of `full`, else nothing.
+/// Returns `counts` if `full` is positive for every non-empty role, and zeros otherwise. A revision
+/// serves only with all of its roles.
 fn if_full(sizes: &[i64], full: &[i64], counts: &[i64]) -> Vec<i64> {
     let required = || sizes.iter().zip(full).filter(|(size, _)| **size > 0);
     let is_full = required().next().is_some() && required().all(|(_, count)| *count > 0);
@@ -108,7 +109,8 @@ fn if_full(sizes: &[i64], full: &[i64], counts: &[i64]) -> Vec<i64> {
     counts.iter().map(|count| count * factor).collect()
 }
 
-/// PLN-8, PLN-9: how far roles of these sizes may be when they are at `progress`.
+/// Returns each role's maximum progress: the slowest role's fraction plus one replica of the
+/// smallest role.
 fn reach(sizes: &[i64], progress: &[i64]) -> Option<Vec<i64>> {
     let live = || sizes.iter().zip(progress).filter(|(size, _)| **size > 0);
     let smallest = live().map(|(size, _)| *size).min()?;
@@ -146,7 +148,7 @@ impl Slice {
         if_full(&self.wanted(), &self.new.committed, &self.new.committed)
     }
 
-    /// `B`.
+    /// Returns a role's largest initial size among the running old revisions.
     fn serving_size(&self, role: usize) -> i64 {
         let running = self.old.iter().filter(|old| old.runs());
         running
@@ -180,7 +182,7 @@ impl Slice {
             })
     }
 
-    /// Returns the groups of a role that must stay ready, with `more` of them given up.
+    /// Returns the groups of a role that must stay ready if the budget is exceeded by `more`.
     fn floor(&self, active: &Revision, role: usize, more: i64) -> i64 {
         let row = &self.rows[role];
         let serves = |sizes: &[i64], of: &Revision| at(&if_full(sizes, &of.raw, &of.raw), role) > 0;
@@ -215,7 +217,7 @@ impl Slice {
     /// Checks a step.
     ///
     /// # Errors
-    /// The rule that it breaks.
+    /// The first violation.
     pub fn check(&self, step: &Step) -> Result<(), Violation> {
         if let Some(active) = step.active.and_then(|index| self.old.get(index)) {
             self.complete(active, step)?;
@@ -234,7 +236,7 @@ impl Slice {
         self.growth(step)
     }
 
-    /// PLN-16.
+    /// Checks that an old revision keeps all roles or none, unless a budget allows an outage.
     fn complete(&self, active: &Revision, step: &Step) -> Result<(), Violation> {
         let required = || {
             let runs =
@@ -257,7 +259,7 @@ impl Slice {
         }
     }
 
-    /// PLN-15.
+    /// Checks that no role drains too far ahead of the others.
     fn within_window(&self, active: &Revision, step: &Step) -> Result<(), Violation> {
         let gone: Vec<i64> = self
             .roles()
@@ -281,7 +283,7 @@ impl Slice {
             if at(&step.left, role) < least {
                 return Err(violated(
                     Invariant::RolesAdvanceTogether,
-                    format!("role {role} leaves the window: {step:?} of {self:?}"),
+                    format!("role {role} drains too far ahead: {step:?} of {self:?}"),
                 ));
             }
         }
@@ -321,7 +323,8 @@ impl Slice {
         })
     }
 
-    /// PLN-4, PLN-11, PLN-19.
+    /// Checks that the target grows within `maxSurge`, and shrinks only for a rename or
+    /// `Immediate`.
     fn growth(&self, step: &Step) -> Result<(), Violation> {
         let drains = step.active.is_some();
         for role in self.roles() {
@@ -401,7 +404,7 @@ impl Slice {
         } else {
             Err(violated(
                 Invariant::RoleBudgets,
-                format!("a whole revision goes below what the budgets keep: {step:?} of {self:?}"),
+                format!("the step exceeds maxUnavailable: {step:?} of {self:?}"),
             ))
         }
     }

@@ -1,4 +1,4 @@
-//! What must hold after every commit, on the store (S-1, S-2, S-7, S-16, D-1 … D-3, D-5, D-8, D-10, D-11).
+//! DisaggregatedSet invariants that are checked after every write.
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
 use lws_core::controllers::disaggregatedset::Snapshot;
@@ -22,7 +22,8 @@ const WRITTEN: [&str; 6] = [
     annotations::SUBROLE_SCALE_PLAN,
 ];
 
-/// Takes a commit into the history and judges it. `holds`: nobody takes groups away but us.
+/// Records a write in the history and checks it. `strict_budgets` also checks the ready groups,
+/// which is valid only if no other actor removes any.
 pub fn check_commit(
     store: &Store,
     history: &mut History,
@@ -69,7 +70,7 @@ pub fn check_commit(
         (Kind::RoleScaler, Some(before)) if before["spec"] != commit.object["spec"] => {
             return Err(violated(
                 Invariant::RoleReplicas,
-                "the number of a scaler is overwritten",
+                "a scaler's replicas were overwritten",
             ));
         }
         _ => {}
@@ -100,10 +101,10 @@ fn leader_stops_first(store: &Store, history: &History, commit: &Commit) -> Resu
     }
 }
 
-/// What others do.
+/// Records disruptions by other actors, which relax some checks.
 fn learn(history: &mut History, commit: &Commit, is_ours: bool) {
     let is_child = commit.key.kind == Kind::LeaderWorkerSet;
-    let people = matches!(commit.by, "user" | "monkey");
+    let people = matches!(commit.by, "user" | "chaos");
     let is_below = matches!(
         commit.key.kind,
         Kind::Pod | Kind::StatefulSet | Kind::LeaderWorkerSet
@@ -124,7 +125,7 @@ fn learn(history: &mut History, commit: &Commit, is_ours: bool) {
     }
 }
 
-/// S-16, D-11.
+/// Checks a write to the DisaggregatedSet itself.
 fn set(history: &mut History, commit: &Commit, is_ours: bool) -> Result<(), Violation> {
     let new = &commit.object;
     history.learn(new);
@@ -137,7 +138,7 @@ fn set(history: &mut History, commit: &Commit, is_ours: bool) -> Result<(), Viol
     {
         return Err(violated(
             Invariant::SpecUnchanged,
-            "the spec of the set is ours to read only",
+            "the manager changed the spec or labels",
         ));
     }
     let observed = |set: &Value| number(set, "/status/observedGeneration");
@@ -145,7 +146,7 @@ fn set(history: &mut History, commit: &Commit, is_ours: bool) -> Result<(), Viol
         return Err(violated(
             Invariant::AccurateStatus,
             format!(
-                "observedGeneration goes from {} to {}",
+                "observedGeneration changed from {} to {}",
                 observed(old),
                 observed(new)
             ),
@@ -180,7 +181,7 @@ fn set(history: &mut History, commit: &Commit, is_ours: bool) -> Result<(), Viol
     Ok(())
 }
 
-/// S-1, S-2.
+/// Checks that the manager writes only to owned objects, with the planned UID.
 fn owned(seen: &Snapshot, commit: &Commit, context: &WriteContext) -> Result<(), Violation> {
     let object = commit.before.as_ref().unwrap_or(&commit.object);
     let set = seen.set.meta.uid.as_str();
@@ -205,7 +206,7 @@ fn owned(seen: &Snapshot, commit: &Commit, context: &WriteContext) -> Result<(),
     } else {
         Err(violated(
             Invariant::Ownership,
-            format!("{} is not ours", commit.key),
+            format!("{} is not owned by the controller", commit.key),
         ))
     }
 }
@@ -218,7 +219,7 @@ fn slice(child: &Value) -> u32 {
     label(child, labels::SLICE).parse().unwrap_or(u32::MAX)
 }
 
-/// D-1, D-2: a child is named after what it is, is there once, and is of the one revision that the set stands for.
+/// Checks the name, uniqueness and revision of a new child.
 fn born(
     store: &Store,
     history: &mut History,
@@ -254,14 +255,14 @@ fn born(
     if twins.count() > 1 {
         return Err(violated(
             Invariant::ChildCreation,
-            format!("{} is there twice", commit.key),
+            format!("{} is a duplicate", commit.key),
         ));
     }
     named(history, child, seen)
 }
 
-/// D-2, REV-7: a new child is of the target; that is the hash of what the set wants, or a revision that was seen to be there. Under one revision a role
-/// has one template.
+/// Checks that a new child has the target revision, which is the spec's hash or an existing
+/// revision, and that hashes and templates correspond one to one.
 fn named(history: &mut History, child: &Value, seen: &Snapshot) -> Result<(), Violation> {
     let (name, role) = (revision(child), label(child, labels::ROLE));
     let (set, target) = (seen.set.meta.uid.as_str().to_owned(), &seen.target);
@@ -275,7 +276,7 @@ fn named(history: &mut History, child: &Value, seen: &Snapshot) -> Result<(), Vi
     if name != target.revision || !is_known {
         return Err(violated(
             Invariant::ChildCreation,
-            format!("{name} is not of the target"),
+            format!("{name} is not the target revision"),
         ));
     }
     let wants: Vec<(String, Value)> = serde_json::from_str(&content).unwrap_or_default();
@@ -298,13 +299,13 @@ fn named(history: &mut History, child: &Value, seen: &Snapshot) -> Result<(), Vi
         .filter(|entry| of_hash(*entry))
         .count();
     if hash != target.hash || stands_for > 1 {
-        let text = format!("{} and {hash} stand for {content}", target.hash);
+        let text = format!("{} and {hash} both identify {content}", target.hash);
         return Err(violated(Invariant::ChildCreation, text));
     }
     Ok(())
 }
 
-/// D-7, D-9.
+/// Checks that a deleted child was drained or belonged to a removed slice.
 fn ended(
     history: &History,
     before: &Value,
@@ -342,7 +343,7 @@ fn ended(
     Ok(())
 }
 
-/// S-2, OWS-4, D-3, D-5, D-8, D-10.
+/// Checks an update of a child: its fields, its precondition and the direction of scaling.
 fn changed(
     history: &History,
     commit: &Commit,
@@ -353,7 +354,7 @@ fn changed(
     if bare(before) != bare(child) {
         return Err(violated(
             Invariant::ChildTemplateUnchanged,
-            format!("more of {key} is changed than its groups"),
+            format!("an immutable field of {key} changed"),
         ));
     }
     let groups = |child: &Value| number(child, "/spec/replicas");
@@ -375,7 +376,7 @@ fn changed(
             == *text(before, "/metadata/resourceVersion").unwrap_or_default()
     });
     if !was_seen {
-        let text = format!("{key} is changed in another version than was seen");
+        let text = format!("{key} was patched from a stale snapshot");
         return Err(violated(Invariant::Preconditions, text));
     }
     if (is_old && rises)
@@ -383,7 +384,7 @@ fn changed(
     {
         return Err(violated(
             Invariant::RolesAdvanceTogether,
-            format!("{key} goes from {} to {}", groups(before), groups(child)),
+            format!("{key} changed from {} to {}", groups(before), groups(child)),
         ));
     }
     baseline(history, key, before, child, seen)?;
@@ -394,7 +395,7 @@ fn has_sub_roles(child: &Value) -> bool {
     !annotation(child, annotations::SUBROLE_REPLICAS).is_empty()
 }
 
-/// A child without what may be changed of it.
+/// Returns a child without the fields that may change.
 fn bare(child: &Value) -> Value {
     let mut bare = child.clone();
     if let Some(spec) = bare["spec"].as_object_mut() {
@@ -415,7 +416,7 @@ fn bare(child: &Value) -> Value {
     bare
 }
 
-/// D-10: the intended size of an old revision is never changed, and was a size of the role when the revision was wanted.
+/// Checks that an old child's initial size is unchanged and was once the role's desired size.
 fn baseline(
     history: &History,
     key: &Key,
@@ -433,7 +434,7 @@ fn baseline(
         return Err(violated(
             Invariant::InitialReplicas,
             format!(
-                "the baseline of {key} goes from {:?} to {:?}",
+                "the baseline of {key} changed from {:?} to {:?}",
                 size(before),
                 size(child)
             ),
@@ -452,13 +453,13 @@ fn baseline(
     if is_old && is_plain && !history.disturbed && !is_known {
         return Err(violated(
             Invariant::InitialReplicas,
-            format!("{key} was never meant to have {:?} groups", size(child)),
+            format!("{key} never had a desired size of {:?} groups", size(child)),
         ));
     }
     Ok(())
 }
 
-/// D-8: the counts of sub-roles sum up to the groups.
+/// Checks that the sub-role counts add up to the replicas.
 fn divided(key: &Key, child: &Value) -> Result<(), Violation> {
     let text = annotation(child, annotations::SUBROLE_REPLICAS);
     let Ok(counts) = serde_json::from_str::<std::collections::BTreeMap<String, i64>>(text) else {
@@ -474,7 +475,7 @@ fn divided(key: &Key, child: &Value) -> Result<(), Violation> {
     Ok(())
 }
 
-/// D-4, on the truth: the ready groups that a write of ours leaves are as many as the budgets keep.
+/// Checks `maxUnavailable` against the stored pods instead of the snapshot.
 fn kept(store: &Store, seen: &Snapshot) -> Result<(), Violation> {
     for (role, unavailable) in read::budgets(seen) {
         for slice in 0..seen.set.spec.slices() {
@@ -498,7 +499,7 @@ fn kept(store: &Store, seen: &Snapshot) -> Result<(), Violation> {
                 return Err(violated(
                     Invariant::RoleBudgets,
                     format!(
-                        "{ready} ready groups of {} in slice {slice}, {wanted} wanted, {unavailable} may be missing",
+                        "{ready} ready groups of {} in slice {slice}, desired {wanted}, budget {unavailable}",
                         role.name
                     ),
                 ));

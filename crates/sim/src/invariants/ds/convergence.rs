@@ -1,4 +1,4 @@
-//! What must hold when all is quiet (D-L1 … D-L3, D-6, D-8, D-11).
+//! DisaggregatedSet invariants that are checked on convergence.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::invariants::{Invariant, Violation, violated};
 
 const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
 
-/// Judges a store in which nothing happens any more.
+/// Checks a converged cluster. With `may_stall`, the rollout need not have finished.
 ///
 /// # Errors
-/// What does not hold.
+/// The first violation.
 pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Result<(), Violation> {
     match store.get(&ds_user::key()) {
         Some(set) => Converged {
@@ -32,7 +32,6 @@ pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Res
     }
 }
 
-/// D-L3.
 fn nothing_left_behind(store: &Store) -> Result<(), Violation> {
     let left = store.all().find(|(key, object)| {
         let is_child = matches!(key.kind, Kind::LeaderWorkerSet | Kind::RoleScaler);
@@ -66,7 +65,6 @@ struct Converged<'a> {
     set: &'a Value,
 }
 
-/// A child, as far as rest is concerned.
 struct Child<'a> {
     key: &'a Key,
     object: &'a Arc<Value>,
@@ -77,7 +75,7 @@ impl Converged<'_> {
         if is_terminating(self.set) {
             return Err(violated(
                 Invariant::DeletionCompletes,
-                "the set is still ending",
+                "the resource is still terminating",
             ));
         }
         self.updated_pods_match_the_spec()?;
@@ -139,13 +137,13 @@ impl Converged<'_> {
         self.children().filter(is_of_role).collect()
     }
 
-    /// REV-7: the child was made for what the set wants of its groups now.
+    /// Returns whether a child was created from the current templates.
     fn is_of_target(&self, child: &Child<'_>) -> bool {
         let made_for = self.history.made_for.get(uid(child.object));
         made_for.is_some_and(|content| *content == history::content(self.set))
     }
 
-    /// Somebody wants what never becomes ready.
+    /// Returns whether a role with replicas has an image that never becomes ready.
     fn is_broken(&self) -> bool {
         let mut broken = self
             .roles()
@@ -156,8 +154,9 @@ impl Converged<'_> {
         })
     }
 
-    /// ROL-5: under `Deferred` a role that is scaled from outside does not shrink beside old groups. New groups of it that never become ready stop
-    /// the rollout, as D-L2 has it, even if its scaler wants none by now.
+    /// Returns a role's effective replicas. With `Deferred`, an externally scaled role does not
+    /// shrink while old groups exist, so its broken groups stall the rollout even if the scaler is
+    /// at 0.
     fn wanted_beside_old(&self, slice: &str, role: &Value) -> i64 {
         let wanted = self.wanted(role);
         let is_external = role["scaling"]["mode"] == "External";
@@ -202,7 +201,7 @@ impl Converged<'_> {
         number(role, "/spec/replicas")
     }
 
-    /// D-L1: every role of every slice has one child, which has what is wanted, ready.
+    /// Checks that a role has one up-to-date child whose desired groups are all ready.
     fn role(&self, slice: &str, role: &Value) -> Result<(), Violation> {
         let name = text(role, "/name").unwrap_or_default();
         let wanted = self.wanted(role);
@@ -227,7 +226,7 @@ impl Converged<'_> {
             return Err(violated(
                 Invariant::Converges,
                 format!(
-                    "{} has {groups} groups, {ready} of {} ready, meant {intended}, wanted {wanted}",
+                    "{} has {groups} groups, {ready} of {} ready, initial {intended}, desired {wanted}",
                     child.key,
                     pods.len()
                 ),
@@ -236,13 +235,13 @@ impl Converged<'_> {
         if text(role, IMAGE) != text(child.object, IMAGE) {
             return Err(violated(
                 Invariant::Converges,
-                format!("{} is of another template", child.key),
+                format!("{} has an outdated template", child.key),
             ));
         }
         self.sub_roles(role, child)
     }
 
-    /// D-8: the groups are divided as the sub-roles want.
+    /// Checks that each sub-role has its desired groups.
     fn sub_roles(&self, role: &Value, child: &Child<'_>) -> Result<(), Violation> {
         let pods = self.pods(child.key);
         let is_marked = pods
@@ -265,7 +264,7 @@ impl Converged<'_> {
                 return Err(violated(
                     Invariant::RoleReplicas,
                     format!(
-                        "{found} groups of {} belong to {name}, {wanted} should",
+                        "{found} groups of {} belong to {name}, expected {wanted}",
                         child.key
                     ),
                 ));
@@ -274,7 +273,7 @@ impl Converged<'_> {
         Ok(())
     }
 
-    /// D-L1, D-2: nothing is left of other revisions, roles and slices.
+    /// Checks that no child of another revision, role or slice remains.
     fn no_others(&self) -> Result<(), Violation> {
         let revisions: BTreeSet<&str> = self
             .children()
@@ -292,7 +291,7 @@ impl Converged<'_> {
         Ok(())
     }
 
-    /// D-6: an old revision has all of its roles, or none.
+    /// Checks that an old revision has all of its roles or none.
     fn whole_revisions(&self) -> Result<(), Violation> {
         if self.history.disturbed {
             return Ok(());
@@ -328,7 +327,7 @@ impl Converged<'_> {
         })
     }
 
-    /// D-L2: what never becomes ready does not count; what it may take away was judged when it was taken.
+    /// Checks that a stalled rollout is not Available. Its budgets were checked at each step.
     fn stopped_in_time(&self) -> Result<(), Violation> {
         if holds(self.set, "Available") && self.is_broken() {
             return Err(violated(
@@ -339,7 +338,7 @@ impl Converged<'_> {
         Ok(())
     }
 
-    /// D-8: a scaler for every role that is scaled from outside, and no other.
+    /// Checks that exactly the externally scaled roles have scalers, with a current status.
     fn scalers(&self) -> Result<(), Violation> {
         let external = self
             .roles()
@@ -355,7 +354,7 @@ impl Converged<'_> {
         if wanted != found {
             return Err(violated(
                 Invariant::RoleReplicas,
-                format!("scalers {found:?}, wanted {wanted:?}"),
+                format!("scalers {found:?}, expected {wanted:?}"),
             ));
         }
         for (key, scaler) in self.store.list(Kind::RoleScaler) {
@@ -366,14 +365,13 @@ impl Converged<'_> {
             if wanted != told {
                 return Err(violated(
                     Invariant::RoleReplicas,
-                    format!("{key} tells {told} groups of {wanted}"),
+                    format!("{key} reports {told} groups of {wanted}"),
                 ));
             }
         }
         Ok(())
     }
 
-    /// D-11.
     fn status(&self) -> Result<(), Violation> {
         let is_current = number(self.set, "/status/observedGeneration")
             == number(self.set, "/metadata/generation");
@@ -387,7 +385,7 @@ impl Converged<'_> {
         if !is_current || !is_done || is_pending {
             return Err(violated(
                 Invariant::AccurateStatus,
-                format!("at rest the status is {}", self.set["status"]),
+                format!("the converged status is {}", self.set["status"]),
             ));
         }
         Ok(())

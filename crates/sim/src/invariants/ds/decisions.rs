@@ -1,4 +1,4 @@
-//! What must hold for every decision about a DisaggregatedSet, given what was seen (S-7, D-2, D-4 … D-9, D-11).
+//! DisaggregatedSet invariants that are checked for every plan, against its snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,12 +12,12 @@ use super::{budget, read};
 use crate::apiserver::text;
 use crate::invariants::{Invariant, Violation, violated};
 
-/// Judges the steps of a plan or of a report.
+/// Checks planned steps, including status writes.
 pub fn check_decision(seen: &Snapshot, steps: &[Step], at: Timestamp) -> Result<(), Violation> {
     if seen.set.meta.is_terminating() && !steps.is_empty() {
         return Err(violated(
             Invariant::NoCreateWhileTerminating,
-            "something is written for a set that ends",
+            "the plan writes for a terminating DisaggregatedSet",
         ));
     }
     // Adoption changes only owner references, which the commit check verifies.
@@ -52,7 +52,7 @@ fn child_of<'a>(seen: &'a Snapshot, step: &Step) -> Option<&'a Child> {
     seen.children.list.iter().find(|child| child.name() == name)
 }
 
-/// D-9: the steps of a slice touch its own children only, and what is removed is above the last slice.
+/// Checks that a slice's steps affect only its children and that only surplus slices are removed.
 fn stays_in_slice(seen: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
     let slices = u32::try_from(seen.set.spec.slices()).unwrap_or_default();
     for step in steps {
@@ -72,7 +72,7 @@ fn stays_in_slice(seen: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
     Ok(())
 }
 
-/// REC-6: while a number is not known, no child is changed.
+/// Checks that no child changes while a role's desired replicas are unknown.
 fn resolved(seen: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
     let mut roles = seen.set.spec.roles.iter();
     let is_open = roles.any(|role| read::desired(seen, role).is_none());
@@ -85,13 +85,13 @@ fn resolved(seen: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
     match steps.iter().find(changes).filter(|_| is_open) {
         Some(step) => Err(violated(
             Invariant::RoleReplicas,
-            format!("{:?} while a number is not known", step.why),
+            format!("{:?} while desired replicas are unknown", step.why),
         )),
         None => Ok(()),
     }
 }
 
-/// What is decided about one slice.
+/// The planned steps of one slice.
 struct InSlice<'a> {
     seen: &'a Snapshot,
     slice: u32,
@@ -108,7 +108,7 @@ impl<'a> InSlice<'a> {
         }
     }
 
-    /// Changes of wanted groups, by child.
+    /// Returns the new replicas, by child name.
     fn changes(&self) -> BTreeMap<&'a str, (&'a Child, i64)> {
         let changed = self.steps.iter().filter_map(|step| {
             let child = child_of(self.seen, step)?;
@@ -117,7 +117,7 @@ impl<'a> InSlice<'a> {
         changed.collect()
     }
 
-    /// D-8: without a rollout a child has what is wanted, and nothing else.
+    /// Checks that outside a rollout, children are scaled directly to their desired replicas.
     fn follows(&self) -> Result<(), Violation> {
         for (name, (child, groups)) in self.changes() {
             let mut roles = self.seen.set.spec.roles.iter();
@@ -134,7 +134,7 @@ impl<'a> InSlice<'a> {
         Ok(())
     }
 
-    /// A rollout: new children begin with nothing, and the change of counts is one that the rules permit.
+    /// Checks a rollout step.
     fn rolls(&self, at: Timestamp) -> Result<(), Violation> {
         self.starts_at_nothing()?;
         self.cleans_up()?;
@@ -188,7 +188,8 @@ impl<'a> InSlice<'a> {
         slice.check(&step)
     }
 
-    /// RDY-2: what is not seen does not change. A slice with sub-roles is not worked out; their counts are judged at every commit.
+    /// Checks that an incompletely observed slice is not scaled. Slices with sub-roles are exempt,
+    /// because the oracle does not model them.
     fn only_divided(&self, changes: &BTreeMap<&str, (&Child, i64)>) -> Result<(), Violation> {
         let mut roles = self.seen.set.spec.roles.iter();
         let mut children = self.seen.children.in_slice(self.slice);
@@ -198,7 +199,7 @@ impl<'a> InSlice<'a> {
             Some((child, groups)) if !is_divided => Err(violated(
                 Invariant::RoleBudgets,
                 format!(
-                    "{} gets {groups} groups although not everything is seen",
+                    "{} gets {groups} groups despite incomplete observations",
                     child.name()
                 ),
             )),
@@ -206,7 +207,6 @@ impl<'a> InSlice<'a> {
         }
     }
 
-    /// D-2.
     fn starts_at_nothing(&self) -> Result<(), Violation> {
         for step in &self.steps {
             if let Intent::Create { body, target, .. } = &step.intent
@@ -222,7 +222,7 @@ impl<'a> InSlice<'a> {
         Ok(())
     }
 
-    /// D-7, CLN-1 … CLN-3: whole revisions go, when they are drained, and one stays as long as the rollout runs.
+    /// Checks that only fully drained revisions are deleted, the last one when the target is ready.
     fn cleans_up(&self) -> Result<(), Violation> {
         let deleted: BTreeSet<&str> = self
             .steps
@@ -250,7 +250,7 @@ impl<'a> InSlice<'a> {
                 let name = child.name();
                 return Err(violated(
                     Invariant::DrainBeforeDelete,
-                    format!("{name} goes before its revision is drained"),
+                    format!("{name} is deleted before its revision is drained"),
                 ));
             }
         }
@@ -258,13 +258,13 @@ impl<'a> InSlice<'a> {
         if is_last && !self.is_complete() {
             return Err(violated(
                 Invariant::DrainBeforeDelete,
-                "the last drained revision goes before the target is there",
+                "the last drained revision is deleted before the target is ready",
             ));
         }
         Ok(())
     }
 
-    /// ROL-8: every wanted group of the target is there and Ready.
+    /// Returns whether all desired groups of the target revision are ready.
     fn is_complete(&self) -> bool {
         let target = &self.seen.target.revision;
         self.seen.set.spec.roles.iter().all(|role| {
@@ -297,7 +297,7 @@ fn status_of_set(step: &Step) -> Option<&Value> {
     }
 }
 
-/// D-11: sums over the children that were seen, and Available only if all of them are as wanted.
+/// Checks the status counts and conditions against the children in the snapshot.
 fn tells_the_truth(seen: &Snapshot, body: &Value) -> Result<(), Violation> {
     let told = body
         .pointer("/status/roleStatuses")
@@ -343,7 +343,7 @@ fn tells_the_truth(seen: &Snapshot, body: &Value) -> Result<(), Violation> {
                 return Err(violated(
                     Invariant::AccurateStatus,
                     format!(
-                        "{name} of {} is told as {}, and is {number}",
+                        "{name} of {} is reported as {}, expected {number}",
                         role.name, entry[name]
                     ),
                 ));
@@ -368,13 +368,13 @@ fn tells_the_truth(seen: &Snapshot, body: &Value) -> Result<(), Violation> {
     {
         return Err(violated(
             Invariant::AccurateStatus,
-            format!("available: {is_available}, told: {body}"),
+            format!("available: {is_available}, status: {body}"),
         ));
     }
     Ok(())
 }
 
-/// Whether a condition is True in an object or a patch of it.
+/// Returns whether a condition is True in an object or a patch.
 pub fn holds(object: &Value, kind: &str) -> bool {
     let conditions = object
         .pointer("/status/conditions")

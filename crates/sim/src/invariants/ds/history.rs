@@ -8,36 +8,36 @@ use serde_json::{Value, json};
 use crate::actors::{number, uid};
 use crate::apiserver::text;
 
-/// Wanted groups of the children of a set, by revision and role.
+/// The `spec.replicas` of each child, by revision and role.
 pub type Row = BTreeMap<(String, String), i64>;
 
 /// History of a run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// What the roles of a set wanted of their groups, by its UID and generation.
+    /// The serialized role templates (see `content`), by UID and generation.
     pub contents: BTreeMap<(String, i64), String>,
-    /// D-2: the hash that stands for such a want, by UID of the set.
+    /// The revision hash, by UID and content.
     pub hashes: BTreeMap<(String, String), String>,
-    /// D-2: what the first child was made of, by UID of the set, revision and role.
+    /// The template of the first child, by UID, revision and role.
     pub templates: BTreeMap<(String, String, String), Value>,
-    /// D-10: sizes that a role had while its set wanted this, by UID of the set, want and role.
+    /// All desired sizes of a role, by UID, content and role.
     pub sizes: BTreeMap<(String, String, String), BTreeSet<i64>>,
-    /// Roles that a scaler or sub-roles gave their size at some time.
+    /// Roles that ever had a scaler or sub-roles.
     pub scaled: BTreeSet<String>,
-    /// The want that a child was made for, by its UID.
+    /// The content that each child was created from, by child UID.
     pub made_for: BTreeMap<String, String>,
-    /// Children that somebody else changed the spec or the annotations of, by UID.
+    /// UIDs of the children that a user edited.
     pub tampered: BTreeSet<String>,
-    /// Somebody else took groups away, or changed a child.
+    /// Another actor removed a ready group or edited a child.
     pub disturbed: bool,
-    /// The set was available once.
+    /// The DisaggregatedSet has been Available.
     pub was_available: bool,
-    /// Wanted groups by revision and role, as every look at the set found them.
+    /// The sequence of distinct replica counts that the controller observed.
     pub steps: Vec<Row>,
 }
 
 impl History {
-    /// Learns what a set wants.
+    /// Records a spec.
     pub fn learn(&mut self, set: &Value) {
         let content = content(set);
         let id = (uid(set).to_owned(), number(set, "/metadata/generation"));
@@ -53,7 +53,7 @@ impl History {
         self.contents.insert(id, content);
     }
 
-    /// Notes a look at a set.
+    /// Records the replica counts in a snapshot.
     pub fn look(&mut self, seen: &Snapshot) {
         let children = seen.children.list.iter();
         let row: Row = children
@@ -68,7 +68,8 @@ impl History {
     }
 }
 
-/// REV-3, REV-4: what a set wants of its groups, in the order of role names.
+/// Serializes the fields that define a revision: the role specs, sorted by name, without replicas
+/// and rollout strategy.
 pub fn content(set: &Value) -> String {
     let roles = set["spec"]["roles"].as_array();
     let mut wants: Vec<(String, Value)> = roles

@@ -1,4 +1,4 @@
-//! What a snapshot says, read without the controller's own judgement.
+//! Converts a snapshot to the oracle's input without using the planner.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use lws_core::controllers::disaggregatedset::children::Child;
 
 use super::budget::{Revision, Row, Slice};
 
-/// ROL-13.
+/// The time after which an unschedulable pod allows a rollout to exceed its budget.
 const UNSCHEDULABLE: SignedDuration = SignedDuration::from_secs(60);
 
-/// SCL-8: groups that a role shall have per slice; `None` while that is not known, or when the role is divided.
+/// Returns a role's desired replicas per slice, or `None` while a scaler is missing.
 pub fn desired(seen: &Snapshot, role: &Role) -> Option<i64> {
     if role.is_partitioned() {
         let children = role.sub_roles().iter();
@@ -38,7 +38,7 @@ fn scaled(seen: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
     scaler.map(|scaler| scaler.replicas.into())
 }
 
-/// API-4.
+/// Resolves `maxSurge` and `maxUnavailable`. If both are 0, `maxUnavailable` is 1.
 fn limits(role: &Role, replicas: i64) -> (i64, i64) {
     let strategy = role
         .spec
@@ -62,7 +62,7 @@ fn limits(role: &Role, replicas: i64) -> (i64, i64) {
     }
 }
 
-/// Children of a slice that count, by revision and role.
+/// Returns the non-terminating children of a slice, by revision and role.
 fn by_revision(seen: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str, &Child>> {
     let mut all: BTreeMap<&str, BTreeMap<&str, &Child>> = BTreeMap::new();
     let children = seen.children.list.iter();
@@ -73,13 +73,13 @@ fn by_revision(seen: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str, &Ch
     all
 }
 
-/// Whether a rollout runs in a slice (ROL-1).
+/// Returns whether a slice has children of an old revision.
 pub fn is_rolling(seen: &Snapshot, slice: u32) -> bool {
     let revisions = by_revision(seen, slice);
     revisions.keys().any(|name| *name != seen.target.revision)
 }
 
-/// The slice in numbers; `None` where sub-roles, an open target or an observation that is missing leave them open.
+/// Returns the oracle's input, or `None` for a slice with sub-roles or incomplete observations.
 pub fn slice(seen: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
     let spec = &seen.set.spec;
     let mut revisions = by_revision(seen, slice);
@@ -196,14 +196,14 @@ fn revision(
     Some(revision)
 }
 
-/// RDY-6: groups that are Ready by the child's own status, without those that go because fewer are wanted by now.
+/// Returns the ready groups in a child's status, minus those that a scale-down may remove.
 fn told(child: &Child) -> i64 {
     let (status, wanted) = (&child.lws.status, i64::from(child.replicas()));
     let leaving = (i64::from(status.replicas) - wanted).max(0);
     wanted.min((i64::from(status.ready_replicas) - leaving).max(0))
 }
 
-/// The roles that are scaled by the set, with how many groups of each may be missing.
+/// Returns each role with its `maxUnavailable`.
 pub fn budgets(seen: &Snapshot) -> impl Iterator<Item = (&Role, i64)> {
     seen.set.spec.roles.iter().map(|role| {
         let wanted = desired(seen, role).unwrap_or(0);

@@ -1,4 +1,4 @@
-//! What must hold after every commit in a world with gangs: S-19 and the rules that it stands for.
+//! Gang scheduling invariants that are checked after every write.
 
 use lws_api::names::label as labels;
 use lws_core::plan::Why;
@@ -12,7 +12,7 @@ use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
 use crate::invariants;
 use crate::invariants::{Invariant, Violation, WriteContext, violated};
 
-/// Takes a commit into the history and judges it. `known` has learnt of it already.
+/// Records a write in the history and checks it. `known` must already include the write.
 pub fn check_commit(
     store: &Store,
     history: &mut History,
@@ -56,7 +56,7 @@ fn learn(history: &mut History, commit: &Commit) {
     }
 }
 
-/// NAT-21, NAT-22: whether and at which level a set is scheduled in gangs never changes, but of one that ends.
+/// Checks that the scheduling level of a non-terminating LeaderWorkerSet never changes.
 fn stays(commit: &Commit) -> Result<(), Violation> {
     let before = commit.before.as_deref();
     let changes = |before: &&Value| level(before) != level(&commit.object);
@@ -74,7 +74,7 @@ fn set_of<'a>(store: &'a Store, pod: &Value, namespace: &str) -> Option<&'a Valu
     store.get(&key).map(|lws| &**lws)
 }
 
-/// S-19: a new pod names the PodGroup of its own group, and no other group does.
+/// Checks that a new pod references its own group's PodGroup, which no other group uses.
 fn joined(
     store: &Store,
     history: &mut History,
@@ -89,7 +89,7 @@ fn joined(
     let Some(group) = group_of(pod) else {
         return Err(violated(
             Invariant::GangMembership,
-            format!("{} names no PodGroup", commit.key),
+            format!("{} references no PodGroup", commit.key),
         ));
     };
     if level == Level::Set {
@@ -123,7 +123,7 @@ fn joined(
     }
 }
 
-/// NAT-47, NAT-48: the PodGroups are there before the leader is let go, and what was there before it is gone.
+/// Checks that a leader is ungated only after its PodGroups exist and its predecessors are deleted.
 fn lifted(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let leader = &commit.object;
     let asked = set_of(store, leader, &commit.key.namespace).and_then(level);
@@ -134,7 +134,7 @@ fn lifted(store: &Store, history: &History, commit: &Commit) -> Result<(), Viola
     if let Some(missing) = groups.iter().find(|name| !history.names.contains(*name)) {
         return Err(violated(
             Invariant::GangMembership,
-            format!("{} is let go before there is {missing}", commit.key),
+            format!("{} is ungated before {missing} exists", commit.key),
         ));
     }
     let born = |pod: &Value| history.born.get(uid(pod)).copied().unwrap_or(0);
@@ -156,13 +156,13 @@ fn lifted(store: &Store, history: &History, commit: &Commit) -> Result<(), Viola
     match older {
         Some((key, _)) => Err(violated(
             Invariant::ReplacementGate,
-            format!("{} is let go while {key} is there", commit.key),
+            format!("{} is ungated while {key} exists", commit.key),
         )),
         None => Ok(()),
     }
 }
 
-/// A pod that has a place has its PodGroup, unless somebody else ended that before the pod came: nothing keeps it then.
+/// Checks that a bound pod's PodGroup exists, unless another actor deleted it.
 fn never_alone(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let pod = &commit.object;
     let runs = commit.change == Change::Modified && node_of(pod).is_some() && is_live(pod);
@@ -181,20 +181,20 @@ fn never_alone(store: &Store, history: &History, commit: &Commit) -> Result<(), 
     }
 }
 
-/// NAT-44: what we end no pod names that we could know of.
+/// Checks that no pod in the manager's cache references a PodGroup that it deletes.
 fn unneeded(store: &Store, history: &History, commit: &Commit, seen: u64) -> Result<(), Violation> {
     let (namespace, name) = (&commit.key.namespace, &commit.key.name);
     let is_known = |pod: &Value| history.born.get(uid(pod)).is_some_and(|born| *born <= seen);
     match members(store, namespace, name).find(|(_, pod)| is_known(pod)) {
         Some((pod, _)) => Err(violated(
             Invariant::PodGroupLifetime,
-            format!("{} is ended, and {pod} names it", commit.key),
+            format!("{} is deleted while {pod} references it", commit.key),
         )),
         None => Ok(()),
     }
 }
 
-/// NAT-47: the count of a PodGroup is that of its own group.
+/// Checks that `minCount` matches the size of the PodGroup's own group.
 fn counted(store: &Store, commit: &Commit) -> Result<(), Violation> {
     let (group, name) = (&commit.object, Some(&*commit.key.name));
     let leaders = store.list(Kind::Pod).map(|(_, pod)| pod);
@@ -218,7 +218,7 @@ fn counted(store: &Store, commit: &Commit) -> Result<(), Violation> {
     } else {
         Err(violated(
             Invariant::GangMembership,
-            format!("{} asks for {has} pods of {wants}", commit.key),
+            format!("{} has minCount {has}, expected {wants}", commit.key),
         ))
     }
 }

@@ -1,4 +1,4 @@
-//! What must hold when all is quiet in a world with gangs.
+//! Gang scheduling invariants that are checked on convergence.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::actors::{annotation, controller, is_ready, label, number, owners, uid
 use crate::apiserver::{Key, Kind, Store, is_terminating, text};
 use crate::invariants::{self, Invariant, Violation, violated};
 
-/// Judges a store in which nothing happens any more, and in which the processes `leading` of ours lead.
+/// Checks a converged cluster. `leading` holds the indexes of the active managers.
 pub fn check_converged(
     store: &Store,
     history: &History,
@@ -46,7 +46,7 @@ pub fn check_converged(
     }
 }
 
-/// The scheduler binds no part of a gang.
+/// Checks that no gang was scheduled partially.
 fn whole_or_not_at_all(store: &Store, history: &History) -> Result<(), Violation> {
     for (key, group) in store.list(Kind::PodGroup) {
         let pods = members(store, &key.namespace, &key.name);
@@ -63,7 +63,7 @@ fn whole_or_not_at_all(store: &Store, history: &History) -> Result<(), Violation
     Ok(())
 }
 
-/// A set that is scheduled in gangs.
+/// A gang-scheduled LeaderWorkerSet.
 struct Set<'a> {
     store: &'a Store,
     history: &'a History,
@@ -72,7 +72,7 @@ struct Set<'a> {
 }
 
 impl Set<'_> {
-    /// Judges its objects; whether somebody else keeps a group of it from being made.
+    /// Checks the scheduling objects, and returns whether another actor blocks a group.
     fn check(&self) -> Result<bool, Violation> {
         let workload = self.workload()?;
         let mut is_blocked = false;
@@ -103,7 +103,7 @@ impl Set<'_> {
         self.labelled().filter(|pod| controller(pod).is_some())
     }
 
-    /// Whom somebody orphaned keeps his PodGroup, and that its set.
+    /// Returns whether an orphaned pod exists. It protects its PodGroup, which blocks deletion.
     fn has_orphans(&self) -> bool {
         self.labelled().any(|pod| controller(pod).is_none())
     }
@@ -120,7 +120,7 @@ impl Set<'_> {
         whole(&lws, &groups)
     }
 
-    /// FAIL-78: at rest, a leader that ends is retained, and nobody mends what its group has.
+    /// Returns the leaders of exhausted groups, whose PodGroups the controller does not repair.
     fn retained_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
         self.labelled()
             .filter(|pod| is_leader(pod) && is_terminating(pod))
@@ -140,7 +140,7 @@ impl Set<'_> {
             .get(&Key::new(Kind::PodGroup, &self.key.namespace, name))
     }
 
-    /// NAT-37, NAT-39: there is one, with the right counts.
+    /// Returns the only Workload after checking its `minCount` values.
     fn workload(&self) -> Result<&Value, Violation> {
         let all = self.store.list(Kind::Workload);
         let mine: Vec<_> = all.filter(|(_, object)| self.is_mine(object)).collect();
@@ -170,7 +170,7 @@ impl Set<'_> {
         Ok(workload)
     }
 
-    /// The PodGroup of a pod is there and as it should be; whether somebody else ended it, and it waits for its pods.
+    /// Checks a pod's PodGroup, and returns whether it is blocked by another actor's deletion.
     fn pod(&self, pod: &Value, workload: &Value) -> Result<bool, Violation> {
         let name = group_of(pod).unwrap_or_default();
         let Some(group) = self.group_named(name) else {
@@ -188,7 +188,7 @@ impl Set<'_> {
             } else {
                 Err(violated(
                     Invariant::PodGroupLifetime,
-                    format!("PodGroup {name} ends, and a pod names it"),
+                    format!("PodGroup {name} is terminating but still referenced"),
                 ))
             };
         }
@@ -197,7 +197,7 @@ impl Set<'_> {
         if self.retained_leaders().any(|one| is_of_group(one)) {
             return Ok(false);
         }
-        // The first of its PodGroups that is held keeps the others of a group from being looked at.
+        // The controller stops reconciling a group at its first terminating PodGroup.
         let mut leaders = self.live_leaders();
         if leaders.any(|one| is_of_group(one) && self.is_held(one)) {
             return Ok(true);
@@ -214,7 +214,7 @@ impl Set<'_> {
         Ok(false)
     }
 
-    /// NAT-42, NAT-47.
+    /// Checks the `minCount` of a leader's PodGroups.
     fn counts(&self, leader: &Value) -> Result<(), Violation> {
         let size = size_of(leader);
         for (template, wanted) in templates(self.lws, size, self.whole()) {
@@ -238,7 +238,7 @@ impl Set<'_> {
         Ok(())
     }
 
-    /// NAT-44: what no group needs is gone.
+    /// Checks that no unused PodGroup remains.
     fn no_others(&self) -> Result<(), Violation> {
         let of_workers: BTreeSet<String> = match level(self.lws) {
             Some(Level::Role) => {
@@ -267,7 +267,7 @@ impl Set<'_> {
         }
     }
 
-    /// A PodGroup that the leader or its workers need ends, and waits for its pods.
+    /// Returns whether a PodGroup of the leader or its workers is terminating.
     fn is_held(&self, leader: &Value) -> bool {
         let ends = |name: &str| {
             let group = self.group_named(name);
@@ -280,8 +280,8 @@ impl Set<'_> {
         group_of(leader).is_some_and(ends) || of_workers.is_some_and(|name| ends(&name))
     }
 
-    /// NAT-45: the PodGroup of the whole set is needed before there are leaders. It waits for every pod that names it, and a pod
-    /// that somebody orphaned stays. One that an earlier set of that name left has another.
+    /// Returns whether the single PodGroup of this LeaderWorkerSet is terminating. An orphaned pod
+    /// can keep it in that state even if no leader exists.
     fn is_held_whole(&self) -> bool {
         let of_set = level(self.lws) == Some(Level::Set) && number(self.lws, "/spec/replicas") > 0;
         let names_mine = |pod: &Value| {
@@ -292,7 +292,7 @@ impl Set<'_> {
         of_set && pods.any(|pod| is_live(pod) && names_mine(pod) && self.is_held(pod))
     }
 
-    /// NAT-53.
+    /// Checks the `WorkloadSchedulingCreated` condition.
     fn condition(&self, is_held: bool) -> Result<(), Violation> {
         let conditions = self.lws["status"]["conditions"].as_array();
         let found = conditions
@@ -319,7 +319,7 @@ impl Set<'_> {
         }
     }
 
-    /// SCH-11: a group waits for nothing but places, or for a pod that somebody orphaned (NAT-48), which is told.
+    /// Checks that a group is ungated and complete. Returns true if an orphan keeps it gated.
     fn group(&self, leader: &Value) -> Result<bool, Violation> {
         let name = text(leader, "/metadata/name").unwrap_or_default();
         let gates = leader["spec"]["schedulingGates"].as_array();
@@ -355,7 +355,7 @@ impl Set<'_> {
         annotation(leader, names::RESTART_BUDGET_EXHAUSTED) == "true"
     }
 
-    /// All pods that there may be find a place.
+    /// Returns whether the nodes can hold all groups, including surge groups.
     fn has_room(&self) -> bool {
         let taken = |node: &str| {
             let pods = self.store.list(Kind::Pod);

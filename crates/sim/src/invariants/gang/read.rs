@@ -1,4 +1,4 @@
-//! What a set asks of the scheduler, and what that comes to (C.2, C.3, D.1, NAT-42, NAT-47): a second reading of the rules.
+//! An independent interpretation of `spec.scheduling`.
 
 use lws_api::names::{annotation as names, label as labels};
 use serde_json::Value;
@@ -6,18 +6,18 @@ use serde_json::Value;
 use crate::actors::scheduler::group_of;
 use crate::actors::{annotation, label, number};
 
-/// What one PodGroup covers.
+/// The scope of a PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// The whole set.
+    /// The whole LeaderWorkerSet.
     Set,
     /// A group.
     Group,
-    /// A leader, and its workers.
+    /// Either the leader or the workers of a group.
     Role,
 }
 
-/// The level of a set that is scheduled in gangs.
+/// Returns the scheduling level, or `None` without `spec.scheduling`.
 pub fn level(lws: &Value) -> Option<Level> {
     let scheduling = lws["spec"].get("scheduling").filter(|s| s.is_object())?;
     let has = |object: &Value, names: &[&str]| names.iter().any(|n| object.get(n).is_some());
@@ -35,7 +35,7 @@ pub fn level(lws: &Value) -> Option<Level> {
     }
 }
 
-/// Whether the pods of a template of the set's Workload are scheduled together.
+/// Returns whether a Workload template has the gang policy.
 pub fn is_gang(lws: &Value, template: &str) -> bool {
     let scheduling = &lws["spec"]["scheduling"];
     let replica = &scheduling["replica"];
@@ -47,7 +47,7 @@ pub fn is_gang(lws: &Value, template: &str) -> bool {
     }
 }
 
-/// Pods of a PodGroup must be near each other.
+/// Returns whether any level has a topology constraint.
 pub fn is_constrained(lws: &Value) -> bool {
     let scheduling = &lws["spec"]["scheduling"];
     let replica = &scheduling["replica"];
@@ -59,7 +59,8 @@ pub fn is_constrained(lws: &Value) -> bool {
     blocks.iter().any(has_key)
 }
 
-/// Templates of the Workload with the least numbers of pods, in which groups have `size` pods and the whole set is sure to have `whole`.
+/// Returns the expected Workload templates and their `minCount`, for `size` pods per group and
+/// `whole` pods in total.
 pub fn templates(lws: &Value, size: i64, whole: i64) -> Vec<(&'static str, Option<i64>)> {
     let all: &[(&'static str, i64)] = match level(lws) {
         None => &[],
@@ -73,17 +74,17 @@ pub fn templates(lws: &Value, size: i64, whole: i64) -> Vec<(&'static str, Optio
     all.iter().map(least).collect()
 }
 
-/// Pods of a group, as its leader says.
+/// Returns the group size recorded on a leader.
 pub fn size_of(leader: &Value) -> i64 {
     annotation(leader, names::SIZE).parse().unwrap_or(1)
 }
 
-/// The pod is a leader.
+/// Returns whether a pod is a leader.
 pub fn is_leader(pod: &Value) -> bool {
     label(pod, labels::WORKER_INDEX) == "0"
 }
 
-/// NAT-42: what is sure to exist of the whole set, beside groups of these sizes.
+/// Returns the total number of pods that is guaranteed during a resize, given the current sizes.
 pub fn whole(lws: &Value, groups: &[i64]) -> i64 {
     let wanted = number(lws, "/spec/replicas");
     let size = number(lws, "/spec/leaderWorkerTemplate/size");
@@ -97,7 +98,7 @@ pub fn whole(lws: &Value, groups: &[i64]) -> i64 {
     sum.max(1)
 }
 
-/// The PodGroup of the workers of a leader, at the level of roles.
+/// Returns the name of the workers' PodGroup at the role level.
 pub fn group_of_workers(leader: &Value) -> Option<String> {
     let group = label(leader, labels::GROUP_INDEX);
     let revision = label(leader, labels::REVISION);
@@ -113,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_read_as_the_table_has_them() {
+    fn scheduling_determines_level_and_templates() {
         let of = |scheduling: Value| {
             let lws = json!({"spec": {"scheduling": scheduling}});
             let gangs = templates(&lws, 3, 6);
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_is_counted_as_the_table_has_it() {
+    fn total_min_count_uses_the_smallest_groups() {
         let table: [(i64, i64, &[i64], i64); 9] = [
             (2, 3, &[], 6),
             (3, 3, &[3, 3], 9),

@@ -5,7 +5,7 @@ use super::*;
 use crate::actors::ds_user::{DsSpec, Role};
 use crate::actors::user;
 
-/// A store with a set and children that were made for it or for an earlier want.
+/// A DisaggregatedSet with children of current and earlier revisions.
 struct Scene {
     store: Store,
     history: History,
@@ -28,7 +28,7 @@ impl Scene {
         self.store.get(&ds_user::key()).unwrap()
     }
 
-    /// A child with so many groups that was made with none; nothing is meant to be left out of it.
+    /// Adds a child with an initial size of 2. The revision `new` is the target.
     fn child(&mut self, revision: &str, role: &str, groups: i64) -> Key {
         let key = user::key(Kind::LeaderWorkerSet, &format!("demo-0-{revision}-{role}"));
         let labels = json!({labels::ROLE: role, labels::SLICE: "0", labels::REVISION: revision});
@@ -56,7 +56,7 @@ impl Scene {
     }
 }
 
-/// Role `b` is scaled from outside, to nothing; its new groups have this image.
+/// Builds a rollout to `image` in which the scaler of role `b` is at 0.
 fn scaled_to_nothing(policy: &'static str, image: &str, old: i64) -> Scene {
     let mut set = DsSpec::of([Role::new("a", 1, (1, 0)), Role::new("b", 2, (0, 1))]);
     set.roles[1].external = true;
@@ -72,7 +72,6 @@ fn scaled_to_nothing(policy: &'static str, image: &str, old: i64) -> Scene {
     scene
 }
 
-/// D-L2, ROL-5: a rollout stands still only for groups that the rules keep although they never become ready.
 #[test]
 fn only_deferred_broken_groups_may_stall_a_rollout() {
     for (policy, image, old, found) in [
@@ -90,7 +89,8 @@ fn only_deferred_broken_groups_may_stall_a_rollout() {
     }
 }
 
-/// Three templates: `a` of the first waits for survivors, the second has `a` and `c` only, the third nothing yet.
+/// Builds three revisions: one with an optional sub-role plan, one without `b`, and an empty
+/// target.
 fn interrupted(plan: Option<&str>) -> Scene {
     let mut set = DsSpec::of([
         Role::new("a", 2, (1, 0)),

@@ -1,4 +1,4 @@
-//! What a watch tells, and what the cache makes of it.
+//! Decodes watch events and LIST responses into cache updates.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::apiserver::Kind;
 
-/// KRS-37: what a watch is limited to.
+/// Returns whether an object matches the label selector of the manager's watch.
 pub(super) fn is_selected(kind: Kind, object: &Value) -> bool {
     match kind {
         Kind::StatefulSet

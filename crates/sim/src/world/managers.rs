@@ -1,4 +1,4 @@
-//! Steps of our processes: what watches tell, which keys are taken, and requests on their way to the store, with what befalls them there.
+//! Advances the manager replicas' watches, reconciles and requests, and injects request faults.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::replica::candidate::{Candidate, Fate};
 use crate::replica::{Controller, Flight, ManagerState, Watch, candidate};
 
 impl World {
-    /// A process starts; with an election it stands for it under a name of its own.
+    /// Starts a manager, with a new holder identity if leader election is enabled.
     pub(super) fn start(&mut self, index: usize) {
         let mutation = self.setup.mutation;
         // The cooldown lets the cache catch up, which hides races. Odd seeds run without it.
@@ -37,7 +37,7 @@ impl World {
         self.set_process(index, Some(memory));
     }
 
-    /// The next stage of an election.
+    /// Advances leader election by one step.
     pub(super) fn elect(&mut self, index: usize) -> Result<(), Violation> {
         let fate = self.fate();
         let (now, wall) = (self.now, self.our_clock());
@@ -67,7 +67,7 @@ impl World {
         self.check_commits(&WriteContext::default())
     }
 
-    /// The watch of the Lease begins, or tells something.
+    /// Starts the Lease watch or delivers its next event.
     pub(super) fn see_lease(&mut self, index: usize) {
         let now = self.now;
         let Some(Some(memory)) = self.processes.get_mut(index) else {
@@ -78,7 +78,7 @@ impl World {
         }
     }
 
-    /// SHD-1, FM-11: the process of ours that leads is asked to end.
+    /// Starts a graceful shutdown of the active manager.
     pub(super) fn stop_leader(&mut self) {
         let leader = self
             .processes
@@ -101,7 +101,6 @@ impl World {
         }
     }
 
-    /// S-22: whoever writes is whom the Lease names.
     fn only_the_holder_writes(&self, index: usize) -> Result<(), Violation> {
         let memory = self.processes.get(index).and_then(Option::as_ref);
         let writer = memory.and_then(|memory| memory.candidate.as_ref());
@@ -115,7 +114,7 @@ impl World {
         }
     }
 
-    /// The process of ours that leads dies.
+    /// Crashes the active manager.
     pub fn kill_leader(&mut self) {
         let mut processes = self.processes.iter();
         let leads =
@@ -178,7 +177,7 @@ impl World {
         };
         match memory.watches.get(&kind) {
             Some(Watch::Unlisted) => {
-                // Only a new process may see an older snapshot; it has shown nothing and written nothing yet.
+                // Only an initial LIST can be stale. A relist never moves the cache backwards.
                 let is_new = !memory.listed.contains(&kind);
                 let version = if is_new {
                     newest.saturating_sub(behind).max(1)
@@ -212,7 +211,7 @@ impl World {
         verdict
     }
 
-    /// The next stage of a request of ours.
+    /// Advances a reconcile's current request by one stage.
     pub(super) fn work(&mut self, index: usize, work: usize) -> Result<(), Violation> {
         let (now, time) = (self.now, self.our_clock());
         let Some(Some(memory)) = self.processes.get_mut(index) else {
@@ -266,7 +265,7 @@ impl World {
         verdict
     }
 
-    /// FM-18.
+    /// Adds latency to a request at random.
     fn slow_down(&mut self, index: usize, work: usize) {
         if !self.is_faulty() || !self.random.chance(self.setup.faults.latency) {
             return;
@@ -283,7 +282,7 @@ impl World {
         self.meet("slow", why);
     }
 
-    /// A fault met a request that was made because of `why`.
+    /// Counts a fault that hit a request.
     pub(super) fn meet(&mut self, fault: &'static str, why: Option<Why>) {
         if let Some(why) = why {
             *self.coverage.entry((fault, why.as_str())).or_default() += 1;
@@ -314,7 +313,7 @@ impl World {
         self.end_process(index);
     }
 
-    /// What only this process knew, nobody knows any more.
+    /// Stops a manager. Failures that only it could observe no longer require a recreation.
     pub(super) fn end_process(&mut self, index: usize) {
         self.set_process(index, None);
         self.history.may_repeat = true;
@@ -343,7 +342,7 @@ impl World {
         };
         let fault = self.fault_of(request);
         if let Some(fault) = fault {
-            self.history.may_repeat |= fault == "lost answer";
+            self.history.may_repeat |= fault == "lost response";
             self.meet(fault, why);
         }
         let answer = match fault {
@@ -379,7 +378,7 @@ impl World {
         })
     }
 
-    /// A fault meets all requests that are on their way, of one process or of all.
+    /// Counts a fault for every request in flight, of one manager or of all.
     pub(super) fn meet_all(&mut self, fault: &'static str, only: Option<usize>) {
         let processes = self.processes.iter().enumerate();
         let hit = processes.filter(|(index, _)| only.is_none_or(|only| only == *index));
@@ -395,7 +394,7 @@ impl World {
         }
     }
 
-    /// FM-9: connections drop. What was on its way is taken or not, and nobody learns which.
+    /// Drops all connections. Requests in flight fail, whether or not they were committed.
     pub(super) fn restart_server(&mut self) -> Result<(), Violation> {
         self.meet_all("server restart", None);
         self.history.may_repeat = true;
@@ -480,7 +479,7 @@ impl World {
                 "throttled"
             });
         }
-        (request.is_write() && self.random.chance(faults.lost_response)).then_some("lost answer")
+        (request.is_write() && self.random.chance(faults.lost_response)).then_some("lost response")
     }
 }
 

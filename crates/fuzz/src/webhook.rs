@@ -1,0 +1,73 @@
+//! Calls the admission code as the webhook server does.
+
+use anyhow::{Context, Result, ensure};
+use json_patch::Patch;
+use lws_api::names::label;
+use lws_core::admission::pod;
+use lws_core::model::{Environment, SchedulerProvider, ServedKinds, decode};
+use serde_json::{Value, json};
+
+/// The namespace of all requests.
+pub(crate) const NAMESPACE: &str = "default";
+
+/// The budget for a patch: 1 MiB of additions, the shifted parts of the input, and JSON paths.
+const MAX_PATCH_BYTES: usize = 8 << 20;
+
+/// Returns the configurations without a gang scheduler and with each provider.
+pub(crate) fn environments() -> [Environment; 3] {
+    let with = |provider, workload| Environment {
+        workload_aware_scheduling: true,
+        scheduler_provider: Some(provider),
+        served: ServedKinds {
+            workload,
+            pod_group: true,
+        },
+    };
+    [
+        Environment::default(),
+        with(SchedulerProvider::Kubernetes, true),
+        with(SchedulerProvider::Volcano, false),
+    ]
+}
+
+/// Returns the mutated pod or the denial. Checks that the mutation is idempotent.
+pub(crate) fn admit(pod: &Value, environment: &Environment) -> Result<Result<Value, pod::Denial>> {
+    let mutate = |pod| {
+        let request = pod::Request {
+            pod,
+            namespace: NAMESPACE,
+            random: 7,
+        };
+        pod::mutate(&request, environment)
+    };
+    let admitted = match mutate(pod) {
+        Ok(patch) => patched(pod, patch)?,
+        Err(denial) => return Ok(Err(denial)),
+    };
+    let again = mutate(&admitted);
+    // A pod named `*-0` without a worker index becomes a leader. The controllers create none.
+    let is_leader = |pod: &Value| {
+        let labels = pod.pointer("/metadata/labels");
+        labels.and_then(|labels| labels.get(label::WORKER_INDEX)) == Some(&json!("0"))
+    };
+    ensure!(
+        again == Ok(None) || is_leader(pod) != is_leader(&admitted),
+        "an admitted pod is changed again: {again:?}"
+    );
+    Ok(Ok(admitted))
+}
+
+pub(crate) fn patched(object: &Value, patch: Option<Patch>) -> Result<Value> {
+    let mut object = object.clone();
+    if let Some(patch) = patch {
+        let bytes = serde_json::to_vec(&patch)?.len();
+        ensure!(bytes <= MAX_PATCH_BYTES, "the patch has {bytes} bytes");
+        json_patch::patch(&mut object, &patch).context("the patch does not apply")?;
+    }
+    Ok(object)
+}
+
+/// Parses JSON as the manager does, which truncates deep nesting.
+pub(crate) fn parse(bytes: &[u8]) -> Option<Value> {
+    decode::parse(std::str::from_utf8(bytes).ok()?).ok()
+}
