@@ -1,6 +1,8 @@
-//! The controller of DisaggregatedSets (reconcile-disaggregatedset).
+//! The DisaggregatedSet controller.
 //!
-//! [`observe`] takes a set from the cache, [`plan`] says what to write, [`report`] what follows from how that went.
+//! It manages one *child* LeaderWorkerSet per slice, revision and role. [`observe`] takes a
+//! snapshot of the cache, [`plan()`] decides the writes, and [`report`] derives the status from
+//! their outcome. See `docs/design/disaggregatedset.md`.
 
 pub mod children;
 mod claims;

@@ -1,7 +1,7 @@
-//! What a changed DisaggregatedSet would do, slice by slice, before it is applied.
+//! Predicts the effect of a DisaggregatedSet change on each slice.
 //!
-//! Decides from the set as it would be and from its children as they are; what is to be foretold of a rollout is what its executor would ask the
-//! planner. How ready a child is, is taken from its status; of one that is divided among sub-roles that tells only whether all of its groups are ready.
+//! Uses the same planner as the controller, but reads readiness from each child's status instead of
+//! its pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,61 +22,64 @@ use crate::resources::child_lws::{ChildSet, child_set};
 /// The largest number of groups, over all slices, whose rollout is simulated.
 const MAX_GROUPS: u64 = 10_000;
 
-/// Why nothing can be foretold.
+/// The reason why a change cannot be previewed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unclear {
-    /// Which sub-role the groups belong to that are not ready, is not known.
-    #[error("{0} is divided among sub-roles, and not all of its groups are ready")]
+    /// The status of the named child does not show which sub-roles its unready groups belong to.
+    #[error("{0} has sub-roles, and not all of its groups are ready")]
     Unready(Arc<str>),
-    /// REC-6: until then the controller changes nothing.
-    #[error("the number of groups is not known of: {0}")]
+    /// The listed roles have no valid replica count, so the controller would change no child.
+    #[error("cannot determine the desired replicas of: {0}")]
     Unresolved(String),
     /// The simulation takes time and memory for each requested group.
     #[error("changes are previewed only for sets of up to {MAX_GROUPS} groups")]
     TooLarge,
 }
 
-/// What becomes of a slice.
+/// The predicted effect on one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fate {
     /// Index of the slice.
     pub slice: u32,
-    /// The roles and sub-roles that counts are of, in this order.
+    /// The roles and sub-roles, in the order that all counts use.
     pub roles: Vec<LeafKey>,
-    /// What happens.
+    /// The predicted change.
     pub course: Course,
 }
 
-/// What happens to a slice.
+/// A change to a slice. Counts are groups per role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Course {
-    /// It comes into being with so many groups.
+    /// The slice is created with these replicas.
     Created(Vec<u64>),
-    /// SLC-3: it is deleted.
+    /// The slice is deleted.
     Removed,
-    /// CUR: its children get other numbers of groups, all at once.
+    /// The children are scaled without a rollout.
     Scaled {
-        /// Groups now.
+        /// Current replicas.
         from: Vec<u64>,
-        /// Groups then.
+        /// Desired replicas.
         to: Vec<u64>,
     },
-    /// Its groups are exchanged, step by step.
+    /// The groups are replaced by a rollout.
     Rolled {
-        /// Groups of old revisions now.
+        /// Current replicas of all old revisions.
         from: Vec<u64>,
         /// The steps.
         rehearsal: Rehearsal,
     },
-    /// Nothing.
+    /// The slice already matches the spec.
     Unchanged,
 }
 
-/// What becomes of the slices of a running set. `scaler` gives what the scaler of a leaf says; one that is missing says what the controller would
-/// make it say (SCL-5).
+/// Previews a spec against the existing children.
+///
+/// `scaler` looks up `spec.replicas` of a role's scaler. A missing scaler is assumed to have the
+/// value that the controller would create it with.
 ///
 /// # Errors
-/// Fails if a replica count is unknown, a child with sub-roles is unready, or the set is too large.
+/// Fails if a replica count is unknown, a child with sub-roles is unready, or there are too many
+/// groups.
 pub fn foresee(
     set: &Ds,
     children: &Children,
@@ -107,10 +110,11 @@ pub fn foresee(
     fates.collect()
 }
 
-/// What becomes of the slices of a set that runs `old` with every group ready, and whose scalers, if any, are new.
+/// Previews a change without a cluster. Assumes that all groups of `old` are ready and that each of
+/// its scalers has 1 replica.
 ///
 /// # Errors
-/// As those of [`foresee`].
+/// Fails if a replica count is invalid or there are too many groups.
 pub fn foresee_from_rest(old: &Ds, new: &Ds) -> Result<Vec<Fate>, Unclear> {
     let current = Target::of(old, &Children::default()).revision;
     let target = Target::of(new, &first_slice(old, &current)).revision;
@@ -168,7 +172,7 @@ fn first_slice(set: &Ds, revision: &str) -> Children {
     }
 }
 
-/// SCL-5, where `before` runs.
+/// Returns the initial replicas of a scaler that is created while `before` runs.
 fn seed_at_rest(before: &[RoleTarget], set: &Ds, leaf: &LeafKey) -> Option<i32> {
     let there = before.iter().find(|role| role.role == leaf.role);
     let spec = set.spec.roles.iter().find(|role| role.name == *leaf.role)?;
@@ -207,7 +211,7 @@ fn slice(set: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<slice::Ch
     }
 }
 
-/// A child as its status and its counts show it.
+/// Summarizes a child from its status and annotations.
 fn seen(child: &Child) -> Result<slice::Child, Unclear> {
     let ready = u64::try_from(child.lws.status.ready_replicas).unwrap_or_default();
     let ready = ready.min(child.replicas().into());
@@ -228,7 +232,6 @@ fn seen(child: &Child) -> Result<slice::Child, Unclear> {
     Ok(seen)
 }
 
-/// Ready groups that all stay.
 fn lasting(groups: u64) -> Ready {
     Ready {
         raw: groups,
@@ -255,19 +258,13 @@ fn at_rest(revision: &str, role: &RoleTarget) -> slice::Child {
     }
 }
 
-/// Groups that are all ready, labelled as `issued` says.
+/// Builds the state of a child whose groups are all ready and labeled.
 fn divided(issued: Counts, baseline: Counts) -> Routing {
     let names = issued.iter().flat_map(|(name, count)| {
         let groups = usize::try_from(count).unwrap_or(usize::MAX);
         std::iter::repeat_n(name.clone(), groups)
     });
-    let group = |name| RoutedGroup {
-        sub_role: Some(name),
-        is_coherent: true,
-        is_ready: true,
-        is_staying: true,
-        is_ending: false,
-    };
+    let group = |name| RoutedGroup::healthy(Some(name));
     Routing {
         spec: issued.sum(),
         initial: Some(baseline.sum()),
@@ -279,7 +276,7 @@ fn divided(issued: Counts, baseline: Counts) -> Routing {
     }
 }
 
-/// Of the slice `index` of a set that wants slices up to `wanted`.
+/// Previews the slice at `index`, given the desired number of slices.
 fn fate(index: u32, wanted: u32, slice: &Slice) -> Fate {
     if index >= wanted {
         return Fate {
@@ -309,7 +306,7 @@ fn fate(index: u32, wanted: u32, slice: &Slice) -> Fate {
     }
 }
 
-/// Groups of a slice by role and sub-role, now and then.
+/// The current and desired replicas of each role and sub-role.
 struct Change {
     roles: Vec<LeafKey>,
     from: Vec<u64>,
@@ -317,7 +314,7 @@ struct Change {
 }
 
 impl Change {
-    /// What is wanted, in the order of the spec, and then what there is beside that.
+    /// Lists the roles of the spec in order, followed by the removed ones.
     fn of(slice: &Slice) -> Self {
         let mut present: BTreeMap<LeafKey, u64> = BTreeMap::new();
         for child in slice.children.iter().filter(|child| !child.is_terminating) {
@@ -382,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn ds_foresight_of_changes_from_rest() {
+    fn distinguishes_no_change_scaling_and_rollout() {
         let old = nginx(json!({}), json!({}));
         assert_eq!(courses(&old, &old), [Course::Unchanged]);
         let scaled = courses(&old, &nginx(json!({"replicas": 3}), json!({})));
@@ -411,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn ds_foresight_of_slices() {
+    fn previews_added_and_removed_slices() {
         let one = nginx(json!({}), json!({}));
         let mut two = one.clone();
         two.spec.slices = Some(2);
@@ -423,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn ds_foresight_of_a_running_set() {
+    fn previews_against_existing_children() {
         let set = nginx(json!({}), json!({}));
         let born = foresee(&set, &Children::default(), |_| None).unwrap();
         assert_eq!(born[0].course, Course::Created(vec![1, 2]));
@@ -452,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn ds_foresight_knows_what_it_does_not_know() {
+    fn invalid_scaler_value_is_an_error() {
         let mut set = nginx(json!({}), json!({}));
         let external = json!({"mode": "External"});
         set.spec.roles[0].scaling = serde_json::from_value(external).unwrap();
@@ -462,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn scl_5_foresight_of_a_role_that_is_handed_to_a_scaler() {
+    fn switching_to_external_scaling_preserves_the_size() {
         let old = nginx(json!({}), json!({}));
         let mut new = old.clone();
         new.spec.roles[1].scaling = serde_json::from_value(json!({"mode": "External"})).unwrap();
@@ -494,7 +491,6 @@ mod tests {
         );
     }
 
-    /// decode 2 as `long` 1 and `short` 1.
     fn sub_roles() -> Value {
         json!([{"name": "long", "replicas": 1}, {"name": "short", "replicas": 1}])
     }
@@ -506,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn srl_17_foresight_of_a_divided_role() {
+    fn previews_each_sub_role() {
         let old = split(json!({}));
         let fates = foresee_from_rest(&old, &split(image())).unwrap();
         let roles: Vec<String> = fates[0].roles.iter().map(LeafKey::to_string).collect();
@@ -529,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn srl_4_foresight_of_a_divided_child_that_is_not_ready() {
+    fn unready_child_with_sub_roles_is_an_error() {
         let set = split(json!({}));
         let running = |ready: i32| {
             let counts =
@@ -551,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn preview_simulates_no_huge_change() {
+    fn huge_change_is_not_simulated() {
         let (old, new) = (huge(50, "a"), huge(50, "b"));
         assert_eq!(foresee_from_rest(&old, &new), Err(Unclear::TooLarge));
         let mut children = Children::default();

@@ -1,19 +1,18 @@
-//! A rollout played through in advance: every step, and how many groups serve on the way.
+//! Simulates the rollout of one DisaggregatedSet slice with the controller's planner.
 //!
-//! Assumes that what is wanted stays the same and that every group is Ready one step after it was asked for; in a cluster steps are the same, but
-//! take longer.
+//! Assumes that the spec does not change and that every new group is ready before the next step.
 
 use crate::controllers::disaggregatedset::planner::bounds::{Row, View};
 use crate::controllers::disaggregatedset::planner::{
     Decision, Groups, Kind, Role, Rollout, Share, Step, decide,
 };
 
-/// All steps of a rollout.
+/// The predicted steps, availability and capacity of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rehearsal {
     /// The steps, in order.
     pub scenes: Vec<Scene>,
-    /// Per role the fewest groups that serve at a time, the start included.
+    /// The minimum number of serving groups per role, including the initial state.
     pub lowest: Vec<u64>,
     /// Indexes of the roles whose `maxUnavailable` lets the whole slice stop serving.
     pub outage_roles: Vec<usize>,
@@ -21,21 +20,22 @@ pub struct Rehearsal {
     pub extra_groups: u64,
 }
 
-/// What is there after a step.
+/// The state of a slice after one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scene {
-    /// Why the step is taken.
+    /// The kind of step.
     pub kind: Kind,
-    /// Wanted groups of the old revisions, newest first, per role.
+    /// Replicas per role of each old revision, newest first.
     pub old: Vec<Vec<u64>>,
-    /// Wanted groups of the target, per role.
+    /// Replicas per role of the target revision.
     pub target: Vec<u64>,
-    /// Groups that serve right after the step, before new ones are Ready; those of a revision without one of its roles do not.
+    /// Serving groups per role before the new ones are ready. A revision that lacks a required role
+    /// does not serve.
     pub serving: Vec<u64>,
 }
 
 impl Rollout {
-    /// A set at rest whose template changes: `before` is what runs, `roles` what is wanted.
+    /// Builds the start of a rollout from one revision with `before` ready groups per role.
     pub fn from_rest(before: &[u64], roles: Vec<Role>) -> Self {
         let ready = |initial: &u64| Share {
             initial: *initial,
@@ -48,7 +48,7 @@ impl Rollout {
         }
     }
 
-    /// More steps than this are no rollout (section 9, invariants).
+    /// Returns an upper bound for the number of steps, which the planner's property tests check.
     fn longest(&self) -> u64 {
         let old = self.old.iter().flatten().map(|share| share.baseline());
         let new = self.roles.iter().map(|role| role.desired);
@@ -120,7 +120,7 @@ impl Rollout {
 }
 
 impl Groups {
-    fn all_ready(spec: u64) -> Self {
+    pub(crate) fn all_ready(spec: u64) -> Self {
         Self {
             spec,
             raw: spec,
@@ -139,7 +139,7 @@ impl Groups {
     }
 }
 
-/// Plays `rollout` to its end.
+/// Simulates `rollout` until no step remains.
 pub fn rehearse(mut rollout: Rollout) -> Rehearsal {
     let mut rehearsal = Rehearsal {
         scenes: Vec::new(),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_t02_rehearsed_without_an_outage() {
+    fn surge_keeps_single_groups_serving() {
         let Rehearsal { scenes, lowest, .. } = play(&[1, 1], &[1, 1], (1, 0));
         let scene = |old: [u64; 2], target: [u64; 2]| Scene {
             kind: Kind::Ordinary,
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_section_10_lowest_capacity_of_the_worked_rollouts() {
+    fn predicts_step_count_and_minimum_availability() {
         for (before, after, budget, steps, lowest) in [
             (vec![1, 1], vec![1, 1], (0, 1), 2, vec![0, 0]),
             (vec![1, 2], vec![1, 2], (0, 1), 4, vec![0, 0]),

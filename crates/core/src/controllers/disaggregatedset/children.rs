@@ -1,6 +1,6 @@
-//! The child sets of a DisaggregatedSet: which LeaderWorkerSets are its own, and what their labels and annotations say.
+//! Finds the LeaderWorkerSets of a DisaggregatedSet and reads their labels and annotations.
 //!
-//! Decided by UID (OWS-1): the labels of an object that somebody else controls say nothing.
+//! Ownership is decided by UID, because any object can carry the same labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::sub_roles::Counts;
 use crate::model::{Lws, Uid};
 use crate::plan::batch::BATCH_SIZE;
 
-/// Annotations that hold how a child is divided.
+/// Annotations that record a child's sub-roles.
 const DIVISION: [&str; 4] = [
     ds_annotation::SUBROLE_REPLICAS,
     ds_annotation::INITIAL_SUBROLE_REPLICAS,
@@ -24,14 +24,14 @@ const DIVISION: [&str; 4] = [
 /// A LeaderWorkerSet that the DisaggregatedSet controls, in a slice.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Child {
-    /// The object.
+    /// The cached object.
     pub lws: Arc<Lws>,
-    /// Its slice (SLC-1).
+    /// The slice index.
     pub slice: u32,
 }
 
 impl Child {
-    /// The child that `lws` is; `None` without a valid slice label (SLC-5).
+    /// Wraps `lws`. Returns `None` if it has no valid slice label.
     pub fn of(lws: &Arc<Lws>) -> Option<Self> {
         let label = lws.meta.label(ds_label::SLICE);
         let slice = label
@@ -44,12 +44,12 @@ impl Child {
         })
     }
 
-    /// Name of the object.
+    /// Returns the object's name.
     pub fn name(&self) -> &Arc<str> {
         &self.lws.key().name
     }
 
-    /// What the executor is told of it; its pods and annotations may say more.
+    /// Converts the child for slice planning. The caller adds scheduling and sub-role state.
     pub fn for_executor(&self, ready: Option<Ready>) -> slice::Child {
         slice::Child {
             name: self.name().clone(),
@@ -65,27 +65,28 @@ impl Child {
         }
     }
 
-    /// Its role.
+    /// Returns the role label.
     pub fn role(&self) -> &str {
         self.lws.meta.label(ds_label::ROLE)
     }
 
-    /// Its revision.
+    /// Returns the revision label.
     pub fn revision(&self) -> &str {
         self.lws.meta.label(ds_label::REVISION)
     }
 
-    /// The revision value that it stands for, if one of ours was written down.
+    /// Returns the hash of the roles that the child was created or adopted for. A child created by
+    /// upstream has none until it is adopted.
     pub fn content_hash(&self) -> Option<&str> {
         self.lws.meta.annotations.get(ds_annotation::CONTENT_HASH)
     }
 
-    /// Wanted groups (`Spec`).
+    /// Returns `spec.replicas`.
     pub fn replicas(&self) -> u32 {
         u32::try_from(self.lws.spec.replicas()).unwrap_or_default()
     }
 
-    /// Intended groups; `None` when missing or unusable (API 7.2).
+    /// Returns the `initial-replicas` annotation, or `None` if it is missing or invalid.
     pub fn initial_replicas(&self) -> Option<u32> {
         let text = self
             .lws
@@ -96,42 +97,42 @@ impl Child {
         u32::try_from(number).ok()
     }
 
-    /// Issued counts of its sub-roles, if it is divided among any; counts that are unusable read as none.
+    /// Returns `spec.replicas` per sub-role, or `None` if the annotation is missing or invalid.
     pub fn issued(&self) -> Option<Counts> {
         let annotations = &self.lws.meta.annotations;
         Counts::parse(annotations.get(ds_annotation::SUBROLE_REPLICAS)?).ok()
     }
 
-    /// Intended counts of its sub-roles; unusable ones read as none.
+    /// Returns the full size per sub-role, or `None` if the annotation is missing or invalid.
     pub fn sub_role_baseline(&self) -> Option<Counts> {
         let annotations = &self.lws.meta.annotations;
         Counts::parse(annotations.get(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
     }
 
-    /// Section 12.2: its groups are divided among sub-roles, or this is not undone yet.
+    /// Checks whether any sub-role annotation is present.
     pub fn is_divided(&self) -> bool {
         let annotations = &self.lws.meta.annotations;
         let mut keys = DIVISION.iter();
         keys.any(|key| annotations.get(key).is_some())
     }
 
-    /// A deletion timestamp is set.
+    /// Checks whether the child has a deletion timestamp.
     pub fn is_terminating(&self) -> bool {
         self.lws.meta.is_terminating()
     }
 }
 
-/// The sets that carry the name of a DisaggregatedSet and are its own.
+/// The LeaderWorkerSets that a DisaggregatedSet controls.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Children {
-    /// Those in a slice, by name.
+    /// Children with a valid slice label, sorted by name.
     pub list: Vec<Child>,
-    /// SLC-5: names of those in none, which are left alone.
+    /// Names of the others, which are ignored. Upstream created them before it had slices.
     pub without_slice: Vec<Arc<str>>,
 }
 
 impl Children {
-    /// OWS-1: picks those of `found` that the DisaggregatedSet with this UID controls.
+    /// Selects the objects whose controller has the UID `owner`.
     pub fn of<'a>(owner: &Uid, found: impl Iterator<Item = &'a Arc<Lws>>) -> Self {
         let mut children = Self::default();
         for lws in found.filter(|lws| lws.meta.is_controlled_by(owner)) {
@@ -143,7 +144,7 @@ impl Children {
         children
     }
 
-    /// Those of one slice.
+    /// Lists the children of one slice.
     pub fn in_slice(&self, slice: u32) -> impl Iterator<Item = &Child> {
         self.list.iter().filter(move |child| child.slice == slice)
     }
@@ -159,26 +160,13 @@ impl Children {
             .collect()
     }
 
-    /// Nothing is owned.
+    /// Checks whether the DisaggregatedSet controls no LeaderWorkerSet.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty() && self.without_slice.is_empty()
     }
 }
 
-/// OWS-6: one child per role. Of several the one that was created last counts, of equally old ones that of the greatest name.
-pub fn by_role<'a>(children: impl IntoIterator<Item = &'a Child>) -> BTreeMap<&'a str, &'a Child> {
-    let mut roles: BTreeMap<&str, &Child> = BTreeMap::new();
-    for child in children {
-        let rank = |child: &Child| (child.lws.meta.created, child.name().clone());
-        let known = roles.entry(child.role()).or_insert(child);
-        if rank(child) > rank(known) {
-            *known = child;
-        }
-    }
-    roles
-}
-
-/// ROL-9: revisions by the newest of their children, newest first; of equally old ones the smaller name first.
+/// Groups children by revision, ordered by each revision's newest child and then by name.
 pub fn newest_first<'a>(
     children: impl IntoIterator<Item = &'a Child>,
 ) -> Vec<(&'a str, Vec<&'a Child>)> {
@@ -205,7 +193,7 @@ mod tests {
     use crate::controllers::disaggregatedset::tests::fixture::{child, lws};
 
     #[test]
-    fn dsr_slc_5_a_slice_is_a_decimal_number() {
+    fn slice_label_must_be_a_canonical_number() {
         for (label, slice) in [
             (json!("0"), Some(0)),
             (json!("12"), Some(12)),
@@ -228,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn ds_annotation_initial_replicas_is_a_number_from_zero() {
+    fn initial_replicas_must_be_a_non_negative_int32() {
         for (text, number) in [
             ("0", Some(0)),
             ("7", Some(7)),
@@ -249,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_ows_1_ows_2_only_what_the_set_controls_is_a_child() {
+    fn only_controlled_objects_are_children() {
         let ours = child("pd", 0, "r", "a", json!({}));
         let foreign = child(
             "pd",
@@ -274,27 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_ows_6_the_youngest_child_of_a_role_counts() {
-        let born = |name: &str, at: &str| {
-            child(
-                "pd",
-                0,
-                "r",
-                "a",
-                json!({"metadata": {"name": name, "creationTimestamp": at}}),
-            )
-        };
-        let (old, new) = (
-            born("z", "2026-01-01T00:00:00Z"),
-            born("b", "2026-01-02T00:00:00Z"),
-        );
-        let twin = born("c", "2026-01-02T00:00:00Z");
-        assert_eq!(by_role([&old, &new])["a"].name().as_ref(), "b");
-        assert_eq!(by_role([&twin, &new])["a"].name().as_ref(), "c");
-    }
-
-    #[test]
-    fn dsr_rol_9_revisions_come_newest_first() {
+    fn revisions_are_sorted_newest_first() {
         let born = |revision: &str, role: &str, at: &str| {
             child(
                 "pd",

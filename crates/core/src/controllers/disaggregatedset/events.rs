@@ -1,4 +1,4 @@
-//! Events about a DisaggregatedSet (reconcile-disaggregatedset section 16).
+//! Builds the Kubernetes events of a DisaggregatedSet.
 
 use lws_api::names::{ds_annotation, ds_label};
 
@@ -31,19 +31,16 @@ impl From<&Ds> for Reference {
     }
 }
 
-/// A rollout to `revision` begins in a slice.
 pub(super) fn rollout_started(set: &Ds, slice: u32, revision: &str) -> Notice {
     let note = format!("Started rolling update of slice {slice} to revision {revision}");
     Notice::normal(set, "RollingUpdateStarted", Action::Update, note)
 }
 
-/// A rollout to `revision` ended in a slice.
 pub(super) fn rollout_completed(set: &Ds, slice: u32, revision: &str) -> Notice {
     let note = format!("Completed rolling update of slice {slice} to revision {revision}");
     Notice::normal(set, "RollingUpdateCompleted", Action::Update, note)
 }
 
-/// A rollout step changes the size of a child.
 pub(super) fn scaling(set: &Ds, child: &Child, replicas: u64) -> Notice {
     let from = u64::from(child.replicas());
     let (reason, word) = if replicas > from {
@@ -59,7 +56,6 @@ pub(super) fn scaling(set: &Ds, child: &Child, replicas: u64) -> Notice {
     Notice::normal(set, reason, Action::Update, note)
 }
 
-/// PLN-19.
 pub(super) fn bootstrap_surge(set: &Ds, slice: u32, roles: &[String]) -> Notice {
     let note = format!(
         "Slice {slice}: the rollout cannot proceed within maxSurge, so one extra group is created for: {}",
@@ -68,7 +64,6 @@ pub(super) fn bootstrap_surge(set: &Ds, slice: u32, roles: &[String]) -> Notice 
     Notice::warning(set, "BootstrapSurge", Action::Bootstrap, note)
 }
 
-/// PLN-20.
 pub(super) fn availability_fallback(
     set: &Ds,
     slice: u32,
@@ -76,19 +71,18 @@ pub(super) fn availability_fallback(
     roles: &[String],
 ) -> Notice {
     let note = format!(
-        "Slice {slice}: new pods find no room, so one group below the availability limit of revision {revision} is released for roles: {}",
+        "Slice {slice}: new pods cannot be scheduled, so revision {revision} is scaled down one group beyond maxUnavailable for: {}",
         roles.join(", ")
     );
     Notice::warning(set, "AvailabilityFallback", Action::ReleaseCapacity, note)
 }
 
-/// ROL-11: no step is possible; `why` says what is waited for.
 pub(super) fn drain_blocked(set: &Ds, slice: u32, why: &str) -> Notice {
     let note = format!("Slice {slice}: {why}");
     Notice::normal(set, "RevisionDrainBlocked", Action::Wait, note)
 }
 
-/// ROL-2: `found` stands where the intended size of the child should.
+/// Reports a repaired `initial-replicas` annotation. `found` is its invalid value, if any.
 pub(super) fn initial_replicas_missing(
     set: &Ds,
     child: &str,
@@ -97,13 +91,12 @@ pub(super) fn initial_replicas_missing(
 ) -> Notice {
     let found = found.map_or_else(|| "missing".to_owned(), |found| format!("{found:?}"));
     let note = format!(
-        "Annotation {} of LeaderWorkerSet {child} is {found}; its current size {replicas} is taken",
+        "Annotation {} of LeaderWorkerSet {child} is {found}; using its current replica count, {replicas}",
         ds_annotation::INITIAL_REPLICAS
     );
     Notice::warning(set, "InitialReplicasMissing", Action::Recover, note)
 }
 
-/// SLC-3.
 pub(super) fn deleted_with_slice(set: &Ds, child: &Child) -> Notice {
     let note = format!(
         "Deleted LeaderWorkerSet {} of removed slice {}",
@@ -113,31 +106,27 @@ pub(super) fn deleted_with_slice(set: &Ds, child: &Child) -> Notice {
     Notice::normal(set, "LWSDeleted", Action::Delete, note)
 }
 
-/// CLN-2, CLN-3.
 pub(super) fn deleted_drained(set: &Ds, child: &Child) -> Notice {
     let note = format!("Deleted drained LeaderWorkerSet {}", child.name());
     Notice::normal(set, "LWSDeleted", Action::Delete, note)
 }
 
-/// SCL-5.
 pub(super) fn scaler_created(set: &Ds, name: &str, leaf: &LeafKey) -> Notice {
     let note = format!("Created DisaggregatedSetRoleScaler {name} for role {leaf}");
     Notice::normal(set, "ScalerCreated", Action::Create, note)
 }
 
-/// A scaler could not be created; the reason is appended.
+/// Reports a failed create. The executor appends the API server's message.
 pub(super) fn scaler_not_created(set: &Ds, name: &str) -> Notice {
     let note = format!("Failed to create DisaggregatedSetRoleScaler {name}");
     Notice::warning(set, "ScalerCreateFailed", Action::Create, note)
 }
 
-/// SCL-3.
 pub(super) fn scaler_deleted(set: &Ds, name: &str, leaf: &LeafKey) -> Notice {
     let note = format!("Deleted DisaggregatedSetRoleScaler {name} of role {leaf}");
     Notice::normal(set, "ScalerDeleted", Action::Delete, note)
 }
 
-/// SCL-6.
 pub(super) fn scaler_conflict(set: &Ds, name: &str) -> Notice {
     Notice::warning(
         set,
@@ -147,7 +136,6 @@ pub(super) fn scaler_conflict(set: &Ds, name: &str) -> Notice {
     )
 }
 
-/// SCL-6: why no scaler of that name can be made.
 pub(super) fn foreign_scaler(set: &Ds, name: &str) -> String {
     format!(
         "DisaggregatedSetRoleScaler {name} already exists and does not belong to DisaggregatedSet {}",
@@ -155,20 +143,18 @@ pub(super) fn foreign_scaler(set: &Ds, name: &str) -> String {
     )
 }
 
-/// OWS-3.
 pub(super) fn child_conflict(set: &Ds, message: String) -> Notice {
     Notice::warning(set, "LWSConflict", Action::Conflict, message)
 }
 
-/// OWS-1: why a child of the set's own is none.
+/// Describes an owned LeaderWorkerSet whose labels no longer match its name.
 pub(super) fn unlabelled_child(name: &str) -> String {
     format!(
-        "The labels {} of LeaderWorkerSet {name} were changed: set them again as they are on the others, or delete it",
+        "The labels {} of LeaderWorkerSet {name} were changed; restore them or delete the LeaderWorkerSet",
         ds_label::INJECTED.join(", ")
     )
 }
 
-/// OWS-3: why no child of that name can be made.
 pub(super) fn foreign_child(set: &Ds, name: &str) -> String {
     format!(
         "LeaderWorkerSet {name} already exists and is not controlled by DisaggregatedSet {}",
@@ -176,16 +162,15 @@ pub(super) fn foreign_child(set: &Ds, name: &str) -> String {
     )
 }
 
-/// A child could not be created; the reason is appended.
+/// Reports a failed create. The executor appends the API server's message.
 pub(super) fn child_not_created(set: &Ds, name: &str) -> Notice {
     let note = format!("Failed to create LeaderWorkerSet {name}");
     Notice::warning(set, "LWSCreateFailed", Action::Create, note)
 }
 
-/// SLC-5.
 pub(super) fn children_ignored(set: &Ds, names: &[std::sync::Arc<str>]) -> Notice {
     let note = format!(
-        "LeaderWorkerSets without a slice are left alone until they are deleted: {}",
+        "Ignoring LeaderWorkerSets without a valid slice label: {}",
         names.join(", ")
     );
     Notice::warning(set, "LegacyChildIgnored", Action::Ignore, note)

@@ -1,4 +1,4 @@
-//! Records each role's `maxUnavailable` on the set, so that it outlives the role's removal.
+//! Records each role's `maxUnavailable` on the DisaggregatedSet, to drain it after its removal.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ impl MaxUnavailable {
         )
     }
 
-    /// Returns the budget of a removed role or sub-role.
+    /// Returns the rollout limits of a removed role or sub-role.
     pub fn budget(&self, key: &LeafKey) -> Budget {
         let recorded = self.0.get(&key.to_string()).copied();
         recorded.map_or(Budget::DEFAULT, |unavailable| Budget {

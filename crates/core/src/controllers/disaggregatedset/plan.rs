@@ -1,7 +1,7 @@
-//! What is to be written for a DisaggregatedSet, in the order of REC-1 … REC-7.
+//! Plans the writes of one DisaggregatedSet reconcile.
 //!
-//! Decides from one snapshot; what each slice needs is the business of [`executor`], and the status follows in `report`. Nothing that the set does not
-//! control is written to, and every child is patched at most once in a pass, since each patch names the version that was read.
+//! The order is: adopt objects, delete removed slices, reconcile scalers, then plan each slice.
+//! Each child is patched at most once, because the patch requires the cached `resourceVersion`.
 
 mod orphans;
 mod patches;
@@ -24,38 +24,39 @@ use super::scalers::Scalers;
 use super::snapshot::Snapshot;
 use super::targets::{LeafKey, RoleTarget, Wanted};
 use super::{events, revision, scalers, targets};
-use crate::model::{Ds, Kind, Lws, Meta, RoleScaler, Target};
+use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
 use crate::plan::events::Notice;
 use crate::plan::ownership::Expected;
-use crate::plan::{Accept, IfFailed, Intent, Plan, PlanError, Propagation, Step, Subresource, Why};
+use crate::plan::{Accept, IfFailed, Intent, Plan, PlanError, Propagation, Step, Why};
 use crate::resources;
 
-/// WCH-3: when to look again while something is unfinished.
+/// The requeue delay while a rollout or another operation is in progress.
 const UNFINISHED_WAIT: Duration = Duration::from_secs(1);
-/// OWS-3: when something foreign stands in the way.
+/// The retry delay while another object has the name of a child.
 const FOREIGN_WAIT: Duration = Duration::from_secs(30);
 
-/// A plan, and what the status is made from afterwards.
+/// The writes of one reconcile, and the input for the status that follows them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SetPlan {
-    /// What is to be done.
+    /// The writes and events.
     pub plan: Plan,
-    /// Slices in which a rollout can do nothing now (ROL-11).
+    /// Slices whose rollout has no safe step.
     pub blocked: Vec<u32>,
-    /// What `report` goes by; `None` if the pass ends without a status.
+    /// `None` if this reconcile writes no status.
     pub(super) basis: Option<Basis>,
-    /// SLC-5: the children without slice to remember as told of, where others were.
+    /// The new value of [`Snapshot::told_of`], if it changed.
     pub left_alone: Option<Vec<Arc<str>>>,
 }
 
-/// What `report` goes by.
+/// Results of planning that the status depends on.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Basis {
-    /// How many groups each role shall have.
+    /// Desired replicas of each role.
     pub wanted: Vec<Wanted>,
-    /// The scalers that drive roles.
+    /// The scalers of externally scaled roles.
     pub scalers: Scalers,
-    /// Position of the step that writes the set itself, after which its version is another one.
+    /// Index of the step that patches the DisaggregatedSet. The status patch needs the
+    /// `resourceVersion` from its response.
     pub set_step: Option<usize>,
     /// Scalers are being created. The status waits for them, unless that fails.
     pub awaits_scalers: bool,
@@ -65,8 +66,9 @@ pub(super) struct Basis {
     pub invalid_children: Option<String>,
 }
 
-/// REC-1 … REC-7.
+/// Plans one reconcile from a snapshot.
 pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
+    // Recreating children would work against a foreground deletion.
     if snapshot.set.meta.is_terminating() {
         return SetPlan::default();
     }
@@ -97,7 +99,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
     match targets {
         Some(targets) => pass.plan_slices(&targets, now),
         None if awaits_scalers => {}
-        // REC-6.
+        // Roles roll out together, so one unknown replica count blocks all of them.
         None => pass.plan.wake_after = Some(UNFINISHED_WAIT),
     }
     if !is_decoded || is_paused(snapshot) {
@@ -119,7 +121,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
     }
 }
 
-/// Returns whether the spec of the set, of a child or of a scaler lost a field in decoding.
+/// Checks whether decoding dropped a spec field of the DisaggregatedSet, a child or a scaler.
 fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
     let set = &snapshot.set;
     let mut scalers = snapshot
@@ -177,7 +179,7 @@ impl<'a> Pass<'a> {
         self.plan.steps.push(step);
     }
 
-    /// SLC-5: once, and again when other children are meant.
+    /// Emits a warning whenever the list of ignored children changes.
     fn tell_of_children_without_slice(&mut self) {
         let names = &self.snapshot.children.without_slice;
         if *names == self.snapshot.told_of {
@@ -191,7 +193,6 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// RDY-2: whatever depends on those groups waits.
     fn tell_of_groups_out_of_sight(&mut self) {
         let failed = self
             .snapshot
@@ -204,7 +205,8 @@ impl<'a> Pass<'a> {
         }));
     }
 
-    /// REV-7 step 2: the children say what they stand for before anything else is done, so that the takeover outlives them.
+    /// Records the spec's hash on the children of an adopted revision. This precedes other writes,
+    /// because the revision would no longer match the spec once one of its children is deleted.
     fn adopt(&mut self) {
         let target = &self.snapshot.target;
         let mut patches = Patches::default();
@@ -221,7 +223,7 @@ impl<'a> Pass<'a> {
         self.plan.steps.extend(patches.into_steps());
     }
 
-    /// SLC-3.
+    /// Deletes the children of removed slices without draining them.
     fn remove_slices(&mut self) {
         let is_removed =
             |child: &&Child| child.slice >= self.snapshot.slices() && !child.is_terminating();
@@ -243,7 +245,7 @@ impl<'a> Pass<'a> {
         self.plan.steps.extend(steps);
     }
 
-    /// Updates the set's own annotations in one patch, and returns the index of that step.
+    /// Updates the DisaggregatedSet's annotations in one patch, and returns that step's index.
     fn annotate(&mut self, roles: Option<&[RoleTarget]>) -> Option<usize> {
         let snapshot = self.snapshot;
         let set = self.set();
@@ -260,18 +262,12 @@ impl<'a> Pass<'a> {
             return None;
         }
         let body = json!({"metadata": {"annotations": annotations}});
-        let intent = Intent::Patch {
-            target: target_of(Kind::DisaggregatedSet, &set.meta),
-            uid: set.meta.uid.clone(),
-            resource_version: Some(set.meta.resource_version.clone()),
-            subresource: Subresource::None,
-            body,
-        };
+        let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &set.meta, body);
         self.push(Step::new(Why::SetUnmarked, intent));
         Some(self.plan.steps.len() - 1)
     }
 
-    /// SCL-3 … SCL-6. Whether the targets may be read from the scalers: one that is only just made is looked at first.
+    /// Creates and deletes scalers. Returns `false` while a new scaler has yet to reach the cache.
     fn reconcile_scalers(&mut self, scalers: &Scalers) -> bool {
         if is_paused(self.snapshot) {
             return true;
@@ -299,13 +295,12 @@ impl<'a> Pass<'a> {
     }
 
     fn remove_scaler(&self, scaler: &RoleScaler) -> Step {
-        let (role, sub_role) = scaler.drives();
-        let leaf = LeafKey {
-            role: role.into(),
-            sub_role: (!sub_role.is_empty()).then(|| sub_role.into()),
-        };
+        let leaf = scalers::leaf_key(scaler);
         let intent = Intent::Delete {
-            target: target_of(Kind::RoleScaler, &scaler.meta),
+            target: Target {
+                kind: Kind::RoleScaler,
+                key: scaler.key().clone(),
+            },
             uid: scaler.meta.uid.clone(),
             resource_version: None,
             propagation: Propagation::Background,
@@ -337,7 +332,7 @@ impl<'a> Pass<'a> {
             .if_failed(IfFailed::Report)
     }
 
-    /// OWS-3.
+    /// Reports that `other` has the name of a child that must be created.
     fn is_blocked_by(&mut self, other: &Lws) {
         let set = self.set();
         let message = if other.meta.is_controlled_by(&set.meta.uid) {
@@ -362,22 +357,19 @@ fn controller(set: &Ds) -> Expected {
     }
 }
 
-fn target_of(kind: Kind, meta: &Meta) -> Target {
-    Target {
-        kind,
-        key: meta.key.clone(),
-    }
-}
-
-/// OWS-5. A drained child goes only as it was seen: after a start the first list may be older than the groups that it was given since.
+/// Builds the deletion of a child. A drained child must be unchanged, because a stale cache may
+/// show 0 replicas although a rollback has scaled it up again.
 fn delete(child: &Child, why: Why, notice: Notice) -> Step {
     let is_drained = why == Why::RevisionDrained;
     let intent = Intent::Delete {
-        target: target_of(Kind::LeaderWorkerSet, &child.lws.meta),
+        target: Target {
+            kind: Kind::LeaderWorkerSet,
+            key: child.lws.key().clone(),
+        },
         uid: child.lws.meta.uid.clone(),
         resource_version: is_drained.then(|| child.lws.meta.resource_version.clone()),
-        // Foreground deletion cascades to all pods at once. In the background, the workers are
-        // collected only after their leader has finished its requests and is gone.
+        // Foreground deletion stops all pods concurrently. With background deletion, the workers
+        // are collected only after their leader has finished its requests and exited.
         propagation: if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {
             Propagation::Foreground
         } else {

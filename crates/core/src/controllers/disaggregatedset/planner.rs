@@ -1,7 +1,18 @@
-//! The rollout planner (reconcile-disaggregatedset sections 8.1 and 9): which counts the old revisions and the target have next.
+//! Chooses the next replica counts of one slice during a rollout.
 //!
-//! Decides for one slice, from the numbers in a [`Rollout`] alone; names, objects and time are the caller's. Every vector has one entry per plan role
-//! (ROL-4); a role without a child counts as zero. Old counts never rise; target counts fall only in `shrink`.
+//! The planner sees only the numbers in a [`Rollout`]. Every vector has one entry per role, and a
+//! sub-role counts as a role. Its modules use these terms:
+//!
+//! - The *target* is the revision of the current spec. A step *drains* (scales down) at most one
+//!   old revision, the *active* one. The other old revisions are *parked*.
+//! - A ready group is *committed* unless a scale-down or deletion in flight may remove it.
+//! - A revision *serves* while each role that it requires has a ready group.
+//! - A role's *floor* is `replicas - maxUnavailable`, and its *ceiling* `replicas + maxSurge`.
+//! - The *window* limits how far one role may get ahead of the others.
+//!
+//! A drain never relies on groups that the same step creates, and growth never relies on capacity
+//! that the same step frees. The two can therefore be written separately, and a crash between them
+//! breaks neither limit. `docs/design/disaggregatedset.md` has a worked example.
 
 pub(crate) mod bounds;
 mod check;
@@ -17,27 +28,27 @@ pub use check::{Violation, check};
 use lws_api::disaggregatedset::ScaleDownPolicy;
 pub use selection::{Decision, decide};
 
-/// What is wanted of one plan role in one slice, and what the target revision has of it.
+/// The desired size, limits and target groups of one role in one slice.
 ///
-/// Counts are wider than the `int32` of the API, so that sums over revisions do not overflow.
+/// Counts are wider than the API's `int32`, so that sums over revisions do not overflow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Role {
-    /// Groups wanted (`d`), after the clamp of ROL-5; 0 for a role that is not current.
+    /// Desired replicas; 0 for a role that was removed from the spec.
     pub desired: u64,
-    /// Groups that may run in addition (`s`, API-4).
+    /// `maxSurge`, in groups.
     pub surge: u64,
-    /// Groups that may be missing (`u`, API-4).
+    /// `maxUnavailable`, in groups.
     pub unavailable: u64,
-    /// ROL-13: a pod of the target waits for room since long.
+    /// A pod of the target has been unschedulable or over quota for at least 60 seconds.
     pub is_unschedulable: bool,
     /// Every pod of the target exists and none is bound, so removing groups discards no work.
     pub is_unscheduled: bool,
-    /// Groups of the target revision (`N`).
+    /// Groups of the target revision.
     pub target: Groups,
 }
 
 impl Role {
-    /// Checks whether the budget lets every group of the role be unavailable.
+    /// Checks whether `maxUnavailable` covers every group of the role.
     pub(crate) fn allows_outage(self) -> bool {
         (1..=self.unavailable).contains(&self.desired)
     }
@@ -46,13 +57,13 @@ impl Role {
 /// Groups of one role in one revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Groups {
-    /// Wanted groups of the child.
+    /// The child's `spec.replicas`.
     pub spec: u64,
-    /// RDY-4: groups that are Ready now.
+    /// Ready groups, including those that are about to be removed.
     pub raw: u64,
-    /// RDY-5: groups that are Ready and stay.
+    /// Ready groups that no scale-down or deletion in flight can remove.
     pub committed: u64,
-    /// Wanted groups that do not serve.
+    /// Replicas that are missing, unready or terminating.
     pub unready: u64,
     /// Unready groups that a scale-down removes before it reaches a ready one.
     pub unready_tail: u64,
@@ -70,17 +81,17 @@ impl Groups {
     }
 }
 
-/// What an old revision has of one role.
+/// One role of an old revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
-    /// Annotation `initial-replicas`.
+    /// The `initial-replicas` annotation: the desired size when the revision was last the target.
     pub initial: u64,
-    /// Its groups.
+    /// Current groups.
     pub groups: Groups,
 }
 
 impl Share {
-    /// Intended size of the role in that revision (`I`).
+    /// Returns the full size of the role, against which the progress of the drain is measured.
     pub fn baseline(self) -> u64 {
         self.initial.max(self.groups.spec)
     }
@@ -89,15 +100,18 @@ impl Share {
 /// One slice in a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rollout {
-    /// How changes of the target are taken while old revisions exist.
+    /// The policy for a scale-down that is requested during the rollout.
     pub policy: ScaleDownPolicy,
-    /// The roles, in plan order.
+    /// The roles of the spec and the removed roles that old revisions still have.
     pub roles: Vec<Role>,
-    /// Old revisions, newest first (ROL-9), with their shares per role.
+    /// Old revisions, newest first, each indexed like `roles`.
     pub old: Vec<Vec<Share>>,
 }
 
-/// ROL-5: what is wanted of a role with an External leaf under `Deferred`, which does not shrink beside old groups.
+/// Returns the desired replicas of an externally scaled role under the `Deferred` policy.
+///
+/// The autoscaler counts old and new groups together, so its scale-down does not apply to the
+/// target until the role has no old replicas.
 pub fn wanted_beside_old(desired: u64, target_spec: u64, old_spec: u64) -> u64 {
     if old_spec > 0 {
         desired.max(target_spec)
@@ -106,32 +120,32 @@ pub fn wanted_beside_old(desired: u64, target_spec: u64, old_spec: u64) -> u64 {
     }
 }
 
-/// Why a step is taken.
+/// The kind of a step, which determines the limits that it may exceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "camelCase")]
 pub enum Kind {
-    /// PLN-18: within the budgets.
+    /// Stays within `maxSurge`, `maxUnavailable` and the window.
     Ordinary,
-    /// Within the budgets, but one group ahead of the other roles, which avoids a bootstrap.
+    /// Drains one group beyond the window, which avoids a bootstrap.
     Release,
-    /// PLN-19: one group more than the budget, since a role has none yet, or old ones do not serve.
+    /// Adds one group above `maxSurge`, because no old group can be drained safely.
     Bootstrap,
-    /// PLN-20: one group less than the floor, since new pods find no room.
+    /// Drains one group beyond `maxUnavailable`, because new pods cannot be scheduled.
     Fallback,
-    /// ROL-10: nothing old is left, the target gets all it lacks.
+    /// Scales the target to its full size once no old replicas remain.
     GrowOnly,
 }
 
-/// The next counts.
+/// The next replica counts of a slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// Why.
+    /// The kind of step.
     pub kind: Kind,
     /// Position in [`Rollout::old`] of the one old revision that may change.
     pub active: Option<usize>,
-    /// Counts of the active revision (`Q`), per role; empty without one.
+    /// Replicas of the active revision per role. Not meaningful if `active` is `None`.
     pub old: Vec<u64>,
-    /// Counts of the target (`G`), per role.
+    /// Replicas of the target per role.
     pub target: Vec<u64>,
 }
 

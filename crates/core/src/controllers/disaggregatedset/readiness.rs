@@ -1,7 +1,8 @@
-//! How many groups of a child set are Ready, and how many of them stay (reconcile-disaggregatedset section 11).
+//! Counts the ready groups of a child LeaderWorkerSet from its cached pods.
 //!
-//! Judged from cached objects alone, and by owner UIDs, never by labels. A reduction that the leader workload has not taken up yet leaves nothing that
-//! can be relied on: which groups it will take is not known before.
+//! The child's status is not enough for a rollout, because it includes groups that a scale-down is
+//! about to remove. A ready group that will remain is *committed*, and only committed groups
+//! justify draining others.
 
 mod workload;
 
@@ -16,23 +17,24 @@ use crate::cache::Cache;
 use crate::model::{Lws, Phase, Pod, StatefulSet};
 use crate::plan::conditions::{REPLICA_FAILURE, find_true};
 
-/// One group of a child set.
+/// One group of a child.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Group {
-    /// Its leader.
+    /// The leader pod.
     pub leader: Arc<Pod>,
-    /// Pods of its worker set, by name.
+    /// The pods of the worker StatefulSet.
     pub workers: Vec<Arc<Pod>>,
     /// Position of a group with Ordinal identity, from the leader's name.
     pub ordinal: Option<u32>,
-    /// RDY-3: all of its pods are there, Running and Ready.
+    /// All pods exist and are Running and Ready.
     pub is_ready: bool,
-    /// RDY-5: nothing of it is on its way out, no issued reduction takes it, and its worker set has been taken up.
+    /// The group is not terminating, being scaled away or out of restarts, and the status of its
+    /// worker StatefulSet is current.
     pub is_staying: bool,
 }
 
 impl Group {
-    /// Leader and workers.
+    /// Lists the leader and the workers.
     pub fn pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
         std::iter::once(&self.leader).chain(&self.workers)
     }
@@ -42,42 +44,43 @@ impl Group {
         !self.leader.meta.is_terminating() && !self.leader.is_over()
     }
 
-    /// SRL-4: all pods of the group say the same about its sub-role.
+    /// Checks whether all pods have the same sub-role label, or all have none.
     pub fn is_coherent(&self) -> bool {
         let label = self.leader.meta.label(ds_label::SUBROLE);
         self.pods()
             .all(|pod| pod.meta.label(ds_label::SUBROLE) == label)
     }
 
-    /// SRL-4: the sub-role that all pods of the group belong to.
+    /// Returns the sub-role label if all pods agree on it.
     pub fn sub_role(&self) -> Option<&str> {
         let label = self.leader.meta.label(ds_label::SUBROLE);
         (!label.is_empty() && self.is_coherent()).then_some(label)
     }
 }
 
-/// What is seen of the groups of one child set.
+/// The observed groups of one child.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observation {
     /// The groups, by leader name.
     pub groups: Vec<Group>,
-    /// RDY-5: the wanted number of groups has reached the pods' controller.
+    /// The leader StatefulSet or Deployment has observed the child's `spec.replicas`.
     pub is_acknowledged: bool,
-    /// Wanted groups.
+    /// The child's `spec.replicas`.
     pub replicas: u32,
-    /// RDY-6: fewer groups are seen Ready than the child's status tells of, so what is seen is old.
+    /// The cache shows fewer ready groups than the child's status guarantees.
     pub is_behind: bool,
-    /// Since when a pod has been unschedulable or rejected by a quota.
+    /// The earliest time at which a pod became unschedulable or was rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
 }
 
 impl Observation {
-    /// RDY-4: Ready groups.
+    /// Counts the ready groups, including terminating ones.
     pub fn raw(&self) -> u32 {
         count(self.groups.iter().filter(|group| group.is_ready))
     }
 
-    /// RDY-5: Ready groups that no issued reduction takes.
+    /// Counts the ready groups that will remain. Returns 0 until the leader workload has observed
+    /// the replica count, because it may still act on an earlier one.
     pub fn committed(&self) -> u32 {
         if !self.is_acknowledged {
             return 0;
@@ -86,7 +89,7 @@ impl Observation {
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
-    /// Wanted groups that do not serve, however many surge groups do (ORD-52).
+    /// Counts the replicas that do not serve. The child's own surge groups do not compensate.
     pub fn unready(&self) -> u32 {
         let is_wanted = |group: &Group| group.ordinal.is_none_or(|at| at < self.replicas);
         let is_ending = |pod: &Arc<Pod>| pod.meta.is_terminating() || pod.is_exhausted();
@@ -134,10 +137,10 @@ fn count<T>(items: impl Iterator<Item = T>) -> u32 {
     u32::try_from(items.count()).unwrap_or(u32::MAX)
 }
 
-/// RDY-2: looks at the groups of `child`.
+/// Reads the groups of `child` from the cache, following owner UIDs.
 ///
 /// # Errors
-/// A leader that does not say how large its group is.
+/// Fails if a leader pod has no valid size annotation.
 pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let replicas = u32::try_from(child.spec.replicas()).unwrap_or_default();
     let Some(workload) = Workload::of(child, cache) else {
@@ -171,8 +174,10 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     Ok(seen)
 }
 
-/// RDY-6: so many groups are Ready by the status of `child`, whichever ones an issued reduction took since. A watch of pods or StatefulSets that stands
-/// still shows none of them, and a revision that looks dead is drained at once.
+/// Returns the ready groups that the child's status guarantees after any pending scale-down.
+///
+/// This detects a stalled pod or StatefulSet watch. It would make a healthy revision look unready,
+/// and an unready revision is drained immediately.
 fn surely_ready(child: &Lws) -> u32 {
     let status = &child.status;
     let wanted = child.spec.replicas();
@@ -192,7 +197,7 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
         .parse()
         .ok()
         .filter(|size| *size > 0)
-        .ok_or_else(|| format!("leader pod {} has no usable size", leader.key()))?;
+        .ok_or_else(|| format!("leader pod {} has no valid size annotation", leader.key()))?;
     let key = leader.key();
     let name = if leader.hostname.is_empty() {
         &key.name
@@ -229,7 +234,7 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
     })
 }
 
-/// The number in `<set>-<number>`.
+/// Parses the ordinal from `<lws>-<ordinal>`.
 fn ordinal(pod: &str, set: &str) -> Option<u32> {
     pod.strip_prefix(set)?.strip_prefix('-')?.parse().ok()
 }
@@ -241,7 +246,6 @@ fn exceeds_quota_since(child: &Lws) -> Option<Timestamp> {
         .map(|failure| failure.last_transition_time.0)
 }
 
-/// ROL-13.
 fn waits_since(pod: &Pod) -> Option<Timestamp> {
     pod.unschedulable_since
         .filter(|_| pod.phase == Phase::Pending && !pod.meta.is_terminating())

@@ -1,7 +1,7 @@
-//! The target revision of a DisaggregatedSet (reconcile-disaggregatedset section 3).
+//! Determines the target revision, which all slices roll out to.
 //!
-//! Decides from the roles and from the children alone, for all slices at once. The value is a hash of what the roles want of their groups; children
-//! that were made under another value are taken over when they mean the same (REV-7).
+//! A revision is normally named by a hash of the roles. Existing children with another name are
+//! adopted if they match the roles, so that an upgrade from upstream restarts no pod.
 
 mod adoption;
 
@@ -14,19 +14,19 @@ use crate::model::Ds;
 use crate::plan::conditions::{RECONCILING, STALLED, find_true};
 use crate::revision::ds_hash;
 
-/// The revision that all slices are to have.
+/// The revision that matches the current spec.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
     /// Value of the revision label, and part of the names of children.
     pub revision: String,
-    /// REV-1: the value of the roles as they are.
+    /// The hash of the current roles. It differs from `revision` after an adoption.
     pub hash: String,
-    /// REV-7: children of [`Target::revision`] stand for the roles, and are to say so, as their next write.
+    /// The revision matches the roles, but some of its children do not record `hash` yet.
     pub is_adopted: bool,
 }
 
 impl Target {
-    /// REV-7.
+    /// Picks the revision that records the current hash, else an equivalent one, else a new one.
     pub fn of(set: &Ds, children: &Children) -> Self {
         let hash = ds_hash::hash(&set.spec.roles);
         if let Some(child) = standing_for(&hash, children) {
@@ -51,7 +51,8 @@ impl Target {
     }
 }
 
-/// REV-2, REV-6: the set was made by a release whose revisions covered less.
+/// Checks for a DisaggregatedSet from upstream 0.10 or earlier, whose revisions covered only role
+/// names and `leaderWorkerTemplate`.
 fn is_legacy(set: &Ds) -> bool {
     set.meta
         .annotations
@@ -59,12 +60,13 @@ fn is_legacy(set: &Ds) -> bool {
         .is_none()
 }
 
-/// REV-6: whether the set is to be marked as one whose revisions are of our making.
+/// Checks whether to add the `revision-hash-version` annotation. A legacy DisaggregatedSet gets it
+/// only once it no longer targets an adopted revision.
 pub(super) fn is_to_be_marked(set: &Ds, children: &Children, target: &Target) -> bool {
     is_legacy(set) && !target.is_adopted && (children.is_empty() || target.revision == target.hash)
 }
 
-/// REV-7 step 1: the newest child that was made for this value.
+/// Finds the newest child that was created or adopted for `hash`.
 fn standing_for<'a>(hash: &str, children: &'a Children) -> Option<&'a Child> {
     let stands = |child: &&Child| child.content_hash().unwrap_or(child.revision()) == hash;
     children
@@ -74,7 +76,7 @@ fn standing_for<'a>(hash: &str, children: &'a Children) -> Option<&'a Child> {
         .max_by_key(|child| (child.lws.meta.created, child.revision()))
 }
 
-/// REV-7 step 2: `child` was marked, and the takeover ended before the others of its revision were.
+/// Checks whether an adoption was interrupted before it annotated the siblings of `child`.
 fn is_half_adopted(child: &Child, children: &Children) -> bool {
     let mut others = children.list.iter();
     child.content_hash().is_some()
@@ -130,7 +132,7 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        built_child, ds, nginx, upstream_child,
+        built_child, ds, nginx, patched, upstream_child,
     };
 
     const OURS: &str = "907fa611";
@@ -147,7 +149,6 @@ mod tests {
         (target.revision, target.is_adopted)
     }
 
-    /// The set of REV-8 with a patch of its annotations; `v2` unless said otherwise.
     fn set() -> Ds {
         nginx(json!({}), json!({}))
     }
@@ -159,21 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_7_a_set_without_children_has_its_own_value() {
-        assert_eq!(target(&set(), vec![]), (OURS.to_owned(), false));
-    }
-
-    #[test]
-    fn dsr_rev_7_an_upstream_set_at_rest_is_taken_over() {
-        let set = set();
-        assert_eq!(
-            target(&set, both(&set, "69150551")),
-            ("69150551".to_owned(), true)
-        );
-    }
-
-    #[test]
-    fn dsr_rev_7_a_changed_role_is_not() {
+    fn changed_role_prevents_adoption() {
         let set = set();
         let changed = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
         let (revision, is_adopted) = target(&changed, both(&set, "69150551"));
@@ -181,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_7_a_rollout_under_way_goes_on_when_its_target_is_whole() {
+    fn upstream_rollout_continues_if_its_target_has_all_roles() {
         let (new, old) = (
             set(),
             nginx(json!({"startupPolicy": "LeaderReady"}), json!({})),
@@ -196,12 +183,12 @@ mod tests {
         assert_eq!(
             target(&new, children),
             (OURS.to_owned(), false),
-            "a role of it is missing"
+            "the target lacks a role"
         );
     }
 
     #[test]
-    fn dsr_rev_7_a_slice_without_children_does_not_matter_and_one_of_another_form_does() {
+    fn adoption_requires_all_roles_in_each_populated_slice() {
         let set = set();
         let mut children = both(&set, "69150551");
         children.push(upstream_child(&set, 1, "69150551", "prefill"));
@@ -211,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_7_an_adopted_child_that_is_left_alone_keeps_the_revision() {
+    fn one_annotated_child_preserves_the_adopted_revision() {
         let set = set();
         let mut child = upstream_child(&set, 0, "69150551", "prefill");
         mark(&mut child, OURS);
@@ -223,12 +210,8 @@ mod tests {
         *child = patched(child, patch);
     }
 
-    fn patched(child: &Child, patch: Value) -> Child {
-        crate::controllers::disaggregatedset::tests::fixture::patched(child, patch)
-    }
-
     #[test]
-    fn dsr_rev_7_children_of_ours_are_compared_exactly() {
+    fn children_with_a_content_hash_are_compared_exactly() {
         let set = set();
         let ours = ["prefill", "decode"].map(|role| built_child(&set, 0, "cccccccc", role));
         let mut other = ours.clone();
@@ -245,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_7_of_upstream_children_empty_members_and_added_labels_mean_nothing() {
+    fn adoption_ignores_empty_fields_and_added_labels() {
         let set = set();
         let added = json!({
             "metadata": {"labels": {"kueue.x-k8s.io/x": "1"}, "annotations": {"a": "b"}},
@@ -267,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_7_upstream_writes_a_divisor_that_nobody_gave() {
+    fn adoption_ignores_the_zero_divisor_that_upstream_serializes() {
         let reference = |reference: Value| {
             let env = json!([{"name": "M", "valueFrom": {"resourceFieldRef": reference}}]);
             let spec = json!({"containers": [{"name": "c", "env": env}]});
@@ -411,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_7_the_label_app_of_earlier_releases_means_nothing() {
+    fn adoption_ignores_the_generated_app_label() {
         let set = set();
         let app = |role: &str| {
             let label = json!({"app": format!("nginx-disagg-0-{role}")});
@@ -423,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_7_of_a_legacy_set_only_the_template_is_compared() {
+    fn legacy_adoption_compares_only_the_template() {
         let mut set = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
         let children = || both(&nginx(json!({}), json!({})), "69150551");
         assert!(!Target::of(&set, &owned(children())).is_adopted);
@@ -432,13 +415,13 @@ mod tests {
     }
 
     #[test]
-    fn dsr_rev_6_which_sets_are_marked() {
+    fn hash_version_is_added_unless_the_target_was_adopted() {
         let mut set = set();
         let marked = |set: &Ds, children: Vec<Child>| {
             let children = owned(children);
             is_to_be_marked(set, &children, &Target::of(set, &children))
         };
-        assert!(!marked(&set, vec![]), "it is already");
+        assert!(!marked(&set, vec![]), "already annotated");
         set.meta.annotations = Default::default();
         assert!(marked(&set, vec![]));
         assert!(!marked(&set, both(&set, "69150551")), "adopted");
@@ -450,7 +433,7 @@ mod tests {
         let other = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
         assert!(
             marked(&set, both(&other, "69150551")),
-            "a rollout to a value of ours"
+            "rollout to a new hash"
         );
     }
 }

@@ -1,6 +1,7 @@
-//! Scalers of roles whose size comes from outside: which there are, and which are to be made or to go (SCL-1 … SCL-7).
+//! Matches DisaggregatedSetRoleScalers to externally scaled roles and sub-roles.
 //!
-//! A scaler drives what its labels say, if the set controls it; its name alone says nothing (SCR-6).
+//! A scaler is identified by its owner and labels. Its name is ambiguous: `ds-a-b` could belong to
+//! role `a-b` or to sub-role `b` of role `a`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use super::targets::{LeafKey, external_leaves};
 use crate::model::{Ds, RoleScaler};
 use crate::resources::role_scaler::name;
 
-/// SCL-2 … SCL-4: what the scalers with the name of a set are to it.
+/// The scalers that a DisaggregatedSet controls, excluding terminating ones.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Scalers {
     usable: BTreeMap<LeafKey, Arc<RoleScaler>>,
@@ -21,7 +22,7 @@ pub struct Scalers {
 }
 
 impl Scalers {
-    /// Judges the scalers `found`.
+    /// Classifies the scalers in `found`.
     pub fn of(set: &Ds, found: &[Arc<RoleScaler>]) -> Self {
         let mut scalers = Self::default();
         let ours = found.iter().filter(|scaler| {
@@ -29,11 +30,7 @@ impl Scalers {
         });
         let leaves = external_leaves(&set.spec);
         for scaler in ours {
-            let (role, sub_role) = scaler.drives();
-            let key = LeafKey {
-                role: role.into(),
-                sub_role: (!sub_role.is_empty()).then(|| sub_role.into()),
-            };
+            let key = leaf_key(scaler);
             if leaves.contains(&key) {
                 scalers.usable.entry(key).or_insert_with(|| scaler.clone());
             } else {
@@ -43,22 +40,22 @@ impl Scalers {
         scalers
     }
 
-    /// The scalers that drive a leaf.
+    /// Lists the scalers whose role or sub-role is externally scaled.
     pub fn usable(&self) -> impl Iterator<Item = (&LeafKey, &Arc<RoleScaler>)> {
         self.usable.iter()
     }
 
-    /// Wanted groups of a leaf.
+    /// Returns `spec.replicas` of the scaler for `leaf`, if there is one.
     pub fn replicas(&self, leaf: &LeafKey) -> Option<i32> {
         self.usable.get(leaf).map(|scaler| scaler.replicas)
     }
 
-    /// SCL-3: scalers that drive nothing any more.
+    /// Returns the scalers whose role or sub-role was removed or is now `Static`.
     pub fn obsolete(&self) -> &[Arc<RoleScaler>] {
         &self.obsolete
     }
 
-    /// SCL-5: leaves without a scaler, in spec order, with the name that one would have.
+    /// Lists the scalers to create and their names, in spec order.
     pub fn missing(&self, set: &Ds) -> Vec<(LeafKey, String)> {
         external_leaves(&set.spec)
             .into_iter()
@@ -71,7 +68,10 @@ impl Scalers {
     }
 }
 
-/// SCL-5: the number that a new scaler of `leaf` begins with, so that nothing changes by its coming.
+/// Returns the initial replicas of a new scaler.
+///
+/// A running role keeps its size. A new role starts at 1, because a HorizontalPodAutoscaler does
+/// not scale up from 0.
 pub fn seed(set: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u32 {
     let of_role: Vec<&Child> = children
         .list
@@ -85,8 +85,10 @@ pub fn seed(set: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u3
     }
 }
 
-/// Intended groups of the target revision, else of the newest one that says so: a rollout may have drained it, and an autoscaler leaves a role
-/// without groups alone. Else the groups that there are; `None` when the role has no child yet.
+/// Returns the full size of a role, or `None` if it has no child.
+///
+/// Prefers `initial-replicas` of the target revision, then of the newest one. The sum of
+/// `spec.replicas` is the last resort, because a rollout surges above and drains below the size.
 fn current_size(of_role: &[&Child], revision: &str) -> Option<u32> {
     let newest = of_role.iter().max_by_key(|child| child.lws.meta.created)?;
     let intended = |revision| {
@@ -117,9 +119,9 @@ fn seed_of_part(role: &Role, of_role: &[&Child], revision: &str, sub_role: &str)
     sum(counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX))).max(1)
 }
 
-/// Returns the seed of an External sub-role when a role of `size` groups first gets sub-roles.
+/// Returns the initial replicas of an External sub-role when a role first gets sub-roles.
 ///
-/// Each gets one group. The first by name also gets the groups that no sub-role asks for, so that
+/// Each gets one group. The first by name also gets the rest of the role's `size` groups, so that
 /// the role does not shrink.
 pub(crate) fn first_share(role: &Role, size: u32, sub_role: &str) -> u32 {
     let (external, fixed): (Vec<_>, Vec<_>) = role
@@ -135,6 +137,15 @@ pub(crate) fn first_share(role: &Role, size: u32, sub_role: &str) -> u32 {
         .collect();
     let share = fit(&one_each, size.saturating_sub(fixed).into()).get(sub_role);
     u32::try_from(share).unwrap_or(size).max(1)
+}
+
+/// Returns the role and sub-role in a scaler's labels.
+pub(super) fn leaf_key(scaler: &RoleScaler) -> LeafKey {
+    let (role, sub_role) = scaler.drives();
+    LeafKey {
+        role: role.into(),
+        sub_role: (!sub_role.is_empty()).then(|| sub_role.into()),
+    }
 }
 
 fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
@@ -172,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_scl_2_scl_4_ds_scr_6_only_live_scalers_of_the_set_count() {
+    fn foreign_and_terminating_scalers_count_as_missing() {
         let set = set();
         let foreign = patched_scaler(
             &scaler("pd", "a", "", 5),
@@ -195,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_scl_3_a_scaler_of_a_static_role_is_obsolete() {
+    fn scalers_of_static_or_removed_roles_are_obsolete() {
         let set = set();
         let of_static = scaler("pd", "b", "", 5);
         let of_nothing = scaler("pd", "gone", "", 5);
@@ -203,7 +214,6 @@ mod tests {
         assert_eq!(scalers.obsolete(), [of_static, of_nothing]);
     }
 
-    /// A child of `role` with `(intended, wanted)` groups.
     fn sized(revision: &str, role: &str, initial: &str, replicas: i32) -> Child {
         let annotations: Value = json!({ds_annotation::INITIAL_REPLICAS: initial});
         child(
@@ -224,12 +234,12 @@ mod tests {
     }
 
     #[test]
-    fn dsr_scl_5_seeds_of_roles() {
+    fn new_scaler_preserves_the_size_of_its_role() {
         assert_eq!(seeded(vec![], "a", None), 1);
         assert_eq!(
             seeded(vec![sized("new", "b", "9", 9)], "a", None),
             1,
-            "of another role"
+            "only another role has children"
         );
         assert_eq!(seeded(vec![sized("new", "a", "5", 5)], "a", None), 5);
         let rolling = vec![sized("old", "a", "5", 4), sized("new", "a", "5", 2)];
@@ -245,12 +255,12 @@ mod tests {
         assert_eq!(
             seeded(drained, "a", None),
             10,
-            "it was removed and comes back"
+            "the role was removed and added again"
         );
     }
 
     #[test]
-    fn dsr_scl_5_seeds_of_sub_roles() {
+    fn new_scalers_preserve_the_sizes_of_sub_roles() {
         assert_eq!(seeded(vec![], "c", Some("x")), 1);
         assert_eq!(seeded(vec![], "c", Some("y")), 1);
         assert_eq!(seeded(vec![sized("new", "c", "2", 2)], "c", Some("x")), 1);
@@ -258,7 +268,7 @@ mod tests {
         assert_eq!(
             seeded(running(), "c", Some("x")),
             4,
-            "the groups that the others leave"
+            "the first External sub-role gets the remainder"
         );
         assert_eq!(seeded(running(), "c", Some("y")), 1);
         let issued = json!({"metadata": {"annotations": {ds_annotation::SUBROLE_REPLICAS: r#"{"s":2,"x":3}"#}},

@@ -1,8 +1,7 @@
-//! What one slice needs in a pass (reconcile-disaggregatedset sections 7 and 8): children to create, to scale and to delete.
+//! Decides which children of one slice to create, scale and delete.
 //!
-//! Decides from the owned children of the slice, what is wanted of its roles, and how ready the children are. Names no objects but by child name, and
-//! writes nothing: the plan of the set turns [`Act`]s into requests. A child is updated at most once a pass, since its resource version guards the
-//! write (OWS-4); so its baseline and its replicas change together. Not called while a target is unresolved (REC-6).
+//! A *slice* is an independent copy of all roles. This module works on names and counts, so the
+//! preview can use it too. The controller's plan turns each [`Act`] into an API write.
 
 mod plan_roles;
 mod revisions;
@@ -22,54 +21,54 @@ use super::planner::Violation;
 use super::sub_roles::{CountsError, Move, Routing};
 use super::targets::RoleTarget;
 
-/// One slice as it is seen.
+/// The desired and observed state of one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slice {
-    /// How changed targets meet a running rollout.
+    /// The policy for a scale-down that is requested during a rollout.
     pub policy: ScaleDownPolicy,
-    /// The target revision, as the children's label shows it.
+    /// The revision label of the target revision.
     pub revision: Arc<str>,
     /// The current roles, in the order of the spec.
     pub roles: Vec<RoleTarget>,
-    /// The recorded budgets, which apply to removed roles.
+    /// The recorded `maxUnavailable` values, which apply to removed roles.
     pub max_unavailable: Arc<MaxUnavailable>,
     /// The owned children of the slice, of all revisions.
     pub children: Vec<Child>,
 }
 
-/// An owned child set of the slice.
+/// A summary of one child LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Child {
-    /// Its name.
+    /// The object's name.
     pub name: Arc<str>,
-    /// Its role.
+    /// The role label.
     pub role: Arc<str>,
-    /// Its revision.
+    /// The revision label.
     pub revision: Arc<str>,
-    /// When it was created.
+    /// The creation timestamp.
     pub created: Option<Timestamp>,
-    /// It has a deletion timestamp.
+    /// The child has a deletion timestamp.
     pub is_terminating: bool,
-    /// Its wanted groups.
+    /// `spec.replicas`.
     pub spec: u64,
     /// Annotation `initial-replicas`; `None` when missing or invalid.
     pub initial: Option<u64>,
-    /// Its Ready groups; `None` while the observation is pending (RDY-2).
+    /// Group readiness; `None` while the cache is stale or the groups cannot be read.
     pub ready: Option<Ready>,
-    /// ROL-13: one of its pods could not be scheduled for too long.
+    /// A pod has been unschedulable or over quota for at least 60 seconds.
     pub has_unschedulable_pod: bool,
-    /// How its groups are divided: given where its role is partitioned or one of the annotations is there.
+    /// Sub-role state; `None` if the child neither has nor needs sub-roles.
     pub routing: Option<Result<Routing, CountsError>>,
 }
 
-/// Ready groups of a child (RDY-1).
+/// The readiness of a child's groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ready {
-    /// Those that are Ready now.
+    /// Ready groups, including those that are about to be removed.
     pub raw: u64,
-    /// Those of them that stay.
+    /// Ready groups that no scale-down or deletion in flight can remove.
     pub committed: u64,
-    /// Wanted groups that are not among them.
+    /// Replicas that are missing, unready or terminating.
     pub unready: u64,
     /// Unready groups that a scale-down removes before it reaches a ready one.
     pub unready_tail: u64,
@@ -77,10 +76,10 @@ pub struct Ready {
     pub is_unscheduled: bool,
 }
 
-/// One write.
+/// A change to one child.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// CHL-3: a child of the target revision for a role that has none.
+    /// Creates a missing child of the target revision.
     Create {
         /// The role.
         role: Arc<str>,
@@ -89,25 +88,25 @@ pub enum Act {
         /// Annotation `initial-replicas`.
         intended: u64,
     },
-    /// One guarded patch of a child; at least one member is set.
+    /// Patches a child. At least one of the optional fields is set.
     Update {
         /// Name of the child.
         child: Arc<str>,
-        /// Annotation `initial-replicas`, where it changes.
+        /// The new `initial-replicas` annotation.
         initial: Option<u64>,
-        /// `spec.replicas`, where it changes.
+        /// The change of `spec.replicas`.
         replicas: Option<Scale>,
     },
-    /// Section 12: a step of a child whose groups are divided.
+    /// Changes the sub-role counts of a child or the labels of its groups.
     Route {
         /// Name of the child.
         child: Arc<str>,
-        /// What is done.
+        /// The changes.
         step: Move,
-        /// EVT-1: whether `ScalingUp` or `ScalingDown` is told if `spec.replicas` changes.
+        /// A change of `spec.replicas` emits `ScalingUp` or `ScalingDown`.
         is_told: bool,
     },
-    /// A drained child goes (OWS-5).
+    /// Deletes a drained child.
     Delete {
         /// Name of the child.
         child: Arc<str>,
@@ -117,68 +116,68 @@ pub enum Act {
 /// A change of `spec.replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scale {
-    /// What the child has.
+    /// Current replicas.
     pub from: u64,
-    /// What it gets.
+    /// New replicas.
     pub to: u64,
-    /// EVT-1: whether `ScalingUp` or `ScalingDown` is told.
+    /// The change is a rollout step, which emits `ScalingUp` or `ScalingDown`.
     pub is_told: bool,
 }
 
-/// What is told about the slice apart from its writes (section 16).
+/// A Kubernetes event about the slice that does not depend on the outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// ROL-3: the first child of the target revision is about to be made.
+    /// The first child of the target revision is about to be created.
     Started,
-    /// ROL-8: the transition is over.
+    /// The rollout is complete.
     Completed,
-    /// ROL-2: a child has no usable baseline.
+    /// An old child has no valid `initial-replicas` annotation.
     InitialReplicasMissing {
         /// Name of the child.
         child: Arc<str>,
-        /// The baseline it gets.
+        /// The value that replaces it.
         replicas: u64,
     },
-    /// A bootstrap step is taken for these roles.
+    /// The step exceeds `maxSurge` to avoid a deadlock.
     BootstrapSurge {
-        /// Keys of the roles.
+        /// The roles that grow, as `role` or `role/subRole`.
         roles: Vec<String>,
     },
-    /// A fallback step is taken.
+    /// The step exceeds `maxUnavailable` to free capacity for unschedulable pods.
     AvailabilityFallback {
-        /// The old revision that gives room.
+        /// The old revision that is scaled down.
         revision: Arc<str>,
-        /// Keys of its roles that shrink.
+        /// The roles that shrink, as `role` or `role/subRole`.
         roles: Vec<String>,
     },
-    /// ROL-11: no step is possible.
+    /// No step is safe.
     DrainBlocked {
-        /// What is waited for.
+        /// A description of the groups that the rollout waits for.
         reason: String,
     },
 }
 
-/// What a failed write means for the rest of the slice. Other slices go on in any case (REC-7).
+/// The effect of a failed write on the slice's remaining writes. Other slices always continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rest {
-    /// CUR-8: the other roles go on.
+    /// Continues, because the writes are independent.
     GoesOn,
-    /// ROL-12: the rest is planned anew from what is really there.
+    /// Skips them, because they belong to one rollout step. The next reconcile plans again.
     IsLeft,
 }
 
-/// What one slice needs now.
+/// The actions and events for one slice in one reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pass {
     /// The writes, in order.
     pub acts: Vec<Act>,
-    /// What a failed one means.
+    /// The handling of a failed write.
     pub on_failure: Rest,
-    /// What is told.
+    /// The events to emit.
     pub events: Vec<Event>,
-    /// WCH-3: look again in a second.
+    /// Work remains, so the DisaggregatedSet must be requeued.
     pub is_unfinished: bool,
-    /// What is wrong although nothing failed.
+    /// Errors that prevented planning.
     pub faults: Vec<Fault>,
 }
 
@@ -192,11 +191,11 @@ impl Pass {
     }
 }
 
-/// Something that is left as it is, since it should not be.
+/// An error that prevents planning for a slice or one of its children.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// ROL-17: the planner's step breaks a rule.
-    #[error("step of the rollout refused: {0}")]
+    /// The planner's step failed validation, which indicates a bug.
+    #[error("rejected an unsafe rollout step: {0}")]
     Step(#[from] Violation),
     /// The slice has too many children for the planner.
     #[error(
@@ -209,17 +208,17 @@ pub enum Fault {
         /// The number of distinct roles and sub-roles in all revisions.
         roles: usize,
     },
-    /// Section 12.2: nothing is planned for a child with such counts.
+    /// A child has invalid sub-role annotations.
     #[error("sub-role counts of {child}: {error}")]
     Counts {
         /// Name of the child.
         child: Arc<str>,
-        /// What is wrong with them.
+        /// The cause.
         error: CountsError,
     },
 }
 
-/// REC-7: a transition while an old child exists, otherwise the current revision path.
+/// Plans a rollout step while an old child exists, and plain scaling otherwise.
 pub fn pass(slice: &Slice) -> Pass {
     let is_old = |child: &&Child| child.revision != slice.revision && !child.is_terminating;
     if slice.children.iter().any(|child| is_old(&child)) {

@@ -1,4 +1,4 @@
-//! What a plan for a DisaggregatedSet is made from: its objects in the cache at one moment.
+//! Reads a DisaggregatedSet and its related objects from the cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,33 +14,33 @@ use crate::cache::Cache;
 use crate::model::{Ds, Lws, ObjectKey, RoleScaler};
 use crate::resources::{child_lws, role_scaler};
 
-/// A set and everything that its plan and its status are decided from.
+/// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Snapshot {
-    /// The set.
+    /// The DisaggregatedSet.
     pub set: Arc<Ds>,
     /// Its children.
     pub children: Children,
     /// Its PersistentVolumeClaims.
     pub claims: Claims,
-    /// The revision that they shall have.
+    /// The revision that matches the spec.
     pub target: Target,
-    /// LeaderWorkerSets of others under names that children of the target would have.
+    /// LeaderWorkerSets that have the name of a target child but another owner or other labels.
     pub occupied: BTreeMap<Arc<str>, Arc<Lws>>,
-    /// LeaderWorkerSets that have the name label of the set and no owner.
+    /// LeaderWorkerSets that have the DisaggregatedSet's name label and no owner.
     pub orphans: Vec<Arc<Lws>>,
-    /// Scalers that carry the name of the set, by name.
+    /// Scalers that have the DisaggregatedSet's name label, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
-    /// Scalers under names that those of the set would have, whosoever they are.
+    /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
     pub named_scalers: BTreeMap<Arc<str>, Arc<RoleScaler>>,
     /// Children without a slice that an event has reported. The runtime fills this in.
     pub told_of: Vec<Arc<str>>,
-    /// What is seen of the groups of children, where something depends on it, or why that cannot be said.
+    /// Groups by child name, only for children that are in a rollout or have sub-roles.
     pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,
 }
 
 impl Snapshot {
-    /// What is seen of the groups of a child.
+    /// Returns the groups of a child, if they were read successfully.
     pub(super) fn observation(&self, child: &Child) -> Option<&Observation> {
         self.observations.get(child.name())?.as_ref().ok()
     }
@@ -55,13 +55,13 @@ impl Snapshot {
         roles.any(|role| role.name == child.role() && role.is_partitioned())
     }
 
-    /// Slices that are wanted.
+    /// Returns the desired number of slices.
     pub(super) fn slices(&self) -> u32 {
         u32::try_from(self.set.spec.slices()).unwrap_or_default()
     }
 }
 
-/// Takes the set `key` from the cache; `None` if it is gone.
+/// Takes a snapshot. Returns `None` if the DisaggregatedSet is not in the cache.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
     let mut snapshot = capture(key, cache)?;
     resolve_target(&mut snapshot);
@@ -106,8 +106,8 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
     })
 }
 
-/// Children in slices with several revisions, between which groups are exchanged, and those that are or shall be divided among sub-roles. The
-/// groups of all others are summed up by the status of the child.
+/// Lists the children whose pods must be read: those in a rollout and those with sub-roles. For the
+/// others, the child's status is sufficient.
 fn looked_at<'a>(set: &Ds, children: &'a Children) -> Vec<&'a Child> {
     let mut revisions: BTreeMap<u32, BTreeSet<&str>> = BTreeMap::new();
     for child in &children.list {
@@ -129,7 +129,8 @@ fn looked_at<'a>(set: &Ds, children: &'a Children) -> Vec<&'a Child> {
     children.list.iter().filter(is_of_interest).collect()
 }
 
-/// A child of the set's own whose labels somebody changed does not count as one (OWS-1), and keeps the name from another.
+/// Finds name conflicts. An owned LeaderWorkerSet with edited labels is one too, because it is no
+/// longer recognized as the child of that name.
 fn occupied(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
     let (set, children, target) = (&snapshot.set, &snapshot.children, &snapshot.target);
     let key = set.key();

@@ -1,6 +1,6 @@
-//! What follows a plan: the status of the scalers, then that of the set (REC-8, REC-9).
+//! Plans the status writes of a DisaggregatedSet and its scalers.
 //!
-//! Written from the snapshot of the plan, also after a slice failed, and only if it changed.
+//! A status is written only if it changed, and also after a failed write in a slice.
 
 use jiff::Timestamp;
 
@@ -15,7 +15,7 @@ use crate::plan::{IfFailed, Intent, Step, Subresource, Why};
 use crate::resources::dry_run;
 use crate::resources::status::{ds_status_patch, scaler_status_patch};
 
-/// The statuses to write after the steps of `plan` came to `outcome`.
+/// Returns the status patches that follow the execution of `plan`, scalers first.
 pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Timestamp) -> Vec<Step> {
     let Some(basis) = &plan.basis else {
         return Vec::new();
@@ -46,8 +46,8 @@ fn failure(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome) -> Option<Cau
     let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
     let is_transient = matches!(failure.class, ErrorKind::Unknown | ErrorKind::Throttled);
     let stored = find_true(&snapshot.set.status.conditions, REPLICA_FAILURE);
-    // The text of a transient error can differ on each retry, and each status write would trigger
-    // the next retry.
+    // The message of a transient error can differ on each retry, and each status write would
+    // trigger the next retry.
     if let Some(stored) = stored.filter(|_| is_transient) {
         return Some(Cause::new(&stored.reason, &stored.message));
     }
@@ -66,7 +66,6 @@ fn failure(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome) -> Option<Cau
     Some(Cause::new(reason, message))
 }
 
-/// SCL-10.
 fn write_scalers<'a>(
     snapshot: &'a Snapshot,
     basis: &'a Basis,
@@ -89,7 +88,7 @@ fn write_scalers<'a>(
                 key: scaler.key().clone(),
             },
             uid: scaler.meta.uid.clone(),
-            // Whoever scales meanwhile must not keep the autoscaler from its numbers.
+            // A concurrent write to /scale must not delay the status that the autoscaler reads.
             resource_version: None,
             subresource: Subresource::Status,
             body: scaler_status_patch(&status),
@@ -100,7 +99,6 @@ fn write_scalers<'a>(
     })
 }
 
-/// STA-6.
 fn write_set(
     snapshot: &Snapshot,
     basis: &Basis,
@@ -117,6 +115,7 @@ fn write_set(
     if status == set.status {
         return None;
     }
+    // This reconcile's own annotation patch changes the resourceVersion.
     let marked = basis
         .set_step
         .and_then(|step| outcome.responses.get(step)?.as_ref());

@@ -1,6 +1,4 @@
-//! Status of a DisaggregatedSet and of its scalers (reconcile-disaggregatedset section 15, its API section 6).
-//!
-//! Decides from the targets, the children and their groups as of the snapshot; conditions also from the stored status and the time.
+//! Computes the replica counts and conditions of a DisaggregatedSet and its scalers.
 
 mod replicas;
 
@@ -131,7 +129,7 @@ fn minimum(entries: &[ReplicaStatus]) -> (&'static str, Cause) {
     }
 }
 
-/// Joins the entries for which `describe` returns a text. Returns `None` if there are none.
+/// Joins the entries for which `describe` returns a message. Returns `None` if there are none.
 fn list(
     entries: &[ReplicaStatus],
     describe: impl Fn(&ReplicaStatus) -> Option<String>,
@@ -144,7 +142,7 @@ fn list(
     (!items.is_empty()).then(|| items.join(", "))
 }
 
-/// Finds a True condition on a child that the spec asks for. Children that are being replaced do
+/// Finds a True condition on a child of the target revision. Children that are being replaced do
 /// not count: their failure must not fail the release that fixes it.
 fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Cause> {
     let mut current = snapshot.children.list.iter().filter(|child| {
@@ -213,7 +211,7 @@ fn put(
     conditions::put(conditions, new);
 }
 
-/// SCL-10: the status of the scaler of a leaf; its number stays as it is while the groups cannot be seen.
+/// Computes a scaler's status. `replicas` keeps its value while the groups cannot be read.
 pub(super) fn of_scaler(
     snapshot: &Snapshot,
     leaf: &LeafKey,
@@ -239,7 +237,7 @@ pub(super) fn of_scaler(
     }
 }
 
-/// SCR-2.
+/// Selects only leader pods, so that an autoscaler sees one pod per replica.
 fn selector(set: &str, leaf: &LeafKey) -> String {
     let mut selector = format!(
         "{}={set},{}={},{}=0",

@@ -1,6 +1,7 @@
-//! Sub-roles (reconcile-disaggregatedset section 12): how the groups of one child set are divided among the sub-roles of its role.
+//! Assigns the groups of one child LeaderWorkerSet to the sub-roles of its role.
 //!
-//! Decides from the counts that the child's annotations hold and from the labels of its groups.
+//! Sub-roles share a pod template and differ only in a pod label, so a group can move between them
+//! without a restart. Annotations on the child record the replicas of each sub-role.
 
 mod assignment;
 mod counts;

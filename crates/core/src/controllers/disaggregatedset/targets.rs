@@ -1,6 +1,7 @@
-//! How many groups are wanted of every role (reconcile-disaggregatedset section 6), and what a rollout may do with them (API-4).
+//! Resolves the desired replicas and rollout limits of each role from the spec and the scalers.
 //!
-//! Decides from the spec and from what the scalers say. A role with a number that is not known is unresolved, and then nothing of the set is changed.
+//! A *leaf* is the unit that has a replica count: a sub-role, or a role without sub-roles. A role
+//! is *unresolved* if a scaler is missing, a count is negative or the sum exceeds `int32`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,17 +13,16 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use super::sub_roles::Counts;
 use crate::model::{IntOrPercent, Round};
 
-/// SCL-1: a role without sub-roles, or one sub-role.
+/// The name of a sub-role, or of a role without sub-roles. Displayed as `role[/subRole]`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeafKey {
     /// The role.
     pub role: Arc<str>,
-    /// Its sub-role; `None` if the role is not partitioned.
+    /// The sub-role; `None` if the role has none.
     pub sub_role: Option<Arc<str>>,
 }
 
 impl fmt::Display for LeafKey {
-    /// SUB-4.
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.sub_role {
             Some(sub_role) => write!(to, "{}/{sub_role}", self.role),
@@ -31,41 +31,41 @@ impl fmt::Display for LeafKey {
     }
 }
 
-/// Groups wanted of a role per slice.
+/// The desired replicas of a role per slice, which may be unresolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
     /// The role.
     pub role: Arc<str>,
-    /// SCL-8: its groups; `None` while they are not known (SCL-9).
+    /// The sum over its leaves; `None` if unresolved.
     pub replicas: Option<u64>,
     /// Its leaves, in the order of the spec.
     pub leaves: Vec<WantedLeaf>,
 }
 
-/// Groups wanted of a leaf per slice.
+/// The desired replicas of a leaf per slice, which may be unresolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WantedLeaf {
-    /// Which one.
+    /// The role and sub-role.
     pub key: LeafKey,
-    /// Its groups; `None` while they are not known.
+    /// Groups per slice; `None` if unresolved.
     pub replicas: Option<u64>,
-    /// They come from a scaler.
+    /// The count comes from a scaler.
     pub is_external: bool,
 }
 
-/// A role all of whose numbers are known.
+/// A role whose desired replicas are resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleTarget {
     /// The role.
     pub role: Arc<str>,
     /// Groups per slice: the sum over its leaves.
     pub replicas: u64,
-    /// Its leaves, in the order of the spec; one without sub-role if it is not partitioned.
+    /// The sub-roles in spec order, or one entry for the role itself.
     pub leaves: Vec<LeafTarget>,
 }
 
 impl RoleTarget {
-    /// Groups per sub-role; empty if the role is not partitioned.
+    /// Returns the replicas per sub-role, which is empty for a role without sub-roles.
     pub fn counts(&self) -> Counts {
         let leaves = self.leaves.iter();
         let counts = leaves.filter_map(|leaf| Some((leaf.key.sub_role.clone()?, leaf.replicas)));
@@ -73,41 +73,42 @@ impl RoleTarget {
     }
 }
 
-/// A leaf with its effective budget.
+/// A leaf with resolved replicas and rollout limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeafTarget {
-    /// Which one.
+    /// The role and sub-role.
     pub key: LeafKey,
     /// Groups per slice.
     pub replicas: u64,
-    /// They come from a scaler.
+    /// The count comes from a scaler.
     pub is_external: bool,
-    /// What a rollout may do.
+    /// The rollout limits.
     pub budget: Budget,
 }
 
-/// API-4: what a rollout may do with a role.
+/// The rollout limits of a leaf in one slice. At least one is above 0 for a leaf of the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// Groups that may run in addition.
+    /// `maxSurge`, in groups.
     pub surge: u64,
-    /// Groups that may be missing.
+    /// `maxUnavailable`, in groups.
     pub unavailable: u64,
 }
 
 impl Budget {
-    /// The budget of a role that sets none, or whose limits both resolve to 0.
+    /// The limits of a role that sets none. They also replace two limits of 0, which would
+    /// deadlock.
     pub const DEFAULT: Self = Self {
         surge: 0,
         unavailable: 1,
     };
 
-    /// Resolves the budget of a role. Percentages refer to `replicas`.
+    /// Resolves the limits of a role. Percentages refer to `replicas`.
     pub fn of(spec: Option<&LeaderWorkerSetSpec>, replicas: u64) -> Self {
         Self::of_leaf(spec, None, replicas)
     }
 
-    /// Resolves a budget in which a sub-role may override each limit. Malformed values count as 0.
+    /// Resolves limits that a sub-role may override individually. Malformed values count as 0.
     pub fn of_leaf(
         spec: Option<&LeaderWorkerSetSpec>,
         sub_role: Option<&SubRole>,
@@ -133,14 +134,14 @@ impl Budget {
     }
 }
 
-/// SCL-1: the leaves whose numbers come from a scaler, in the order of the spec.
+/// Lists the externally scaled leaves in spec order.
 pub fn external_leaves(spec: &DisaggregatedSetSpec) -> Vec<LeafKey> {
     let leaves = spec.roles.iter().flat_map(leaves);
     let external = leaves.filter(|(_, source)| *source == Source::Scaler);
     external.map(|(key, _)| key).collect()
 }
 
-/// SCL-8, SCL-9: `scaler` gives the value of the usable scaler of a leaf.
+/// Returns the desired replicas of each role. `scaler` looks up `spec.replicas` of a leaf's scaler.
 pub fn wanted(
     spec: &DisaggregatedSetSpec,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
@@ -168,13 +169,13 @@ pub fn wanted(
     spec.roles.iter().map(of_role).collect()
 }
 
-/// SCL-9: roles whose groups are not known.
+/// Returns the names of the unresolved roles.
 pub fn unresolved(wanted: &[Wanted]) -> Vec<Arc<str>> {
     let unresolved = wanted.iter().filter(|role| role.replicas.is_none());
     unresolved.map(|role| role.role.clone()).collect()
 }
 
-/// The roles with their budgets; `None` while one is unresolved (REC-6).
+/// Adds the rollout limits to each role. Returns `None` if any role is unresolved.
 pub fn targets(spec: &DisaggregatedSetSpec, wanted: &[Wanted]) -> Option<Vec<RoleTarget>> {
     let roles = spec.roles.iter().zip(wanted);
     let roles = roles.map(|(role, wanted)| {
@@ -196,7 +197,7 @@ pub fn targets(spec: &DisaggregatedSetSpec, wanted: &[Wanted]) -> Option<Vec<Rol
     roles.collect()
 }
 
-/// Where the number of a leaf comes from.
+/// The source of a leaf's replica count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
     Spec(i32),

@@ -1,4 +1,5 @@
-//! One patch per child: what different rules want changed of it goes into a single request.
+//! Combines all changes to a child into one patch. A second patch would fail its `resourceVersion`
+//! precondition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,11 +7,11 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::controllers::disaggregatedset::children::Child;
-use crate::model::{Kind, Target};
+use crate::model::Kind;
 use crate::plan::events::Notice;
-use crate::plan::{Intent, Step, Subresource, Why};
+use crate::plan::{Intent, Step, Why};
 
-/// Patches of children, in the order in which the children were first named.
+/// Pending patches, in the order in which the children were first changed.
 #[derive(Default)]
 pub(super) struct Patches<'a> {
     order: Vec<&'a Child>,
@@ -24,7 +25,7 @@ struct Draft {
 }
 
 impl<'a> Patches<'a> {
-    /// Adds to what is changed of `child`; the first reason stands for all.
+    /// Merges `body` into the patch of `child`. The patch keeps its first reason.
     pub fn merge(&mut self, child: &'a Child, body: &Value, why: Why) {
         let draft = self.by_name.entry(child.name().clone()).or_insert_with(|| {
             self.order.push(child);
@@ -46,21 +47,22 @@ impl<'a> Patches<'a> {
         );
     }
 
-    /// Tells `notice` when the patch of `child` was made.
+    /// Adds an event to emit if the patch of `child` succeeds.
     pub fn tell(&mut self, child: &Child, notice: Notice) {
         if let Some(draft) = self.by_name.get_mut(child.name()) {
             draft.notices.push(notice);
         }
     }
 
-    /// The patches as steps.
+    /// Returns one step per patched child.
     pub fn into_steps(mut self) -> Vec<Step> {
         let order = std::mem::take(&mut self.order);
         order
             .into_iter()
             .filter_map(|child| {
                 let Draft { body, why, notices } = self.by_name.remove(child.name())?;
-                let mut step = Step::new(why, patch(child, body));
+                let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &child.lws.meta, body);
+                let mut step = Step::new(why, intent);
                 step.on_success = notices;
                 Some(step)
             })
@@ -68,21 +70,7 @@ impl<'a> Patches<'a> {
     }
 }
 
-/// OWS-4.
-fn patch(child: &Child, body: Value) -> Intent {
-    Intent::Patch {
-        target: Target {
-            kind: Kind::LeaderWorkerSet,
-            key: child.lws.key().clone(),
-        },
-        uid: child.lws.meta.uid.clone(),
-        resource_version: Some(child.lws.meta.resource_version.clone()),
-        subresource: Subresource::None,
-        body,
-    }
-}
-
-/// Joins two merge patches. A null is part of the patch: it removes a member of the object.
+/// Combines two merge patches. Nulls are kept, because they remove fields from the object.
 fn merge_keeping_nulls(into: &mut Value, from: &Value) {
     match (into, from) {
         (Value::Object(into), Value::Object(from)) => {

@@ -1,4 +1,4 @@
-//! The slices: what the executor asks for, as requests (REC-7, CUR-4, OWS-3 … OWS-5).
+//! Turns the actions of each slice into API writes and events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,11 +24,11 @@ use crate::plan::{Accept, IfFailed, Intent, PlanError, Step, Why};
 use crate::resources::child_lws;
 use crate::resources::child_lws::{ChildSet, budget_patch};
 
-/// ROL-13: how long a pod must have found no place.
+/// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
 const UNSCHEDULABLE: SignedDuration = SignedDuration::from_secs(60);
 
 impl<'a> Pass<'a> {
-    /// REC-7: slices are independent of each other.
+    /// Plans each slice independently, so that a failed write does not affect other slices.
     pub(super) fn plan_slices(&mut self, targets: &[RoleTarget], now: Timestamp) {
         let max_unavailable = Arc::new(MaxUnavailable::recorded(self.set()));
         let mut batch = CreateBatch::default();
@@ -196,7 +196,6 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// CHL-1 … CHL-4, OWS-3.
     fn create(&mut self, name: &str, starting: u64, intended: u64, slice: &mut SlicePlan<'a, '_>) {
         let (set, target) = (self.set(), &self.snapshot.target);
         let Some((role, wanted)) = slice.role(self, name) else {
@@ -255,7 +254,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// OWS-4, EVT-1.
+    /// Patches the replicas of `child`, with an event if the change is a rollout step.
     pub(super) fn scale(&self, child: &'a Child, scale: Scale, slice: &mut SlicePlan<'a, '_>) {
         let why = why(Some(scale));
         slice
@@ -266,13 +265,14 @@ impl<'a> Pass<'a> {
                 .patches
                 .tell(child, events::scaling(self.set(), child, scale.to));
         }
+        // A percentage can round to 0 at the new size, and admission rejects two limits of 0.
         if has_percentages(&child.lws.spec) {
             let body = budget_patch(budget(slice.role(self, child.role())));
             slice.patches.merge(child, &body, why);
         }
     }
 
-    /// CUR-4: what LeaderWorkerSets read live follows the role, in children of all revisions.
+    /// Copies the fields that need no rollout from each role to its children.
     fn keep_live(&self, slice: &mut SlicePlan<'a, '_>) {
         let children: Vec<&Child> = slice
             .by_name
@@ -302,18 +302,18 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// What is planned for one slice.
+/// The writes of one slice.
 pub(super) struct SlicePlan<'a, 'b> {
     slice: u32,
     targets: &'b [RoleTarget],
     by_name: BTreeMap<Arc<str>, &'a Child>,
     pub patches: Patches<'a>,
-    /// Creations, deletions and labels of pods.
+    /// Creates, deletes and pod patches, which follow the patches of children.
     pub others: Vec<Step>,
 }
 
 impl SlicePlan<'_, '_> {
-    /// A current role, and the groups that it is to have.
+    /// Returns a role of the spec and its desired replicas.
     fn role<'a>(&self, pass: &Pass<'a>, name: &str) -> Option<(&'a Role, u64)> {
         let role = pass
             .set()
@@ -334,7 +334,8 @@ fn why(replicas: Option<Scale>) -> Why {
     }
 }
 
-/// API-4 as the child gets it (SCP-2), of a current role and the groups that it is to have, or of one that is gone.
+/// Resolves `(maxSurge, maxUnavailable)` for a role and its desired replicas. A removed role
+/// (`None`) gets the defaults.
 fn budget(role: Option<(&Role, u64)>) -> (u32, u32) {
     let Budget { surge, unavailable } = role.map_or(Budget::DEFAULT, |(role, wanted)| {
         Budget::of(role.spec.as_ref(), wanted)
@@ -342,8 +343,8 @@ fn budget(role: Option<(&Role, u64)>) -> (u32, u32) {
     (groups(surge), groups(unavailable))
 }
 
-/// Returns the patch that gives a child the rollout budget of its role, if that differs. The budget
-/// is written as integers, which are valid at any size of the child.
+/// Returns the patch that gives a child the rollout limits of its role, if they differ. They are
+/// written as integers, which are valid at any size of the child.
 fn budget_difference(role: &Role, desired: u64, child: &LeaderWorkerSetSpec) -> Option<Value> {
     let limits = |spec: &LeaderWorkerSetSpec| json!([spec.max_surge(), spec.max_unavailable()]);
     let resolved = budget(Some((role, desired)));
@@ -351,7 +352,6 @@ fn budget_difference(role: &Role, desired: u64, child: &LeaderWorkerSetSpec) -> 
     (!is_current).then(|| budget_patch(resolved))
 }
 
-/// OWS-4: a budget is written as a percentage, which would change with the size of the child.
 fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
     [spec.max_surge(), spec.max_unavailable()]
         .iter()
@@ -362,10 +362,10 @@ fn groups(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
-/// CUR-4: the patch that gives `child` the live members of `role`, if they differ. Those of restarts only where groups are recreated: an earlier
-/// revision that leaves them alone may not have any (V-12, V-13).
+/// Returns the patch for the fields that take effect without a rollout, if they differ.
 fn live_difference(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Option<Value> {
     let (wanted, found) = (&role.leader_worker_template, &child.leader_worker_template);
+    // Admission rejects restart settings on an old child whose policy never recreates groups.
     let recreates = found.recreates_groups();
     let mut template = Map::new();
     if recreates && wanted.max_group_restarts != found.max_group_restarts {
@@ -390,10 +390,7 @@ fn live_difference(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> O
     if !template.is_empty() {
         spec.insert("leaderWorkerTemplate".to_owned(), template.into());
     }
-    let is_hash = match child.group_identity() {
-        GroupIdentity::Hash => true,
-        GroupIdentity::Ordinal => false,
-    };
+    let is_hash = child.group_identity() == GroupIdentity::Hash;
     if is_hash && role.group_replacement_policy() != child.group_replacement_policy() {
         spec.insert(
             "groupReplacementPolicy".to_owned(),

@@ -1,9 +1,9 @@
-//! Children whose groups are divided among sub-roles: their counts as annotations, and the labels of their pods (section 12).
+//! Turns sub-role changes into annotations on the child and labels on its pods.
 
 use lws_api::names::{annotation, ds_annotation, ds_label};
 use serde_json::{Map, Value, json};
 
-use super::{Pass, target_of};
+use super::Pass;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::plan::slices::SlicePlan;
 use crate::controllers::disaggregatedset::readiness::{Group, Observation};
@@ -12,13 +12,13 @@ use crate::controllers::disaggregatedset::sub_roles::{Counts, CountsError, Move,
 use crate::model::{Kind, Pod};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
-use crate::plan::{Intent, Step, Subresource, Why};
+use crate::plan::{Intent, Step, Why};
 
 /// The deletion cost of a leader that its ReplicaSet should remove first.
 const LOWEST_COST: &str = "-2147483648";
 
 impl<'a> Pass<'a> {
-    /// SRL-5: how a child is divided; `None` where there is nothing to divide.
+    /// Reads the sub-role state of `child`. Returns `None` if it neither has nor needs any.
     pub(super) fn routing(&self, child: &Child) -> Option<Result<Routing, CountsError>> {
         if !self.snapshot.has_sub_roles(child) && !child.is_divided() {
             return None;
@@ -28,7 +28,7 @@ impl<'a> Pass<'a> {
         Some(Routing::of(child, seen))
     }
 
-    /// SRL-3, SRL-13, SRL-14: the labels that change, or the one patch of all counts.
+    /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.
     pub(super) fn divide(
         &self,
         child: &'a Child,
@@ -72,7 +72,7 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Labels the pods of a group that differ. The leader comes last, because its label is authoritative.
+/// Relabels the pods of a group. The leader comes last, because its label is authoritative.
 fn label(group: &Group, to: Option<&str>) -> Vec<Step> {
     let pods = group.workers.iter().chain([&group.leader]);
     pods.filter(|pod| pod.meta.label(ds_label::SUBROLE) != to.unwrap_or_default())
@@ -93,7 +93,7 @@ fn mark(leader: &Pod) -> Value {
     })
 }
 
-/// Returns the annotations that restore the deletion cost, unless someone else has changed it.
+/// Returns the annotations that restore the deletion cost, unless another client has changed it.
 fn unmark(leader: &Pod) -> Value {
     let current = leader.meta.annotations.get(annotation::POD_DELETION_COST);
     let cost = match leader
@@ -108,17 +108,11 @@ fn unmark(leader: &Pod) -> Value {
 }
 
 fn patch(pod: &Pod, metadata: Value) -> Step {
-    let intent = Intent::Patch {
-        target: target_of(Kind::Pod, &pod.meta),
-        uid: pod.meta.uid.clone(),
-        resource_version: Some(pod.meta.resource_version.clone()),
-        subresource: Subresource::None,
-        body: json!({"metadata": metadata}),
-    };
+    let intent = Intent::patch_unchanged(Kind::Pod, &pod.meta, json!({"metadata": metadata}));
     Step::new(Why::GroupReassigned, intent)
 }
 
-/// Section 12.2: the annotations that change, with null for those that go.
+/// Returns the changed annotations, with null for those to remove.
 fn annotations(child: &Child, write: &Write) -> Map<String, Value> {
     let Write {
         replicas: _,

@@ -62,7 +62,7 @@ impl Rollout {
 /// One role. The *active* revision is the one to drain; the other old ones are *parked*.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Row {
-    /// Desired size and budget.
+    /// Desired size, `maxSurge` and `maxUnavailable`.
     pub role: Role,
     /// Intended size in the active revision.
     pub baseline: u64,
@@ -109,13 +109,13 @@ impl Row {
         self.old_spec + self.target.spec
     }
 
-    /// Returns the most replicas that the budget allows over all revisions.
+    /// Returns the most replicas that `maxSurge` allows over all revisions.
     pub fn ceiling(&self) -> u64 {
         self.surge_base + self.role.surge
     }
 }
 
-/// All roles, for one choice of the active revision.
+/// The bounds of all roles, for one choice of the active revision.
 #[derive(Clone, Debug)]
 pub(crate) struct View {
     /// One per role.
@@ -129,7 +129,7 @@ pub(crate) struct View {
 }
 
 impl View {
-    /// Builds the view for draining the old revision at index `active`, or none.
+    /// Computes the bounds for draining the old revision at index `active`, if any.
     pub fn of(rollout: &Rollout, active: Option<usize>) -> Self {
         let mut parked = rollout.old_revisions();
         let active = active.filter(|index| *index < parked.len()).map_or_else(
@@ -137,6 +137,8 @@ impl View {
             |index| parked.remove(index),
         );
         let mut view = Self::sum(rollout, &active, &parked, &rollout.target_revision());
+        // Without surge, a role with one group can only be replaced by stopping that group, and the
+        // revision with it. A maxUnavailable that covers the whole role permits this.
         view.allows_outage = view
             .rows
             .iter()
@@ -153,7 +155,8 @@ impl View {
         view
     }
 
-    /// Builds the view for shrinking the target, with all old revisions parked.
+    /// Computes the bounds for shrinking the target. It takes the place of the active revision, so
+    /// that the availability rules of a drain apply to it.
     pub fn of_target(rollout: &Rollout) -> Self {
         let nothing = Revision::old(&[], rollout.roles.len());
         let parked = rollout.old_revisions();
@@ -188,6 +191,7 @@ impl View {
                 role: *role,
                 active: *active,
                 target: *target,
+                // Based on the desired size, so that old groups keep serving during a scale-up.
                 floor: role.desired.saturating_sub(role.unavailable),
                 ..Row::default()
             });

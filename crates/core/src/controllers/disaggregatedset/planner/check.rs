@@ -1,36 +1,42 @@
-//! ROL-17: a step is judged once more before it is applied, by what holds after it and not by how it was found.
+//! Validates a step before it is applied.
+//!
+//! The checks inspect the resulting counts, so a bug in choosing a step causes a reconcile error
+//! instead of an outage. The terms are defined in the parent module.
 
 use super::bounds::{Row, View};
 use super::window::Window;
 use super::{Kind, Rollout, Step, drain, scale_down, scale_up, step};
 
-/// What is wrong with a step.
+/// An invariant that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    /// It changes nothing.
+    /// No replica count changes.
     #[error("the step changes nothing")]
     Empty,
-    /// Counts are missing, an old one rises, or one of the target falls where it may not.
-    #[error("a count goes the wrong way")]
+    /// A count is missing, an old revision grows, or the target shrinks when it must not.
+    #[error("a replica count changes in the wrong direction")]
     Direction,
-    /// More groups than the budget allows.
-    #[error("a role grows beyond its budget")]
+    /// A role grows above its ceiling.
+    #[error("a role exceeds maxSurge")]
     Ceiling,
     /// A role gets too far ahead of the others.
-    #[error("a role leaves the coordination window")]
+    #[error("a role gets too far ahead of the other roles")]
     Window,
-    /// An old revision loses some of its roles only.
+    /// An old revision loses one role but keeps others, which cannot serve without it.
     #[error("an old revision is left without one of its roles")]
     Completeness,
-    /// Fewer groups than have to stay available.
-    #[error("too few groups stay available")]
+    /// A role drops below its floor.
+    #[error("a role exceeds maxUnavailable")]
     Availability,
-    /// It is not of the kind that it says.
-    #[error("the step is not what it is marked as")]
+    /// The changes are not allowed for the step's [`Kind`].
+    #[error("the changes do not match the kind of step")]
     Marker,
 }
 
-/// ROL-17: the first rule that `step` breaks.
+/// Validates `step` against the state that it was planned from.
+///
+/// # Errors
+/// Returns the first invariant that the step breaks.
 pub fn check(rollout: &Rollout, step: &Step) -> Result<(), Violation> {
     let mut view = View::of(rollout, step.active);
     if step.kind == Kind::Fallback {
@@ -66,7 +72,7 @@ struct Judged<'a> {
 }
 
 impl Judged<'_> {
-    /// Roles with the active revision's next counts; none without one.
+    /// Pairs each role with its next count in the active revision.
     fn old(&self) -> impl Iterator<Item = (&Row, u64)> {
         self.view.rows.iter().zip(self.step.old.iter().copied())
     }
@@ -91,7 +97,8 @@ impl Judged<'_> {
         self.drains() || self.grows() || self.shrinks()
     }
 
-    /// The target shrinks only while no old revision does, down to what is wanted and only where the policy says so.
+    /// Checks that old revisions only shrink, and that the target shrinks only as far as permitted.
+    /// They never shrink together, because each would rely on the other's ready groups.
     fn keeps_direction(&self) -> bool {
         let keeps = |(row, count): (&Row, u64)| {
             let lowest = scale_down::scaled_down(self.rollout.policy, row)
@@ -110,7 +117,6 @@ impl Judged<'_> {
         self.target().all(keeps)
     }
 
-    /// PLN-9, PLN-15.
     fn keeps_window(&self) -> bool {
         let phase = |(row, count): (&Row, u64)| {
             let progress = count.max(row.target.spec);
@@ -140,7 +146,6 @@ impl Judged<'_> {
         held.min(row.active.spec.saturating_sub(ahead))
     }
 
-    /// PLN-16.
     fn keeps_complete(&self) -> bool {
         let left = || {
             let required = |row: &Row| row.baseline > 0 && row.active.spec > 0;
@@ -151,7 +156,6 @@ impl Judged<'_> {
             || left().all(|(_, count)| count > 0)
     }
 
-    /// PLN-13, PLN-20, PLN-22.
     fn keeps_available(&self) -> bool {
         let keeps_old = self.step.old.is_empty() || drain::is_safe(self.view, &self.step.old);
         let shrunk = self.target().map(|(row, count)| count.min(row.target.spec));

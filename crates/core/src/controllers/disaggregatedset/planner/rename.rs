@@ -21,7 +21,7 @@ pub(crate) struct Rename {
 }
 
 impl Rename {
-    /// Marks the removed roles and their successors, and resolves the removed roles' budgets.
+    /// Marks the removed roles and their successors, and resolves the removed roles' limits.
     ///
     /// Returns `None` if nothing is left to replace.
     pub fn detect<'a>(
@@ -107,7 +107,7 @@ impl Rename {
     }
 }
 
-/// Adjusts the last `maxUnavailable` of the removed roles to the budgets of their successors.
+/// Adjusts the last `maxUnavailable` of the removed roles to the limits of their successors.
 fn resolve_budgets(rows: &mut [Row]) {
     let successors = || rows.iter().filter(|row| row.is_successor);
     let forbids_loss = successors().all(|row| row.role.unavailable == 0);
@@ -116,6 +116,7 @@ fn resolve_budgets(rows: &mut [Row]) {
         if forbids_loss {
             row.role.unavailable = 0;
         } else if forbids_surge {
+            // Without surge, the successors can start only after an old group has stopped.
             row.role.unavailable = row.role.unavailable.max(1);
         }
     }

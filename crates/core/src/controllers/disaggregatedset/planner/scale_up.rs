@@ -1,14 +1,16 @@
-//! Growth of the target (PLN-10 … PLN-12).
+//! Scales up the target revision as far as `maxSurge` allows.
+//!
+//! The terms are defined in the parent module.
 
 use super::bounds::{Row, View};
 use super::window::Window;
 
-/// What one role of the target may grow to.
+/// The upper bounds for one role of the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Limit {
-    /// `T`: what this phase needs.
+    /// Replicas needed to replace the active revision.
     pub phase: u64,
-    /// `H`: what the budget allows.
+    /// Replicas that the ceiling and the limit on starting groups allow.
     pub hard: u64,
 }
 
@@ -22,7 +24,10 @@ pub(super) fn limits(view: &View) -> Vec<Limit> {
     view.rows.iter().map(limit).collect()
 }
 
-/// PLN-12: the counts of the target, never below what it has.
+/// Returns the next replicas of the target, never fewer than it has.
+///
+/// The window holds every role close to the most constrained one, so that no role takes capacity
+/// for groups that the others cannot match.
 pub(super) fn within(view: &View, limits: &[Limit]) -> Vec<u64> {
     let proposal = |limit: &Limit| limit.phase.min(limit.hard);
     let window = Window::over(limits.iter().map(|limit| (limit.phase, proposal(limit))));
@@ -33,7 +38,6 @@ pub(super) fn within(view: &View, limits: &[Limit]) -> Vec<u64> {
     grown.collect()
 }
 
-/// `C`.
 fn size(row: &Row) -> u64 {
     row.baseline.max(row.role.desired)
 }
@@ -52,7 +56,9 @@ pub(super) fn phase_target(view: &View, row: &Row) -> u64 {
 }
 
 fn hard_limit(view: &View, row: &Row, largest: u64) -> u64 {
+    // Old replicas count as observed, not as they will be after this step's drain, which may fail.
     let room = row.ceiling().saturating_sub(row.old_spec);
+    // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
     let pending = pending(size(row), row.role.surge + row.role.unavailable, largest);
     let paced = match view.rename.filter(|_| row.is_successor) {
         Some(rename) => rename
@@ -64,7 +70,8 @@ fn hard_limit(view: &View, row: &Row, largest: u64) -> u64 {
     row.role.desired.min(room).min(paced).max(row.target.spec)
 }
 
-/// PLN-11 `pend`: groups that may be on the way at a time, in proportion to the size of the role.
+/// Returns how many groups of a role may be starting at a time. The largest role gets its whole
+/// `budget` (`maxSurge + maxUnavailable`), and smaller roles a proportional part.
 fn pending(size: u64, budget: u64, largest: u64) -> u64 {
     if largest == 0 {
         return 0;
@@ -77,22 +84,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dsr_pln_11_pending_of_the_worked_rows() {
+    fn starting_groups_are_proportional_to_role_size() {
         for (sizes, budget, expected) in [
             ([8, 4], 4, [4, 2]),
             ([3, 7], 1, [1, 1]),
             ([1, 5], 1, [1, 1]),
+            ([0, 8], 4, [0, 4]),
+            ([8, 4], 0, [0, 0]),
+            ([0, 0], 4, [0, 0]),
         ] {
             let largest = sizes.into_iter().max().unwrap();
             let all = sizes.map(|size| pending(size, budget, largest));
             assert_eq!(all, expected, "{sizes:?} with {budget}");
         }
-    }
-
-    #[test]
-    fn dsr_pln_11_nothing_is_pending_without_size_or_budget() {
-        assert_eq!(pending(0, 4, 8), 0);
-        assert_eq!(pending(8, 0, 8), 0);
-        assert_eq!(pending(0, 4, 0), 0);
     }
 }

@@ -1,23 +1,23 @@
-//! Which step a slice takes (ROL-8 … ROL-11): one old revision at a time may change.
+//! Selects the old revision to drain and the least disruptive kind of step.
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::{Kind, Rollout, Share, Step, step};
 
-/// What comes next.
+/// The planner's result for one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// ROL-8: nothing old is left and the target is ready; drained revisions may go.
+    /// No old replicas remain and the target is ready, so the old children can be deleted.
     Complete,
-    /// ROL-8: the counts are final, groups of the target are not ready yet.
+    /// The replica counts are final, but some groups of the target are not ready yet.
     Settling,
-    /// Counts change.
+    /// Replica counts change.
     Step(Step),
-    /// ROL-11: nothing may change before groups become ready.
+    /// No step is safe until more groups become ready.
     Blocked,
 }
 
-/// ROL-8 … ROL-11: the next step.
+/// Decides how a rollout continues.
 pub fn decide(rollout: &Rollout) -> Decision {
     let candidates = candidates(rollout);
     if !candidates.is_empty() {
@@ -33,7 +33,10 @@ pub fn decide(rollout: &Rollout) -> Decision {
     converge(rollout).map_or(Decision::Blocked, Decision::Step)
 }
 
-/// ROL-9: old revisions with replicas; first those without any Ready group, inside each class newest first.
+/// Lists the old revisions that have replicas, in drain order.
+///
+/// Revisions without a ready group come first, because removing them costs no availability. Then
+/// newer ones precede older ones, which keeps the longest-running revision for a rollback.
 fn candidates(rollout: &Rollout) -> Vec<usize> {
     let has_ready = |share: &Share| share.groups.raw > 0;
     let old = rollout.old.iter().enumerate();
@@ -47,12 +50,14 @@ fn candidates(rollout: &Rollout) -> Vec<usize> {
         .collect()
 }
 
-/// ROL-11.
+/// Returns the first possible step. Each kind is tried for all candidates before the next, so a
+/// limit is exceeded only if no revision can make progress within the limits.
 fn select(rollout: &Rollout, candidates: &[usize]) -> Option<Step> {
     let mut shrinking = None;
     for active in candidates {
         match step::ordinary(rollout, Some(*active)) {
             Some(step) if !shrinks_target(rollout, &step) => return Some(step),
+            // Prefer removing old groups to removing updated ones.
             Some(step) => shrinking = shrinking.or(Some(step)),
             None => {}
         }
@@ -72,7 +77,8 @@ fn shrinks_target(rollout: &Rollout, step: &Step) -> bool {
     target.any(|(role, count)| *count < role.target.spec)
 }
 
-/// ROL-8: under `Immediate` the target may have no group too many either.
+/// Checks whether the target has its final size. Under `Deferred`, surplus groups are removed after
+/// the rollout.
 fn has_final_counts(rollout: &Rollout) -> bool {
     rollout.roles.iter().all(|role| match rollout.policy {
         ScaleDownPolicy::Deferred => role.target.spec >= role.desired,
@@ -85,7 +91,8 @@ fn is_ready(rollout: &Rollout) -> bool {
     roles.all(|role| role.target.committed >= role.desired)
 }
 
-/// ROL-10: no old replicas are left.
+/// Resizes the target once no old replicas remain. No old group is left to protect or to share the
+/// ceiling with, so growth needs no pacing.
 fn converge(rollout: &Rollout) -> Option<Step> {
     match rollout.policy {
         ScaleDownPolicy::Deferred => Some(Step {

@@ -1,14 +1,18 @@
-//! The steps that are possible for one choice of the active revision.
+//! Builds each kind of step for one choice of the active revision.
+//!
+//! A builder returns `None` if its step would change nothing. The terms are defined in the parent
+//! module.
 
 use super::bounds::{Row, View};
 use super::{Kind, Rollout, Step, drain, scale_down, scale_up};
 
-/// Drains and grows within the budgets.
+/// Drains and grows within `maxUnavailable` and `maxSurge`.
 pub(super) fn ordinary(rollout: &Rollout, active: Option<usize>) -> Option<Step> {
     let view = View::of(rollout, active);
     let old = drain::drained(&view);
     let mut target = scale_up::within(&view, &scale_up::limits(&view));
     let goal = |row: &Row| scale_down::scaled_down(rollout.policy, row);
+    // A drain relies on the target's ready groups, so the target shrinks only without one.
     if old == active_counts(&view)
         && let Some(shrunk) = scale_down::towards(rollout, &view, goal)
     {
@@ -36,7 +40,8 @@ pub(super) fn trim(rollout: &Rollout, active: usize) -> Option<Step> {
 
 /// Drains one group ahead of the other roles to make room for a role that would bootstrap.
 ///
-/// The budgets are the user's limits and the window is not, so the window gives way first.
+/// `maxSurge` is the user's limit and the window is not, so the window is relaxed first. The floors
+/// still apply.
 pub(super) fn release(rollout: &Rollout, active: usize) -> Option<Step> {
     let grown = bootstrap(rollout, active)?.target;
     let view = View::of(rollout, Some(active));
@@ -64,7 +69,11 @@ pub(super) fn release(rollout: &Rollout, active: usize) -> Option<Step> {
 }
 
 /// Adds one group above `maxSurge` to the roles for which waiting would not help.
+///
+/// This breaks the deadlock in which a drain needs a new ready group and growth needs a drain. It
+/// removes nothing, and a role gets no further extra group until the whole target is ready.
 pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
+    // An ordinary step may become possible once the previous scale-down has been observed.
     if rollout
         .old
         .iter()
@@ -95,6 +104,10 @@ pub(super) fn bootstrap(rollout: &Rollout, active: usize) -> Option<Step> {
 }
 
 /// Gives up one group of availability when groups above `maxSurge` cannot be scheduled.
+///
+/// On a full cluster, only an old group can free the capacity for a bootstrap. The floors are
+/// recomputed from the spec for every step, so repeated fallbacks do not lower them further while
+/// the slice serves.
 pub(super) fn fallback(rollout: &Rollout, active: usize) -> Option<Step> {
     let mut view = View::of(rollout, Some(active));
     lower_floors(&mut view);
@@ -111,7 +124,8 @@ pub(super) fn fallback(rollout: &Rollout, active: usize) -> Option<Step> {
     )
 }
 
-/// Lowers the floors for a fallback. Serving stops only if a role's budget covers all its groups.
+/// Lowers the floors for a fallback. Serving stops only if a role's `maxUnavailable` covers all its
+/// groups.
 pub(super) fn lower_floors(view: &mut View) {
     let covers_role =
         |row: &Row| row.active.spec > 0 && (1..=row.role.unavailable).contains(&row.replaced_size);
@@ -122,6 +136,7 @@ pub(super) fn lower_floors(view: &mut View) {
     }
     let is_down = view.allows_outage && view.rows.iter().all(|row| row.observed == 0);
     for row in &mut view.rows {
+        // Keep each role's last group, unless a serving successor has taken over from it.
         let lowest = u64::from(!is_serving || row.replaced_size == 0);
         if is_down && row.role.is_unschedulable && row.all_spec() > row.ceiling() {
             // Keeping this group would make the outage permanent.

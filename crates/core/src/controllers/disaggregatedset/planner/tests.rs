@@ -1,4 +1,4 @@
-//! The step tables of section 10, properties over random rollouts, and steps that are refused.
+//! Step tables, properties of random rollouts, and validation of unsafe steps.
 
 mod fixture;
 mod mid_rollout_changes;

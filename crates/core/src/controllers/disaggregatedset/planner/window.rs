@@ -1,9 +1,13 @@
-//! The coordination window (PLN-8, PLN-9): how far each role may go so that all roles progress together.
+//! Keeps the roles of a revision in proportion while it grows or drains.
+//!
+//! Throughput is limited by the scarcest role. A role may therefore lead the slowest one only by
+//! the fraction that one group of the smallest role represents. A narrower window would never let
+//! the smallest role move.
 
-/// Where the least advanced role stands, as a fraction of its size.
+/// The progress of a role, as a fraction of its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Progress {
-    /// Groups that are there.
+    /// Groups created or drained so far.
     pub done: u64,
     /// Size of the role, above 0.
     pub of: u64,
@@ -15,7 +19,7 @@ impl Progress {
     }
 }
 
-/// How far each role may go.
+/// The range of progress that all roles must stay in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
     /// The least advanced role.
@@ -24,7 +28,7 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// PLN-8: the window over pairs of size and progress; `None` when every size is 0. On ties the first role counts.
+    /// Builds the window from each role's `(size, progress)`. Returns `None` if all sizes are 0.
     pub fn over(roles: impl Iterator<Item = (u64, u64)>) -> Option<Self> {
         roles
             .filter(|(size, _)| *size > 0)
@@ -42,11 +46,14 @@ impl Window {
             })
     }
 
-    /// PLN-9: the furthest count of a role of this size: one group of the smallest role beyond the least advanced role.
+    /// Returns the most groups that a role of `size` may have created or drained.
+    ///
+    /// With sizes 8 and 4 and the slowest role at 1/4, both may reach 2/4: 4 and 2 groups.
     pub fn reach(self, size: u64) -> u64 {
         let Progress { done, of } = self.least;
         let (wide, done, of) = (u128::from(size), u128::from(done), u128::from(of));
         let smallest = u128::from(self.smallest);
+        // size * (done / total + 1 / smallest), rounded down once. The products exceed 64 bits.
         let reach = (wide * done * smallest + wide * of) / (of * smallest);
         u64::try_from(reach).map_or(size, |reach| reach.min(size))
     }
@@ -57,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dsr_pln_9_reach_of_the_worked_rows() {
+    fn roles_lead_by_one_group_of_the_smallest_role() {
         let rows: [(&[u64], &[u64], &[u64]); 8] = [
             (&[8, 4], &[6, 1], &[4, 2]),
             (&[8, 4], &[6, 2], &[6, 3]),
@@ -78,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn dsr_pln_8_first_role_counts_on_ties() {
+    fn first_role_wins_ties() {
         let window = Window::over([(3, 0), (7, 0)].into_iter()).unwrap();
         assert_eq!(window.least, Progress { done: 0, of: 3 });
         assert_eq!(window.smallest, 3);
     }
 
     #[test]
-    fn dsr_pln_9_the_largest_counts_of_the_api_do_not_overflow() {
+    fn largest_replica_counts_do_not_overflow() {
         let most = u64::from(i32::MAX.unsigned_abs());
         let window = Window::over([(most, most - 1), (most, most)].into_iter()).unwrap();
         assert_eq!(window.reach(most), most);

@@ -1,4 +1,4 @@
-//! The table of section 11, and what else keeps a group from counting.
+//! Ready and committed group counts for both identities.
 
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
@@ -8,7 +8,7 @@ use super::*;
 use crate::cache::Change;
 use crate::model::wire;
 
-/// A child `c` with its leader set, and pods as they come.
+/// A child named `c` and a cache with its workloads and pods.
 struct World {
     cache: Cache,
     child: Lws,
@@ -22,7 +22,7 @@ fn metadata(name: &str, owner: &str) -> Value {
 }
 
 impl World {
-    /// Wanted groups, and those that the leader set has taken up.
+    /// Builds a child and its leader StatefulSet, each with the given replicas.
     fn new(replicas: i32, taken: i32) -> Self {
         Self::with(replicas, taken, json!({}), json!({}))
     }
@@ -66,7 +66,7 @@ impl World {
         self.cache.apply_pods(Change::Applied(pod.into()));
     }
 
-    /// Leaders by letter: `R` Ready, `r` not Ready, `T` Ready and terminating.
+    /// Adds one leader per letter: `R` ready, `r` unready, `T` ready and terminating.
     fn leaders(mut self, states: &str) -> Self {
         for (index, state) in states.chars().enumerate() {
             let patch = match state {
@@ -85,9 +85,9 @@ impl World {
 }
 
 #[test]
-fn dsr_rdy_1_rdy_4_rdy_5_table() {
+fn groups_being_scaled_away_are_ready_but_not_committed() {
     for (what, wanted, taken, leaders, counts) in [
-        ("at rest", 4, 4, "RRRR", (4, 4)),
+        ("steady state", 4, 4, "RRRR", (4, 4)),
         ("raised, not acknowledged", 5, 4, "RRRR", (4, 0)),
         ("lowered, with a surge group", 3, 4, "RRRR", (4, 3)),
         (
@@ -97,7 +97,7 @@ fn dsr_rdy_1_rdy_4_rdy_5_table() {
             "rRRR",
             (3, 2),
         ),
-        ("lowered, the last one goes", 3, 3, "RRRT", (4, 3)),
+        ("lowered, the last one terminates", 3, 3, "RRRT", (4, 3)),
         (
             "lowered, two too many, one not Ready",
             3,
@@ -107,7 +107,7 @@ fn dsr_rdy_1_rdy_4_rdy_5_table() {
         ),
         ("lowered, a lower one not Ready", 3, 3, "RrRRR", (4, 2)),
         ("growing", 5, 5, "RRr", (2, 2)),
-        ("nothing wanted", 0, 0, "TT", (2, 0)),
+        ("scaled to zero", 0, 0, "TT", (2, 0)),
     ] {
         assert_eq!(
             World::new(wanted, taken).leaders(leaders).counts(),
@@ -174,7 +174,7 @@ fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
 }
 
 #[test]
-fn dsr_rdy_5_every_reason_why_nothing_is_acknowledged() {
+fn terminating_or_unobserved_workload_commits_no_groups() {
     let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let behind = json!({"status": {"observedGeneration": 2}});
     for (child, leader_set) in [
@@ -189,14 +189,14 @@ fn dsr_rdy_5_every_reason_why_nothing_is_acknowledged() {
 }
 
 #[test]
-fn dsr_rdy_6_fewer_than_the_status_tells_of_is_an_old_view() {
+fn fewer_ready_groups_than_in_the_status_means_stale() {
     for (what, wanted, replicas, ready, leaders, is_behind) in [
-        ("as told", 3, 3, 3, "RRR", false),
+        ("matches the status", 3, 3, 3, "RRR", false),
         ("no pod seen yet", 3, 3, 3, "", true),
         ("one seen before it was Ready", 3, 3, 3, "RRr", true),
-        ("not told yet", 3, 0, 0, "RRR", false),
+        ("status lags", 3, 0, 0, "RRR", false),
         ("lowered since", 2, 3, 3, "RR", false),
-        ("lowered to nothing", 0, 3, 3, "", false),
+        ("lowered to zero", 0, 3, 3, "", false),
         ("raised since", 5, 3, 2, "R", true),
         ("one too many that may be a Ready one", 3, 4, 3, "RR", false),
     ] {
@@ -208,7 +208,7 @@ fn dsr_rdy_6_fewer_than_the_status_tells_of_is_an_old_view() {
 }
 
 #[test]
-fn dsr_rdy_6_a_leader_set_that_is_not_seen_is_an_old_view() {
+fn missing_leader_stateful_set_means_stale_if_groups_are_ready() {
     let behind = |ready: i32| {
         let mut child = World::new(2, 2).child;
         child.status.replicas = 2;
@@ -219,7 +219,7 @@ fn dsr_rdy_6_a_leader_set_that_is_not_seen_is_an_old_view() {
 }
 
 #[test]
-fn dsr_rdy_2_what_is_not_owned_does_not_count() {
+fn foreign_objects_do_not_count() {
     let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
     assert_eq!(
         World::with(2, 2, json!({}), foreign.clone())
@@ -233,7 +233,7 @@ fn dsr_rdy_2_what_is_not_owned_does_not_count() {
 }
 
 #[test]
-fn dsr_rdy_2_a_leader_without_a_size_is_an_error() {
+fn leader_without_a_valid_size_is_an_error() {
     for size in [json!(null), json!("0"), json!("x")] {
         let mut world = World::new(1, 1);
         world.add_pod(
@@ -243,11 +243,11 @@ fn dsr_rdy_2_a_leader_without_a_size_is_an_error() {
             json!({"metadata": {"annotations": {annotation::SIZE: size}}}),
         );
         let error = observe(&world.child, &world.cache).unwrap_err();
-        assert_eq!(error, "leader pod ns/c-0 has no usable size");
+        assert_eq!(error, "leader pod ns/c-0 has no valid size annotation");
     }
 }
 
-/// A group of three with a patch of its worker set, and whether the last worker is Ready.
+/// Builds a group of 3 pods, with a merge patch for its worker StatefulSet.
 fn group_of_three(worker_set: Value, is_last_ready: bool) -> World {
     let mut world = World::new(1, 1);
     world.add_pod(
@@ -269,7 +269,7 @@ fn group_of_three(worker_set: Value, is_last_ready: bool) -> World {
 }
 
 #[test]
-fn dsr_rdy_3_a_group_is_ready_with_all_of_its_workers() {
+fn group_is_ready_only_with_all_workers() {
     assert_eq!(group_of_three(json!({}), true).counts(), (1, 1));
     assert_eq!(group_of_three(json!({}), false).counts(), (0, 0));
     for (patch, counts) in [
@@ -295,7 +295,7 @@ fn dsr_rdy_3_a_group_is_ready_with_all_of_its_workers() {
 }
 
 #[test]
-fn dsr_rdy_5_an_exhausted_group_does_not_stay() {
+fn group_with_exhausted_restart_budget_is_not_committed() {
     let mut world = World::new(1, 1);
     let exhausted =
         json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}});
@@ -304,7 +304,7 @@ fn dsr_rdy_5_an_exhausted_group_does_not_stay() {
 }
 
 #[test]
-fn dsr_rol_13_since_when_a_pod_finds_no_place() {
+fn only_pending_pods_rejected_by_the_scheduler_are_unschedulable() {
     let waiting = |reason: &str, phase: &str, patch: Value| {
         let condition = json!({"type": "PodScheduled", "status": "False", "reason": reason, "lastTransitionTime": "2026-01-01T00:00:00Z"});
         let mut pod = json!({"status": {"phase": phase, "conditions": [condition]}});
@@ -327,7 +327,7 @@ fn dsr_rol_13_since_when_a_pod_finds_no_place() {
 }
 
 #[test]
-fn dsr_srl_4_a_group_belongs_to_the_sub_role_that_all_of_its_pods_name() {
+fn sub_role_requires_the_same_label_on_all_pods() {
     let world = |leader: &str, workers: [&str; 2]| {
         let mut world = group_of_three(json!({}), true);
         for (name, owner, sub_role) in [
@@ -350,7 +350,7 @@ fn dsr_srl_4_a_group_belongs_to_the_sub_role_that_all_of_its_pods_name() {
     assert_eq!(world("", ["", ""]), None);
 }
 
-/// A child with Hash identity whose Deployment wants `replicas`, and ReplicaSets with the groups that each wants.
+/// Builds a Hash child with its Deployment and ReplicaSets, given as `(name, replicas)`.
 fn hash(replicas: i32, deployment: Value, sets: &[(&str, i32)]) -> World {
     let identity = json!({"spec": {"groupIdentity": "Hash"}});
     let mut world = World::with(replicas, replicas, identity, json!({}));
@@ -376,7 +376,7 @@ impl World {
         self.cache.apply_replica_sets(Change::Applied(set.into()));
     }
 
-    /// Leaders of a ReplicaSet by letter: `F` has failed, the others are as for [`World::leaders`].
+    /// Adds leaders to a ReplicaSet as in [`World::leaders`]; `F` is a failed pod.
     fn leaders_of(mut self, set: &str, states: &str) -> Self {
         for (index, state) in states.chars().enumerate() {
             let patch = match state {
@@ -392,9 +392,9 @@ impl World {
 }
 
 #[test]
-fn dsr_rdy_5_hash_groups_count_by_replica_set() {
+fn hash_surplus_is_counted_per_replica_set() {
     for (what, replicas, sets, counts) in [
-        ("at rest", 3, vec![("c-a", 3, "RRR")], (3, 3)),
+        ("steady state", 3, vec![("c-a", 3, "RRR")], (3, 3)),
         ("one is not Ready", 3, vec![("c-a", 3, "RRr")], (2, 2)),
         ("one too many", 2, vec![("c-a", 2, "RRR")], (3, 2)),
         (
@@ -403,8 +403,8 @@ fn dsr_rdy_5_hash_groups_count_by_replica_set() {
             vec![("c-a", 2, "RRr")],
             (2, 1),
         ),
-        ("one is going", 2, vec![("c-a", 2, "RRT")], (3, 2)),
-        ("one is over", 2, vec![("c-a", 2, "RRF")], (2, 2)),
+        ("one is terminating", 2, vec![("c-a", 2, "RRT")], (3, 2)),
+        ("one has failed", 2, vec![("c-a", 2, "RRF")], (2, 2)),
         (
             "two templates",
             3,
@@ -423,7 +423,7 @@ fn dsr_rdy_5_hash_groups_count_by_replica_set() {
 }
 
 #[test]
-fn dsr_rdy_5_every_reason_why_hash_groups_are_not_acknowledged() {
+fn terminating_or_unobserved_deployment_commits_no_groups() {
     let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let behind = json!({"status": {"observedGeneration": 2}});
     let fewer = json!({"spec": {"replicas": 1}});
@@ -437,7 +437,7 @@ fn dsr_rdy_5_every_reason_why_hash_groups_are_not_acknowledged() {
 }
 
 #[test]
-fn dsr_rdy_2_hash_groups_of_others_do_not_count() {
+fn foreign_hash_workloads_do_not_count() {
     let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
     let world = hash(1, foreign.clone(), &[("c-a", 1)]).leaders_of("c-a", "R");
     assert_eq!(world.counts(), (0, 0));

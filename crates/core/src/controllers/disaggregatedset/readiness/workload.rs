@@ -1,4 +1,4 @@
-//! What runs the leaders of a child set: whether it has taken up the wanted number of groups, and which ones it is going to end (RDY-5).
+//! Inspects the StatefulSet or Deployment that runs the leaders of a child.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::{Group, has_observed};
 use crate::cache::Cache;
 use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
 
-/// The leader workload of a child set.
+/// The leader workload of a child.
 pub(super) enum Workload<'a> {
     /// Ordinal identity.
     Ordinal(&'a StatefulSet),
@@ -17,7 +17,7 @@ pub(super) enum Workload<'a> {
 }
 
 impl<'a> Workload<'a> {
-    /// RDY-2: that of `child`, if it is there and the child's own.
+    /// Finds the workload. Returns `None` if it is missing or not controlled by `child`.
     pub fn of(child: &Lws, cache: &'a Cache) -> Option<Self> {
         match child.spec.group_identity() {
             GroupIdentity::Ordinal => {
@@ -37,7 +37,7 @@ impl<'a> Workload<'a> {
         }
     }
 
-    /// Whether this leader is one of its own.
+    /// Checks whether the workload controls `leader`.
     pub fn controls(&self, leader: &Pod) -> bool {
         match self {
             Self::Ordinal(set) => leader.meta.is_controlled_by(&set.meta.uid),
@@ -47,8 +47,10 @@ impl<'a> Workload<'a> {
         }
     }
 
-    /// Whether it wants `replicas` leaders and has acted on that. A StatefulSet that wants more has surge groups, which stay as long as one of the wanted
-    /// is not ready (ORD-52): they are the first to go, so the others can be relied on all the same.
+    /// Checks whether the workload's controller has observed `replicas`.
+    ///
+    /// A StatefulSet may have more replicas for as long as the child surges. Surge groups have the
+    /// highest ordinals and are removed first, so the other groups can still be relied on.
     pub fn has_taken_up(&self, replicas: u32) -> bool {
         let is_wanted = |number: i64| number == i64::from(replicas);
         match self {
@@ -70,8 +72,10 @@ impl<'a> Workload<'a> {
         }
     }
 
-    /// Marks the groups that an issued reduction takes. StatefulSets end the highest ordinals. Which leaders a ReplicaSet ends is its own choice,
-    /// so as many Ready groups count as leaving as it has leaders too many.
+    /// Marks the groups that a pending scale-down removes.
+    ///
+    /// A StatefulSet removes its highest ordinals. A ReplicaSet's choice is not known in advance,
+    /// so each of its surplus leaders is assumed to cost a ready group.
     pub fn mark_leaving(&self, groups: &mut [Group], replicas: u32) {
         match self {
             Self::Ordinal(_) => {

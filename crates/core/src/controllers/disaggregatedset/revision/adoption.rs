@@ -1,6 +1,6 @@
-//! Whether a child means what a role says, however its revision is called (REV-7).
+//! Compares a child with a role by content, regardless of its revision label.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::disaggregatedset::Role;
 use lws_api::names::{annotation, ds_label};
@@ -87,7 +87,7 @@ fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
         .collect()
 }
 
-/// Takes off what the controller adds to templates, on either side.
+/// Removes the labels, environment variables and affinity that the controller injects.
 fn stripped(mut spec: Value, set: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
     for template in templates(&mut spec) {
         affinity::remove_from(template, &set.key().name, slice);
@@ -127,7 +127,7 @@ fn template_only(mut spec: Value) -> Value {
     spec
 }
 
-/// Removes the labels and annotations from the pod templates and returns their path, key and value.
+/// Removes the pod templates' labels and annotations and returns each path, key and value.
 fn take_pairs(spec: &mut Value) -> BTreeSet<(String, String, String)> {
     let mut taken = BTreeSet::new();
     for template in ["leaderTemplate", "workerTemplate"] {
@@ -145,7 +145,7 @@ fn take_pairs(spec: &mut Value) -> BTreeSet<(String, String, String)> {
     taken
 }
 
-/// Role metadata and the child's have the same pairs, apart from those of controllers.
+/// Checks that the role and the child have equal labels and annotations, except managed ones.
 fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
     let is_users = |&(key, value): &(&str, &str)| {
         (key, value) != (APP_LABEL, app)
@@ -166,7 +166,7 @@ fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
         && has_metadata(role, child, true)
 }
 
-/// The child has all pairs of the role's metadata, apart from those of controllers.
+/// Checks that the child has all of the role's labels and annotations, except managed ones.
 fn has_metadata(role: &Role, child: &Child, drops_app: bool) -> bool {
     let has = |wanted: Vec<(&str, &str)>, found: &Pairs| {
         wanted.into_iter().all(|(key, value)| {
@@ -179,25 +179,15 @@ fn has_metadata(role: &Role, child: &Child, drops_app: bool) -> bool {
 }
 
 fn labels(role: &Role) -> Vec<(&str, &str)> {
-    let labels = role
-        .metadata
-        .as_ref()
-        .and_then(|metadata| metadata.labels.as_ref());
-    labels
-        .into_iter()
-        .flatten()
-        .map(|(key, value)| (key.as_str(), value.as_str()))
-        .collect()
+    entries(role.metadata.as_ref().and_then(|meta| meta.labels.as_ref()))
 }
 
 fn annotations(role: &Role) -> Vec<(&str, &str)> {
-    let annotations = role
-        .metadata
-        .as_ref()
-        .and_then(|metadata| metadata.annotations.as_ref());
-    annotations
-        .into_iter()
-        .flatten()
-        .map(|(key, value)| (key.as_str(), value.as_str()))
-        .collect()
+    let metadata = role.metadata.as_ref();
+    entries(metadata.and_then(|meta| meta.annotations.as_ref()))
+}
+
+fn entries(map: Option<&BTreeMap<String, String>>) -> Vec<(&str, &str)> {
+    let entries = map.into_iter().flatten();
+    entries.map(|(key, value)| (&**key, &**value)).collect()
 }

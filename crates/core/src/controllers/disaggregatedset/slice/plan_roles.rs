@@ -1,4 +1,4 @@
-//! The roles that the planner counts in (ROL-4, ROL-5).
+//! Converts roles, sub-roles and children into the planner's flat list of roles.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,20 +12,18 @@ use crate::controllers::disaggregatedset::planner::{Groups, Share};
 use crate::controllers::disaggregatedset::sub_roles::{Counts, Routing};
 use crate::controllers::disaggregatedset::targets::{Budget, LeafKey, LeafTarget};
 
-/// A role of the plan.
+/// A role or sub-role, which the planner treats alike.
 pub(super) struct PlanRole<'a> {
-    /// Which one.
     pub key: LeafKey,
-    /// ROL-5: groups wanted; none of a role that is not current.
+    /// Desired replicas; 0 if it was removed from the spec.
     pub desired: u64,
-    /// What a rollout may do.
     pub budget: Budget,
     /// The child of the target revision.
     pub target: Option<&'a Child>,
 }
 
-/// ROL-4, SRL-1: the current roles in the order of the spec, then those that only old revisions have, by name. Sub-roles that only children know
-/// follow those of the spec.
+/// Lists the roles of the spec in order, then the removed roles by name. Removed sub-roles follow
+/// the current sub-roles of their role.
 pub(super) fn plan_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<PlanRole<'a>> {
     let mut roles = Vec::new();
     for role in &slice.roles {
@@ -58,14 +56,14 @@ pub(super) fn plan_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<Pl
     roles
 }
 
-/// Whether an old child of a role is not divided: its groups are none of any sub-role, and go as those of a role of their own.
+/// Checks whether an old child of `role` has no sub-roles. It drains as a separate planner role.
 fn has_undivided(revisions: &Revisions<'_>, role: &Arc<str>) -> bool {
     let old = revisions.old.iter();
     let mut children = old.filter_map(|old| old.by_role.get(role));
     children.any(|child| child.routing.is_none())
 }
 
-/// Sub-roles that the children of a role have groups of.
+/// Returns the sub-roles recorded on any child of `role`.
 fn sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> BTreeSet<Arc<str>> {
     let all = revisions.old.iter().map(|old| &old.by_role);
     let children = all
@@ -77,7 +75,6 @@ fn sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> BTreeSet<Arc<str>> {
         .collect()
 }
 
-/// ROL-5.
 fn wanted(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
     let has = |by_role: &ByRole<'_>| {
         let child = by_role.get(&leaf.key.role);
@@ -93,7 +90,7 @@ fn wanted(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
 }
 
 impl<'a> PlanRole<'a> {
-    /// A role or sub-role that is no longer wanted.
+    /// Builds the entry for a role or sub-role that was removed from the spec.
     fn gone(
         slice: &Slice,
         role: &Arc<str>,
@@ -112,7 +109,7 @@ impl<'a> PlanRole<'a> {
         }
     }
 
-    /// What the planner is told of the role; `None` while the observation is pending.
+    /// Returns the planner's input for the target, or `None` while readiness is unknown.
     pub fn planned(&self) -> Option<planner::Role> {
         let target = match self.target {
             Some(child) => child.groups_of(self.key.sub_role.as_ref())?,
@@ -132,7 +129,7 @@ impl<'a> PlanRole<'a> {
         })
     }
 
-    /// What an old revision has of the role; `None` while the observation is pending.
+    /// Returns the planner's input for an old revision, or `None` while readiness is unknown.
     pub fn share(&self, by_role: &ByRole<'_>) -> Option<Share> {
         let Some(child) = by_role.get(&self.key.role) else {
             return Some(Share::default());
@@ -145,7 +142,6 @@ impl<'a> PlanRole<'a> {
     }
 }
 
-/// A child or one of its sub-roles.
 impl Child {
     pub(super) fn divided(&self) -> Option<&Routing> {
         self.routing.as_ref()?.as_ref().ok()
@@ -155,7 +151,7 @@ impl Child {
         self.divided()?.issued.as_ref()
     }
 
-    /// Wanted groups, of each sub-role if it is divided.
+    /// Returns the replicas of each sub-role, or of the role if it has none.
     pub(crate) fn shares(&self) -> Vec<(LeafKey, u64)> {
         let key = |sub_role| LeafKey {
             role: self.role.clone(),
@@ -172,7 +168,7 @@ impl Child {
         }
     }
 
-    /// Wanted groups.
+    /// Returns the replicas of a sub-role, or for `None` those that belong to no sub-role.
     pub(super) fn spec_of(&self, sub_role: Option<&Arc<str>>) -> u64 {
         match (sub_role, self.issued()) {
             (Some(name), Some(counts)) => counts.get(name),
@@ -181,7 +177,6 @@ impl Child {
         }
     }
 
-    /// The baseline.
     fn initial_of(&self, sub_role: Option<&Arc<str>>) -> u64 {
         let baseline = self.divided().and_then(|routing| routing.baseline.as_ref());
         match (sub_role, baseline) {
@@ -191,7 +186,7 @@ impl Child {
         }
     }
 
-    /// Wanted and Ready groups; `None` while the observation is pending.
+    /// Returns the group counts, or `None` while readiness is unknown.
     fn groups_of(&self, sub_role: Option<&Arc<str>>) -> Option<Groups> {
         let ready = self.ready?;
         let spec = self.spec_of(sub_role);
@@ -216,7 +211,7 @@ impl Child {
         })
     }
 
-    /// Returns a sub-role's part of the child's unready tail, at least.
+    /// Returns a lower bound for a sub-role's part of [`Ready::unready_tail`].
     fn unready_tail_of(&self, sub_role: Option<&Arc<str>>, ready: Ready) -> u64 {
         let Some((name, routing)) = sub_role.zip(self.divided()) else {
             return ready.unready_tail;

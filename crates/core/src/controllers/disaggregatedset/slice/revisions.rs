@@ -1,4 +1,4 @@
-//! The children of a slice by revision (REC-7.1).
+//! Groups the children of a slice by revision.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ pub(super) type ByRole<'a> = BTreeMap<&'a Arc<str>, &'a Child>;
 
 /// The children of a slice.
 pub(super) struct Revisions<'a> {
-    /// Those of the target revision, terminating ones included.
+    /// Children of the target revision, including terminating ones.
     pub target: ByRole<'a>,
     /// The old revisions, newest first.
     pub old: Vec<Old<'a>>,
@@ -18,23 +18,23 @@ pub(super) struct Revisions<'a> {
 
 /// An old revision. Children that are terminating are ignored.
 pub(super) struct Old<'a> {
-    /// Its label.
+    /// The revision label.
     pub revision: &'a Arc<str>,
-    /// The children that count.
+    /// The newest child of each role.
     pub by_role: ByRole<'a>,
-    /// All of its children.
+    /// All children, including duplicates of a role.
     pub children: Vec<&'a Child>,
 }
 
 impl Old<'_> {
-    /// CLN-1.
+    /// Checks whether every role has 0 replicas.
     pub fn is_drained(&self) -> bool {
         self.by_role.values().all(|child| child.spec == 0)
     }
 }
 
 impl<'a> Revisions<'a> {
-    /// REC-7.1, ROL-9: a revision is as old as its newest child; of equally old ones that of the smaller name counts as newer.
+    /// Groups the children. Old revisions are ordered by their newest child and then by name.
     pub fn of(slice: &'a Slice) -> Self {
         let mut target = Vec::new();
         let mut old: BTreeMap<&Arc<str>, Vec<&Child>> = BTreeMap::new();
@@ -65,7 +65,8 @@ impl<'a> Revisions<'a> {
     }
 }
 
-/// OWS-6: of several children of a role the one created last counts, of equally old ones that of the greatest name.
+/// Picks the newest child of each role, and the greatest name on ties. Duplicates exist only if a
+/// user copied or relabeled a child.
 fn by_role<'a>(children: &[&'a Child]) -> ByRole<'a> {
     let mut children = children.to_vec();
     children.sort_by_key(|child| (child.created, &child.name));

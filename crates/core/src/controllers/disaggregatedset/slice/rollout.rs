@@ -1,4 +1,6 @@
-//! A rollout of one slice (ROL-1 … ROL-17): what to do before and after the planner is asked.
+//! Runs one rollout step of a slice: prepares the children, calls the planner and cleans up.
+//!
+//! A child's *baseline* is its full size, recorded in the `initial-replicas` annotation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +28,7 @@ fn check_size(revisions: usize, roles: usize) -> Result<(), Fault> {
     Ok(())
 }
 
-/// ROL-2 … ROL-12 and the clean-up of drained revisions.
+/// Plans one reconcile of a slice that has children of an old revision.
 pub(super) fn pass(slice: &Slice) -> Pass {
     let transition = Transition {
         slice,
@@ -75,7 +77,7 @@ pub(super) fn pass(slice: &Slice) -> Pass {
     }
 }
 
-/// What the planner would be asked about a slice, and the roles in its order; `None` while an observation is pending.
+/// Returns the planner's roles and its input, which is `None` while readiness is unknown.
 pub(crate) fn rollout_of(slice: &Slice) -> (Vec<LeafKey>, Option<Rollout>) {
     let transition = Transition {
         slice,
@@ -86,10 +88,9 @@ pub(crate) fn rollout_of(slice: &Slice) -> (Vec<LeafKey>, Option<Rollout>) {
     (roles.into_iter().map(|role| role.key).collect(), rollout)
 }
 
-/// What a pass has come to so far.
 #[derive(Default)]
 struct Draft {
-    /// Baselines to write, by child; one that is scaled as well is written once.
+    /// Baselines to write, by child name. Scaling a child moves its entry into the same patch.
     baselines: BTreeMap<Arc<str>, u64>,
     acts: Vec<Act>,
     events: Vec<Event>,
@@ -116,16 +117,14 @@ impl Draft {
     }
 
     fn unfinished(self, on_failure: Rest) -> Pass {
-        let is_unfinished = true;
-        self.pass(on_failure, is_unfinished)
+        self.pass(on_failure, true)
     }
 
     fn finished(self) -> Pass {
-        let is_unfinished = false;
-        self.pass(Rest::IsLeft, is_unfinished)
+        self.pass(Rest::IsLeft, false)
     }
 
-    /// Baselines come first, so that a crash in the middle leaves none behind what the counts already follow.
+    /// Orders baselines first, so that a crash cannot leave replicas ahead of a stale baseline.
     fn pass(self, on_failure: Rest, is_unfinished: bool) -> Pass {
         let baselines = self.baselines.into_iter();
         let baselines = baselines.map(|(child, replicas)| Act::Update {
@@ -149,7 +148,8 @@ struct Transition<'a> {
 }
 
 impl Transition<'_> {
-    /// ROL-2: an old child without a usable baseline gets its replicas for one. Divided children have theirs from their counts (SRL-11).
+    /// Replaces an old child's missing or invalid baseline with its current replicas. The sub-role
+    /// sync does this for children with sub-roles.
     fn repair_baselines(&self, draft: &mut Draft) {
         let old = self.revisions.old.iter();
         let children = old.flat_map(|old| &old.children);
@@ -162,7 +162,9 @@ impl Transition<'_> {
         }
     }
 
-    /// ROL-3, ROL-16: whether every current role has a child of the target revision to plan with.
+    /// Creates the missing target children with 0 replicas, and returns whether all exist already.
+    ///
+    /// Nothing is drained until then, so a rejected create costs no capacity.
     fn complete_target(&self, draft: &mut Draft) -> bool {
         let found = &self.revisions.target;
         let missing = self.slice.roles.iter();
@@ -178,7 +180,8 @@ impl Transition<'_> {
         draft.acts.is_empty() && !found.values().any(|child| child.is_terminating)
     }
 
-    /// SRL-17: whether the groups of every child are divided as their counts say; nothing is planned before.
+    /// Syncs the sub-role labels, and returns whether they all match the recorded counts. Until
+    /// they do, readiness per sub-role is not reliable enough to plan a step.
     fn settle_divisions(&self, roles: &[PlanRole<'_>], draft: &mut Draft) -> bool {
         let old = self.revisions.old.iter().flat_map(|old| &old.by_role);
         let old = old.map(|(_, child)| (child, None, None));
@@ -208,7 +211,7 @@ impl Transition<'_> {
         is_settled
     }
 
-    /// SRL-17: wanted counts of a current role.
+    /// Returns the desired sub-role counts, or `None` for a removed role.
     fn membership(&self, role: &str) -> Option<Counts> {
         let mut roles = self.slice.roles.iter();
         roles
@@ -216,7 +219,8 @@ impl Transition<'_> {
             .map(RoleTarget::counts)
     }
 
-    /// ROL-6: the baseline of the target follows what is wanted, so that it is right once the revision is old.
+    /// Keeps the target's baselines at the desired replicas. If another update interrupts the
+    /// rollout, they are the only record of this revision's full size.
     fn follow_targets(&self, roles: &[PlanRole<'_>], draft: &mut Draft) {
         let children = self.revisions.target.iter();
         for (role, child) in children.filter(|(_, child)| child.routing.is_none()) {
@@ -228,7 +232,7 @@ impl Transition<'_> {
         }
     }
 
-    /// ROL-7: what the planner is asked; `None` while an observation is pending.
+    /// Builds the planner's input. Returns `None` while any child's readiness is unknown.
     fn rollout(&self, roles: &[PlanRole<'_>]) -> Option<Rollout> {
         let planned = roles.iter().map(PlanRole::planned);
         let share = |old: &Old<'_>| roles.iter().map(|role| role.share(&old.by_role)).collect();
@@ -264,7 +268,7 @@ impl Transition<'_> {
         });
     }
 
-    /// Gives the children of a revision these counts; the keys of the roles that change.
+    /// Scales the children of a revision to `next`, and returns the roles that change.
     fn resize(
         &self,
         roles: &[PlanRole<'_>],
@@ -292,7 +296,7 @@ impl Transition<'_> {
         keys
     }
 
-    /// SRL-12, SRL-17: all counts of a divided child together.
+    /// Changes all sub-role counts of a child in one action.
     fn divide(&self, child: &Child, counts: Counts) -> Option<Act> {
         let ask = Ask {
             target: Some(counts),
@@ -304,7 +308,7 @@ impl Transition<'_> {
         }
     }
 
-    /// ROL-11: roles of the target that are not ready, with what they have and need.
+    /// Describes the target's unready roles as `role: ready/replicas`.
     fn waited_for(&self, roles: &[PlanRole<'_>], rollout: &Rollout) -> String {
         let waiting = roles.iter().zip(&rollout.roles);
         let waiting = waiting.filter(|(_, planned)| planned.target.committed < planned.target.spec);
@@ -316,16 +320,18 @@ impl Transition<'_> {
         });
         let waiting: Vec<String> = waiting.collect();
         if waiting.is_empty() {
-            "no role may change yet".to_owned()
+            "no role can be scaled safely yet".to_owned()
         } else {
             waiting.join(", ")
         }
     }
 
-    /// CLN-1 … CLN-3: until the end the newest drained revision marks the running transition, unless another one still has replicas.
+    /// Deletes drained revisions.
     fn clean_up(&self, is_complete: bool, draft: &mut Draft) {
         let (drained, alive): (Vec<&Old<'_>>, Vec<&Old<'_>>) =
             self.revisions.old.iter().partition(|old| old.is_drained());
+        // Only an old child shows that a rollout is in progress, so one revision stays until the
+        // target is ready.
         let kept = usize::from(alive.is_empty() && !is_complete);
         let obsolete = drained.into_iter().skip(kept);
         let children = obsolete.flat_map(|old| &old.children);
@@ -335,7 +341,7 @@ impl Transition<'_> {
     }
 }
 
-/// Numbers of the plan roles as counts of the sub-roles of one role.
+/// Extracts the sub-role counts of `role` from values that are indexed like `roles`.
 pub(super) fn counts(
     roles: &[PlanRole<'_>],
     role: &str,

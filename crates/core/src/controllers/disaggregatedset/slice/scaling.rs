@@ -1,4 +1,5 @@
-//! The current revision path (CUR-1 … CUR-8): no old child is there, so every role goes to what is wanted in one step.
+//! Scales a slice that has no old revision. Rollout limits do not apply, so each role moves
+//! directly to its desired replicas.
 
 use super::revisions::Revisions;
 use super::sub_roles::{Routed, route};
@@ -6,7 +7,7 @@ use super::{Act, Child, Pass, Rest, Scale, Slice};
 use crate::controllers::disaggregatedset::sub_roles::Ask;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
-/// CUR-1, CUR-7: in the order of the spec. A child that is terminating is waited for, since its name is taken.
+/// Creates or scales the child of each role, in spec order.
 pub(super) fn pass(slice: &Slice) -> Pass {
     let revisions = Revisions::of(slice);
     let mut pass = Pass {
@@ -23,6 +24,7 @@ pub(super) fn pass(slice: &Slice) -> Pass {
                 starting: target.replicas,
                 intended: target.replicas,
             }),
+            // The replacement needs the same name.
             Some(child) if child.is_terminating => pass.is_unfinished = true,
             Some(child) => follow(child, target, &mut pass),
         }
@@ -30,7 +32,6 @@ pub(super) fn pass(slice: &Slice) -> Pass {
     pass
 }
 
-/// CUR-6, SRL-16: a child whose groups are divided goes its own way.
 fn follow(child: &Child, target: &RoleTarget, pass: &mut Pass) {
     let counts = target.counts();
     let is_partitioned = !counts.is_empty();
@@ -51,7 +52,7 @@ fn follow(child: &Child, target: &RoleTarget, pass: &mut Pass) {
     }
 }
 
-/// CUR-2, CUR-3.
+/// Sets `spec.replicas` and `initial-replicas`, which the next rollout measures its drain against.
 fn resize(child: &Child, wanted: u64) -> Option<Act> {
     let initial = (child.initial != Some(wanted)).then_some(wanted);
     let replicas = (child.spec != wanted).then_some(Scale {

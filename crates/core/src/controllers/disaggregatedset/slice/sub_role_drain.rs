@@ -10,9 +10,10 @@ use super::revisions::Revisions;
 use super::rollout::counts;
 use crate::controllers::disaggregatedset::planner::{Kind, Rollout, Step};
 
-/// Postpones the part of `step` that would break another sub-role's budget. Returns `None` to wait.
+/// Postpones the part of `step` that would exceed another sub-role's `maxUnavailable`. Returns
+/// `None` to wait.
 ///
-/// If nothing else can proceed, the target surges, and if its pods do not fit, the drain goes ahead.
+/// If nothing else can proceed, the target surges. If its pods do not fit, the drain proceeds.
 pub(super) fn protect(
     step: Step,
     rollout: &Rollout,
@@ -55,6 +56,7 @@ pub(super) fn protect(
             ..step
         });
     }
+    // A group that is still starting may make the drain safe.
     if targets().any(|role| role.target.committed < role.target.spec.min(role.desired)) {
         return None;
     }

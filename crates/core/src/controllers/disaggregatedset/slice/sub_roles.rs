@@ -1,25 +1,25 @@
-//! Children whose groups are divided among sub-roles (SRL-16 … SRL-19).
+//! Converts the result of a child's sub-role sync into a slice action.
 
 use super::{Act, Child, Fault};
 use crate::controllers::disaggregatedset::sub_roles::{Ask, Move, Synced, sync};
 
-/// How a child stands to what is asked of its division.
+/// The result of syncing one child.
 pub(super) enum Routed {
-    /// Its groups are not divided, and shall not be.
+    /// The child neither has nor needs sub-roles.
     Undivided,
-    /// Nothing is to be done.
+    /// Labels and counts match the request.
     Settled,
-    /// Something is done or waited for.
+    /// The sync is in progress, with an action unless it has to wait.
     Waits(Option<Act>),
-    /// Nothing can be planned for it.
+    /// The sub-role annotations are invalid.
     Faulty(Fault),
 }
 
-/// SRL-8: a child without routing is not divided.
+/// Plans the next sub-role change of `child`.
 pub(super) fn route(child: &Child, ask: &Ask, is_told: bool) -> Routed {
     let synced = match &child.routing {
         None => return Routed::Undivided,
-        // RDY-2: how the groups are labelled is not known.
+        // The groups' labels are unknown or stale.
         Some(_) if child.ready.is_none() => return Routed::Waits(None),
         Some(Ok(routing)) => sync(routing, ask),
         Some(Err(error)) => Err(*error),

@@ -1,4 +1,4 @@
-//! One slice through passes: what is created, scaled and deleted, in which order, and what is told.
+//! The actions and events of one slice over successive reconciles.
 
 mod sub_roles;
 
@@ -26,7 +26,7 @@ fn role(name: &str, replicas: u64) -> RoleTarget {
     }
 }
 
-/// A child of a revision that is named like its age: `1` is older than `2`.
+/// Builds a ready child. The revision name is also its creation time: `1` is older than `2`.
 fn child(revision: &str, role: &str, initial: u64, spec: u64) -> Child {
     Child {
         name: format!("{revision}-{role}").into(),
@@ -46,15 +46,9 @@ fn child(revision: &str, role: &str, initial: u64, spec: u64) -> Child {
     }
 }
 
-/// A new child of a partitioned role, whose groups have no labels yet.
+/// Builds the sub-role state of a new child, whose groups have no labels yet.
 fn undivided(spec: u64, initial: u64) -> Routing {
-    let group = RoutedGroup {
-        sub_role: None,
-        is_coherent: true,
-        is_ready: true,
-        is_staying: true,
-        is_ending: false,
-    };
+    let group = RoutedGroup::healthy(None);
     Routing {
         spec,
         initial: Some(initial),
@@ -116,46 +110,17 @@ fn blocked(reason: &str) -> Event {
 }
 
 impl Child {
-    /// Relabels at once; groups that are no longer wanted end, new ones come up Ready and without a label.
+    /// Applies a sub-role step to the child.
     fn route(&mut self, step: &Move) {
         let routing = self.routing.as_mut().unwrap().as_mut().unwrap();
-        for (ordinal, to) in &step.relabelled {
-            routing
-                .groups
-                .get_mut(ordinal)
-                .unwrap()
-                .sub_role
-                .clone_from(to);
-        }
-        let Some(write) = step.write.clone() else {
-            return;
-        };
-        let new = RoutedGroup {
-            sub_role: None,
-            is_coherent: true,
-            is_ready: true,
-            is_staying: true,
-            is_ending: false,
-        };
-        routing
-            .groups
-            .retain(|ordinal, _| *ordinal < write.replicas);
-        for ordinal in 0..write.replicas {
-            routing.groups.entry(ordinal).or_insert_with(|| new.clone());
-        }
-        self.spec = write.replicas;
-        self.initial = write.initial;
-        routing.spec = write.replicas;
-        routing.initial = write.initial;
-        routing.issued = write.issued;
-        routing.baseline = write.baseline;
-        routing.plan = write.plan;
-        routing.ready_floor = write.ready_floor;
+        routing.perform(step);
+        self.spec = routing.spec;
+        self.initial = routing.initial;
     }
 }
 
 impl Slice {
-    /// A role whose groups are divided, and its children with it.
+    /// Gives a role these sub-roles and replicas.
     fn divided(mut self, name: &str, shares: &[(&str, u64)]) -> Self {
         let role = self.roles.iter_mut().find(|role| &*role.role == name);
         let role = role.unwrap();
@@ -179,7 +144,7 @@ impl Slice {
         children.find(|child| &*child.name == name).unwrap()
     }
 
-    /// Does what a pass asks for; what is wanted is Ready at once.
+    /// Applies the actions. New groups are ready immediately.
     fn perform(&mut self, pass: &Pass) {
         for act in &pass.acts {
             match act {
@@ -220,7 +185,7 @@ impl Slice {
 }
 
 #[test]
-fn dsr_cur_1_chl_3_missing_children_are_created_at_what_is_wanted() {
+fn creates_missing_children_at_full_size() {
     let asked = pass(&slice("1", &[("a", 2), ("b", 0)], Vec::new()));
     assert_eq!(asked.acts, [create("a", 2, 2), create("b", 0, 0)]);
     assert_eq!(asked.on_failure, Rest::GoesOn);
@@ -229,7 +194,7 @@ fn dsr_cur_1_chl_3_missing_children_are_created_at_what_is_wanted() {
 }
 
 #[test]
-fn dsr_cur_2_baseline_and_replicas_follow_in_one_write() {
+fn baseline_and_replicas_change_in_one_write() {
     let update = |initial, replicas: Option<(u64, u64)>| Act::Update {
         child: "1-a".into(),
         initial,
@@ -256,7 +221,7 @@ fn dsr_cur_2_baseline_and_replicas_follow_in_one_write() {
 }
 
 #[test]
-fn dsr_cur_7_a_child_that_is_going_is_waited_for() {
+fn terminating_child_is_recreated_after_its_deletion() {
     let going = Child {
         is_terminating: true,
         ..child("1", "a", 4, 4)
@@ -269,7 +234,7 @@ fn dsr_cur_7_a_child_that_is_going_is_waited_for() {
 }
 
 #[test]
-fn dsr_ows_6_of_two_children_of_a_role_the_one_created_last_counts() {
+fn newest_duplicate_child_is_used() {
     let double = |name: &str, created: i64| Child {
         name: name.into(),
         created: Some(Timestamp::from_second(created).unwrap()),
@@ -293,7 +258,7 @@ fn updated(act: &Act) -> Option<&str> {
 }
 
 #[test]
-fn dsr_rol_1_a_whole_rollout() {
+fn rollout_creates_scales_and_deletes_children() {
     let old = vec![child("1", "a", 1, 1), child("1", "b", 2, 2)];
     let mut slice = slice("2", &[("a", 1), ("b", 2)], old);
     let mut rows = Vec::new();
@@ -321,7 +286,7 @@ fn dsr_rol_1_a_whole_rollout() {
 }
 
 #[test]
-fn dsr_rol_2_an_unusable_baseline_is_repaired_and_told() {
+fn missing_baseline_is_repaired_with_an_event() {
     let unset = Child {
         initial: None,
         ..child("1", "a", 0, 3)
@@ -346,7 +311,7 @@ fn dsr_rol_2_an_unusable_baseline_is_repaired_and_told() {
 }
 
 #[test]
-fn dsr_rol_3_chl_3_only_missing_children_are_created_and_nothing_else_is_done() {
+fn nothing_is_scaled_until_all_target_children_exist() {
     let children = vec![
         child("1", "a", 2, 2),
         child("1", "b", 2, 2),
@@ -360,7 +325,7 @@ fn dsr_rol_3_chl_3_only_missing_children_are_created_and_nothing_else_is_done() 
 }
 
 #[test]
-fn dsr_rol_6_the_baseline_of_the_target_follows_what_is_wanted() {
+fn target_baseline_follows_the_desired_replicas() {
     let children = vec![child("1", "a", 4, 4), child("2", "a", 4, 1)];
     let asked = pass(&slice("2", &[("a", 5)], children));
     let grown = Act::Update {
@@ -379,7 +344,7 @@ fn dsr_rol_6_the_baseline_of_the_target_follows_what_is_wanted() {
 }
 
 #[test]
-fn dsr_rol_5_a_scaled_role_does_not_shrink_beside_old_groups() {
+fn external_role_does_not_shrink_while_old_groups_exist() {
     let children = |old| {
         vec![
             child("1", "a", 4, old),
@@ -403,7 +368,7 @@ fn dsr_rol_5_a_scaled_role_does_not_shrink_beside_old_groups() {
 }
 
 #[test]
-fn dsr_rol_7_nothing_moves_while_an_observation_is_pending() {
+fn unknown_readiness_blocks_the_rollout() {
     let pending = |name: &str| {
         let children = vec![child("1", "a", 2, 2), child("2", "a", 2, 1)];
         let mut slice = slice("2", &[("a", 2)], children);
@@ -431,7 +396,7 @@ fn smaller_revision_name_drains_first_on_equal_times() {
 }
 
 #[test]
-fn dsr_rol_11_a_blocked_rollout_says_for_whom_it_waits() {
+fn blocked_rollout_names_the_unready_roles() {
     let mut slice = slice(
         "2",
         &[("a", 8), ("b", 4)],
@@ -452,7 +417,7 @@ fn dsr_rol_11_a_blocked_rollout_says_for_whom_it_waits() {
 }
 
 #[test]
-fn dsr_rol_12_the_steps_that_go_beyond_a_budget_are_told() {
+fn exceeding_a_limit_emits_an_event() {
     let roles = [("a", 2), ("b", 5)];
     let children = vec![
         child("1", "a", 2, 2),
@@ -507,14 +472,14 @@ fn dsr_rol_12_the_steps_that_go_beyond_a_budget_are_told() {
 }
 
 #[test]
-fn dsr_rol_14_a_rollback_grows_the_children_that_are_still_there() {
+fn rollback_reuses_existing_children() {
     let children = vec![child("1", "a", 4, 3), child("2", "a", 4, 2)];
     let asked = pass(&slice("1", &[("a", 4)], children));
     assert_eq!(asked.acts, [scale("2-a", 2, 1)]);
 }
 
 #[test]
-fn dsr_rol_16_a_target_child_that_is_going_is_waited_for() {
+fn rollout_waits_for_a_terminating_target_child() {
     let mut slice = slice(
         "2",
         &[("a", 2)],
@@ -530,7 +495,7 @@ fn dsr_rol_16_a_target_child_that_is_going_is_waited_for() {
 }
 
 #[test]
-fn dsr_rec_7_1_old_children_that_are_going_do_not_count() {
+fn terminating_old_children_are_ignored() {
     let mut slice = slice(
         "2",
         &[("a", 2)],
@@ -542,7 +507,7 @@ fn dsr_rec_7_1_old_children_that_are_going_do_not_count() {
 }
 
 #[test]
-fn dsr_cln_2_the_newest_drained_revision_marks_the_transition() {
+fn newest_drained_revision_remains_until_completion() {
     let children = |newest, target| {
         vec![
             child("1", "a", 2, 0),
@@ -574,7 +539,7 @@ fn dsr_cln_2_the_newest_drained_revision_marks_the_transition() {
 }
 
 #[test]
-fn dsr_rol_15_m06_a_second_change_in_the_middle() {
+fn second_update_drains_and_deletes_revisions_in_order() {
     let mut slice = slice(
         "3",
         &[("a", 4), ("b", 4)],
@@ -615,12 +580,7 @@ fn dsr_rol_15_m06_a_second_change_in_the_middle() {
 }
 
 fn labels(child: &Child) -> String {
-    let routing = child.routing.as_ref().unwrap().as_ref().unwrap();
-    let labels = routing
-        .groups
-        .values()
-        .map(|group| group.sub_role.as_deref().unwrap_or("-"));
-    labels.collect::<Vec<_>>().join(" ")
+    child.divided().unwrap().labels()
 }
 
 fn settle(slice: &mut Slice) -> Vec<Event> {
@@ -635,11 +595,11 @@ fn settle(slice: &mut Slice) -> Vec<Event> {
             return events;
         }
     }
-    panic!("does not end: {slice:?}");
+    panic!("does not converge: {slice:?}");
 }
 
 #[test]
-fn dsr_srl_16_cur_6_groups_of_a_partitioned_role_are_labelled_and_follow_its_shares() {
+fn labels_follow_the_sub_role_counts() {
     let shares = [("x", 2), ("y", 1)];
     let mut slice = slice("1", &[("a", 3)], Vec::new()).divided("a", &shares);
     assert_eq!(settle(&mut slice), []);
@@ -655,7 +615,7 @@ fn dsr_srl_16_cur_6_groups_of_a_partitioned_role_are_labelled_and_follow_its_sha
 }
 
 #[test]
-fn dsr_srl_1_srl_17_shares_of_a_role_are_rolled_out_as_roles_of_their_own() {
+fn sub_roles_roll_out_like_roles() {
     let shares = [("x", 2), ("y", 2)];
     let roles = [("a", 4), ("b", 2)];
     let mut slice = slice("1", &roles, Vec::new()).divided("a", &shares);
@@ -674,7 +634,7 @@ fn dsr_srl_1_srl_17_shares_of_a_role_are_rolled_out_as_roles_of_their_own() {
 }
 
 #[test]
-fn dsr_srl_18_a_role_that_is_no_longer_partitioned_loses_its_labels_before_it_is_scaled() {
+fn sub_roles_are_removed_before_scaling() {
     let mut slice = slice("1", &[("a", 3)], Vec::new()).divided("a", &[("x", 2), ("y", 1)]);
     settle(&mut slice);
     slice.roles = vec![role("a", 5)];
@@ -694,7 +654,7 @@ fn dsr_srl_18_a_role_that_is_no_longer_partitioned_loses_its_labels_before_it_is
 }
 
 #[test]
-fn dsr_srl_5_groups_that_cannot_be_divided_drain_as_a_role_of_their_own() {
+fn old_child_without_sub_roles_drains_as_one_role() {
     for is_current in [true, false] {
         let roles: &[(&str, u64)] = if is_current {
             &[("a", 3), ("b", 2)]
@@ -719,7 +679,7 @@ fn dsr_srl_5_groups_that_cannot_be_divided_drain_as_a_role_of_their_own() {
 }
 
 #[test]
-fn dsr_rdy_2_a_division_waits_while_the_groups_are_out_of_sight() {
+fn unknown_readiness_blocks_sub_role_changes() {
     let mut slice = slice("1", &[("a", 3)], Vec::new()).divided("a", &[("x", 2), ("y", 1)]);
     settle(&mut slice);
     slice.child("1-a").ready = None;
@@ -729,7 +689,7 @@ fn dsr_rdy_2_a_division_waits_while_the_groups_are_out_of_sight() {
 }
 
 #[test]
-fn dsr_12_2_nothing_is_planned_for_a_child_with_unusable_counts() {
+fn invalid_counts_block_changes_to_the_child() {
     let mut slice = slice("1", &[("a", 3)], Vec::new()).divided("a", &[("x", 3)]);
     settle(&mut slice);
     slice.children[0].routing = Some(Err(CountsError::Malformed));

@@ -60,7 +60,7 @@ pub(super) fn existing(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) 
     Some(sum(snapshot, &snapshot.children.list, role, sub_role)?.replicas)
 }
 
-/// Resolves the budgets with unknown targets as 0, so that they do not hide the known minimums.
+/// Resolves the limits with unknown targets as 0, so that they do not hide the known minimums.
 fn budgets(snapshot: &Snapshot, desired: &[Wanted]) -> Vec<RoleTarget> {
     let mut desired = desired.to_vec();
     for role in &mut desired {

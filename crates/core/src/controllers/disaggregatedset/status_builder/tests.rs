@@ -1,4 +1,4 @@
-//! The table of section 15, and the conditions of the API document.
+//! Replica counts and conditions in the status.
 
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ use crate::resources::status::ds_status_patch;
 
 const LATER: Timestamp = Timestamp::UNIX_EPOCH;
 
-/// A child of role `a` with `(replicas, ready, updated)`.
+/// Builds a child whose status has `(replicas, ready, updated)`.
 fn sized(slice: u32, revision: &str, role: &str, numbers: (i32, i32, i32)) -> Child {
     let (replicas, ready, updated) = numbers;
     let status = json!({"replicas": replicas, "readyReplicas": ready, "updatedReplicas": updated});
@@ -41,7 +41,7 @@ fn role(name: &str, patch: Value) -> Value {
     role
 }
 
-/// Status of a set with these roles and children; `new` is the target.
+/// Computes the status with `new` as the target revision.
 fn status(spec: Value, before: Value, children: Vec<Child>) -> DisaggregatedSetStatus {
     let set = ds_with(
         "pd",
@@ -99,19 +99,19 @@ fn truths(status: &DisaggregatedSetStatus) -> Vec<String> {
 }
 
 #[test]
-fn dsr_sta_1_sta_3_to_sta_5_ds_sts_2_table() {
+fn available_only_when_all_counts_match_the_spec() {
     let two = || json!({"roles": [role("a", json!({}))]});
     let none = json!({"roles": [role("a", json!({"spec": {"replicas": 0}}))]});
     for (what, spec, children, entry, condition) in [
         (
-            "at rest",
+            "steady state",
             two(),
             vec![sized(0, "new", "a", (2, 2, 2))],
             [2, 2, 2, 2],
             "Available=True AllRolesReady",
         ),
         (
-            "on the way",
+            "scaling up",
             two(),
             vec![sized(0, "new", "a", (1, 1, 1))],
             [2, 1, 1, 1],
@@ -135,7 +135,7 @@ fn dsr_sta_1_sta_3_to_sta_5_ds_sts_2_table() {
             "Progressing=True RolloutInProgress",
         ),
         (
-            "a role that is gone drains",
+            "a removed role drains",
             two(),
             vec![
                 sized(0, "new", "a", (2, 2, 2)),
@@ -153,7 +153,7 @@ fn dsr_sta_1_sta_3_to_sta_5_ds_sts_2_table() {
 }
 
 #[test]
-fn dsr_sta_3_numbers_are_summed_over_slices() {
+fn counts_are_summed_over_slices() {
     let spec = json!({"slices": 3, "roles": [role("a", json!({}))]});
     let children = (0..3)
         .map(|slice| sized(slice, "new", "a", (2, 2, 2)))
@@ -164,7 +164,7 @@ fn dsr_sta_3_numbers_are_summed_over_slices() {
 }
 
 #[test]
-fn dsr_sta_4_an_external_role_without_a_scaler() {
+fn external_role_without_a_scaler_is_unresolved() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}})), role("b", json!({}))]});
     let status = status(
         spec,
@@ -190,7 +190,7 @@ fn condition(kind: &str, status: &str, reason: &str, generation: i64) -> Value {
         "lastTransitionTime": "2026-01-01T00:00:00Z"})
 }
 
-/// Conditions after an evaluation, as `type status reason changed`.
+/// Returns the resulting conditions as `type status reason generation changed|kept`.
 fn after(before: Value, is_available: bool) -> Vec<String> {
     let ready = if is_available { 2 } else { 1 };
     let spec = json!({"roles": [role("a", json!({}))]});
@@ -219,7 +219,7 @@ fn after(before: Value, is_available: bool) -> Vec<String> {
 }
 
 #[test]
-fn ds_cnd_1_cnd_2_table() {
+fn transition_time_changes_only_with_the_condition_status() {
     assert_eq!(
         after(json!([]), false),
         ["Progressing True RolloutInProgress 7 changed"]
@@ -257,7 +257,7 @@ fn ds_cnd_1_cnd_2_table() {
 }
 
 #[test]
-fn ds_cnd_4_without_sub_roles_there_is_no_such_condition() {
+fn assignment_condition_is_removed_with_the_sub_roles() {
     let before = json!([condition("SubRolesAssigned", "True", "Assigned", 6)]);
     assert_eq!(
         after(before, true),
@@ -266,7 +266,7 @@ fn ds_cnd_4_without_sub_roles_there_is_no_such_condition() {
 }
 
 #[test]
-fn ds_scr_2_scr_3_dsr_scl_10_status_of_a_scaler() {
+fn scaler_status_counts_all_revisions_and_selects_leaders() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}}))]});
     let mut seen = snapshot(
         ds_with("pd", spec, json!({})),
@@ -324,7 +324,7 @@ fn find<'a>(status: &'a DisaggregatedSetStatus, kind: &str) -> Option<&'a Condit
 }
 
 #[test]
-fn groups_are_available_only_beside_every_required_role() {
+fn groups_are_available_only_with_every_required_role() {
     let ready = |slice, revision, role, count| sized(slice, revision, role, (count, count, count));
     for (children, available, expected) in [
         (

@@ -22,7 +22,9 @@ pub(super) fn assign(
             .map(|(_, group)| u64::from(group.sub_role.as_deref() == Some(name)))
             .sum()
     };
-    // Each round hands out the remaining healthy groups up to a limit per sub-role.
+    // Each round distributes the remaining healthy groups up to a limit per sub-role. In order of
+    // priority: keep each sub-role serving, meet its floor, keep the labels of healthy groups, keep
+    // those of unhealthy groups, and fill the rest.
     let rounds = [
         ready_floor.map(|_, floor| floor.min(1)),
         ready_floor.clone(),

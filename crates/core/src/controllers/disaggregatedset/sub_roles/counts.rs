@@ -1,4 +1,4 @@
-//! Groups per sub-role, as annotations hold them (SRL-3, SRL-6, SRL-7).
+//! Parses, formats and distributes group counts per sub-role.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,33 +12,33 @@ const MAX_ANNOTATION_BYTES: usize = 16 * 1024;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts(BTreeMap<Arc<str>, u64>);
 
-/// Counts that nothing can be planned with.
+/// The reason why a sub-role annotation is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CountsError {
-    /// No JSON object of numbers that an `int32` holds.
-    #[error("not an object of counts")]
+    /// The value is not a JSON object of non-negative `int32` values.
+    #[error("expected a JSON object of non-negative 32-bit integers")]
     Malformed,
-    /// More groups than a set can have.
+    /// The sum does not fit in `spec.replicas`.
     #[error("the counts add up to more than 2147483647")]
     TooMany,
     /// The annotation lists more sub-roles than a role can have.
     #[error("too many sub-roles")]
     TooManyNames,
-    /// The key that ends the division stands beside others.
-    #[error("the empty name stands beside others")]
+    /// The empty name, which requests the removal of all sub-roles, is not the only key.
+    #[error("an empty sub-role name cannot be combined with other names")]
     Mixed,
-    /// SRL-3: the issued counts are not those that the set wants.
+    /// The sum differs from the child's `spec.replicas`.
     #[error("the counts do not add up to spec.replicas")]
     WrongSum,
 }
 
 impl Counts {
-    /// SRL-10: the plan that ends the division of a child with `spec` groups.
+    /// Returns the plan that removes all sub-roles: every group is listed under the empty name.
     pub fn undivided(spec: u64) -> Self {
         Self([("".into(), spec)].into())
     }
 
-    /// Reads an annotation.
+    /// Parses an annotation such as `{"long":2,"short":1}`.
     pub fn parse(text: &str) -> Result<Self, CountsError> {
         if text.len() > MAX_ANNOTATION_BYTES {
             return Err(CountsError::TooManyNames);
@@ -95,7 +95,7 @@ impl Counts {
             .collect()
     }
 
-    /// The annotation.
+    /// Formats the counts as an annotation value.
     pub fn to_json(&self) -> String {
         let counts = self.0.iter();
         let object: serde_json::Map<_, _> = counts
@@ -104,32 +104,32 @@ impl Counts {
         serde_json::Value::from(object).to_string()
     }
 
-    /// All groups.
+    /// Returns the total number of groups.
     pub fn sum(&self) -> u64 {
         self.0.values().sum()
     }
 
-    /// Groups of one sub-role, 0 if it is not known.
+    /// Returns the count of a sub-role, or 0 if it is not listed.
     pub fn get(&self, name: &str) -> u64 {
         self.0.get(name).copied().unwrap_or_default()
     }
 
-    /// Sub-roles with their groups, by name.
+    /// Lists the counts, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, u64)> {
         self.0.iter().map(|(name, count)| (name, *count))
     }
 
-    /// There is no sub-role.
+    /// Checks whether no sub-role is listed.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether this is a plan that ends the division.
+    /// Checks whether this is the plan that removes all sub-roles.
     pub fn ends_division(&self) -> bool {
         self.0.contains_key("")
     }
 
-    /// With 0 for every sub-role that only `other` knows.
+    /// Adds a count of 0 for each sub-role that only `other` lists.
     #[must_use]
     pub fn with_names_of(mut self, other: &Self) -> Self {
         for name in other.0.keys() {
@@ -138,7 +138,7 @@ impl Counts {
         self
     }
 
-    /// Whether some sub-role has fewer groups than in `other`.
+    /// Checks whether any sub-role has fewer groups than in `other`.
     pub fn is_below(&self, other: &Self) -> bool {
         other.iter().any(|(name, count)| self.get(name) < count)
     }
@@ -150,7 +150,7 @@ impl FromIterator<(Arc<str>, u64)> for Counts {
     }
 }
 
-/// SRL-6: divides `total` groups as far as `counts` go, in the order of the names; what is left over goes to the first one.
+/// Distributes `total` groups in name order, up to each count. The first name gets any remainder.
 pub fn fit(counts: &Counts, total: u64) -> Counts {
     let mut left = total;
     let mut fitted: BTreeMap<Arc<str>, u64> = BTreeMap::new();
@@ -165,7 +165,8 @@ pub fn fit(counts: &Counts, total: u64) -> Counts {
     Counts(fitted)
 }
 
-/// SRL-7: divides groups, given with their present sub-roles, so that as few as possible change.
+/// Maps the current label of each group to a new one, changing as few as `counts` allows. Surplus
+/// groups get `None`.
 pub fn stick<'a>(
     groups: impl IntoIterator<Item = Option<&'a Arc<str>>>,
     counts: &Counts,
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_srl_6_fit() {
+    fn distributes_a_total_in_name_order() {
         for (given, total, fitted) in [
             ([("a", 2), ("b", 2)], 3, [("a", 2), ("b", 1)]),
             ([("a", 1), ("b", 1)], 5, [("a", 4), ("b", 1)]),
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_srl_7_stick() {
+    fn groups_keep_their_label_where_possible() {
         let groups: [Option<Arc<str>>; 4] =
             [Some("a".into()), Some("a".into()), Some("b".into()), None];
         let assigned = stick(
@@ -225,14 +226,14 @@ mod tests {
     }
 
     #[test]
-    fn dsr_srl_7_groups_beyond_the_counts_belong_to_none() {
+    fn surplus_groups_get_no_label() {
         let present: Arc<str> = "gone".into();
         let assigned = stick([Some(&present), None], &counts([("a", 1)]));
         assert_eq!(assigned, [Some("a".into()), None]);
     }
 
     #[test]
-    fn dsr_12_2_counts_that_nothing_can_be_planned_with() {
+    fn rejects_invalid_annotations() {
         for (text, error) in [
             ("", CountsError::Malformed),
             ("[]", CountsError::Malformed),
@@ -247,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_12_2_counts_survive_the_annotation() {
+    fn counts_round_trip_through_json() {
         for given in [
             counts([("b", 2), ("a", 0)]),
             Counts::undivided(4),

@@ -1,4 +1,4 @@
-//! A child set as far as its division goes: the counts that its annotations hold, and the labels of its groups.
+//! Reads the sub-role state of a child from its annotations and pod labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,51 +10,52 @@ use super::{Counts, CountsError};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 
-/// A child set, as far as its division goes.
+/// The sub-role counts and group labels of one child.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Routing {
-    /// Its wanted groups.
+    /// `spec.replicas`.
     pub spec: u64,
     /// Annotation `initial-replicas`; `None` when missing or invalid.
     pub initial: Option<u64>,
-    /// Annotation `subrole-replicas`: groups issued to each sub-role.
+    /// Annotation `subrole-replicas`: each sub-role's part of `spec.replicas`.
     pub issued: Option<Counts>,
-    /// Annotation `initial-subrole-replicas`.
+    /// Annotation `initial-subrole-replicas`: each sub-role's full size.
     pub baseline: Option<Counts>,
-    /// Annotation `subrole-plan`, or the older `subrole-scale-plan`: an accepted reduction that is not done yet.
+    /// Annotation `subrole-plan`, or the older `subrole-scale-plan`: the counts after a scale-down
+    /// that is in progress.
     pub plan: Option<Counts>,
     /// Ready groups that each sub-role keeps under the plan, if the plan records them.
     pub ready_floor: Option<Counts>,
-    /// The set has Hash identity, so a ReplicaSet chooses the groups to remove.
+    /// The child has Hash identity, so a ReplicaSet chooses the groups to remove.
     pub is_hash: bool,
     /// Groups whose leader is marked for removal by its deletion cost.
     pub marked: BTreeSet<u64>,
-    /// The set and its leader workload have taken up the wanted groups.
+    /// The child and its leader workload have observed `spec.replicas`.
     pub is_observed: bool,
     /// The groups, by the key of [`Routing::keyed`].
     pub groups: BTreeMap<u64, RoutedGroup>,
 }
 
-/// A group of a divided set.
+/// The sub-role label and health of one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoutedGroup {
-    /// The label of its leader, which is authoritative (SRL-14).
+    /// The label of the leader, which is authoritative.
     pub sub_role: Option<Arc<str>>,
     /// All of its pods have the label of the leader.
     pub is_coherent: bool,
-    /// RDY-3.
+    /// All pods exist and are Running and Ready.
     pub is_ready: bool,
-    /// RDY-5: it is committed, if it is Ready.
+    /// No scale-down or deletion in flight can remove the group.
     pub is_staying: bool,
     /// Its leader is terminating or finished.
     pub is_ending: bool,
 }
 
 impl Routing {
-    /// Section 12.2: how `child` is divided, whose groups are `seen`.
+    /// Reads the state of `child` and its observed groups.
     ///
     /// # Errors
-    /// Counts that nothing can be planned with.
+    /// Fails if a sub-role annotation is invalid.
     pub fn of(child: &Child, seen: &Observation) -> Result<Self, CountsError> {
         let annotations = &child.lws.meta.annotations;
         let counts = |key| annotations.get(key).map(Counts::parse).transpose();
@@ -85,7 +86,7 @@ impl Routing {
         })
     }
 
-    /// Pairs each group with its key: the ordinal, or with Hash identity its position in `seen`.
+    /// Pairs each group with its key: the ordinal, or with Hash identity its position in the list.
     pub fn keyed<'a>(
         child: &'a Child,
         seen: &'a Observation,
@@ -103,7 +104,8 @@ impl Routing {
         self.spec.min(counts.sum())
     }
 
-    /// Lists the active groups that can remain at `counts`. A StatefulSet keeps its lowest ordinals.
+    /// Lists the active groups that can remain at `counts`. A StatefulSet keeps its lowest
+    /// ordinals.
     pub(super) fn candidates(&self, counts: &Counts) -> impl Iterator<Item = (u64, &RoutedGroup)> {
         let end = if self.is_hash {
             u64::MAX
@@ -121,7 +123,7 @@ impl Routing {
             .sum()
     }
 
-    /// Returns the healthy groups of each sub-role minus those that its reduction to `counts` can take.
+    /// Returns the healthy groups that each sub-role is sure to keep when scaled down to `counts`.
     pub fn floor_at(&self, counts: &Counts) -> Counts {
         // A StatefulSet first removes the unready groups above its highest ready one.
         let ready = self
@@ -146,7 +148,8 @@ impl Routing {
         })
     }
 
-    /// SRL-4: Ready groups of a sub-role, all of them and those that stay.
+    /// Counts the ready groups of a sub-role as `(all, those that will remain)`. A group with mixed
+    /// labels counts for no sub-role.
     pub fn ready(&self, sub_role: &str) -> (u64, u64) {
         let groups = self.groups.values();
         let of_it = groups.filter(|group| {
@@ -159,6 +162,17 @@ impl Routing {
 }
 
 impl RoutedGroup {
+    /// Builds a ready group whose pods all have the label `sub_role`.
+    pub(crate) fn healthy(sub_role: Option<Arc<str>>) -> Self {
+        Self {
+            sub_role,
+            is_coherent: true,
+            is_ready: true,
+            is_staying: true,
+            is_ending: false,
+        }
+    }
+
     pub(super) fn is_healthy(&self) -> bool {
         self.is_ready && self.is_staying
     }
@@ -180,7 +194,9 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::controllers::disaggregatedset::tests::fixture::{child, labelled_group};
+    use crate::controllers::disaggregatedset::tests::fixture::{
+        acknowledged, child, labelled_group,
+    };
 
     fn divided(annotations: Value) -> Child {
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": 3}});
@@ -191,25 +207,15 @@ mod tests {
         Some(Counts::parse(text).expect("counts"))
     }
 
-    fn seen(groups: Vec<Group>) -> Observation {
-        Observation {
-            groups,
-            is_acknowledged: true,
-            is_behind: false,
-            replicas: 3,
-            unschedulable_since: None,
-        }
-    }
-
     #[test]
-    fn dsr_12_2_the_division_is_what_the_annotations_hold() {
+    fn reads_counts_from_annotations() {
         let child = divided(json!({
             ds_annotation::INITIAL_REPLICAS: "5",
             ds_annotation::SUBROLE_REPLICAS: r#"{"x":1,"y":2}"#,
             ds_annotation::INITIAL_SUBROLE_REPLICAS: r#"{"x":2,"y":3}"#,
             ds_annotation::SUBROLE_SCALE_PLAN: r#"{"x":1,"y":1}"#,
         }));
-        let routing = Routing::of(&child, &seen(vec![])).expect("a routing");
+        let routing = Routing::of(&child, &acknowledged(3, vec![])).expect("valid annotations");
         let expected = Routing {
             spec: 3,
             initial: Some(5),
@@ -224,25 +230,25 @@ mod tests {
             ds_annotation::SUBROLE_PLAN: r#"{"x":0}"#,
             ds_annotation::SUBROLE_SCALE_PLAN: r#"{"x":1}"#,
         }));
-        let routing = Routing::of(&both, &seen(vec![])).expect("a routing");
-        assert_eq!(routing.plan, counts(r#"{"x":0}"#), "the newer key counts");
+        let routing = Routing::of(&both, &acknowledged(3, vec![])).expect("valid annotations");
+        assert_eq!(routing.plan, counts(r#"{"x":0}"#), "the newer key wins");
     }
 
     #[test]
-    fn dsr_12_2_unusable_counts_are_an_error_whichever_annotation_holds_them() {
+    fn any_malformed_annotation_is_an_error() {
         for key in [
             ds_annotation::SUBROLE_REPLICAS,
             ds_annotation::INITIAL_SUBROLE_REPLICAS,
             ds_annotation::SUBROLE_PLAN,
             ds_annotation::SUBROLE_SCALE_PLAN,
         ] {
-            let routing = Routing::of(&divided(json!({key: "x"})), &seen(vec![]));
+            let routing = Routing::of(&divided(json!({key: "x"})), &acknowledged(3, vec![]));
             assert_eq!(routing, Err(CountsError::Malformed), "{key}");
         }
     }
 
     #[test]
-    fn dsr_srl_4_only_coherent_ready_groups_count_for_a_sub_role() {
+    fn only_ready_groups_with_consistent_labels_count() {
         let broken = Group {
             is_ready: false,
             ..labelled_group("c", 3, &["x"])
@@ -259,7 +265,7 @@ mod tests {
             labelled_group("c", 4, &[""]),
         ];
         let routing = |seen: &Observation| Routing::of(&divided(json!({})), seen).expect("counts");
-        let mut seen = seen(groups);
+        let mut seen = acknowledged(3, groups);
         let acknowledged = routing(&seen);
         assert_eq!(acknowledged.ready("x"), (2, 1));
         assert_eq!(acknowledged.ready("y"), (0, 0), "the leader's label counts");
@@ -267,7 +273,7 @@ mod tests {
         assert!(acknowledged.groups[&4].is_coherent && !acknowledged.groups[&1].is_coherent);
         seen.is_acknowledged = false;
         let lowered = routing(&seen);
-        assert_eq!(lowered.ready("x"), (2, 0), "which group goes is not known");
+        assert_eq!(lowered.ready("x"), (2, 0), "any group may be removed");
         assert!(!lowered.is_observed);
     }
 }

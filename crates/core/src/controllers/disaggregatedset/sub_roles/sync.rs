@@ -1,4 +1,8 @@
-//! One child set brought in line with what is wanted of its sub-roles (SRL-8 … SRL-15): one step a pass.
+//! Moves one child towards its desired sub-role counts, one step per reconcile.
+//!
+//! A scale-down cannot name the groups to remove. It is therefore recorded as a *plan* first. Then
+//! the groups that will remain are relabeled (Ordinal) or the surplus leaders get a low deletion
+//! cost (Hash), and only then `spec.replicas` drops. The plan survives a controller restart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,42 +10,42 @@ use std::sync::Arc;
 use super::assignment::assign;
 use super::{Counts, CountsError, RoutedGroup, Routing, fit};
 
-/// What is wanted of the set.
+/// The desired sub-role state of a child.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ask {
-    /// Wanted counts of the sub-roles in the spec; empty once the role has none; `None` for an old revision.
+    /// The counts in the spec. Empty if the role has no sub-roles; `None` for an old revision.
     pub membership: Option<Counts>,
-    /// New counts for the groups of this set.
+    /// The counts to scale this child to.
     pub target: Option<Counts>,
-    /// A new baseline.
+    /// The full size to record for each sub-role.
     pub baseline: Option<Counts>,
     /// No other revision serves, so a shrinking sub-role keeps a ready group where possible.
     pub is_only_revision: bool,
 }
 
-/// What comes next.
+/// The result of one sync step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Synced {
-    /// SRL-8: there is nothing to divide.
+    /// The child neither has nor needs sub-roles.
     Undivided,
-    /// Issued counts, labels and wanted groups agree.
+    /// The recorded counts, the labels and `spec.replicas` agree.
     Settled,
-    /// Something is to be done, or waited for.
+    /// The sync is in progress.
     Waits(Move),
 }
 
-/// What is done in a pass; nothing while the leader workload has to act first.
+/// The writes of one reconcile. Empty while waiting for the leader workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Move {
-    /// SRL-14: groups that get another label or lose theirs; workers first, the leader last.
+    /// New labels by group key; `None` removes the label.
     pub relabelled: BTreeMap<u64, Option<Arc<str>>>,
     /// Hash groups to mark for removal (`true`) or to unmark.
     pub marks: BTreeMap<u64, bool>,
-    /// The patch of the set.
+    /// The patch of the child.
     pub write: Option<Write>,
 }
 
-/// What a set holds after its one guarded patch; an annotation that is `None` is taken away.
+/// The state of a child after its patch. An annotation that is `None` is removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
     /// `spec.replicas`.
@@ -67,7 +71,11 @@ impl From<Write> for Synced {
     }
 }
 
-/// SRL-8 … SRL-13. Finishes an accepted plan before anything that is asked anew.
+/// Returns the next step. A recorded plan is finished before a new request is considered, so that a
+/// fluctuating autoscaler cannot keep groups moving back and forth.
+///
+/// # Errors
+/// Fails if the recorded counts do not add up to `spec.replicas`.
 pub fn sync(routing: &Routing, ask: &Ask) -> Result<Synced, CountsError> {
     let is_asked = ask.membership.as_ref().is_some_and(|of| !of.is_empty());
     let is_divided =
@@ -102,7 +110,7 @@ pub fn sync(routing: &Routing, ask: &Ask) -> Result<Synced, CountsError> {
     }
 }
 
-/// What the set holds now.
+/// Returns the patch that changes nothing.
 fn held(routing: &Routing) -> Write {
     Write {
         replicas: routing.spec,
@@ -114,7 +122,7 @@ fn held(routing: &Routing) -> Write {
     }
 }
 
-/// SRL-11: with counts for every sub-role.
+/// Fills in missing annotations and lists new sub-roles with 0 replicas.
 fn completed(routing: &Routing, ask: &Ask) -> Result<Write, CountsError> {
     let members = ask.membership.clone().unwrap_or_default();
     let known = if members.is_empty() {
@@ -149,7 +157,7 @@ fn completed(routing: &Routing, ask: &Ask) -> Result<Write, CountsError> {
     })
 }
 
-/// Starts a change of counts. Growth is written at once; a reduction is recorded as a plan first.
+/// Starts a change of counts. Growth is written directly; a scale-down is recorded as a plan.
 fn retarget(routing: &Routing, issued: &Counts, ask: &Ask) -> Synced {
     let Some(target) = &ask.target else {
         return Synced::Settled;
@@ -200,7 +208,7 @@ impl Write {
     }
 }
 
-/// Takes one step towards `counts`: those of the plan if there is one, else the issued ones.
+/// Takes one step towards `counts`: those of the plan if there is one, else the current ones.
 fn converge(routing: &Routing, counts: &Counts) -> Synced {
     if counts.ends_division() {
         return remove_sub_roles(routing);
@@ -229,7 +237,7 @@ fn converge(routing: &Routing, counts: &Counts) -> Synced {
         return waits(repairs);
     }
 
-    // A child without groups may never get a leader workload, for example with an invalid template.
+    // A child without groups may never get a leader workload, for example if it is invalid.
     let is_observed = routing.is_observed || routing.groups.is_empty();
     let is_pending = routing.issued.as_ref() != Some(counts);
     let has_surplus = routing.candidates(counts).count() > assigned.len();
@@ -267,7 +275,7 @@ fn converge(routing: &Routing, counts: &Counts) -> Synced {
     } else if routing.plan.is_none() {
         Synced::Settled
     } else if routing.is_hash && is_pending {
-        // The ReplicaSet may remove other leaders than the marked ones; the repair needs the floor.
+        // The ReplicaSet may remove unmarked leaders. Keep the plan, whose floor guides the repair.
         issue(routing, counts).into()
     } else {
         issue(routing, counts).without_plan().into()

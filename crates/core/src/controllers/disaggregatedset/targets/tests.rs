@@ -8,7 +8,7 @@ fn spec(roles: Value) -> DisaggregatedSetSpec {
     serde_json::from_value(json!({ "roles": roles })).unwrap()
 }
 
-/// What is wanted of the first role and its leaves, with these scalers.
+/// Resolves the desired replicas of a role and its leaves with these scaler values.
 fn first(role: Value, scalers: &[(&str, i32)]) -> (Option<u64>, Vec<(String, Option<u64>)>) {
     let scalers: BTreeMap<&str, i32> = scalers.iter().copied().collect();
     let spec = spec(json!([role]));
@@ -20,7 +20,7 @@ fn first(role: Value, scalers: &[(&str, i32)]) -> (Option<u64>, Vec<(String, Opt
 }
 
 #[test]
-fn dsr_scl_8_wanted_groups_of_a_role() {
+fn replicas_come_from_the_spec_or_the_scaler() {
     let external = json!({"name": "r", "scaling": {"mode": "External"}, "spec": {"replicas": 3}});
     for (role, scalers, expected) in [
         (json!({"name": "r", "spec": {}}), vec![], Some(1)),
@@ -44,7 +44,7 @@ fn dsr_scl_8_wanted_groups_of_a_role() {
 }
 
 #[test]
-fn dsr_scl_8_ds_sub_2_wanted_groups_of_a_partitioned_role() {
+fn role_replicas_are_the_sum_of_its_sub_roles() {
     let role = json!({"name": "m", "spec": {"replicas": 9}, "subRoles": [
         {"name": "r", "scaling": {"mode": "External"}}, {"name": "default"}, {"name": "paused", "replicas": 0},
     ]});
@@ -68,7 +68,7 @@ fn dsr_scl_8_ds_sub_2_wanted_groups_of_a_partitioned_role() {
 }
 
 #[test]
-fn dsr_scl_9_one_unresolved_role_leaves_all_targets_open() {
+fn one_unresolved_role_blocks_all_targets() {
     let spec = spec(json!([
         {"name": "a", "spec": {"replicas": 2}},
         {"name": "b", "scaling": {"mode": "External"}, "spec": {}},
@@ -84,7 +84,7 @@ fn dsr_scl_9_one_unresolved_role_leaves_all_targets_open() {
 }
 
 #[test]
-fn dsr_scl_1_scalers_belong_to_external_leaves() {
+fn lists_external_roles_and_sub_roles() {
     let spec = spec(json!([
         {"name": "a", "spec": {}},
         {"name": "b", "scaling": {"mode": "External"}, "spec": {}},
@@ -98,7 +98,7 @@ fn dsr_scl_1_scalers_belong_to_external_leaves() {
 }
 
 #[test]
-fn ds_api_4_effective_budget() {
+fn limits_are_rounded_and_never_both_zero() {
     let both = |surge: Value, unavailable: Value| json!({"maxSurge": surge, "maxUnavailable": unavailable});
     for (limits, desired, expected) in [
         (Value::Null, 4, (0, 1)),
@@ -121,7 +121,7 @@ fn ds_api_4_effective_budget() {
 }
 
 #[test]
-fn dsr_srl_2_each_sub_role_has_the_budget_of_its_role_for_its_own_size() {
+fn inherited_percentages_refer_to_the_sub_role_size() {
     let spec = spec(
         json!([{"name": "m", "subRoles": [{"name": "x", "replicas": 10}, {"name": "y", "replicas": 2}],
         "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": "25%", "maxUnavailable": "25%"}}}}]),

@@ -1,5 +1,5 @@
-//! DisaggregatedSets with their children and scalers, as the API server would show them. Everything is in namespace `ns`, and the UID of an
-//! object is its name followed by `-uid`.
+//! Builders for DisaggregatedSets, children and scalers. All objects are in namespace `ns` and have
+//! the UID `<name>-uid`.
 
 use std::sync::Arc;
 
@@ -11,14 +11,15 @@ use serde_json::{Value, json};
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::children::{Child, Children};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
-use crate::controllers::disaggregatedset::readiness::Group;
+use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 use crate::controllers::disaggregatedset::revision::Target;
 use crate::controllers::disaggregatedset::targets::{targets, wanted};
 pub(crate) use crate::model::fixture::{ds, ds_with};
 use crate::model::{Ds, Lws, Pod, RoleScaler, wire};
 use crate::resources::child_lws::{ChildSet, child_set};
 
-/// The set of REV-8, with patches of the specs of its roles.
+/// Builds a DisaggregatedSet with 1 prefill and 2 decode groups, and a merge patch for each role's
+/// spec. Without patches its revision is `907fa611`.
 pub(crate) fn nginx(prefill: Value, decode: Value) -> Ds {
     let container = json!({"name": "nginx", "image": "nginx:1.27",
         "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}}});
@@ -32,7 +33,7 @@ pub(crate) fn nginx(prefill: Value, decode: Value) -> Ds {
     ds("nginx-disagg", json!({"roles": roles}))
 }
 
-/// A LeaderWorkerSet with a patch of the whole object.
+/// Builds a LeaderWorkerSet with a merge patch.
 pub(crate) fn lws(name: &str, patch: Value) -> Arc<Lws> {
     let template = json!({"workerTemplate": {"spec": {"containers": []}}});
     let mut object = json!({
@@ -48,7 +49,7 @@ pub(crate) fn lws(name: &str, patch: Value) -> Arc<Lws> {
     )
 }
 
-/// A child of the set `set` with a patch of the whole object.
+/// Builds a minimal child with a merge patch.
 pub(crate) fn child(set: &str, slice: u32, revision: &str, role: &str, patch: Value) -> Child {
     let owner = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": set,
         "uid": format!("{set}-uid"), "controller": true});
@@ -61,7 +62,7 @@ pub(crate) fn child(set: &str, slice: u32, revision: &str, role: &str, patch: Va
     Child { lws, slice }
 }
 
-/// A child as we create it for a role of `set`, standing for `revision`.
+/// Builds a child as the controller creates it.
 pub(crate) fn built_child(set: &Ds, slice: u32, revision: &str, role: &str) -> Child {
     let role = set
         .spec
@@ -91,7 +92,7 @@ pub(crate) fn built_child(set: &Ds, slice: u32, revision: &str, role: &str) -> C
     }
 }
 
-/// The same as upstream would have made it: without an annotation of ours.
+/// Builds a child as upstream creates it, without the content hash.
 pub(crate) fn upstream_child(set: &Ds, slice: u32, revision: &str, role: &str) -> Child {
     let child = built_child(set, slice, revision, role);
     patched(
@@ -100,7 +101,7 @@ pub(crate) fn upstream_child(set: &Ds, slice: u32, revision: &str, role: &str) -
     )
 }
 
-/// A child with a merge patch on its labels, annotations and spec.
+/// Applies a merge patch to a child.
 pub(crate) fn patched(child: &Child, patch: Value) -> Child {
     let meta = &child.lws.meta;
     let pairs = |pairs: &crate::model::Pairs| -> Value {
@@ -125,7 +126,7 @@ pub(crate) fn patched(child: &Child, patch: Value) -> Child {
     }
 }
 
-/// A scaler of a role, or of a sub-role if that is not empty.
+/// Builds the scaler of a role, or of a sub-role if `sub_role` is not empty.
 pub(crate) fn scaler(set: &str, role: &str, sub_role: &str, replicas: i32) -> Arc<RoleScaler> {
     let name = if sub_role.is_empty() {
         format!("{set}-{role}")
@@ -158,7 +159,7 @@ fn scaler_object(name: &str, patch: Value) -> Arc<RoleScaler> {
     )
 }
 
-/// A scaler with a merge patch.
+/// Applies a merge patch to a scaler.
 pub(crate) fn patched_scaler(scaler: &RoleScaler, patch: Value) -> Arc<RoleScaler> {
     let (role, sub_role) = scaler.drives();
     let set = scaler.meta.disaggregated_set_key().expect("a set");
@@ -183,7 +184,7 @@ fn with_recorded_budgets(mut set: Ds, children: &Children) -> Ds {
     set
 }
 
-/// A snapshot of `set` with these children.
+/// Builds a snapshot without scalers or pods.
 pub(crate) fn snapshot(set: Ds, children: Vec<Child>) -> Snapshot {
     let children = Children {
         list: children,
@@ -205,12 +206,17 @@ pub(crate) fn snapshot(set: Ds, children: Vec<Child>) -> Snapshot {
     }
 }
 
-/// A Ready group of size 1.
-pub(crate) fn ready_group(ordinal: u32) -> Group {
-    labelled_group("x", ordinal, &[""])
+/// Builds the observation of a child whose workload has observed `replicas`.
+pub(crate) fn acknowledged(replicas: u32, groups: Vec<Group>) -> Observation {
+    Observation {
+        groups,
+        replicas,
+        is_acknowledged: true,
+        ..Observation::default()
+    }
 }
 
-/// A Ready group of the set `set` with one pod per sub-role label, the leader first; an empty label is none.
+/// Builds a ready group with one pod per sub-role label, leader first. `""` omits the label.
 pub(crate) fn labelled_group(set: &str, ordinal: u32, labels: &[&str]) -> Group {
     let leader = format!("{set}-{ordinal}");
     let pods = labels.iter().enumerate().map(|(index, label)| {

@@ -1,4 +1,4 @@
-//! One pass over a set: what is written, in which order, and what is told.
+//! The writes and events of one reconcile.
 
 use std::sync::Arc;
 
@@ -7,11 +7,10 @@ use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    built_child, child, ds, ds_with, lws, nginx, patched, patched_scaler, scaler, snapshot,
-    upstream_child,
+    acknowledged, built_child, child, ds, ds_with, labelled_group, lws, nginx, patched,
+    patched_scaler, scaler, snapshot, upstream_child,
 };
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::readiness::Observation;
 use crate::controllers::disaggregatedset::{SetPlan, Snapshot, plan, report};
 use crate::model::Ds;
 use crate::plan::executor::Executor;
@@ -21,11 +20,11 @@ use crate::plan::{IfFailed, Intent, Step, Why};
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 const OURS: &str = "907fa611";
 
-fn planned(seen: &Snapshot) -> SetPlan {
+pub(super) fn planned(seen: &Snapshot) -> SetPlan {
     plan(seen, NOW)
 }
 
-/// Verb, kind and name of each step.
+/// Formats each step as `verb kind name`.
 pub(super) fn verbs(steps: &[Step]) -> Vec<String> {
     let verb = |step: &Step| {
         let verb = match &step.intent {
@@ -68,7 +67,7 @@ fn both(set: &Ds, revision: &str) -> Vec<Child> {
 }
 
 #[test]
-fn dsr_cur_1_cur_8_evt_1_a_new_set_gets_its_children_in_spec_order() {
+fn creates_children_in_spec_order() {
     let plan = planned(&snapshot(nginx(json!({}), json!({})), vec![]));
     let steps = &plan.plan.steps;
     assert_eq!(
@@ -87,16 +86,16 @@ fn dsr_cur_1_cur_8_evt_1_a_new_set_gets_its_children_in_spec_order() {
         steps
             .iter()
             .all(|step| step.if_failed == IfFailed::Continue),
-        "CUR-8"
+        "a failed role must not block the others"
     );
     assert!(
         reasons(&plan).is_empty() && steps.iter().all(|step| step.on_success.is_empty()),
-        "EVT-1"
+        "creating a child emits no event"
     );
 }
 
 #[test]
-fn dsr_rev_6_a_set_is_marked_before_its_first_child() {
+fn hash_version_is_recorded_before_the_first_child() {
     let mut set = nginx(json!({}), json!({}));
     set.meta.annotations = Default::default();
     let seen = snapshot(set, vec![]);
@@ -120,12 +119,12 @@ fn dsr_rev_6_a_set_is_marked_before_its_first_child() {
     assert_eq!(
         resource_version.as_deref(),
         Some("77"),
-        "the version that the mark left"
+        "the status patch uses the version from the annotation patch"
     );
 }
 
 #[test]
-fn dsr_rec_1_a_set_that_ends_is_left_alone() {
+fn terminating_ds_causes_no_writes() {
     let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let seen = snapshot(
         ds_with("pd", json!({"roles": [{"name": "a", "spec": {}}]}), gone),
@@ -137,7 +136,7 @@ fn dsr_rec_1_a_set_that_ends_is_left_alone() {
 }
 
 #[test]
-fn dsr_cur_2_cur_3_size_and_baseline_go_in_one_patch() {
+fn replicas_and_baseline_share_one_patch() {
     let set = nginx(json!({"replicas": 5}), json!({}));
     let children = both(&nginx(json!({}), json!({})), OURS);
     let plan = planned(&snapshot(set, children));
@@ -150,7 +149,7 @@ fn dsr_cur_2_cur_3_size_and_baseline_go_in_one_patch() {
 }
 
 #[test]
-fn dsr_sta_6_a_settled_set_costs_no_request() {
+fn steady_state_causes_no_requests() {
     let set = nginx(json!({}), json!({}));
     let ready = |child: Child, n: i32| {
         patched(
@@ -178,7 +177,7 @@ fn dsr_sta_6_a_settled_set_costs_no_request() {
 }
 
 #[test]
-fn dsr_rev_7_children_of_upstream_are_marked_before_anything_else() {
+fn adoption_precedes_all_other_writes() {
     let set = nginx(json!({"replicas": 9}), json!({}));
     let old = nginx(json!({}), json!({}));
     let children = ["prefill", "decode"]
@@ -200,7 +199,7 @@ fn dsr_rev_7_children_of_upstream_are_marked_before_anything_else() {
 }
 
 #[test]
-fn dsr_rev_7_a_takeover_that_was_interrupted_goes_on() {
+fn interrupted_adoption_resumes() {
     let set = nginx(json!({}), json!({}));
     let children = ["prefill", "decode"].map(|role| upstream_child(&set, 0, "69150551", role));
     let marked = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: OURS}}});
@@ -217,7 +216,7 @@ fn dsr_rev_7_a_takeover_that_was_interrupted_goes_on() {
 }
 
 #[test]
-fn dsr_slc_3_children_of_removed_slices_go_whatever_their_revision() {
+fn removed_slices_are_deleted_in_all_revisions() {
     let set = nginx(json!({}), json!({}));
     let mut children = both(&set, OURS);
     children.push(built_child(&set, 1, OURS, "decode"));
@@ -241,7 +240,7 @@ fn dsr_slc_3_children_of_removed_slices_go_whatever_their_revision() {
 }
 
 #[test]
-fn dsr_cur_5_aff_6_ds_plc_2_what_else_differs_in_a_child_stays() {
+fn template_and_placement_of_existing_children_are_not_patched() {
     let mut set = nginx(json!({}), json!({}));
     let mut children = both(&set, OURS);
     let edited = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"schedulerName": "mine"}}}}});
@@ -252,7 +251,7 @@ fn dsr_cur_5_aff_6_ds_plc_2_what_else_differs_in_a_child_stays() {
 }
 
 #[test]
-fn dsr_slc_5_children_without_slice_are_told_of_and_left() {
+fn children_without_a_slice_are_ignored_with_a_warning() {
     let set = nginx(json!({}), json!({}));
     let mut seen = snapshot(set, vec![]);
     seen.children.without_slice = vec!["nginx-disagg-69150551-decode".into()];
@@ -263,11 +262,11 @@ fn dsr_slc_5_children_without_slice_are_told_of_and_left() {
             .note
             .contains("nginx-disagg-69150551-decode")
     );
-    assert_eq!(plan.plan.steps.len(), 2, "slice 0 is created beside them");
+    assert_eq!(plan.plan.steps.len(), 2, "slice 0 is still created");
 }
 
 #[test]
-fn dsr_slc_5_they_are_told_of_once_and_when_others_are_meant() {
+fn ignored_children_are_reported_only_when_they_change() {
     let name: Arc<str> = "nginx-disagg-69150551-decode".into();
     for (told, found, expected, remembered) in [
         (vec![], vec![], vec![], None),
@@ -296,7 +295,7 @@ fn dsr_slc_5_they_are_told_of_once_and_when_others_are_meant() {
 }
 
 #[test]
-fn dsr_ows_3_wch_3_a_foreign_object_in_the_way_is_told_and_other_roles_go_on() {
+fn name_conflict_is_reported_and_other_roles_continue() {
     let set = nginx(json!({}), json!({}));
     let mut seen = snapshot(set, vec![]);
     let name = "nginx-disagg-0-907fa611-prefill";
@@ -315,7 +314,7 @@ fn dsr_ows_3_wch_3_a_foreign_object_in_the_way_is_told_and_other_roles_go_on() {
 }
 
 #[test]
-fn dsr_cur_4_hash_86_live_members_follow_the_role() {
+fn restart_and_replacement_settings_are_patched_in_place() {
     let live = json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3, "restartBackoff": {"baseSeconds": 5}}});
     let (with, without) = (nginx(live, json!({})), nginx(json!({}), json!({})));
     let plan = planned(&snapshot(with.clone(), both(&without, OURS)));
@@ -344,7 +343,7 @@ fn dsr_cur_4_hash_86_live_members_follow_the_role() {
             .plan
             .steps
             .is_empty(),
-        "V-12: the API server would refuse them there"
+        "admission rejects restart settings with restartPolicy None"
     );
     let hash = nginx(
         json!({"groupIdentity": "Hash", "groupReplacementPolicy": "Immediate"}),
@@ -361,7 +360,7 @@ fn dsr_cur_4_hash_86_live_members_follow_the_role() {
     );
 }
 
-/// A slice in the middle of a rollout from `old` to the revision of the set, with `(old, new)` groups per role, all Ready.
+/// Builds a rollout with `(old, new)` ready groups per role.
 fn rolling(set: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
     let mut children = Vec::new();
     for (role, (old, new)) in ["prefill", "decode"].into_iter().zip(sizes) {
@@ -377,15 +376,9 @@ fn rolling(set: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
     let mut seen = snapshot(set.clone(), children.clone());
     for child in children {
         let groups = (0..child.replicas())
-            .map(crate::controllers::disaggregatedset::tests::fixture::ready_group)
+            .map(|ordinal| labelled_group("x", ordinal, &[""]))
             .collect();
-        let observation = Observation {
-            groups,
-            is_acknowledged: true,
-            is_behind: false,
-            replicas: child.replicas(),
-            unschedulable_since: None,
-        };
+        let observation = acknowledged(child.replicas(), groups);
         seen.observations
             .insert(child.name().clone(), Ok(observation));
     }
@@ -393,7 +386,7 @@ fn rolling(set: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
 }
 
 #[test]
-fn dsr_rdy_6_nothing_moves_while_what_is_seen_is_old() {
+fn stale_cache_blocks_the_rollout() {
     let set = nginx(json!({}), json!({}));
     let mut seen = rolling(&set, [(1, 0), (2, 0)]);
     let is_changed = |seen: &Snapshot| {
@@ -409,7 +402,7 @@ fn dsr_rdy_6_nothing_moves_while_what_is_seen_is_old() {
 }
 
 #[test]
-fn dsr_rol_3_a_rollout_begins_with_empty_children() {
+fn rollout_starts_with_empty_children() {
     let set = nginx(json!({}), json!({}));
     let old = ["prefill", "decode"].map(|role| {
         let child = built_child(&set, 0, "old", role);
@@ -429,7 +422,7 @@ fn dsr_rol_3_a_rollout_begins_with_empty_children() {
 }
 
 #[test]
-fn dsr_rol_12_a_step_is_written_with_its_events() {
+fn rollout_step_emits_scaling_events() {
     let set = nginx(json!({}), json!({"replicas": 2}));
     let plan = planned(&rolling(&set, [(1, 0), (2, 0)]));
     assert_eq!(
@@ -445,23 +438,23 @@ fn dsr_rol_12_a_step_is_written_with_its_events() {
 }
 
 #[test]
-fn dsr_rol_7_without_sight_of_the_groups_nothing_changes() {
+fn unreadable_groups_block_the_rollout() {
     let set = nginx(json!({}), json!({}));
     let mut seen = rolling(&set, [(1, 0), (2, 0)]);
     for observation in seen.observations.values_mut() {
-        *observation = Err("leader pod ns/x has no usable size".to_owned());
+        *observation = Err("leader pod ns/x has no valid size annotation".to_owned());
     }
     let plan = planned(&seen);
     assert!(plan.plan.steps.is_empty());
     assert_eq!(reasons(&plan), ["RevisionDrainBlocked"]);
     assert_eq!(
         plan.plan.errors[0].message,
-        "leader pod ns/x has no usable size"
+        "leader pod ns/x has no valid size annotation"
     );
 }
 
 #[test]
-fn dsr_rol_8_cln_1_cln_3_evt_2_at_the_end_the_old_children_go_together() {
+fn completion_deletes_all_old_children() {
     let set = nginx(json!({}), json!({}));
     let plan = planned(&rolling(&set, [(0, 1), (0, 2)]));
     assert_eq!(reasons(&plan), ["RollingUpdateCompleted"]);
@@ -475,7 +468,7 @@ fn dsr_rol_8_cln_1_cln_3_evt_2_at_the_end_the_old_children_go_together() {
 }
 
 #[test]
-fn dsr_ows_5_a_drained_child_goes_only_as_it_was_seen() {
+fn drained_child_is_deleted_only_if_unchanged() {
     let set = nginx(json!({}), json!({}));
     let seen = rolling(&set, [(0, 1), (0, 2)]);
     for step in planned(&seen).plan.steps {
@@ -496,7 +489,7 @@ fn dsr_ows_5_a_drained_child_goes_only_as_it_was_seen() {
 }
 
 #[test]
-fn dsr_ows_4_ds_scp_2_percentages_become_numbers_with_the_next_scale() {
+fn scaling_replaces_percentages_with_integers() {
     let budget = json!({"rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": {"maxSurge": "25%", "maxUnavailable": "0%"}}});
     let set = nginx(
         json!({"replicas": 3, "rolloutStrategy": budget["rolloutStrategy"]}),
@@ -512,7 +505,7 @@ fn dsr_ows_4_ds_scp_2_percentages_become_numbers_with_the_next_scale() {
 }
 
 #[test]
-fn dsr_ows_4_percentages_of_a_role_that_is_gone_become_numbers_too() {
+fn draining_a_removed_role_replaces_its_percentages() {
     let four = json!({"replicas": 4});
     let mut set = nginx(four.clone(), four);
     let mut seen = rolling(&set, [(4, 0), (2, 2)]);
@@ -528,7 +521,7 @@ fn dsr_ows_4_percentages_of_a_role_that_is_gone_become_numbers_too() {
         .find(|step| step.intent.target().key.name == *drained)
         .expect("prefill is drained");
     let spec = &body(step)["spec"];
-    assert_eq!(spec["replicas"], 1, "a quarter of that is no group");
+    assert_eq!(spec["replicas"], 1, "25% of this rounds down to 0");
     assert_eq!(
         spec["rolloutStrategy"]["rollingUpdateConfiguration"],
         json!({"maxSurge": 0, "maxUnavailable": 1})
@@ -543,7 +536,7 @@ fn external() -> Ds {
 }
 
 #[test]
-fn dsr_scl_5_rec_4_a_scaler_is_made_before_anything_depends_on_it() {
+fn scaler_is_created_before_children_and_status() {
     let plan = planned(&snapshot(external(), vec![]));
     assert_eq!(
         verbs(&plan.plan.steps),
@@ -561,7 +554,7 @@ fn dsr_scl_5_rec_4_a_scaler_is_made_before_anything_depends_on_it() {
 }
 
 #[test]
-fn dsr_scl_6_rec_6_a_foreign_scaler_holds_up_the_whole_set() {
+fn foreign_scaler_blocks_all_children() {
     let mut seen = snapshot(external(), vec![]);
     let foreign = patched_scaler(
         &scaler("pd", "a", "", 4),
@@ -576,7 +569,7 @@ fn dsr_scl_6_rec_6_a_foreign_scaler_holds_up_the_whole_set() {
 }
 
 #[test]
-fn dsr_scl_8_rec_5_rec_8_children_follow_the_scaler_and_its_status_follows_them() {
+fn scaler_sets_the_replicas_and_receives_a_status() {
     let mut seen = snapshot(external(), vec![]);
     seen.scalers = vec![scaler("pd", "a", "", 4)];
     let plan = planned(&seen);
@@ -592,7 +585,7 @@ fn dsr_scl_8_rec_5_rec_8_children_follow_the_scaler_and_its_status_follows_them(
 }
 
 #[test]
-fn dsr_scl_3_a_scaler_of_a_static_role_goes() {
+fn scaler_of_a_static_role_is_deleted() {
     let set = ds(
         "pd",
         json!({"roles": [{"name": "a", "spec": {"replicas": 2, "leaderWorkerTemplate": {"workerTemplate": {}}}}]}),
@@ -609,7 +602,7 @@ fn dsr_scl_3_a_scaler_of_a_static_role_goes() {
 }
 
 #[test]
-fn dsr_rec_7_rec_9_a_failed_write_leaves_the_rest_of_its_slice_and_no_other() {
+fn failed_write_skips_only_the_rest_of_its_slice() {
     let set = nginx(json!({"replicas": 2}), json!({"replicas": 2}));
     let mut spec = json!(set.spec);
     spec["slices"] = json!(2);
@@ -645,7 +638,7 @@ fn dsr_rec_7_rec_9_a_failed_write_leaves_the_rest_of_its_slice_and_no_other() {
 }
 
 #[test]
-fn dsr_wch_1_snapshots_hold_children_scalers_and_what_is_in_the_way() {
+fn snapshot_contains_children_scalers_and_name_conflicts() {
     use crate::cache::{Cache, Change};
     let set = external();
     let key = set.key().clone();

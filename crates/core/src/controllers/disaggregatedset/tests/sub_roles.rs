@@ -1,4 +1,4 @@
-//! One pass over a set with a partitioned role: annotations and labels as they are written (section 12).
+//! The annotations and pod labels that one reconcile writes for sub-roles.
 
 use std::sync::Arc;
 
@@ -6,18 +6,17 @@ use jiff::Timestamp;
 use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
-use super::fixture::{child, ds, labelled_group, patched, snapshot};
-use super::reconcile::{body, reasons, verbs};
+use super::fixture::{acknowledged, child, ds, labelled_group, patched, snapshot};
+use super::reconcile::{body, planned, reasons, verbs};
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::readiness::Observation;
-use crate::controllers::disaggregatedset::{SetPlan, Snapshot, plan, report};
+use crate::controllers::disaggregatedset::{SetPlan, Snapshot, report};
 use crate::model::Ds;
 use crate::plan::outcome::Outcome;
 use crate::plan::{IfFailed, Intent, Why};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
-/// A set with one role that is divided into `x` and `y`, or not at all if `shares` is null.
+/// Builds a DisaggregatedSet with one role and these sub-roles, which may be null.
 fn set(shares: Value, patch: Value) -> Ds {
     let mut role = json!({"name": "a", "subRoles": shares,
         "spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": []}}}}});
@@ -29,7 +28,7 @@ fn shares(x: u32, y: u32) -> Value {
     json!([{"name": "x", "replicas": x}, {"name": "y", "replicas": y}])
 }
 
-/// The child of `set` at its target revision.
+/// Builds the child of the target revision.
 fn current(set: &Ds, replicas: u32, annotations: Value) -> Child {
     let revision = snapshot(set.clone(), vec![]).target.hash;
     let marked = json!({"metadata": {"annotations": {
@@ -39,32 +38,22 @@ fn current(set: &Ds, replicas: u32, annotations: Value) -> Child {
     patched(&made, json!({"metadata": {"annotations": annotations}}))
 }
 
-/// Annotations of a settled child.
+/// Builds the annotations of a converged child.
 fn issued(counts: &str) -> Value {
     json!({ds_annotation::SUBROLE_REPLICAS: counts, ds_annotation::INITIAL_SUBROLE_REPLICAS: counts})
 }
 
-/// A snapshot in which the groups of the child have these labels, one text per group with one word per pod; `-` is none.
+/// Builds a snapshot from one string per group with one label per pod; `-` omits the label.
 fn seen(set: Ds, child: Child, groups: &[&str]) -> Snapshot {
     let groups = (0..).zip(groups).map(|(ordinal, labels)| {
         let labels = labels.split(' ').map(|label| label.trim_matches('-'));
         labelled_group("c", ordinal, &labels.collect::<Vec<_>>())
     });
-    let observation = Observation {
-        groups: groups.collect(),
-        is_acknowledged: true,
-        is_behind: false,
-        replicas: child.replicas(),
-        unschedulable_since: None,
-    };
+    let observation = acknowledged(child.replicas(), groups.collect());
     let name = child.name().clone();
     let mut seen = snapshot(set, vec![child]);
     seen.observations.insert(name, Ok(observation));
     seen
-}
-
-fn planned(seen: &Snapshot) -> SetPlan {
-    plan(seen, NOW)
 }
 
 fn written(plan: &SetPlan) -> &Value {
@@ -75,7 +64,7 @@ fn written(plan: &SetPlan) -> &Value {
 }
 
 #[test]
-fn dsr_srl_11_a_new_child_gets_counts_and_baseline_in_one_patch() {
+fn new_child_gets_counts_and_baseline_in_one_patch() {
     let set = set(shares(2, 1), json!({}));
     let child = current(&set, 3, json!({}));
     let plan = planned(&seen(set, child, &["-", "-", "-"]));
@@ -88,7 +77,7 @@ fn dsr_srl_11_a_new_child_gets_counts_and_baseline_in_one_patch() {
 }
 
 #[test]
-fn dsr_srl_14_labels_come_on_workers_first_and_only_where_they_differ() {
+fn labels_workers_first_and_skips_matching_pods() {
     let set = set(shares(1, 1), json!({}));
     let child = current(&set, 2, issued(r#"{"x":1,"y":1}"#));
     let plan = planned(&seen(set, child, &["x x x", "- - y"]));
@@ -115,16 +104,16 @@ fn dsr_srl_14_labels_come_on_workers_first_and_only_where_they_differ() {
     );
 }
 
-/// A group that lost its label ends for minutes; scaling up meanwhile sends it no traffic again.
+/// A group can take minutes to terminate. A scale-up in that time must not send it traffic again.
 #[test]
-fn dsr_srl_5_ds_cnd_4_a_group_that_ends_gets_no_label_and_is_not_waited_for() {
+fn terminating_group_is_neither_labeled_nor_awaited() {
     let set = set(shares(1, 1), json!({}));
     let child = current(&set, 2, issued(r#"{"x":1,"y":1}"#));
     let name = child.name().clone();
     let told = |is_ending: bool| {
         let mut seen = seen(set.clone(), child.clone(), &["x", "-"]);
-        let observation = seen.observations.get_mut(&name).expect("it is seen");
-        let group = &mut observation.as_mut().expect("it can be read").groups[1];
+        let observation = seen.observations.get_mut(&name).expect("an observation");
+        let group = &mut observation.as_mut().expect("readable groups").groups[1];
         let leader = Arc::make_mut(&mut group.leader);
         leader.meta.deleted = is_ending.then_some(NOW);
         let plan = planned(&seen);
@@ -147,7 +136,7 @@ fn dsr_srl_5_ds_cnd_4_a_group_that_ends_gets_no_label_and_is_not_waited_for() {
 }
 
 #[test]
-fn dsr_srl_3_counts_and_groups_change_in_one_patch() {
+fn counts_and_replicas_change_in_one_patch() {
     let set = set(shares(2, 2), json!({}));
     let child = current(&set, 2, issued(r#"{"x":1,"y":1}"#));
     let budget = json!({"spec": {"rolloutStrategy": {"type": "RollingUpdate",
@@ -156,7 +145,7 @@ fn dsr_srl_3_counts_and_groups_change_in_one_patch() {
     let counts = r#"{"x":2,"y":2}"#;
     let baseline = json!({"metadata": {"annotations": {
         ds_annotation::INITIAL_REPLICAS: "4", ds_annotation::INITIAL_SUBROLE_REPLICAS: counts}}});
-    assert_eq!(*written(&plan), baseline, "what is intended comes first");
+    assert_eq!(*written(&plan), baseline, "the baseline is written first");
     let mut annotations = issued(r#"{"x":1,"y":1}"#);
     json_patch::merge(&mut annotations, &baseline["metadata"]["annotations"]);
     let child = patched(&current(&set, 2, annotations), budget);
@@ -165,13 +154,16 @@ fn dsr_srl_3_counts_and_groups_change_in_one_patch() {
         *written(&plan),
         json!({"metadata": {"annotations": {ds_annotation::SUBROLE_REPLICAS: counts}},
             "spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 0, "maxUnavailable": 1}}}}),
-        "OWS-4 as well"
+        "the same patch replaces percentages"
     );
-    assert!(plan.plan.steps[0].on_success.is_empty(), "EVT-1");
+    assert!(
+        plan.plan.steps[0].on_success.is_empty(),
+        "only rollouts emit events"
+    );
 }
 
 #[test]
-fn dsr_srl_12_fewer_groups_are_planned_and_labelled_before_they_go() {
+fn scale_down_records_a_plan_then_relabels_then_scales() {
     let set = set(shares(1, 1), json!({}));
     let counts = r#"{"x":2,"y":1}"#;
     let passed = |plan: Option<&str>, groups: &[&str]| {
@@ -192,7 +184,7 @@ fn dsr_srl_12_fewer_groups_are_planned_and_labelled_before_they_go() {
     assert_eq!(
         verbs(&next.plan.steps),
         ["patch Pod c-1", "patch Pod c-2"],
-        "the last one loses its label, a survivor takes its place"
+        "the highest ordinal passes its label to a remaining group"
     );
     let labels = next
         .plan
@@ -205,12 +197,12 @@ fn dsr_srl_12_fewer_groups_are_planned_and_labelled_before_they_go() {
         json!({"metadata": {"annotations": {
                 ds_annotation::SUBROLE_REPLICAS: plan, ds_annotation::SUBROLE_SCALE_PLAN: null}},
             "spec": {"replicas": 2}}),
-        "the older key goes with the plan that it held"
+        "the legacy plan annotation is removed too"
     );
 }
 
 #[test]
-fn dsr_srl_10_a_role_that_is_no_longer_partitioned_loses_labels_and_annotations() {
+fn removing_sub_roles_clears_labels_then_annotations() {
     let set = set(json!(null), json!({"spec": {"replicas": 2}}));
     let counts = r#"{"x":1,"y":1}"#;
     let child = |annotations: Value| current(&set, 2, annotations);
@@ -230,7 +222,7 @@ fn dsr_srl_10_a_role_that_is_no_longer_partitioned_loses_labels_and_annotations(
     assert_eq!(*written(&plan), json!({"metadata": {"annotations": gone}}));
 }
 
-/// A rollout of a role that is divided into `x` and `y`; the child of the old revision has these annotations.
+/// Builds a rollout of sub-roles `x` and `y`, with these annotations on the old child.
 fn rolling(old: Value) -> Snapshot {
     let surge = json!({"type": "RollingUpdate", "rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}});
     let set = set(shares(1, 1), json!({"spec": {"rolloutStrategy": surge}}));
@@ -250,10 +242,7 @@ fn rolling(old: Value) -> Snapshot {
     annotations[ds_annotation::INITIAL_REPLICAS] = json!("2");
     let new = current(&set, 0, annotations);
     let mut seen = seen(set, old, &["x", "y"]);
-    let empty = Observation {
-        is_acknowledged: true,
-        ..Observation::default()
-    };
+    let empty = acknowledged(0, Vec::new());
     seen.observations.insert(new.name().clone(), Ok(empty));
     seen.children.list.push(new.clone());
     seen.target.revision = new.revision().to_owned();
@@ -261,7 +250,7 @@ fn rolling(old: Value) -> Snapshot {
 }
 
 #[test]
-fn dsr_srl_17_a_rollout_tells_how_it_scales_a_divided_child() {
+fn sub_role_rollout_emits_scaling_events() {
     let plan = planned(&rolling(issued(r#"{"x":1,"y":1}"#)));
     assert_eq!(reasons(&plan), Vec::<&str>::new());
     let told = plan.plan.steps.iter().flat_map(|step| &step.on_success);
@@ -275,10 +264,10 @@ fn reports_a_plan_that_waits_for_the_leader_workload() {
     annotations[ds_annotation::SUBROLE_PLAN] = json!(r#"{"x":1,"y":0}"#);
     let mut seen = rolling(annotations);
     let old = seen.children.list[0].name().clone();
-    let observation = seen.observations.get_mut(&old).expect("it is seen");
+    let observation = seen.observations.get_mut(&old).expect("an observation");
     observation
         .as_mut()
-        .expect("it can be read")
+        .expect("readable groups")
         .is_acknowledged = false;
     let plan = planned(&seen);
     assert_eq!(reasons(&plan), ["RevisionDrainBlocked"]);
@@ -287,12 +276,12 @@ fn reports_a_plan_that_waits_for_the_leader_workload() {
 }
 
 #[test]
-fn dsr_rdy_2_no_label_changes_while_groups_are_out_of_sight() {
+fn unreadable_groups_are_not_relabeled() {
     let set = set(shares(1, 1), json!({}));
     let child = current(&set, 3, issued(r#"{"x":2,"y":1}"#));
     let mut seen = seen(set, child, &["x", "x", "y"]);
     for observation in seen.observations.values_mut() {
-        *observation = Err("leader pod ns/c-0 has no usable size".to_owned());
+        *observation = Err("leader pod ns/c-0 has no valid size annotation".to_owned());
     }
     let plan = planned(&seen);
     assert!(plan.plan.steps.is_empty());
@@ -301,7 +290,7 @@ fn dsr_rdy_2_no_label_changes_while_groups_are_out_of_sight() {
 }
 
 #[test]
-fn dsr_12_2_unusable_counts_stop_the_child_and_are_an_error() {
+fn invalid_counts_cause_an_error_and_no_writes() {
     let set = set(shares(1, 1), json!({}));
     let child = current(&set, 2, issued(r#"{"x":1,"y":2}"#));
     let name = child.name().clone();
@@ -323,7 +312,7 @@ fn only_the_current_child_follows_the_rollout_budget() {
 }
 
 #[test]
-fn dsr_srl_16_a_settled_division_costs_no_request() {
+fn converged_sub_roles_cause_no_requests() {
     let set = set(shares(1, 1), json!({}));
     let child = current(&set, 2, issued(r#"{"x":1,"y":1}"#));
     let plan = planned(&seen(set, child, &["y", "x"]));

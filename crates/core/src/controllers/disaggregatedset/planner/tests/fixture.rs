@@ -1,8 +1,8 @@
-//! A slice that follows the planner, and tables as the specification prints them.
+//! A model of a slice that compares the planner's steps with a table.
 
 use super::super::*;
 
-/// A revision on its way out.
+/// An old revision.
 #[derive(Clone, Debug)]
 pub struct Old {
     pub name: &'static str,
@@ -11,7 +11,7 @@ pub struct Old {
     pub is_ready: bool,
 }
 
-/// One slice; every issued group is Ready at the next observation unless its revision never is.
+/// A slice whose groups are ready one step after their creation, except in broken revisions.
 #[derive(Clone, Debug)]
 pub struct Slice {
     pub policy: ScaleDownPolicy,
@@ -24,7 +24,7 @@ pub struct Slice {
     pub old: Vec<Option<Old>>,
 }
 
-/// `2/4` as numbers.
+/// Parses per-role counts such as `2/4`.
 pub fn counts(text: &str) -> Vec<u64> {
     text.split('/')
         .map(|count| count.parse().unwrap())
@@ -36,8 +36,13 @@ fn text(counts: &[u64]) -> String {
     counts.join("/")
 }
 
+/// Builds the start of a rollout that keeps the size of each role.
+pub fn template_change(sizes: &str, budget: (u64, u64)) -> Slice {
+    Slice::new(sizes, budget).old("A", sizes, sizes)
+}
+
 impl Slice {
-    /// A slice that wants `desired`, with the same (surge, unavailable) for every role.
+    /// Builds a slice with the same `(maxSurge, maxUnavailable)` for every role.
     pub fn new(desired: &str, budget: (u64, u64)) -> Self {
         let desired = counts(desired);
         Self {
@@ -70,7 +75,7 @@ impl Slice {
         Self { external, ..self }
     }
 
-    /// An older revision, with its intended sizes.
+    /// Adds an older revision with its full and current sizes.
     pub fn old(mut self, name: &'static str, initial: &str, spec: &str) -> Self {
         self.old.push(Some(Old {
             name,
@@ -81,7 +86,7 @@ impl Slice {
         self
     }
 
-    /// An older revision that never becomes Ready.
+    /// Adds an older revision that never becomes ready.
     pub fn broken(mut self, name: &'static str, initial: &str, spec: &str) -> Self {
         self.old.push(Some(Old {
             name,
@@ -92,14 +97,9 @@ impl Slice {
         self
     }
 
-    /// What the planner is asked.
+    /// Builds the planner's input.
     pub fn rollout(&self) -> Rollout {
-        let ready = |spec: u64| Groups {
-            spec,
-            raw: spec,
-            committed: spec,
-            ..Groups::default()
-        };
+        let ready = Groups::all_ready;
         let shares = |old: &Old| {
             let share = |(initial, spec): (&u64, &u64)| Share {
                 initial: *initial,
@@ -140,7 +140,7 @@ impl Slice {
         }
     }
 
-    /// One reconcile; says what it was, as the tables do.
+    /// Applies one decision and returns its description for the table.
     pub fn reconcile(&mut self) -> String {
         let rollout = self.rollout();
         let decision = decide(&rollout);
@@ -172,7 +172,7 @@ impl Slice {
         }
     }
 
-    /// CLN-2: drained revisions go while another one still has replicas.
+    /// Deletes drained revisions while another one still has replicas, as the controller does.
     pub fn clean_up(&mut self) {
         let is_drained = |old: &Old| old.spec.iter().all(|spec| *spec == 0);
         if !self.old.iter().flatten().all(is_drained) {
@@ -182,7 +182,7 @@ impl Slice {
         }
     }
 
-    /// Old revisions, oldest first, then the target.
+    /// Formats the old revisions, oldest first, and then the target.
     fn state(&self) -> String {
         let mut cells: Vec<String> = self
             .old
@@ -197,7 +197,8 @@ impl Slice {
         cells.join(" | ")
     }
 
-    /// Follows the planner through the rows of a table. A note `desired becomes 3/6; …` changes what is wanted before the row.
+    /// Asserts that the planner produces the rows of `table` and then completes. A note such as
+    /// `desired becomes 3/6; …` changes the desired replicas before its row.
     pub fn follows(mut self, table: &str) {
         let mut rows = table.trim().lines().map(|row| {
             let cells: Vec<&str> = row

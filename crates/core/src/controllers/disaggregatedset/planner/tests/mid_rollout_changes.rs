@@ -1,11 +1,9 @@
-//! Tables 10.3 and 10.4: sizes, templates and rollbacks during a rollout. Counts from the oldest revision to the target, step.
+//! Scaling, further updates and rollbacks during a rollout.
+//!
+//! Columns: step, old revisions (oldest first), target, kind. `2/4` is the replicas of two roles,
+//! and a pair such as `(1, 0)` is `(maxSurge, maxUnavailable)`.
 
-use super::fixture::Slice;
-
-/// A template change of roles of these sizes.
-fn plain(sizes: &str, budget: (u64, u64)) -> Slice {
-    Slice::new(sizes, budget).old("A", sizes, sizes)
-}
+use super::fixture::{Slice, template_change};
 
 #[test]
 fn scale_up_raises_the_floor_under_both_policies() {
@@ -23,14 +21,13 @@ fn scale_up_raises_the_floor_under_both_policies() {
         10 | 0/0 | 3/6 | ordinary, active A
         11 | 0/0 | 3/6 | complete
         ";
-    plain("2/4", (1, 0)).follows(steps);
-    plain("2/4", (1, 0)).advancing().follows(steps);
+    template_change("2/4", (1, 0)).follows(steps);
+    template_change("2/4", (1, 0)).advancing().follows(steps);
 }
 
 #[test]
-fn dsr_m03_fewer_are_wanted_when_coupled() {
-    plain("4/8", (1, 0)).follows(
-        "
+fn scale_down_drains_old_groups_under_both_policies() {
+    let steps = "
         0 | 4/8 | 0/0 | start
         1 | 4/8 | 1/1 | ordinary, active A
         2 | 3/7 | 1/1 | ordinary, active A
@@ -41,31 +38,14 @@ fn dsr_m03_fewer_are_wanted_when_coupled() {
         7 | 1/1 | 2/4 | ordinary, active A
         8 | 0/0 | 2/4 | ordinary, active A
         9 | 0/0 | 2/4 | complete
-        ",
-    );
+        ";
+    template_change("4/8", (1, 0)).follows(steps);
+    template_change("4/8", (1, 0)).advancing().follows(steps);
 }
 
 #[test]
-fn dsr_m03_fewer_are_wanted_when_advancing() {
-    plain("4/8", (1, 0)).advancing().follows(
-        "
-        0 | 4/8 | 0/0 | start
-        1 | 4/8 | 1/1 | ordinary, active A
-        2 | 3/7 | 1/1 | ordinary, active A
-        3 | 3/7 | 2/2 | ordinary, active A
-        4 | 2/6 | 2/2 | ordinary, active A
-        5 | 2/6 | 2/3 | ordinary, active A
-        6 | 1/1 | 2/3 | desired becomes 2/4; ordinary, active A
-        7 | 1/1 | 2/4 | ordinary, active A
-        8 | 0/0 | 2/4 | ordinary, active A
-        9 | 0/0 | 2/4 | complete
-        ",
-    );
-}
-
-#[test]
-fn dsr_m11_target_above_what_is_wanted_stays_when_coupled() {
-    plain("4/4", (1, 0)).follows(
+fn deferred_policy_keeps_surplus_target_groups() {
+    template_change("4/4", (1, 0)).follows(
         "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
@@ -80,8 +60,8 @@ fn dsr_m11_target_above_what_is_wanted_stays_when_coupled() {
 }
 
 #[test]
-fn dsr_m12_target_above_what_is_wanted_shrinks_when_advancing() {
-    plain("4/4", (1, 0)).advancing().follows(
+fn immediate_policy_removes_surplus_target_groups() {
+    template_change("4/4", (1, 0)).advancing().follows(
         "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
@@ -97,8 +77,8 @@ fn dsr_m12_target_above_what_is_wanted_shrinks_when_advancing() {
 }
 
 #[test]
-fn dsr_m04_a_scaler_goes_down_when_coupled() {
-    plain("4/4", (1, 0)).external(1).follows(
+fn deferred_policy_postpones_an_external_scale_down() {
+    template_change("4/4", (1, 0)).external(1).follows(
         "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
@@ -115,9 +95,12 @@ fn dsr_m04_a_scaler_goes_down_when_coupled() {
 }
 
 #[test]
-fn dsr_m05_a_scaler_goes_down_when_advancing() {
-    plain("4/4", (1, 0)).external(1).advancing().follows(
-        "
+fn immediate_policy_applies_an_external_scale_down() {
+    template_change("4/4", (1, 0))
+        .external(1)
+        .advancing()
+        .follows(
+            "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
         2 | 3/3 | 1/1 | ordinary, active A
@@ -129,11 +112,11 @@ fn dsr_m05_a_scaler_goes_down_when_advancing() {
         8 | 0/0 | 4/1 | ordinary, active A
         9 | 0/0 | 4/1 | complete
         ",
-    );
+        );
 }
 
 #[test]
-fn dsr_m06_second_change_in_the_middle() {
+fn second_update_drains_the_newer_revision_first() {
     Slice::new("4/4", (1, 0))
         .old("B", "4/4", "2/2")
         .old("A", "4/4", "3/3")
@@ -155,7 +138,7 @@ fn dsr_m06_second_change_in_the_middle() {
 }
 
 #[test]
-fn dsr_m07_second_change_with_a_small_role() {
+fn second_update_bootstraps_a_small_role() {
     Slice::new("2/4", (0, 1))
         .old("B", "2/4", "1/1")
         .old("A", "2/4", "1/2")
@@ -176,7 +159,7 @@ fn dsr_m07_second_change_with_a_small_role() {
 }
 
 #[test]
-fn dsr_m08_second_change_while_the_first_never_became_ready() {
+fn second_update_removes_a_broken_revision_first() {
     Slice::new("4/4", (1, 0))
         .broken("B", "4/4", "1/1")
         .old("A", "4/4", "4/4")
@@ -219,7 +202,7 @@ fn second_change_with_other_sizes() {
 }
 
 #[test]
-fn dsr_m09_rollback() {
+fn rollback_resumes_from_the_current_replicas() {
     Slice::new("4/4", (1, 0))
         .target("3/3")
         .old("B", "4/4", "2/2")
@@ -235,7 +218,7 @@ fn dsr_m09_rollback() {
 }
 
 #[test]
-fn dsr_m13_rollback_from_what_never_became_ready() {
+fn rollback_removes_a_broken_revision_in_one_step() {
     Slice::new("4/4", (1, 0))
         .target("4/4")
         .broken("B", "4/4", "1/1")

@@ -1,9 +1,9 @@
-//! What holds on every way through a rollout, whatever sizes, budgets and changes meet (D-4 … D-7, D-L1, invariants of section 9).
+//! Safety and termination of rollouts with random sizes, limits and interruptions.
 
 use super::super::bounds::View;
 use super::super::*;
 
-/// Numbers that follow from a seed.
+/// A seeded xorshift generator.
 struct Dice(u64);
 
 impl Dice {
@@ -61,7 +61,7 @@ impl Revision {
         self.spec.iter().all(|spec| *spec == 0)
     }
 
-    /// D-6: some required roles are there and others are not.
+    /// Checks whether some, but not all, required roles have replicas.
     fn is_orphaned(&self) -> bool {
         let required = || (0..self.spec.len()).filter(|role| self.initial[*role] > 0);
         required().any(|role| self.spec[role] == 0) && required().any(|role| self.spec[role] > 0)
@@ -79,7 +79,7 @@ struct World {
 }
 
 impl World {
-    /// A set at rest whose template changes, maybe with interrupted rollouts behind it.
+    /// Generates a template change, possibly after interrupted rollouts.
     fn random(dice: &mut Dice) -> Self {
         let roles = usize::try_from(1 + dice.up_to(3)).unwrap();
         let paused = dice.one_in(20);
@@ -163,14 +163,14 @@ impl World {
         self.target.set(&step.target);
     }
 
-    /// All that was issued becomes Ready.
+    /// Marks all groups ready.
     fn settle(&mut self) {
         for revision in self.old.iter_mut().chain([&mut self.target]) {
             revision.ready.clone_from(&revision.spec);
         }
     }
 
-    /// A group here and there becomes Ready.
+    /// Marks a random number of groups ready.
     fn warm_up(&mut self, dice: &mut Dice) {
         for revision in self.old.iter_mut().chain([&mut self.target]) {
             for (ready, spec) in revision.ready.iter_mut().zip(&revision.spec) {
@@ -197,7 +197,7 @@ impl World {
         }
     }
 
-    /// A new template: what was the target is old from now on, with its intended size.
+    /// Turns the target into the newest old revision.
     fn change_template(&mut self) {
         let roles = self.desired.len();
         let mut interrupted = std::mem::replace(&mut self.target, Revision::empty(roles));
@@ -205,7 +205,7 @@ impl World {
         self.old.insert(0, interrupted);
     }
 
-    /// The newest old revision is wanted again.
+    /// Swaps the target with the newest old revision.
     fn roll_back(&mut self) {
         let mut interrupted = std::mem::replace(&mut self.target, self.old.remove(0));
         interrupted.initial.clone_from(&self.desired);
@@ -223,14 +223,14 @@ impl World {
     }
 }
 
-/// More of them in the simulation suite.
+/// Yields the seeds, more of them with `LWS_TEST_LEVEL=full`.
 fn seeds() -> impl Iterator<Item = (u64, Dice)> {
     let is_full = std::env::var("LWS_TEST_LEVEL").is_ok_and(|level| level == "full");
     let many = if is_full { 6_000 } else { 400 };
     (1..=many).map(|seed| (seed, Dice(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(seed))))
 }
 
-/// Everything that one step promises.
+/// Asserts the invariants of one step.
 fn judge(before: &World, step: &Step, seed: u64) {
     let rollout = before.rollout();
     assert_eq!(check(&rollout, step), Ok(()), "seed {seed}: {before:?}");
@@ -254,7 +254,7 @@ fn judge(before: &World, step: &Step, seed: u64) {
     for (old, was) in after.old.iter().zip(&before.old) {
         assert!(
             old.spec.iter().zip(&was.spec).all(|(now, was)| now <= was),
-            "D-5, seed {seed}"
+            "an old revision grew, seed {seed}"
         );
     }
     let changed = after
@@ -262,7 +262,10 @@ fn judge(before: &World, step: &Step, seed: u64) {
         .iter()
         .zip(&before.old)
         .filter(|(now, was)| now.spec != was.spec);
-    assert!(changed.count() <= 1, "ROL-12, seed {seed}");
+    assert!(
+        changed.count() <= 1,
+        "several old revisions changed, seed {seed}"
+    );
     keeps_order(&rollout, step, seed);
     for (role, desired) in before.desired.iter().enumerate() {
         let floor = desired.saturating_sub(before.budgets[role].1);
@@ -275,12 +278,15 @@ fn judge(before: &World, step: &Step, seed: u64) {
         return;
     }
     for (now, was) in after.has_orphans().into_iter().zip(before.has_orphans()) {
-        assert!(!now || was, "D-6, seed {seed}: {before:?} {step:?}");
+        assert!(
+            !now || was,
+            "a revision lost a role, seed {seed}: {before:?} {step:?}"
+        );
     }
     keeps_available(before, &after, step, seed);
 }
 
-/// D-7: an older revision changes only if no newer one of its kind could have been drained and nothing grows beside it.
+/// Asserts that no newer revision of the same readiness could have been drained instead.
 fn keeps_order(rollout: &Rollout, step: &Step, seed: u64) {
     let Some(active) = step.active else {
         return;
@@ -297,13 +303,13 @@ fn keeps_order(rollout: &Rollout, step: &Step, seed: u64) {
             let spec = rollout.old[newer].iter().map(|share| share.groups.spec);
             assert!(
                 drained.into_iter().eq(spec),
-                "D-7, seed {seed}: {rollout:?} {step:?}"
+                "wrong drain order, seed {seed}: {rollout:?} {step:?}"
             );
         }
     }
 }
 
-/// With instant readiness as many groups serve as before, or as many as have to.
+/// Asserts that, once new groups are ready, each role is at its floor or no worse off than before.
 fn keeps_available(before: &World, after: &World, step: &Step, seed: u64) {
     let mut after = after.clone();
     after.settle();
@@ -316,12 +322,12 @@ fn keeps_available(before: &World, after: &World, step: &Step, seed: u64) {
     for ((was, is), row) in usable(before).iter().zip(usable(&after)).zip(floors) {
         assert!(
             is >= row.floor.min(*was),
-            "D-4, seed {seed}: {before:?} {step:?}"
+            "too few serving groups, seed {seed}: {before:?} {step:?}"
         );
     }
 }
 
-/// Steps until the rollout is complete; `None` if it takes more than `most`.
+/// Runs the rollout and counts its steps. Returns `None` if it stalls or exceeds the limit.
 fn finish(world: &mut World, most: u64, seed: u64) -> Option<u64> {
     for steps in 0..=most {
         world.drop_drained();
@@ -344,7 +350,7 @@ fn bound(world: &World) -> u64 {
 }
 
 #[test]
-fn dsr_d_l1_every_rollout_ends_in_bounded_steps() {
+fn every_rollout_completes_in_bounded_steps() {
     for (seed, mut dice) in seeds() {
         let mut world = World::random(&mut dice);
         let start = world.clone();
@@ -361,7 +367,7 @@ fn dsr_d_l1_every_rollout_ends_in_bounded_steps() {
 
 /// The lowest groups of old revisions are broken, so that a drain takes the others first.
 #[test]
-fn dsr_d_l1_rollouts_end_beside_old_groups_that_never_serve() {
+fn rollouts_complete_despite_broken_old_groups() {
     for (seed, mut dice) in seeds() {
         let mut world = World::random(&mut dice);
         let broken: Vec<Vec<u64>> = world
@@ -394,13 +400,16 @@ fn dsr_d_l1_rollouts_end_beside_old_groups_that_never_serve() {
                 }
             }
             patience -= 1;
-            assert!(patience > 0, "seed {seed}: {start:?} goes on at {world:?}");
+            assert!(
+                patience > 0,
+                "seed {seed}: {start:?} does not complete at {world:?}"
+            );
         }
     }
 }
 
 #[test]
-fn dsr_d_4_bounds_hold_while_groups_become_ready_slowly() {
+fn limits_hold_while_groups_start_slowly() {
     for (seed, mut dice) in seeds() {
         let mut world = World::random(&mut dice);
         let start = world.clone();
@@ -422,13 +431,16 @@ fn dsr_d_4_bounds_hold_while_groups_become_ready_slowly() {
             }
             world.warm_up(&mut dice);
             patience -= 1;
-            assert!(patience > 0, "seed {seed}: {start:?} goes on at {world:?}");
+            assert!(
+                patience > 0,
+                "seed {seed}: {start:?} does not complete at {world:?}"
+            );
         }
     }
 }
 
 #[test]
-fn dsr_d_l2_a_target_that_never_serves_leaves_the_old_groups_and_is_replaced() {
+fn broken_target_preserves_availability_and_can_be_replaced() {
     for (seed, mut dice) in seeds() {
         let mut world = World::random(&mut dice);
         world.old.truncate(1);
@@ -460,7 +472,7 @@ fn dsr_d_l2_a_target_that_never_serves_leaves_the_old_groups_and_is_replaced() {
 }
 
 #[test]
-fn dsr_d_l1_rollouts_end_after_changes_on_the_way() {
+fn rollouts_complete_after_interruptions() {
     for (seed, mut dice) in seeds() {
         let mut world = World::random(&mut dice);
         for _ in 0..=dice.up_to(4) {

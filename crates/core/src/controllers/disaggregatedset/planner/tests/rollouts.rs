@@ -1,15 +1,13 @@
-//! Tables 10.1 and 10.2: a template change, alone or with other sizes or roles. Old counts, target counts, step.
+//! Complete rollouts of a template change, alone or with changed sizes or roles.
+//!
+//! Columns: step, old revision, target, kind. `2/4` is the replicas of two roles, and a pair such
+//! as `(1, 0)` is `(maxSurge, maxUnavailable)`.
 
-use super::fixture::Slice;
-
-/// A template change of roles of these sizes.
-fn plain(sizes: &str, budget: (u64, u64)) -> Slice {
-    Slice::new(sizes, budget).old("A", sizes, sizes)
-}
+use super::fixture::{Slice, template_change};
 
 #[test]
-fn dsr_t01_one_to_one_by_default() {
-    plain("1/1", (0, 1)).follows(
+fn single_groups_stop_before_their_replacements_start() {
+    template_change("1/1", (0, 1)).follows(
         "
         0 | 1/1 | 0/0 | start
         1 | 0/0 | 0/0 | ordinary
@@ -19,8 +17,8 @@ fn dsr_t01_one_to_one_by_default() {
 }
 
 #[test]
-fn dsr_t02_one_to_one_with_surge() {
-    plain("1/1", (1, 0)).follows(
+fn surge_replaces_single_groups_without_an_outage() {
+    template_change("1/1", (1, 0)).follows(
         "
         0 | 1/1 | 0/0 | start
         1 | 1/1 | 1/1 | ordinary
@@ -31,7 +29,7 @@ fn dsr_t02_one_to_one_with_surge() {
 
 #[test]
 fn one_and_two_roll_without_spare_capacity() {
-    plain("1/2", (0, 1)).follows(
+    template_change("1/2", (0, 1)).follows(
         "
         0 | 1/2 | 0/0 | start
         1 | 0/1 | 0/0 | ordinary
@@ -43,21 +41,8 @@ fn one_and_two_roll_without_spare_capacity() {
 }
 
 #[test]
-fn dsr_t04_one_to_two_with_surge() {
-    plain("1/2", (1, 0)).follows(
-        "
-        0 | 1/2 | 0/0 | start
-        1 | 1/2 | 1/1 | ordinary
-        2 | 1/1 | 1/1 | ordinary
-        3 | 1/1 | 1/2 | ordinary
-        4 | 0/0 | 1/2 | ordinary
-        ",
-    );
-}
-
-#[test]
-fn dsr_t05_three_to_seven_by_default() {
-    plain("3/7", (0, 1)).follows(
+fn uneven_roles_drain_first_by_default() {
+    template_change("3/7", (0, 1)).follows(
         "
         0 | 3/7 | 0/0 | start
         1 | 2/6 | 0/0 | ordinary
@@ -79,8 +64,8 @@ fn dsr_t05_three_to_seven_by_default() {
 }
 
 #[test]
-fn dsr_t06_three_to_seven_with_surge() {
-    plain("3/7", (1, 0)).follows(
+fn uneven_roles_grow_first_with_surge() {
+    template_change("3/7", (1, 0)).follows(
         "
         0 | 3/7 | 0/0 | start
         1 | 3/7 | 1/1 | ordinary
@@ -102,8 +87,8 @@ fn dsr_t06_three_to_seven_with_surge() {
 }
 
 #[test]
-fn dsr_t07_three_to_seven_with_both() {
-    plain("3/7", (1, 1)).follows(
+fn uneven_roles_drain_and_grow_with_both_limits() {
+    template_change("3/7", (1, 1)).follows(
         "
         0 | 3/7 | 0/0 | start
         1 | 2/6 | 1/1 | ordinary
@@ -119,7 +104,7 @@ fn dsr_t07_three_to_seven_with_both() {
 
 #[test]
 fn one_and_five_roll_without_spare_capacity() {
-    plain("1/5", (0, 1)).follows(
+    template_change("1/5", (0, 1)).follows(
         "
         0 | 1/5 | 0/0 | start
         1 | 0/4 | 0/0 | ordinary
@@ -137,8 +122,8 @@ fn one_and_five_roll_without_spare_capacity() {
 }
 
 #[test]
-fn dsr_t09_one_role_by_default() {
-    plain("3", (0, 1)).follows(
+fn single_role_drains_first_by_default() {
+    template_change("3", (0, 1)).follows(
         "
         0 | 3 | 0 | start
         1 | 2 | 0 | ordinary
@@ -152,8 +137,8 @@ fn dsr_t09_one_role_by_default() {
 }
 
 #[test]
-fn dsr_t10_one_role_with_surge() {
-    plain("3", (1, 0)).follows(
+fn single_role_grows_first_with_surge() {
+    template_change("3", (1, 0)).follows(
         "
         0 | 3 | 0 | start
         1 | 3 | 1 | ordinary
@@ -167,8 +152,8 @@ fn dsr_t10_one_role_with_surge() {
 }
 
 #[test]
-fn dsr_t11_three_roles_with_surge() {
-    plain("2/4/6", (1, 0)).follows(
+fn three_roles_grow_first_with_surge() {
+    template_change("2/4/6", (1, 0)).follows(
         "
         0 | 2/4/6 | 0/0/0 | start
         1 | 2/4/6 | 1/1/1 | ordinary
@@ -188,8 +173,8 @@ fn dsr_t11_three_roles_with_surge() {
 }
 
 #[test]
-fn dsr_t12_three_roles_by_default() {
-    plain("2/4/6", (0, 1)).follows(
+fn three_roles_drain_first_by_default() {
+    template_change("2/4/6", (0, 1)).follows(
         "
         0 | 2/4/6 | 0/0/0 | start
         1 | 1/3/5 | 0/0/0 | ordinary
@@ -209,8 +194,8 @@ fn dsr_t12_three_roles_by_default() {
 }
 
 #[test]
-fn dsr_t13_eight_to_four_with_two_of_both() {
-    plain("8/4", (2, 2)).follows(
+fn larger_limits_move_several_groups_per_step() {
+    template_change("8/4", (2, 2)).follows(
         "
         0 | 8/4 | 0/0 | start
         1 | 6/2 | 2/2 | ordinary
@@ -222,8 +207,8 @@ fn dsr_t13_eight_to_four_with_two_of_both() {
 }
 
 #[test]
-fn dsr_t22_four_to_four_with_surge_two() {
-    plain("4/4", (2, 0)).follows(
+fn surge_of_two_replaces_groups_in_pairs() {
+    template_change("4/4", (2, 0)).follows(
         "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 2/2 | ordinary
@@ -235,9 +220,11 @@ fn dsr_t22_four_to_four_with_surge_two() {
 }
 
 #[test]
-fn dsr_t21_roles_with_budgets_of_their_own() {
-    plain("4/2", (1, 0)).budgets(&[(1, 0), (0, 1)]).follows(
-        "
+fn each_role_uses_its_own_limits() {
+    template_change("4/2", (1, 0))
+        .budgets(&[(1, 0), (0, 1)])
+        .follows(
+            "
         0 | 4/2 | 0/0 | start
         1 | 4/1 | 1/0 | ordinary
         2 | 4/1 | 1/1 | ordinary
@@ -250,7 +237,7 @@ fn dsr_t21_roles_with_budgets_of_their_own() {
         9 | 0/0 | 4/1 | ordinary
         10 | 0/0 | 4/2 | grow-only
         ",
-    );
+        );
 }
 
 #[test]
@@ -288,7 +275,7 @@ fn scale_up_keeps_the_only_group_until_a_new_one_is_ready() {
 
 #[test]
 fn surge_does_not_prevent_an_allowed_outage() {
-    plain("1/2", (1, 1)).follows(
+    template_change("1/2", (1, 1)).follows(
         "
         0 | 1/2 | 0/0 | start
         1 | 0/1 | 1/1 | ordinary
@@ -298,7 +285,7 @@ fn surge_does_not_prevent_an_allowed_outage() {
 }
 
 #[test]
-fn dsr_t15_sizes_shrink_with_the_template() {
+fn scale_down_drains_surplus_groups_first() {
     Slice::new("2/4", (1, 0)).old("A", "4/8", "4/8").follows(
         "
         0 | 4/8 | 0/0 | start
@@ -312,7 +299,7 @@ fn dsr_t15_sizes_shrink_with_the_template() {
 }
 
 #[test]
-fn dsr_t20_everything_goes() {
+fn scale_to_zero_takes_one_step() {
     Slice::new("0/0", (1, 0)).old("A", "2/4", "2/4").follows(
         "
         0 | 2/4 | 0/0 | start
@@ -322,7 +309,7 @@ fn dsr_t20_everything_goes() {
 }
 
 #[test]
-fn dsr_t16_a_role_is_added() {
+fn added_role_starts_at_full_size() {
     Slice::new("2/2/2", (1, 0))
         .old("A", "2/2/0", "2/2/0")
         .follows(
@@ -337,7 +324,7 @@ fn dsr_t16_a_role_is_added() {
 }
 
 #[test]
-fn dsr_t17_a_role_is_removed() {
+fn removed_role_keeps_a_group_until_the_last_step() {
     Slice::new("2/2/0", (1, 0))
         .old("A", "2/2/2", "2/2/2")
         .follows(
@@ -367,7 +354,7 @@ fn renamed_role_drains_as_its_successor_becomes_ready() {
 }
 
 #[test]
-fn dsr_t19_all_roles_are_replaced() {
+fn renaming_all_roles_with_surge_grows_first() {
     Slice::new("2/2/0/0", (1, 0))
         .old("A", "0/0/2/2", "0/0/2/2")
         .follows(

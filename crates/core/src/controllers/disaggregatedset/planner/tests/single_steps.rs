@@ -1,9 +1,12 @@
-//! Tables 10.5 to 10.7: one observation, one step.
+//! Single decisions with slow, broken or unschedulable groups. `2/4` is the counts of two roles.
 
 use super::super::*;
 use super::fixture::counts;
 
-/// One role list as it is seen at a time.
+/// The `(replicas, ready, committed)` groups of a revision.
+type GroupCounts = (&'static str, &'static str, &'static str);
+
+/// The observed state of a slice with one old revision.
 #[derive(Clone)]
 struct Seen {
     policy: ScaleDownPolicy,
@@ -12,17 +15,12 @@ struct Seen {
     budgets: Vec<(u64, u64)>,
     unschedulable: &'static [usize],
     is_unscheduled: bool,
-    old: (&'static str, &'static str, &'static str),
-    target: (&'static str, &'static str, &'static str),
+    old: GroupCounts,
+    target: GroupCounts,
 }
 
-/// Old Spec with raw and committed Ready, target Spec with raw and committed Ready.
-fn seen(
-    sizes: &'static str,
-    budget: (u64, u64),
-    old: (&'static str, &'static str, &'static str),
-    target: (&'static str, &'static str, &'static str),
-) -> Seen {
+/// Builds a state with limits `(maxSurge, maxUnavailable)`.
+fn seen(sizes: &'static str, budget: (u64, u64), old: GroupCounts, target: GroupCounts) -> Seen {
     Seen {
         policy: ScaleDownPolicy::Deferred,
         sizes,
@@ -35,15 +33,11 @@ fn seen(
     }
 }
 
-/// All Ready that is wanted.
-fn ready(spec: &'static str) -> (&'static str, &'static str, &'static str) {
+fn ready(spec: &'static str) -> GroupCounts {
     (spec, spec, spec)
 }
 
-fn some_ready(
-    spec: &'static str,
-    ready: &'static str,
-) -> (&'static str, &'static str, &'static str) {
+fn some_ready(spec: &'static str, ready: &'static str) -> GroupCounts {
     (spec, ready, ready)
 }
 
@@ -88,7 +82,7 @@ impl Seen {
         }
     }
 
-    /// The step gives these counts to the old revision and the target.
+    /// Asserts the kind and the resulting replicas of the next step.
     fn gives(&self, kind: Kind, old: &str, target: &str) {
         let Decision::Step(step) = decide(&self.rollout()) else {
             panic!("no step from {:?} | {:?}", self.old, self.target);
@@ -119,7 +113,7 @@ impl Seen {
 }
 
 #[test]
-fn dsr_10_5_slow_readiness_with_two_of_both() {
+fn drain_waits_until_every_target_role_is_ready() {
     let at = |old, target| seen("8/4", (2, 2), ready(old), target);
     at("8/4", ready("0/0")).gives(Kind::Ordinary, "6/2", "2/2");
     at("6/2", some_ready("2/2", "0/0")).gives(Kind::Ordinary, "6/2", "4/2");
@@ -130,7 +124,7 @@ fn dsr_10_5_slow_readiness_with_two_of_both() {
 }
 
 #[test]
-fn dsr_10_5_more_is_issued_ahead_in_large_roles() {
+fn starting_groups_may_use_both_limits() {
     seen("20/20", (2, 2), ready("18/18"), some_ready("2/2", "0/0")).gives(
         Kind::Ordinary,
         "18/18",
@@ -139,7 +133,7 @@ fn dsr_10_5_more_is_issued_ahead_in_large_roles() {
 }
 
 #[test]
-fn dsr_10_5_a_group_that_is_slow_holds_the_rollout_back() {
+fn slow_group_blocks_the_rollout() {
     let at = |old, target| seen("2/4", (1, 0), ready(old), target);
     for (old, target, was, next_old, next_target) in [
         ("2/4", "1/1", "0/0", "1/3", "1/1"),
@@ -157,12 +151,12 @@ fn dsr_10_5_a_group_that_is_slow_holds_the_rollout_back() {
 }
 
 #[test]
-fn dsr_10_6_groups_that_are_still_terminating_allow_no_drain() {
+fn terminating_groups_do_not_justify_a_drain() {
     seen("4/4", (1, 0), ("3/3", "4/4", "3/3"), ready("1/1")).gives(Kind::Ordinary, "3/3", "2/2");
 }
 
 #[test]
-fn dsr_10_6_a_partial_write_is_caught_up() {
+fn partially_written_step_is_completed() {
     seen("4/4", (1, 0), ready("3/4"), ready("1/1")).gives(Kind::Ordinary, "3/3", "2/1");
 }
 
@@ -172,12 +166,12 @@ fn ready_groups_of_an_incomplete_revision_count_for_their_role() {
 }
 
 #[test]
-fn dsr_10_6_unready_groups_may_go() {
+fn unready_groups_can_be_drained() {
     seen("2/4", (1, 0), some_ready("2/4", "2/0"), ready("0/0")).gives(Kind::Ordinary, "2/2", "1/1");
 }
 
 #[test]
-fn dsr_10_6_the_window_holds_a_role_that_is_ahead() {
+fn window_holds_back_the_leading_role() {
     let at = |target| seen("8/4", (2, 2), ready("2/1"), target);
     at(some_ready("6/1", "6/0")).gives(Kind::Ordinary, "2/1", "6/2");
     at(ready("6/1")).gives(Kind::Ordinary, "1/1", "8/3");
@@ -193,7 +187,7 @@ fn single_group_makes_room_for_its_unschedulable_replacement() {
 }
 
 #[test]
-fn dsr_10_6_fallback_where_no_room_is_found() {
+fn unschedulable_extra_group_causes_a_fallback() {
     Seen {
         budgets: vec![(1, 0), (0, 1)],
         unschedulable: &[0],
@@ -203,7 +197,7 @@ fn dsr_10_6_fallback_where_no_room_is_found() {
 }
 
 #[test]
-fn dsr_10_7_advancing() {
+fn immediate_policy_resizes_the_target_safely() {
     let at = |sizes, old, target| Seen {
         policy: ScaleDownPolicy::Immediate,
         ..seen(sizes, (1, 0), ready(old), target)
@@ -241,7 +235,7 @@ fn dsr_10_7_advancing() {
 }
 
 #[test]
-fn dsr_10_7_only_an_advancing_target_gives_up_what_is_too_much() {
+fn only_the_immediate_policy_shrinks_the_target() {
     let coupled = seen("3/3", (1, 0), ready("0/0"), ("5/5", "5/5", "4/4"));
     assert_eq!(decide(&coupled.rollout()), Decision::Complete);
     let advancing = Seen {
@@ -252,8 +246,8 @@ fn dsr_10_7_only_an_advancing_target_gives_up_what_is_too_much() {
 }
 
 #[test]
-fn dsr_pln_17_a_drain_that_the_window_makes_unsafe_is_left_out() {
-    // Under Immediate what is above the ceiling may leave the window, but not where the target's Ready groups are about to go.
+fn uncommitted_target_groups_do_not_justify_a_drain() {
+    // The old revision is larger than desired, but the target's ready groups may be removed.
     Seen {
         policy: ScaleDownPolicy::Immediate,
         baseline: "2/0",
@@ -264,7 +258,7 @@ fn dsr_pln_17_a_drain_that_the_window_makes_unsafe_is_left_out() {
 }
 
 #[test]
-fn dsr_pln_19_only_a_ready_target_is_carried_over_the_budget() {
+fn bootstrap_waits_for_uncommitted_target_groups() {
     let at = |committed| Seen {
         policy: ScaleDownPolicy::Immediate,
         baseline: "2",
@@ -274,20 +268,19 @@ fn dsr_pln_19_only_a_ready_target_is_carried_over_the_budget() {
     at("1").gives(Kind::Ordinary, "0", "1");
 }
 
-/// D-L1: beside an old group that never serves, however the budget is spent.
 #[test]
-fn dsr_pln_19_a_broken_old_group_holds_up_no_ready_target() {
+fn broken_old_group_does_not_block_a_ready_target() {
     let at = |budget, old, target| seen("4", budget, some_ready(old, "1"), target);
     at((0, 1), "2", ready("2")).gives(Kind::Bootstrap, "2", "3");
     at((0, 1), "2", some_ready("2", "1")).is_blocked();
     seen("4", (1, 0), some_ready("4", "3"), ready("1")).gives(Kind::Bootstrap, "4", "2");
     seen("4", (1, 0), some_ready("4", "3"), ready("2")).gives(Kind::Ordinary, "3", "2");
-    // The child has three groups that serve, and one of them is surge that ends with the rollout of the broken one (ORD-52).
+    // One of the 3 ready groups is the child's own surge group, so it is not committed.
     seen("4", (1, 0), ("3", "3", "2"), ready("2")).gives(Kind::Bootstrap, "3", "3");
 }
 
 #[test]
-fn dsr_pln_22_a_shrinking_target_keeps_a_group_of_each_role_and_what_serves() {
+fn shrinking_target_keeps_each_role_and_its_floor() {
     Seen {
         policy: ScaleDownPolicy::Immediate,
         baseline: "0/4",
@@ -308,11 +301,7 @@ fn dsr_pln_22_a_shrinking_target_keeps_a_group_of_each_role_and_what_serves() {
 }
 
 /// Adds an older revision.
-fn beside(
-    newest: &Seen,
-    baseline: &'static str,
-    old: (&'static str, &'static str, &'static str),
-) -> Rollout {
+fn beside(newest: &Seen, baseline: &'static str, old: GroupCounts) -> Rollout {
     let mut rollout = newest.rollout();
     let older = Seen {
         baseline,
@@ -323,7 +312,7 @@ fn beside(
     rollout
 }
 
-/// Position of the active revision, its next counts and those of the target.
+/// Returns the index of the active revision, its next replicas and those of the target.
 fn chosen(rollout: &Rollout) -> (Option<usize>, Vec<u64>, Vec<u64>) {
     let Decision::Step(step) = decide(rollout) else {
         panic!("no step");
@@ -333,7 +322,7 @@ fn chosen(rollout: &Rollout) -> (Option<usize>, Vec<u64>, Vec<u64>) {
 }
 
 #[test]
-fn dsr_rol_9_a_revision_without_ready_groups_goes_before_newer_ones() {
+fn unready_revision_drains_before_newer_ones() {
     let newest = seen("4", (1, 0), ready("2"), ready("1"));
     let unready = beside(&newest, "4", some_ready("2", "0"));
     assert_eq!(chosen(&unready), (Some(1), vec![0], vec![1]));
@@ -342,7 +331,7 @@ fn dsr_rol_9_a_revision_without_ready_groups_goes_before_newer_ones() {
 }
 
 #[test]
-fn dsr_rol_11_a_step_that_only_shrinks_the_target_comes_after_every_drain() {
+fn draining_takes_precedence_over_shrinking_the_target() {
     let newest = Seen {
         policy: ScaleDownPolicy::Immediate,
         baseline: "2/1",
@@ -353,7 +342,7 @@ fn dsr_rol_11_a_step_that_only_shrinks_the_target_comes_after_every_drain() {
 }
 
 #[test]
-fn first_group_exceeds_surge_if_a_drain_would_remove_the_last_ready_group() {
+fn bootstrap_protects_the_last_ready_group() {
     seen("2/5", (0, 1), some_ready("2/4", "1/4"), ready("0/1")).gives(
         Kind::Bootstrap,
         "2/4",
@@ -382,7 +371,7 @@ fn interrupted_revision_gives_up_its_starting_groups_first() {
 }
 
 #[test]
-fn removed_role_keeps_its_budget_unless_its_successor_rules_it_out() {
+fn successor_can_override_the_limits_of_a_removed_role() {
     for (last, successor, old, target) in [
         (0, (1, 0), "0/6", "1/0"),
         (0, (1, 1), "0/6", "1/0"),
@@ -416,7 +405,7 @@ fn rename_trims_only_unscheduled_successors() {
 }
 
 #[test]
-fn shrinking_successor_keeps_the_ready_groups_that_the_drain_relied_on() {
+fn shrinking_successor_keeps_groups_that_justified_a_drain() {
     Seen {
         policy: ScaleDownPolicy::Immediate,
         baseline: "0/4",

@@ -1,27 +1,18 @@
-//! ROL-17: steps that the planner does not make, each against one rule.
+//! Hand-written steps that each break one invariant.
 
 use super::super::*;
 
-fn ready(spec: u64) -> Groups {
-    Groups {
-        spec,
-        raw: spec,
-        committed: spec,
-        ..Groups::default()
-    }
-}
-
-/// Two roles of four groups, all of them old and Ready but for those that `target` has.
+/// Builds two roles with 4 desired replicas each. All existing groups are ready.
 fn rollout(surge: u64, old: u64, target: u64) -> Rollout {
     let role = Role {
         desired: 4,
         surge,
-        target: ready(target),
+        target: Groups::all_ready(target),
         ..Role::default()
     };
     let share = Share {
         initial: 4,
-        groups: ready(old),
+        groups: Groups::all_ready(old),
     };
     Rollout {
         policy: ScaleDownPolicy::Deferred,
@@ -40,7 +31,7 @@ fn step(kind: Kind, old: [u64; 2], target: [u64; 2]) -> Step {
 }
 
 #[test]
-fn dsr_rol_17_a_step_against_a_rule_is_refused() {
+fn unsafe_steps_are_rejected() {
     let begun = rollout(1, 4, 0);
     let ordinary = |old, target| step(Kind::Ordinary, old, target);
     let cases = [

@@ -4,8 +4,8 @@ fn counts(text: &str) -> Counts {
     Counts::parse(text).unwrap()
 }
 
-/// A settled set whose groups have these labels in the order of their ordinals; `-` has none.
-/// An upper-case label is that of an unready group.
+/// Builds a converged child with one label per ordinal. `-` is an unlabeled group, and upper case
+/// marks an unready one.
 fn divided(issued: &str, labels: &str) -> Routing {
     let issued = counts(issued);
     Routing {
@@ -30,7 +30,7 @@ fn groups(labels: &str) -> BTreeMap<u64, RoutedGroup> {
     (0..).zip(labels.split_whitespace().map(group)).collect()
 }
 
-/// Wanted counts of the spec, and the same as new counts of the set.
+/// Builds a request to scale to the counts of the spec.
 fn ask(wanted: &str) -> Ask {
     Ask {
         membership: Some(counts(wanted)),
@@ -59,14 +59,14 @@ fn written(synced: Synced) -> Write {
 }
 
 impl Routing {
-    fn labels(&self) -> String {
+    pub(crate) fn labels(&self) -> String {
         let groups = self.groups.values();
         let labels = groups.map(|group| group.sub_role.as_deref().unwrap_or("-"));
         labels.collect::<Vec<_>>().join(" ")
     }
 
-    /// Does what is asked for; groups that are no longer wanted end, new ones come up without a label.
-    fn perform(&mut self, step: &Move) {
+    /// Applies a step. With Ordinal identity, scaling is instant and new groups have no label.
+    pub(crate) fn perform(&mut self, step: &Move) {
         for (ordinal, to) in &step.relabelled {
             let group = self.groups.get_mut(ordinal).unwrap();
             group.sub_role.clone_from(to);
@@ -85,13 +85,7 @@ impl Routing {
         if !self.is_hash {
             self.groups.retain(|ordinal, _| *ordinal < write.replicas);
             for ordinal in 0..write.replicas {
-                let new = RoutedGroup {
-                    is_coherent: true,
-                    is_ready: true,
-                    is_staying: true,
-                    is_ending: false,
-                    sub_role: None,
-                };
+                let new = RoutedGroup::healthy(None);
                 self.groups.entry(ordinal).or_insert(new);
             }
         }
@@ -103,15 +97,18 @@ impl Routing {
         self.ready_floor = write.ready_floor;
     }
 
-    /// Goes on until nothing is left to do; at every point the issued counts make up the wanted groups.
+    /// Syncs until converged, asserting that the counts always add up to `spec.replicas`.
     fn settle(&mut self, ask: &Ask) -> usize {
         for passes in 0..50 {
             let sum = self.issued.as_ref().map(Counts::sum);
-            assert!(sum.is_none_or(|sum| sum == self.spec), "D-8: {self:?}");
+            assert!(
+                sum.is_none_or(|sum| sum == self.spec),
+                "wrong sum: {self:?}"
+            );
             match sync(self, ask).unwrap() {
                 Synced::Undivided | Synced::Settled => return passes,
                 Synced::Waits(step) => {
-                    assert_ne!(step, Move::default(), "waits for ever: {self:?}");
+                    assert_ne!(step, Move::default(), "stalled: {self:?}");
                     self.perform(&step);
                 }
             }
@@ -121,7 +118,7 @@ impl Routing {
 }
 
 #[test]
-fn dsr_srl_8_a_set_without_sub_roles_is_left_alone() {
+fn child_without_sub_roles_is_unchanged() {
     let plain = Routing {
         spec: 2,
         groups: groups("- -"),
@@ -137,15 +134,7 @@ fn dsr_srl_8_a_set_without_sub_roles_is_left_alone() {
 }
 
 #[test]
-fn dsr_srl_3_counts_that_are_not_what_the_set_wants_are_an_error() {
-    let mut routing = divided(r#"{"a":1,"b":1}"#, "a b");
-    routing.spec = 3;
-    let wanted = ask(r#"{"a":1,"b":1}"#);
-    assert_eq!(sync(&routing, &wanted), Err(CountsError::WrongSum));
-}
-
-#[test]
-fn dsr_srl_11_first_counts_of_a_running_set() {
+fn initializes_the_counts_of_a_running_child() {
     let routing = Routing {
         spec: 2,
         initial: Some(4),
@@ -165,7 +154,7 @@ fn dsr_srl_11_first_counts_of_a_running_set() {
 }
 
 #[test]
-fn dsr_srl_11_new_sub_roles_start_with_nothing_and_a_given_baseline_counts() {
+fn new_sub_role_starts_at_zero_with_the_requested_baseline() {
     let routing = divided(r#"{"a":2}"#, "a a");
     let mut wanted = ask(r#"{"a":1,"b":1}"#);
     let write = written(sync(&routing, &wanted).unwrap());
@@ -178,7 +167,7 @@ fn dsr_srl_11_new_sub_roles_start_with_nothing_and_a_given_baseline_counts() {
 }
 
 #[test]
-fn dsr_srl_13_labels_come_before_fewer_groups() {
+fn relabels_before_scaling_down() {
     let mut routing = divided(r#"{"long":2,"short":2}"#, "short short long long");
     let wanted = ask(r#"{"long":2,"short":1}"#);
     let plan = Some(counts(r#"{"long":2,"short":1}"#));
@@ -206,7 +195,7 @@ fn dsr_srl_13_labels_come_before_fewer_groups() {
 }
 
 #[test]
-fn dsr_srl_12_more_groups_come_before_their_labels() {
+fn scales_up_before_labeling() {
     let mut routing = divided(r#"{"a":1,"b":1}"#, "a b");
     let wanted = ask(r#"{"a":2,"b":1}"#);
     let grown = written(sync(&routing, &wanted).unwrap());
@@ -216,7 +205,7 @@ fn dsr_srl_12_more_groups_come_before_their_labels() {
 }
 
 #[test]
-fn dsr_srl_12_a_sub_role_that_is_gone_gives_its_groups_to_others() {
+fn groups_of_a_removed_sub_role_are_reassigned() {
     let mut routing = divided(r#"{"a":2,"b":1}"#, "a a b");
     routing.settle(&ask(r#"{"b":2,"c":1}"#));
     assert_eq!(routing.labels(), "b c b");
@@ -224,7 +213,7 @@ fn dsr_srl_12_a_sub_role_that_is_gone_gives_its_groups_to_others() {
 }
 
 #[test]
-fn moves_one_group_at_a_time_and_drops_the_plan_when_a_group_fails() {
+fn plan_moves_single_groups_and_is_dropped_on_failure() {
     let mut routing = divided(r#"{"a":2,"b":2}"#, "a a b b");
     routing.plan = Some(counts(r#"{"a":0,"b":4}"#));
     let ask = Ask::default();
@@ -242,7 +231,7 @@ fn moves_one_group_at_a_time_and_drops_the_plan_when_a_group_fails() {
 }
 
 #[test]
-fn dsr_srl_13_broken_labels_are_repaired_first() {
+fn missing_and_mixed_labels_are_repaired_first() {
     let mut routing = divided(r#"{"a":1,"b":1}"#, "a - b");
     routing.groups.get_mut(&0).unwrap().is_coherent = false;
     routing.groups.get_mut(&1).unwrap().is_ready = false;
@@ -254,7 +243,7 @@ fn dsr_srl_13_broken_labels_are_repaired_first() {
 }
 
 #[test]
-fn dsr_srl_13_a_missing_group_keeps_its_place() {
+fn recreated_group_gets_the_vacant_sub_role() {
     let mut routing = divided(r#"{"a":1,"b":2}"#, "- b b");
     routing.groups.remove(&0);
     assert_eq!(sync(&routing, &Ask::default()), Ok(Synced::Settled));
@@ -264,14 +253,14 @@ fn dsr_srl_13_a_missing_group_keeps_its_place() {
 }
 
 #[test]
-fn dsr_srl_13_waits_until_the_counts_are_taken_up() {
+fn waits_until_the_workload_observes_its_replicas() {
     let mut routing = divided(r#"{"a":1}"#, "a");
     routing.is_observed = false;
     assert_eq!(sync(&routing, &Ask::default()), Ok(waits(BTreeMap::new())));
 }
 
 #[test]
-fn dsr_srl_10_a_role_that_is_no_longer_divided_loses_labels_and_annotations() {
+fn removing_sub_roles_clears_labels_and_annotations() {
     let mut routing = divided(r#"{"a":1,"b":1}"#, "a b");
     routing.groups.get_mut(&1).unwrap().is_ready = false;
     let removed = Ask {
@@ -293,7 +282,7 @@ fn dsr_srl_10_a_role_that_is_no_longer_divided_loses_labels_and_annotations() {
 }
 
 #[test]
-fn dsr_srl_9_an_accepted_plan_is_finished_before_anything_new() {
+fn recorded_plan_finishes_before_a_new_request() {
     let mut routing = divided(r#"{"a":2,"b":2}"#, "a a b b");
     routing.plan = Some(counts(r#"{"a":1,"b":2}"#));
     let wanted = ask(r#"{"a":2,"b":5}"#);
@@ -307,7 +296,7 @@ fn dsr_srl_9_an_accepted_plan_is_finished_before_anything_new() {
 }
 
 #[test]
-fn dsr_srl_19_old_sets_of_roles_that_are_gone_drain_by_their_counts() {
+fn old_child_drains_by_its_recorded_counts() {
     let mut routing = divided(r#"{"a":1,"b":1}"#, "a b");
     let drain = Ask {
         target: Some(counts(r#"{"a":0,"b":0}"#)),
