@@ -134,21 +134,23 @@ fn unknown(error: impl std::fmt::Display) -> Failure {
 
 /// Logs writes at info level, expected races at debug level, and other failures as warnings.
 fn log(executor: &Executor, request: &Request, response: &Result<Value, Failure>) {
-    let why = executor.step().map_or("", |step| step.why.as_str());
+    let reason = executor.step().map_or("", |step| step.why.as_str());
     let target = request.target();
     let (verb, kind, object) = (verb(request), target.kind.name(), &target.key);
     match response {
-        Ok(_) if request.is_write() => tracing::info!(why, verb, kind, %object, "done"),
-        Ok(_) => tracing::debug!(why, verb, kind, %object, "read"),
+        Ok(_) if request.is_write() => {
+            tracing::info!(reason, verb, kind, %object, "write succeeded")
+        }
+        Ok(_) => tracing::debug!(reason, verb, kind, %object, "read succeeded"),
         Err(failure) => match failure.class {
             ErrorKind::NotFound
             | ErrorKind::Conflict
             | ErrorKind::AlreadyExists
             | ErrorKind::NamespaceTerminating => {
-                tracing::debug!(why, verb, kind, %object, class = ?failure.class, error = failure.message, "not done");
+                tracing::debug!(reason, verb, kind, %object, class = ?failure.class, error = failure.message, "request lost a race");
             }
             ErrorKind::Rejected | ErrorKind::Throttled | ErrorKind::Unknown => {
-                tracing::warn!(why, verb, kind, %object, class = ?failure.class, error = failure.message, "failed");
+                tracing::warn!(reason, verb, kind, %object, class = ?failure.class, error = failure.message, "request failed");
             }
         },
     }

@@ -1,7 +1,8 @@
-//! Connections to the API server (KRS-8 … KRS-16, CLI-2, FLG-5).
+//! Builds the API clients.
 //!
-//! No client repeats a request by itself: a repeated POST is told from a first one only by whoever decided on it (KRS-16). How long a request may take is
-//! set where it is made, since a limit here would cut watches too; here it is only said how long the API server may be silent (KRS-14).
+//! Automatic retries are disabled, because only the caller knows whether a write is safe to repeat.
+//! Callers also set request deadlines, since a deadline here would cut off watches. The clients
+//! enforce only connect and idle timeouts.
 
 use std::time::Duration;
 
@@ -17,27 +18,27 @@ use crate::metrics::Metrics;
 use crate::version;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// KRS-14: an API server that dies while it is asked for a list or a watch never answers, and without this nobody would notice. It sends a bookmark every
-/// minute, so a watch that is silent for longer has lost its own.
+/// Detects a dead connection during a list or watch. A healthy watch receives a bookmark about once
+/// a minute.
 const LONGEST_SILENCE: Duration = Duration::from_secs(100);
 
-/// Why there is no connection.
+/// An error that prevents connecting to the API server.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// No usable kubeconfig, and not in a cluster either.
-    #[error("no configuration to reach an API server")]
+    /// There is no usable kubeconfig or in-cluster configuration.
+    #[error("failed to load a kubeconfig or the in-cluster configuration")]
     Config(#[from] KubeconfigError),
-    /// The configuration does not make a client.
-    #[error("could not build a client")]
+    /// The configuration is invalid.
+    #[error("failed to create the API client")]
     Build(#[from] kube::Error),
 }
 
-/// Clients that do not wait for each other (KRS-13).
+/// Clients with separate connection pools, so that one kind of traffic cannot delay another.
 #[derive(Clone)]
 pub struct Clients {
-    /// For what controllers read and write.
+    /// For reconciles and events.
     pub requests: Client,
-    /// For watches and the lists that open them.
+    /// For lists and watches.
     pub watches: Client,
     /// For certificates and metrics authorization. A connection runs on the Tokio runtime that
     /// opened it, so these must not share a pool with the controllers.
@@ -46,10 +47,11 @@ pub struct Clients {
     pub election: Client,
 }
 
-/// FLG-5: `--kubeconfig`, `KUBECONFIG`, the cluster that this runs in, the home folder.
+/// Creates the clients from the first of `--kubeconfig`, `KUBECONFIG`, the in-cluster configuration
+/// and `~/.kube/config`.
 ///
 /// # Errors
-/// When none of them is there, or the first one that is cannot be used.
+/// Fails if none exists, or if the selected one is invalid.
 pub async fn connect(kubeconfig: &str, metrics: &Metrics) -> Result<Clients, ClientError> {
     let config = config(kubeconfig).await?;
     let agent = version::user_agent();
@@ -118,7 +120,7 @@ fn client(
     }
     let host = config.cluster_url.authority();
     let count = metrics.requests(host.map_or("", |authority| authority.as_str()));
-    // The read timeout of `Config` would set a timer for each read, which wakes the process once more.
+    // `Config::read_timeout` would arm a timer for every socket read, causing extra wakeups.
     Ok(ClientBuilder::try_from(config)?
         .with_layer(&TimeoutLayer::new(longest_silence))
         .with_layer(&ResponseBodyTimeoutLayer::new(longest_silence))
@@ -136,38 +138,38 @@ mod tests {
 
     use super::*;
 
-    /// How a list ends that a server answers with `answer` and then is silent for longer than it may be.
+    /// Returns the error of a list whose server sends `response` and then hangs.
     async fn listed(answer: &'static [u8], silence: Duration) -> String {
-        let server = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = server.local_addr().expect("an address");
-        let config = Config::new(format!("http://{address}").parse().expect("a URL"));
-        let metrics = Metrics::new().expect("metrics");
-        let client = client(config, "test", &metrics, silence).expect("a client");
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = server.local_addr().unwrap();
+        let config = Config::new(format!("http://{address}").parse().unwrap());
+        let metrics = Metrics::new().unwrap();
+        let client = client(config, "test", &metrics, silence).unwrap();
         let serve = async {
-            let (mut connection, _) = server.accept().await.expect("a connection");
-            connection.read_u8().await.expect("a request");
-            connection.write_all(answer).await.expect("written");
+            let (mut connection, _) = server.accept().await.unwrap();
+            connection.read_u8().await.unwrap();
+            connection.write_all(answer).await.unwrap();
             std::future::pending::<()>().await;
         };
         let pods: Api<Pod> = Api::all(client);
         let params = ListParams::default();
         let list = tokio::time::timeout(Duration::from_secs(60), pods.list(&params));
         tokio::select! {
-            listed = list => listed.expect("it ends").expect_err("no list").to_string(),
-            () = serve => unreachable!("it never ends"),
+            listed = list => listed.unwrap().unwrap_err().to_string(),
+            () = serve => unreachable!("the server never returns"),
         }
     }
 
     #[tokio::test]
-    async fn krs_14_a_list_that_is_never_answered_ends() {
+    async fn list_without_a_response_times_out() {
         let error = listed(b"", Duration::from_millis(50)).await;
         assert!(error.contains("timed out"), "{error}");
     }
 
     #[tokio::test]
-    async fn krs_14_a_list_that_stops_halfway_ends() {
+    async fn list_with_a_stalled_body_times_out() {
         let begun = b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{";
-        // Long enough for the answer to begin on a busy machine.
+        // Long enough for the headers to arrive on a busy machine.
         let error = listed(begun, Duration::from_secs(2)).await;
         assert!(error.contains("timeout"), "{error}");
     }

@@ -1,6 +1,6 @@
-//! The component configuration file (CFG): what it may say, its defaults, and how it is read.
+//! The manager's configuration file, which has the same format as upstream's.
 //!
-//! Decides from the file's text alone; flags are laid over it by [`crate::flags`].
+//! Command-line flags override its values.
 
 mod decode;
 mod duration;
@@ -21,7 +21,7 @@ pub const GROUP: &str = "config.lws.x-k8s.io";
 /// Kind of the file.
 pub const KIND: &str = "Configuration";
 
-/// CFG-2: the file, version `v1`; `v1alpha1` has the same fields.
+/// The configuration file. Versions `v1` and `v1alpha1` have the same fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Configuration {
@@ -39,14 +39,14 @@ pub struct Configuration {
     pub health: Health,
     /// TLS of the admission and metrics servers.
     pub tls: Tls,
-    /// Certificates that are made and rotated here.
+    /// Built-in certificate generation and rotation.
     pub internal_cert_management: InternalCertManagement,
     /// Gang scheduling.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gang_scheduling_management: Option<GangSchedulingManagement>,
     /// Feature gates by name.
     pub feature_gates: BTreeMap<String, bool>,
-    /// Requests to the API server.
+    /// Client-side rate limit.
     pub client_connection: ClientConnection,
 }
 
@@ -57,29 +57,29 @@ pub struct Webhook {
     /// Listen port.
     #[validate(range(min = 1, max = 65535))]
     pub port: i64,
-    /// Listen address; empty: all.
+    /// Listen address. Empty means all addresses.
     pub host: String,
-    /// Folder of `tls.crt` and `tls.key`, read when internal certificates are off.
+    /// Directory with `tls.crt` and `tls.key`, used if internal certificate management is disabled.
     pub cert_dir: String,
 }
 
-/// Leader election (LE).
+/// Leader election.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct LeaderElection {
-    /// Off: the controllers start at once.
+    /// If false, the controllers start without acquiring the Lease.
     pub leader_elect: bool,
-    /// How long a lease that is not renewed keeps others out.
+    /// Time that other candidates wait after the last renewal before taking over.
     pub lease_duration: GoDuration,
-    /// How long the holder goes on without a renewal.
+    /// Time that the leader keeps trying to renew before it gives up leadership.
     pub renew_deadline: GoDuration,
-    /// Time between tries.
+    /// Interval between attempts to acquire or renew the Lease.
     pub retry_period: GoDuration,
-    /// Only `leases`.
+    /// Lock type. Only `leases` is supported.
     pub resource_lock: String,
     /// Name of the Lease.
     pub resource_name: String,
-    /// Accepted without effect: the Lease is in the operator namespace (CLI-7).
+    /// Accepted for compatibility but ignored. The Lease is always in the manager's namespace.
     pub resource_namespace: String,
 }
 
@@ -87,7 +87,7 @@ pub struct LeaderElection {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Metrics {
-    /// Listen address; `"0"`: none.
+    /// Listen address, or `"0"` to disable the server.
     pub bind_address: String,
 }
 
@@ -95,11 +95,11 @@ pub struct Metrics {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Health {
-    /// Listen address; `"0"`: none.
+    /// Listen address, or `"0"` to disable the server.
     pub health_probe_bind_address: String,
-    /// Path of readiness.
+    /// Path of the readiness probe.
     pub readiness_endpoint_name: String,
-    /// Path of liveness.
+    /// Path of the liveness probe.
     pub liveness_endpoint_name: String,
 }
 
@@ -107,17 +107,17 @@ pub struct Health {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Tls {
-    /// Lowest version.
+    /// Minimum TLS version, such as `VersionTLS13`.
     pub min_version: String,
     /// Cipher suites of TLS 1.2.
     pub cipher_suites: Vec<String>,
 }
 
-/// Certificates that are made and rotated here.
+/// Built-in certificate generation and rotation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Validate)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct InternalCertManagement {
-    /// Off: certificates come from elsewhere.
+    /// If false, certificates are read from `webhook.certDir`.
     pub enable: bool,
     /// Service that the server certificate is for.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -138,13 +138,13 @@ pub struct GangSchedulingManagement {
     pub scheduler_provider: Option<String>,
 }
 
-/// Requests to the API server (CLI-1).
+/// Client-side rate limit for requests to the API server.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct ClientConnection {
     /// Requests per second.
     pub qps: f32,
-    /// Requests at once after a quiet time.
+    /// Maximum burst of requests above `qps`.
     pub burst: i32,
 }
 
@@ -228,21 +228,21 @@ impl Default for ClientConnection {
     }
 }
 
-/// Why a file cannot be used.
+/// An error in loading the configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
     #[error("could not read {path}: {source}")]
     Read {
-        /// Its path.
+        /// The file path.
         path: String,
-        /// The operating system's word.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// The text is no such file (CFG-3).
+    /// The file cannot be decoded.
     #[error(transparent)]
     Decode(#[from] decode::DecodeError),
-    /// The values are not usable (CFG 1.2).
+    /// Some values are invalid.
     #[error("invalid configuration: {}", list(.0))]
     Invalid(Vec<FieldError>),
 }
@@ -255,19 +255,19 @@ fn list(field_errors: &[FieldError]) -> String {
         .join(", ")
 }
 
-/// A file that was read.
+/// A loaded configuration file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Loaded {
     /// The effective configuration.
     pub configuration: Configuration,
-    /// It was written as `v1alpha1` (CFG-2).
+    /// Whether the file uses `v1alpha1`.
     pub is_deprecated_version: bool,
 }
 
-/// CFG-3, CFG-4: reads the file, or gives the defaults when `path` is empty.
+/// Loads the file, or returns the defaults if `path` is empty.
 ///
 /// # Errors
-/// When the file cannot be read, decoded or used.
+/// Fails if the file is unreadable, malformed or invalid.
 pub fn load(path: &str) -> Result<Loaded, ConfigError> {
     if path.is_empty() {
         return Ok(Loaded {
@@ -282,10 +282,10 @@ pub fn load(path: &str) -> Result<Loaded, ConfigError> {
     parse(&text)
 }
 
-/// Reads the text of a file.
+/// Decodes, defaults and validates a YAML configuration.
 ///
 /// # Errors
-/// As [`load`].
+/// Fails if it is malformed or invalid.
 pub fn parse(text: &str) -> Result<Loaded, ConfigError> {
     let (configuration, version) = decode::decode(text)?;
     let configuration = configuration.completed();
@@ -296,10 +296,10 @@ pub fn parse(text: &str) -> Result<Loaded, ConfigError> {
     })
 }
 
-/// CFG 1.2: whether the values can be used.
+/// Validates a configuration.
 ///
 /// # Errors
-/// [`ConfigError::Invalid`] with everything that is wrong.
+/// Returns [`ConfigError::Invalid`] with all invalid fields.
 pub fn check(configuration: &Configuration) -> Result<(), ConfigError> {
     let field_errors = validate::field_errors(configuration);
     if field_errors.is_empty() {
@@ -310,7 +310,7 @@ pub fn check(configuration: &Configuration) -> Result<(), ConfigError> {
 }
 
 impl Configuration {
-    /// CFG-5: defaults that depend on another field, or that stand for an empty text.
+    /// Applies the defaults that depend on another field or replace an empty string.
     fn completed(mut self) -> Self {
         self.api_version = format!("{GROUP}/v1");
         let defaults = Health::default();
@@ -343,7 +343,7 @@ impl Configuration {
         self
     }
 
-    /// CFG-5: the configuration as it is logged.
+    /// Serializes the configuration for the startup log.
     pub fn to_yaml(&self) -> String {
         serde_saphyr::to_string(self).unwrap_or_default()
     }

@@ -271,7 +271,7 @@ impl Poster {
         };
         let api: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
         if let Ok(Err(error)) = timeout(POST_TIMEOUT, self.create(&api, &event)).await {
-            tracing::warn!(%error, "event on the Lease not posted");
+            tracing::warn!(%error, "failed to post the leader election event");
         }
     }
 }
@@ -360,7 +360,7 @@ mod tests {
                 severity: Severity::Warning,
                 reason: "FailedCreate",
                 action: Action::Create,
-                note: "words".into(),
+                note: "details".into(),
             },
         }
     }
@@ -374,10 +374,9 @@ mod tests {
 
     /// Responds to the next request with `code`, and returns that request.
     async fn answer(server: &mut Server, code: u16) -> (Method, String, Value) {
-        let (request, respond) = server.next_request().await.expect("a request");
+        let (request, respond) = server.next_request().await.unwrap();
         let (head, body) = request.into_parts();
-        let sent: Value =
-            serde_json::from_slice(&body.collect_bytes().await.expect("a body")).expect("JSON");
+        let sent: Value = serde_json::from_slice(&body.collect_bytes().await.unwrap()).unwrap();
         let reason = match code {
             404 => "NotFound",
             409 => "AlreadyExists",
@@ -392,13 +391,13 @@ mod tests {
             Response::builder()
                 .status(code)
                 .body(Body::from(answer.to_string().into_bytes()))
-                .expect("a response"),
+                .unwrap(),
         );
         (head.method, head.uri.path().to_owned(), sent)
     }
 
     fn metrics() -> Arc<Metrics> {
-        Arc::new(Metrics::new().expect("every name once"))
+        Arc::new(Metrics::new().unwrap())
     }
 
     #[tokio::test]
@@ -408,7 +407,7 @@ mod tests {
         let event = poster.event(&post);
         let (posted, (method, path, sent)) =
             tokio::join!(poster.post(&event), answer(&mut server, 201));
-        posted.expect("posted");
+        posted.unwrap();
         assert_eq!(
             (method, path.as_str()),
             (Method::POST, "/apis/events.k8s.io/v1/namespaces/ns/events")
@@ -422,7 +421,7 @@ mod tests {
             ("/type", "Warning"),
             ("/reason", "FailedCreate"),
             ("/action", "Create"),
-            ("/note", "words"),
+            ("/note", "details"),
             ("/regarding/apiVersion", "leaderworkerset.x-k8s.io/v1"),
             ("/regarding/kind", "LeaderWorkerSet"),
             ("/regarding/uid", "u1"),
@@ -438,16 +437,12 @@ mod tests {
         assert!(
             sent["metadata"]["name"]
                 .as_str()
-                .expect("a name")
+                .unwrap()
                 .starts_with("demo.")
         );
         assert!(sent.get("series").is_none());
-        let at: Timestamp = sent["eventTime"]
-            .as_str()
-            .expect("a time")
-            .parse()
-            .expect("RFC 3339");
-        assert!(Timestamp::now().duration_since(at) >= post.age.try_into().expect("seconds"));
+        let at: Timestamp = sent["eventTime"].as_str().unwrap().parse().unwrap();
+        assert!(Timestamp::now().duration_since(at) >= post.age.try_into().unwrap());
     }
 
     #[tokio::test]
@@ -460,19 +455,19 @@ mod tests {
                 answer(&mut server, 201).await,
             )
         });
-        posted.expect("posted");
+        posted.unwrap();
         assert_eq!(patched.0, Method::PATCH);
         assert_eq!(patched.2["series"]["count"], 3);
         assert_eq!(created.0, Method::POST);
         assert!(
             patched
                 .1
-                .ends_with(created.2["metadata"]["name"].as_str().expect("a name"))
+                .ends_with(created.2["metadata"]["name"].as_str().unwrap())
         );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn events_are_posted_at_once_and_flushed_at_shutdown() {
+    async fn events_are_posted_immediately_and_flushed_at_shutdown() {
         let (poster, mut server) = poster();
         let notices = Notices::new(metrics());
         let shutdown = CancellationToken::new();
@@ -485,7 +480,7 @@ mod tests {
         shutdown.cancel();
         let (_, _, sent) = answer(&mut server, 201).await;
         assert_eq!(sent["note"], "second");
-        running.await.expect("ends");
+        running.await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
@@ -532,7 +527,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn flood_of_slow_events_neither_delays_nor_drops_those_of_another_namespace() {
+    async fn event_flood_does_not_affect_other_namespaces() {
         let ((poster, mut server), metrics) = (poster(), metrics());
         let notices = Notices::new(metrics.clone());
         tokio::spawn(

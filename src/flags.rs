@@ -1,5 +1,6 @@
-//! Command line (FLG): Go's flag syntax, and what a given flag overrides in the configuration file. Of a flag that is given twice the last one counts, so that
-//! arguments can be added to those of a manifest.
+//! Command-line flags, in Go's syntax so that upstream's manifests work unchanged.
+//!
+//! The last occurrence of a flag wins, so a patch can override one by appending it.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -34,7 +35,7 @@ pub struct Flags {
     pub log: LogFlags,
 }
 
-/// Flags that stand above a field of the configuration file when they are given (FLG-2).
+/// Flags that override fields of the configuration file.
 #[derive(Debug, Default, clap::Args)]
 pub struct Overrides {
     /// Address of the metrics server (deprecated: metrics.bindAddress) [:8443]
@@ -46,28 +47,28 @@ pub struct Overrides {
     /// Requests per second to the API server [500]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     kube_api_qps: Option<f32>,
-    /// Requests at once to the API server after a quiet time [500]
+    /// Maximum burst of requests to the API server [500]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     kube_api_burst: Option<i32>,
     /// Elect a leader before the controllers start [true]
     #[arg(long, value_parser = go_bool, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     leader_elect: Option<bool>,
-    /// How long a lease that is not renewed keeps others out (deprecated) [15s]
+    /// Time that candidates wait after the last renewal before taking over (deprecated) [15s]
     #[arg(long, value_name = "DURATION")]
     leader_elect_lease_duration: Option<GoDuration>,
-    /// How long the leader goes on without a renewal (deprecated) [10s]
+    /// Time that the leader keeps trying to renew before giving up (deprecated) [10s]
     #[arg(long, value_name = "DURATION")]
     leader_elect_renew_deadline: Option<GoDuration>,
-    /// Time between tries to acquire or renew (deprecated) [2s]
+    /// Interval between attempts to acquire or renew the Lease (deprecated) [2s]
     #[arg(long, value_name = "DURATION")]
     leader_elect_retry_period: Option<GoDuration>,
-    /// Kind of lock; only leases (deprecated) [leases]
+    /// Lock type; only leases is supported (deprecated) [leases]
     #[arg(long, value_name = "KIND")]
     leader_elect_resource_lock: Option<String>,
     /// Name of the Lease (deprecated) [b8b2488c.x-k8s.io]
     #[arg(long, value_name = "NAME")]
     leader_elect_resource_name: Option<String>,
-    /// Feature gates, e.g. A=true,B=false; they override those of the file
+    /// Feature gates, such as A=true,B=false; these override the configuration file
     #[arg(long, value_name = "GATES", value_parser = feature_gates)]
     feature_gates: Option<Gates>,
 }
@@ -75,40 +76,41 @@ pub struct Overrides {
 #[derive(Clone, Debug, Default)]
 struct Gates(BTreeMap<String, bool>);
 
-/// CON-2: workers of each controller.
+/// The number of workers of each controller.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Concurrency {
-    /// LeaderWorkerSets reconciled at the same time
+    /// Maximum concurrent LeaderWorkerSet reconciles
     #[arg(long = "lws-concurrency", value_name = "N", default_value = "4")]
     pub lws: NonZeroUsize,
-    /// Groups reconciled at the same time
+    /// Maximum concurrent group reconciles
     #[arg(long = "pod-concurrency", value_name = "N", default_value = "16")]
     pub pod: NonZeroUsize,
-    /// DisaggregatedSets reconciled at the same time
+    /// Maximum concurrent DisaggregatedSet reconciles
     #[arg(long = "ds-concurrency", value_name = "N", default_value = "4")]
     pub ds: NonZeroUsize,
 }
 
-/// LOG-1, LOG-5: form and amount of the log.
+/// Log format and verbosity, with the flag names of controller-runtime.
 #[derive(Debug, clap::Args)]
 pub struct LogFlags {
-    /// Development mode: text, debug level
+    /// Default to console format and debug level instead of JSON and info level
     #[arg(long, value_parser = go_bool, action = ArgAction::Set, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "true")]
     pub zap_devel: bool,
-    /// Form of the log [by mode]
-    #[arg(long, value_name = "FORM")]
+    /// Log format; the default depends on --zap-devel
+    #[arg(long, value_name = "FORMAT")]
     pub zap_encoder: Option<Encoder>,
-    /// debug, info, error, panic, or a number above 0 for more [by mode]
+    /// Log level: debug, info, error, panic or a positive verbosity; the default depends on
+    /// --zap-devel
     #[arg(long, value_name = "LEVEL", value_parser = log_level)]
     pub zap_log_level: Option<LogLevel>,
-    /// Accepted for the sake of existing manifests: there are no stack traces
+    /// Ignored; accepted for compatibility with existing manifests
     #[arg(long, value_name = "LEVEL", value_parser = ["info", "error", "panic"])]
     pub zap_stacktrace_level: Option<String>,
-    /// Form of times in the log
-    #[arg(long, value_name = "FORM", default_value = "rfc3339")]
+    /// Timestamp format
+    #[arg(long, value_name = "FORMAT", default_value = "rfc3339")]
     pub zap_time_encoding: TimeEncoding,
-    /// Form of the log; the same as --zap-encoder
-    #[arg(long, value_name = "FORM")]
+    /// Log format; overrides --zap-encoder
+    #[arg(long, value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
 }
 
@@ -137,21 +139,21 @@ pub enum TimeEncoding {
     Rfc3339nano,
 }
 
-/// LOG-2: lines up to this level are shown.
+/// Value of `--zap-log-level`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogLevel {
     Error,
     Info,
     Debug,
-    /// A number: how verbose.
+    /// A numeric level. Higher is more verbose.
     Verbosity(u8),
 }
 
 impl Flags {
-    /// Reads the command line; as Go's flags, long names may stand behind one dash.
+    /// Parses the command line. As in Go, long flags may start with a single dash.
     ///
     /// # Errors
-    /// clap's, which know their exit code: 0 for help, 2 for anything else.
+    /// Returns a clap error, whose exit code is 0 for `--help` and 2 otherwise.
     pub fn parse_go(args: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         Self::try_parse_from(
             args.into_iter()
@@ -174,10 +176,10 @@ fn two_dashes(arg: OsString) -> OsString {
 }
 
 impl Overrides {
-    /// FLG-2: lays the flags that were given over the file.
+    /// Overrides the configuration with the flags that were set.
     ///
     /// # Errors
-    /// When the result cannot be used, as with a gate that does not exist (FG-1).
+    /// Fails if the result is invalid, for example because of an unknown feature gate.
     pub fn apply(self, configuration: &mut Configuration) -> Result<(), ConfigError> {
         let Self {
             metrics_bind_address,
@@ -226,7 +228,7 @@ fn go_bool(text: &str) -> Result<bool, String> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-        other => Err(format!("{other:?} is neither true nor false")),
+        other => Err(format!("expected true or false, got {other:?}")),
     }
 }
 
@@ -238,7 +240,7 @@ fn log_level(text: &str) -> Result<LogLevel, String> {
         number => match number.parse::<u8>() {
             Ok(n) if n > 0 => Ok(LogLevel::Verbosity(n)),
             Ok(_) | Err(_) => Err(format!(
-                "{text:?} is none of debug, info, error, panic, or a number from 1 to 255"
+                "expected debug, info, error, panic or a number from 1 to 255, got {text:?}"
             )),
         },
     }
@@ -262,69 +264,53 @@ mod tests {
 
     fn over(file: &str, args: &[&str]) -> Configuration {
         let text = format!("apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n{file}");
-        let mut configuration = crate::config::parse(&text).expect("a file").configuration;
+        let mut configuration = crate::config::parse(&text).unwrap().configuration;
         parse(args)
-            .expect("flags")
+            .unwrap()
             .overrides
             .apply(&mut configuration)
-            .expect("usable");
+            .unwrap();
         configuration
     }
 
     #[test]
-    fn ops_flg_1_go_syntax() {
+    fn accepts_go_flag_syntax() {
         for args in [
             &["--leader-elect=false"][..],
             &["-leader-elect=false"],
             &["-leader-elect=F"],
         ] {
-            assert_eq!(
-                parse(args).expect("flags").overrides.leader_elect,
-                Some(false)
-            );
+            assert_eq!(parse(args).unwrap().overrides.leader_elect, Some(false));
         }
         assert_eq!(
-            parse(&["--leader-elect"])
-                .expect("flags")
-                .overrides
-                .leader_elect,
+            parse(&["--leader-elect"]).unwrap().overrides.leader_elect,
             Some(true)
         );
-        assert_eq!(
-            parse(&["-config", "x.yaml"]).expect("flags").config,
-            "x.yaml"
-        );
-        assert!(parse(&["--version"]).expect("flags").version);
-        assert!(!parse(&[]).expect("flags").version);
-        assert!(!parse(&["--zap-devel=false"]).expect("flags").log.zap_devel);
+        assert_eq!(parse(&["-config", "x.yaml"]).unwrap().config, "x.yaml");
+        assert!(parse(&["--version"]).unwrap().version);
+        assert!(!parse(&[]).unwrap().version);
+        assert!(!parse(&["--zap-devel=false"]).unwrap().log.zap_devel);
         let twice = parse(&["--zap-log-level=2", "--leader-elect", "--zap-log-level=5"]);
         assert_eq!(
-            twice.expect("flags").log.zap_log_level,
+            twice.unwrap().log.zap_log_level,
             Some(LogLevel::Verbosity(5))
         );
     }
 
     #[test]
-    fn ops_flg_1_exit_codes() {
-        assert_eq!(parse(&["--nope"]).expect_err("unknown").exit_code(), 2);
+    fn usage_errors_exit_with_2_and_help_with_0() {
+        assert_eq!(parse(&["--nope"]).unwrap_err().exit_code(), 2);
+        assert_eq!(parse(&["--lws-concurrency=0"]).unwrap_err().exit_code(), 2);
         assert_eq!(
-            parse(&["--lws-concurrency=0"])
-                .expect_err("zero")
-                .exit_code(),
+            parse(&["--leader-elect=perhaps"]).unwrap_err().exit_code(),
             2
         );
-        assert_eq!(
-            parse(&["--leader-elect=perhaps"])
-                .expect_err("no bool")
-                .exit_code(),
-            2
-        );
-        assert_eq!(parse(&["--help"]).expect_err("help").exit_code(), 0);
-        assert_eq!(parse(&["-h"]).expect_err("help").exit_code(), 0);
+        assert_eq!(parse(&["--help"]).unwrap_err().exit_code(), 0);
+        assert_eq!(parse(&["-h"]).unwrap_err().exit_code(), 0);
     }
 
     #[test]
-    fn ops_flg_1_every_flag_is_known() {
+    fn accepts_every_flag() {
         parse(&[
             "--config=c",
             "--metrics-bind-address=:1",
@@ -349,11 +335,11 @@ mod tests {
             "--ds-concurrency=1",
             "--log-format=text",
         ])
-        .expect("all known");
+        .unwrap();
     }
 
     #[test]
-    fn ops_flg_2_given_flags_win_over_the_file() {
+    fn flags_override_the_file() {
         let file = "leaderElection: {leaderElect: true, resourceName: test}\nhealth: {healthProbeBindAddress: \":8081\"}\n";
         let both = over(
             file,
@@ -384,10 +370,10 @@ mod tests {
     }
 
     #[test]
-    fn ops_fg_1_a_gate_that_does_not_exist_is_refused_on_the_command_line_too() {
-        let flags = parse(&["--feature-gates=WorkloadAwareSchedulin=true"]).expect("flags");
+    fn rejects_unknown_feature_gates() {
+        let flags = parse(&["--feature-gates=WorkloadAwareSchedulin=true"]).unwrap();
         let refused = flags.overrides.apply(&mut Configuration::default());
-        let message = refused.expect_err("a misspelt gate").to_string();
+        let message = refused.unwrap_err().to_string();
         assert!(
             message.contains("featureGates[WorkloadAwareSchedulin]"),
             "{message}"
@@ -395,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_log_2_levels() {
+    fn parses_log_levels() {
         assert_eq!(log_level("2"), Ok(LogLevel::Verbosity(2)));
         assert_eq!(log_level("panic"), Ok(LogLevel::Error));
         assert!(log_level("0").is_err());

@@ -1,4 +1,4 @@
-//! `/healthz` and `/readyz` (HLT-2 … HLT-4), in the form that Kubernetes' own servers answer in.
+//! Serves `/healthz` and `/readyz` in the response format of Kubernetes components.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,16 +12,16 @@ use tokio::time::Instant;
 
 use crate::config;
 
-/// HLT-4: the heartbeat must not be older.
+/// Liveness fails if the last heartbeat is older than this.
 const BEAT_LIMIT: Duration = Duration::from_secs(30);
 const MAX_CONNECTIONS: usize = 128;
 const BEAT_EVERY: Duration = Duration::from_secs(5);
 
-/// What the probes report; the parts of the process that know set it.
+/// The state behind the probes, which each component updates.
 #[derive(Debug)]
 pub struct Health {
     started: Instant,
-    /// Milliseconds after `started`.
+    /// Time of the last heartbeat, in milliseconds since `started`.
     beat: AtomicU64,
     caches: AtomicBool,
     webhooks: AtomicBool,
@@ -43,27 +43,28 @@ impl Default for Health {
 }
 
 impl Health {
-    /// Every informer has completed its first list.
+    /// Records that every informer has completed its initial LIST.
     pub fn caches_are_synced(&self) {
         self.caches.store(true, Ordering::Relaxed);
     }
 
-    /// The admission server serves, or is switched off.
+    /// Records whether the admission server is serving. True if webhooks are disabled.
     pub fn webhooks_are_served(&self, served: bool) {
         self.webhooks.store(served, Ordering::Relaxed);
     }
 
-    /// The webhook configurations have the authority of the certificate that is served, or that is not our business.
+    /// Records whether the webhook configurations trust the serving certificate's CA. True if the
+    /// manager does not inject the CA.
     pub fn authority_is_announced(&self, announced: bool) {
         self.announced.store(announced, Ordering::Relaxed);
     }
 
-    /// SHD-1: not ready any more.
+    /// Fails readiness from now on, so that the pod is removed from the Service endpoints.
     pub fn is_stopping(&self) {
         self.stopping.store(true, Ordering::Relaxed);
     }
 
-    /// Proves from time to time that tasks still run.
+    /// Records heartbeats indefinitely. They stop if the Tokio runtime stalls.
     pub async fn beat(&self) {
         let mut every = tokio::time::interval(BEAT_EVERY);
         loop {
@@ -96,10 +97,10 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Name of a check, and whether it holds.
+/// The name of a check, and whether it passes.
 type Check = (&'static str, bool);
 
-/// Answers probes on `listener` until the process ends.
+/// Serves probes until the process exits.
 pub async fn serve(listener: TcpListener, health: Arc<Health>, names: &config::Health) {
     let probes = Arc::new(Probes {
         health,
@@ -112,7 +113,7 @@ pub async fn serve(listener: TcpListener, health: Arc<Health>, names: &config::H
         .await;
 }
 
-/// CFG 1.3: a name without its slash is served all the same.
+/// Adds the leading slash, which is optional in the configuration.
 fn with_slash(name: &str) -> String {
     format!("/{}", name.trim_start_matches('/'))
 }
@@ -143,7 +144,7 @@ fn not_found() -> (StatusCode, String) {
     (StatusCode::NOT_FOUND, "404 page not found\n".to_owned())
 }
 
-/// The name of the single check that `path` asks for; empty for all.
+/// Returns the check that `path` selects under `endpoint`, or an empty string for all checks.
 fn check_name<'a>(path: &'a str, endpoint: &str) -> Option<&'a str> {
     let rest = path.strip_prefix(endpoint)?;
     if rest.is_empty() {
@@ -153,7 +154,8 @@ fn check_name<'a>(path: &'a str, endpoint: &str) -> Option<&'a str> {
     }
 }
 
-/// HLT-2: the answer for all of `checks`, or for the one called `name`. The last line is the same for both endpoints.
+/// Builds the response for the check `name`, or for all checks if it is empty. As in
+/// controller-runtime, the summary line starts with `healthz` on both endpoints.
 fn respond(checks: &[Check], name: &str, query: &str) -> (StatusCode, String) {
     if !name.is_empty() {
         return match checks.iter().find(|(known, _)| *known == name) {
@@ -206,7 +208,7 @@ mod tests {
     const BAD: [Check; 2] = [("readyz", true), ("caches", false)];
 
     #[test]
-    fn ops_hlt_2_answers() {
+    fn responses_support_verbose_exclude_and_single_checks() {
         for (checks, name, query, code, body) in [
             (GOOD, "", "", 200, "ok"),
             (
@@ -251,14 +253,14 @@ mod tests {
         ] {
             assert_eq!(
                 respond(&checks, name, query),
-                (StatusCode::from_u16(code).expect("a code"), body.to_owned()),
+                (StatusCode::from_u16(code).unwrap(), body.to_owned()),
                 "{name}?{query}"
             );
         }
     }
 
     #[test]
-    fn ops_hlt_2_paths() {
+    fn path_selects_a_check() {
         assert_eq!(check_name("/readyz", "/readyz"), Some(""));
         assert_eq!(check_name("/readyz/caches", "/readyz"), Some("caches"));
         assert_eq!(check_name("/readyzz", "/readyz"), None);
@@ -267,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_hlt_4_ready_needs_caches_and_trusted_webhooks_and_no_stop() {
+    fn ready_only_when_synced_serving_and_not_stopping() {
         let health = Health::default();
         let is_ready = |health: &Health| health.ready().iter().all(|(_, holds)| *holds);
         assert!(!is_ready(&health));
@@ -282,7 +284,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn ops_hlt_4_alive_while_the_heart_beats() {
+    async fn liveness_fails_when_heartbeats_stop() {
         let health = Arc::new(Health::default());
         let is_live = |health: &Health| health.live().iter().all(|(_, holds)| *holds);
         let beating = tokio::spawn({
@@ -298,21 +300,21 @@ mod tests {
 
     fn get(address: std::net::SocketAddr, path: &str) -> String {
         use std::io::{Read as _, Write as _};
-        let mut stream = std::net::TcpStream::connect(address).expect("a connection");
+        let mut stream = std::net::TcpStream::connect(address).unwrap();
         write!(
             stream,
             "GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n"
         )
-        .expect("sent");
+        .unwrap();
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("an answer");
+        stream.read_to_string(&mut answer).unwrap();
         answer
     }
 
     #[tokio::test]
-    async fn ops_hlt_2_over_http() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("an address");
+    async fn serves_the_configured_paths() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
         let names = config::Health {
             readiness_endpoint_name: "test".into(),
             ..config::Health::default()
@@ -327,7 +329,7 @@ mod tests {
         ] {
             let answer = tokio::task::spawn_blocking(move || get(address, path))
                 .await
-                .expect("a request");
+                .unwrap();
             assert!(
                 answer.starts_with(&format!("HTTP/1.1 {code}")),
                 "{path}: {answer}"

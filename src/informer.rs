@@ -15,19 +15,19 @@ use lws_core::cache::Change;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 
-/// KRS-15: below the idle limit of common load balancers.
+/// Shorter than the idle timeout of common load balancers.
 const WATCH_SECONDS: u32 = 240;
 
-/// What a watch tells.
+/// An update from an informer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Told<T> {
-    /// A list has begun: whatever was written before will be in it.
+    /// A LIST is starting. Its result includes every earlier write.
     Listing,
-    /// Objects came, changed or went.
+    /// Objects were created, updated, deleted or relisted.
     Change(Change<T>),
 }
 
-/// The events of one kind, listed anew and watched on, with a back-off of its own.
+/// Lists and watches one kind, retrying with backoff.
 pub fn events<K>(
     api: Api<K>,
     config: watcher::Config,
@@ -38,7 +38,7 @@ where
     watcher(api, config.timeout(WATCH_SECONDS)).default_backoff()
 }
 
-/// Tells every change of the kind `kind` for ever; `relist` makes it start over with a list.
+/// Calls `emit` for every change, and never returns. A notification on `relist` forces a new LIST.
 ///
 /// `share` can replace a listed object with an equal cached one before it is buffered.
 pub async fn run<K, T, S>(
@@ -75,11 +75,11 @@ pub async fn run<K, T, S>(
                 Some(Ok(Event::Delete(object))) => {
                     tell(Told::Change(Change::Deleted(project(object))))
                 }
-                Some(Err(error)) => tracing::warn!(kind, %error, "watch failed, trying again"),
+                Some(Err(error)) => tracing::warn!(kind, %error, "watch failed; retrying"),
                 None => break,
             }
         }
-        tracing::debug!(kind, "listing anew");
+        tracing::debug!(kind, "relisting");
     }
 }
 
@@ -94,7 +94,8 @@ mod tests {
 
     type Events = Vec<watcher::Result<Event<&'static str>>>;
 
-    /// What is told of `rounds`, each a stream of its own that stays open; a relist is asked for after each but the last.
+    /// Runs an informer over one stream per round, with a relist between rounds, and returns its
+    /// output.
     async fn told_of(rounds: Vec<Events>) -> Vec<Told<&'static str>> {
         let all: Rc<RefCell<Vec<_>>> = Rc::default();
         let relist = Notify::new();
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn krs_31_a_list_is_told_as_a_whole_and_then_single_changes() {
+    async fn emits_a_list_as_one_batch_then_single_changes() {
         let events = vec![
             Ok(Event::Init),
             Ok(Event::InitApply("a")),
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn krs_41_a_list_that_broke_off_is_not_told() {
+    async fn discards_an_incomplete_list() {
         let events = vec![
             Ok(Event::Init),
             Ok(Event::InitApply("a")),
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn krs_36_a_relist_starts_over() {
+    async fn relist_opens_a_new_stream() {
         let round = |name| {
             vec![
                 Ok(Event::Init),

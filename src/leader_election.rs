@@ -183,7 +183,7 @@ impl Election {
             }
             Ok(Event::InitDone) => true,
             Err(error) => {
-                tracing::warn!(%error, "watch of the Lease failed, trying again");
+                tracing::warn!(%error, "Lease watch failed; retrying");
                 false
             }
         };
@@ -201,7 +201,7 @@ impl Election {
             Ok(Err(error)) => error.to_string(),
             Err(_) => "request timed out".to_owned(),
         };
-        tracing::warn!(target: "setup", error, "the Lease could not be read");
+        tracing::warn!(target: "setup", error, "failed to get the Lease");
         self.elector.read_failed(sent);
     }
 
@@ -242,7 +242,7 @@ impl Election {
     }
 
     fn failed(&mut self, error: &str, kind: Failed, sent: Duration) {
-        tracing::warn!(target: "setup", error, ?kind, "a request of the leader election failed");
+        tracing::warn!(target: "setup", error, ?kind, "failed to update the Lease");
         self.elector.failed(kind, sent);
     }
 
@@ -256,7 +256,7 @@ impl Election {
         self.read().await;
         if let Some(record) = self.elector.release(Timestamp::now()) {
             self.write(record).await;
-            tracing::info!(target: "setup", "the Lease was given back");
+            tracing::info!(target: "setup", "released the Lease");
             self.post_event("stopped leading").await;
         }
     }

@@ -1,6 +1,7 @@
-//! The shell around the pure decisions of `lws-core`: configuration, connections, watches, writes, leader election, probes.
+//! The I/O layer of `lws-manager`: configuration, watches, writes, leader election and servers.
 //!
-//! Nothing here decides what a set or a group needs. This library is for the binary `lws-manager` and its tests.
+//! All reconcile decisions are in `lws-core`. Start reading at [`manager`], which wires the
+//! components together.
 
 pub mod api_writer;
 pub mod client;
@@ -16,11 +17,11 @@ pub mod leader_election;
 pub mod limiter;
 pub mod listen;
 pub mod logging;
+pub mod manager;
 pub mod metrics;
 pub mod runtime;
 pub mod scheduling;
 pub mod signals;
-pub mod start;
 pub mod version;
 pub mod watches;
 pub mod webhooks;

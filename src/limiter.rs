@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(
             [0; 4].map(|_| wait(&limiter, later)),
             [0, 0, 0, 100],
-            "never more than the burst at once"
+            "tokens are capped at the burst"
         );
     }
 

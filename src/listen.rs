@@ -1,18 +1,18 @@
-//! Listen addresses as Go writes them: `:8081` is every address of the machine, `0` none.
+//! Listen addresses in Go's format: `:8081` binds all addresses, and `0` disables the server.
 
 use std::io;
 
 use tokio::net::TcpListener;
 
-/// Whether `address` means that nothing is served.
+/// Returns whether `address` disables the server.
 pub fn is_disabled(address: &str) -> bool {
     address == "0"
 }
 
-/// Binds `address`; an empty host means every address, IPv6 included where the machine has it.
+/// Binds `address`. An empty host means all addresses, including IPv6 if it is available.
 ///
 /// # Errors
-/// The operating system's.
+/// Fails if the address is invalid or cannot be bound.
 pub async fn bind(address: &str) -> io::Result<TcpListener> {
     match address.strip_prefix(':') {
         Some(port) => match TcpListener::bind(format!("[::]:{port}")).await {

@@ -1,4 +1,5 @@
-//! The log (LOG): to stderr, as tab-separated text or as JSON with the keys `level`, `ts`, `logger` and `msg`.
+//! Logs to stderr in zap's formats: tab-separated text, or JSON with the keys `level`, `ts`,
+//! `logger` and `msg`.
 
 use std::fmt;
 
@@ -13,16 +14,16 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::flags::{Encoder, LogFlags, LogFormat, LogLevel, TimeEncoding};
 
-/// Starts logging as the flags say; a `RUST_LOG` adds to the filter.
+/// Installs the global logger. Directives in `RUST_LOG` are appended to the filter.
 ///
 /// # Errors
-/// When a log was started before.
+/// Fails if a logger is already installed.
 pub fn start(flags: &LogFlags) -> Result<(), tracing_subscriber::util::TryInitError> {
     use tracing_subscriber::util::SubscriberInitExt as _;
     let extra = std::env::var("RUST_LOG").unwrap_or_default();
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
-        // A line that cannot be written would be told of on stderr, and a closed one makes that a panic.
+        // Write errors would be reported with `eprintln!`, which panics if stderr is closed.
         .log_internal_errors(false)
         .with_env_filter(EnvFilter::new(format!("{},{extra}", filter(flags))))
         .fmt_fields(JsonFields::new())
@@ -34,7 +35,8 @@ pub fn start(flags: &LogFlags) -> Result<(), tracing_subscriber::util::TryInitEr
         .try_init()
 }
 
-/// LOG-2. Libraries are heard from warnings up. KRS-21: kube's client writes whole bodies into its warnings, which may hold user data.
+/// Builds the log filter. Libraries log warnings and errors. kube's client logs only errors,
+/// because its warnings include response bodies, which can contain user data.
 fn filter(flags: &LogFlags) -> String {
     let by_mode = if flags.zap_devel {
         LogLevel::Debug
@@ -212,7 +214,7 @@ mod tests {
 
     impl Write for Kept {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-            self.0.lock().expect("a lock").write(bytes)
+            self.0.lock().unwrap().write(bytes)
         }
 
         fn flush(&mut self) -> std::io::Result<()> {
@@ -234,21 +236,21 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || {
             let _entered =
                 tracing::info_span!("reconcile", name = "demo", generation = 3).entered();
-            tracing::info!(target: "setup", why = "service_missing", "created {}", "it");
+            tracing::info!(target: "setup", reason = "service_missing", "created {}", "it");
         });
-        let bytes = kept.0.lock().expect("a lock").clone();
-        String::from_utf8(bytes).expect("text")
+        let bytes = kept.0.lock().unwrap().clone();
+        String::from_utf8(bytes).unwrap()
     }
 
     #[test]
-    fn ops_log_1_json_keys() {
-        let line: Value = serde_json::from_str(&logged(Encoder::Json)).expect("one JSON line");
-        assert!(line["ts"].as_str().expect("a time").ends_with('Z'));
+    fn json_has_zap_keys_and_span_fields() {
+        let line: Value = serde_json::from_str(&logged(Encoder::Json)).unwrap();
+        assert!(line["ts"].as_str().unwrap().ends_with('Z'));
         for (key, value) in [
             ("level", json!("info")),
             ("logger", json!("setup")),
             ("msg", json!("created it")),
-            ("why", json!("service_missing")),
+            ("reason", json!("service_missing")),
             ("name", json!("demo")),
             ("generation", json!(3)),
         ] {
@@ -257,15 +259,18 @@ mod tests {
     }
 
     #[test]
-    fn ops_log_1_text_is_tab_separated() {
+    fn console_format_is_tab_separated() {
         let line = logged(Encoder::Console);
         let parts: Vec<&str> = line.trim_end().split('\t').collect();
         assert_eq!(parts[1..4], ["INFO", "setup", "created it"]);
-        assert!(parts[4].contains("\"why\":\"service_missing\""), "{line}");
+        assert!(
+            parts[4].contains("\"reason\":\"service_missing\""),
+            "{line}"
+        );
     }
 
     #[test]
-    fn ops_log_5_form_by_mode_and_flags() {
+    fn flags_select_the_format() {
         assert_eq!(form(&flags(&[])), Encoder::Console);
         assert_eq!(form(&flags(&["--zap-devel=false"])), Encoder::Json);
         assert_eq!(form(&flags(&["--zap-encoder=json"])), Encoder::Json);
@@ -276,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_log_2_verbosity() {
+    fn flags_select_the_level() {
         for (args, wanted) in [
             (&[][..], "setup=debug"),
             (&["--zap-devel=false"], "lws=info"),
@@ -290,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn krs_21_bodies_of_the_client_are_not_logged() {
+    fn response_bodies_are_never_logged() {
         assert!(filter(&flags(&["--zap-log-level=9"])).contains("kube_client::client=error"));
     }
 }

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use lws::flags::Flags;
-use lws::{logging, start, version};
+use lws::{logging, manager, version};
 use mimalloc::MiMalloc;
 
 /// Uses less CPU than the allocators of glibc and, especially, of musl, which the image uses.
@@ -29,17 +29,17 @@ fn main() -> ExitCode {
     let _ = rustls::crypto::ring::default_provider().install_default();
     match logging::start(&flags.log)
         .map_err(Into::into)
-        .and_then(|()| start::run(flags))
+        .and_then(|()| manager::run(flags))
     {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!(target: "setup", error = start::chain(error.as_ref()), "exiting");
+            tracing::error!(target: "setup", error = manager::chain(error.as_ref()), "exiting");
             ExitCode::FAILURE
         }
     }
 }
 
-/// Executes this program again if `NO_PROXY` has entries that kube rejects, such as the empty one
+/// Re-executes this binary if `NO_PROXY` has entries that kube rejects, such as the empty one
 /// after a trailing comma. Changing the environment in place would need unsafe code.
 #[cfg(unix)]
 fn sanitize_no_proxy() {

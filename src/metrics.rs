@@ -1,7 +1,7 @@
-//! What operators see of this process (MET): every family of MET-4 and MET-7, under the names that dashboards already use.
+//! Prometheus metrics. Generic ones use controller-runtime's names, so existing dashboards work.
 //!
-//! Counters and histograms are filled where things happen; what can be read off the cache and the queues is read when somebody asks
-//! ([`objects`]), so that series of deleted objects are gone at once. [`server`] answers scrapes.
+//! Counters and histograms are updated as events occur. Per-object and queue metrics are computed
+//! at scrape time, so the series of a deleted object disappear with it.
 
 mod access;
 mod buckets;
@@ -29,7 +29,7 @@ use crate::config::{FeatureGates, GATES};
 use crate::runtime::SharedRuntime;
 use crate::version;
 
-/// Name of the certificate keeper among the controllers (MET-5).
+/// The `controller` label of certificate rotation.
 pub const CERT_ROTATOR: &str = "cert-rotator";
 const RESULTS: [&str; 4] = ["success", "error", "requeue", "requeue_after"];
 
@@ -51,11 +51,11 @@ pub struct Metrics {
     watch_errors: IntCounterVec,
     failing_watches: IntGaugeVec,
     undecodable_objects: IntGaugeVec,
-    /// Of admission.
+    /// Admission request metrics.
     pub admission: lws_webhook::Metrics,
-    /// Of the certificates that are read.
+    /// Certificate reload metrics.
     pub certificates: lws_webhook::CertMetrics,
-    /// Of sets and groups.
+    /// Rollout and group lifecycle metrics.
     pub progress: Progress,
 }
 
@@ -69,7 +69,7 @@ pub struct WatchMetrics {
     pub undecodable: IntGauge,
 }
 
-/// Registers what is made here.
+/// A helper that creates and registers metric families.
 struct Maker<'a>(&'a Registry);
 
 impl Maker<'_> {
@@ -104,10 +104,10 @@ impl Maker<'_> {
 }
 
 impl Metrics {
-    /// All metrics, at zero.
+    /// Creates and registers the metrics.
     ///
     /// # Errors
-    /// A name is taken twice, which a test would show.
+    /// Fails if two metrics have the same name.
     pub fn new() -> prometheus::Result<Self> {
         let registry = Registry::new();
         let make = Maker(&registry);
@@ -117,7 +117,7 @@ impl Metrics {
         let expiries = GaugeVec::new(
             Opts::new(
                 "lws_certificate_expiry_timestamp_seconds",
-                "When certificates of the admission server end",
+                "Expiry of the webhook certificates, in Unix seconds",
             ),
             &["kind"],
         )?;
@@ -130,7 +130,7 @@ impl Metrics {
             )?,
             errors: make.counters(
                 &runtime("reconcile_errors_total"),
-                "Reconciles that ended with an error",
+                "Reconciles that failed",
                 &controller,
             )?,
             panics: make.counters(
@@ -140,24 +140,24 @@ impl Metrics {
             )?,
             durations: make.histograms(
                 &runtime("reconcile_time_seconds"),
-                "Time that reconciles took",
+                "Duration of reconciles",
                 &controller,
                 buckets::reconcile(),
             )?,
             active: make.gauges(
                 &runtime("active_workers"),
-                "Reconciles that are under way",
+                "Reconciles in progress",
                 &controller,
             )?,
             waits: make.histograms(
                 "workqueue_queue_duration_seconds",
-                "Time that items stood ready in the queue",
+                "Time that items waited in the queue",
                 &queue,
                 buckets::powers_of_ten(),
             )?,
             work: make.histograms(
                 "workqueue_work_duration_seconds",
-                "Time that items were worked on",
+                "Time spent processing items",
                 &queue,
                 buckets::powers_of_ten(),
             )?,
@@ -173,12 +173,12 @@ impl Metrics {
             )?,
             slow_renewals: make.counters(
                 "leader_election_slowpath_total",
-                "Requests for the lease that had to read it first",
+                "Lease operations that had to read the Lease first",
                 &["name"],
             )?,
             dropped_events: make.counters(
                 "lws_events_dropped_total",
-                "Events that were not posted because too many waited",
+                "Events dropped because the queue was full",
                 &controller,
             )?,
             watch_errors: make.counters(
@@ -212,15 +212,16 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// Families of what does not happen here: every error is tried again, and no reconcile has a time limit as a whole.
+    /// Registers controller-runtime counters that are always zero here: every error is retried, and
+    /// reconciles have no overall timeout.
     fn never(&self) -> prometheus::Result<()> {
         let make = Maker(&self.registry);
         for (name, help) in [
             (
                 "terminal_reconcile_errors_total",
-                "Errors that are not tried again",
+                "Reconcile errors that are not retried",
             ),
-            ("reconcile_timeouts_total", "Reconciles that took too long"),
+            ("reconcile_timeouts_total", "Reconciles that timed out"),
         ] {
             let counters =
                 make.counters(&format!("controller_runtime_{name}"), help, &["controller"])?;
@@ -233,7 +234,8 @@ impl Metrics {
 
     fn build_info(&self) -> prometheus::Result<()> {
         let labels = ["version", "git_commit", "build_date", "platform"];
-        let gauges = Maker(&self.registry).gauges("lws_build_info", "What was built", &labels)?;
+        let gauges =
+            Maker(&self.registry).gauges("lws_build_info", "Build information", &labels)?;
         let platform = version::platform();
         let values = [
             version::GIT_VERSION,
@@ -245,7 +247,7 @@ impl Metrics {
         Ok(())
     }
 
-    /// MET-4: series that are there before the first reconcile.
+    /// Exports series at zero, so that `rate()` includes their first increment.
     fn announce(&self) {
         for controller in Controller::ALL {
             let name = controller.name();
@@ -266,14 +268,14 @@ impl Metrics {
         self.errors.with_label_values(&[CERT_ROTATOR]);
     }
 
-    /// FG-5.
+    /// Exports the state of the feature gates.
     ///
     /// # Errors
-    /// This was done before.
+    /// Fails if called twice.
     pub fn features(&self, gates: &FeatureGates) -> prometheus::Result<()> {
         let gauges = Maker(&self.registry).gauges(
             "lws_feature_enabled",
-            "Whether a feature gate is on",
+            "Whether a feature gate is enabled",
             &["name", "stage"],
         )?;
         for (name, _) in GATES {
@@ -284,24 +286,24 @@ impl Metrics {
         Ok(())
     }
 
-    /// Shows what is in a store from now on.
+    /// Exports the per-object and queue metrics of `runtime`.
     ///
     /// # Errors
-    /// This was done before.
+    /// Fails if called twice.
     pub fn show(self: &Arc<Self>, runtime: &Arc<SharedRuntime>) -> prometheus::Result<()> {
         let collector = objects::Objects::new(runtime.clone(), self.clone())?;
         self.registry.register(Box::new(collector))
     }
 
-    /// The text of a scrape.
+    /// Encodes all metrics in the Prometheus text format.
     ///
     /// # Errors
-    /// A family cannot be written down.
+    /// Fails if a metric family is malformed.
     pub fn text(&self) -> prometheus::Result<String> {
         TextEncoder::new().encode_to_string(&self.registry.gather())
     }
 
-    /// A key is taken out of a queue after it was ready for a while.
+    /// Records the start of a reconcile and the time that its key waited in the queue.
     pub fn taken(&self, controller: Controller, waited: Duration) {
         let name = controller.name();
         self.active.with_label_values(&[name]).inc();
@@ -310,7 +312,7 @@ impl Metrics {
             .observe(waited.as_secs_f64());
     }
 
-    /// A reconcile of a key has ended.
+    /// Records the result and duration of a reconcile.
     pub fn reconciled(&self, controller: Controller, result: &ReconcileResult, took: Duration) {
         let name = controller.name();
         self.active.with_label_values(&[name]).dec();
@@ -326,7 +328,7 @@ impl Metrics {
         self.count(name, label);
     }
 
-    /// The keeper of certificates looked at everything once.
+    /// Records a reconcile of the certificate rotator.
     pub fn certificates_kept(&self, is_well: bool) {
         self.count(CERT_ROTATOR, if is_well { "success" } else { "error" });
     }
@@ -340,7 +342,7 @@ impl Metrics {
         }
     }
 
-    /// A reconcile panicked.
+    /// Records a panic in a reconcile.
     pub fn panicked(&self, controller: Controller) {
         self.panics.with_label_values(&[controller.name()]).inc();
     }
@@ -354,22 +356,22 @@ impl Metrics {
         }
     }
 
-    /// Counters of requests to the API server, for a client.
+    /// Returns a client layer that counts requests to `host`.
     pub fn requests(&self, host: &str) -> CountRequests {
         CountRequests::new(self.requests.clone(), host)
     }
 
-    /// Whether this process holds the lease of this name.
+    /// Returns the gauge that is 1 while this process holds `lease`.
     pub fn leads(&self, lease: &str) -> IntGauge {
         self.leads.with_label_values(&[lease])
     }
 
-    /// Requests for the lease of this name that had to read it first.
+    /// Returns the counter of operations that had to read `lease` first.
     pub fn slow_renewals(&self, lease: &str) -> IntCounter {
         self.slow_renewals.with_label_values(&[lease])
     }
 
-    /// When the certificate of this kind (`ca` or `serving`) ends.
+    /// Records the expiry of the `ca` or `serving` certificate.
     pub fn set_expiry(&self, kind: &str, end: Timestamp) {
         let since_1970 = end.duration_since(Timestamp::UNIX_EPOCH);
         self.expiries
@@ -377,7 +379,7 @@ impl Metrics {
             .set(since_1970.as_secs_f64());
     }
 
-    /// Events of a controller that were not posted because too many waited.
+    /// Returns the counter of events dropped because the queue was full.
     pub fn dropped_events(&self, controller: &str) -> IntCounter {
         self.dropped_events.with_label_values(&[controller])
     }

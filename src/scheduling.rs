@@ -1,7 +1,7 @@
-//! Who schedules pods in gangs (CFG-1 … CFG-4), and what the API server serves of it (E.3).
+//! Discovers whether the API of the configured gang scheduler is served.
 //!
-//! The kinds of the configured scheduler are watched only when they are served. What is found out is told to the webhooks and to the controllers, to
-//! these only once the watches have listed, so that nothing is planned from an empty cache.
+//! Its kinds are watched only once they are served. The controllers learn of a newly served API
+//! after the initial LISTs, so that they never plan from an empty cache.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,20 +16,20 @@ use crate::events::Notices;
 use crate::runtime::SharedRuntime;
 use crate::watches;
 
-/// KRS-14: the start waits for the first answer.
+/// Bounds the delay of startup, which waits for the first discovery request.
 const LOOK_LIMIT: Duration = Duration::from_secs(10);
-/// E.3: how soon the API is looked for again, at first and in the end.
+/// Backoff between discovery requests while the API is missing.
 const FIRST_PAUSE: Duration = Duration::from_secs(10);
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// What the configuration says; nothing counts as served yet.
+/// Returns the capabilities from the configuration alone, with no kinds served.
 pub fn configured(configuration: &Configuration) -> Environment {
     let management = configuration.gang_scheduling_management.as_ref();
     let provider = management.and_then(|of| of.scheduler_provider.as_deref());
     let gates = FeatureGates::effective(&configuration.feature_gates);
     Environment {
         workload_aware_scheduling: gates.is_on("WorkloadAwareScheduling"),
-        // Validated to be one of them (CFG-1).
+        // Validation has rejected any other value.
         scheduler_provider: match provider {
             Some("kubernetes") => Some(SchedulerProvider::Kubernetes),
             Some("volcano") => Some(SchedulerProvider::Volcano),
@@ -39,7 +39,7 @@ pub fn configured(configuration: &Configuration) -> Environment {
     }
 }
 
-/// CFG-9, HLT-1.
+/// Logs the provider, and warns if its feature gate is disabled.
 pub fn log(environment: Environment) {
     let provider = match environment.scheduler_provider {
         None => return,
@@ -55,7 +55,7 @@ pub fn log(environment: Environment) {
     }
 }
 
-/// Group and version of the kinds that a scheduler goes by.
+/// Returns the API group and version of a provider.
 fn api(provider: SchedulerProvider) -> &'static str {
     match provider {
         SchedulerProvider::Kubernetes => Kind::PodGroup.api_version(),
@@ -63,7 +63,7 @@ fn api(provider: SchedulerProvider) -> &'static str {
     }
 }
 
-/// Everything that a scheduler goes by is served.
+/// Returns whether all kinds that the provider needs are served.
 fn is_complete(provider: SchedulerProvider, served: ServedKinds) -> bool {
     match provider {
         SchedulerProvider::Kubernetes => served.workload && served.pod_group,
@@ -71,7 +71,7 @@ fn is_complete(provider: SchedulerProvider, served: ServedKinds) -> bool {
     }
 }
 
-/// Keeps track of what is served.
+/// The discovery state of the gang scheduling API.
 pub struct Discovery {
     client: Client,
     runtime: Arc<SharedRuntime>,
@@ -79,14 +79,14 @@ pub struct Discovery {
     watches: Option<WatchesOf>,
 }
 
-/// What the watches are started with, once.
+/// The arguments for watches that have not started yet.
 struct WatchesOf {
     client: Client,
     notices: Notices,
 }
 
 impl Discovery {
-    /// Looks once, before anything is planned; watches begin with all the others if the kinds are served. `watching` is for the watches.
+    /// Runs discovery once, and starts the watches with `watch_client` if their kinds are served.
     pub async fn begin(
         environment: Environment,
         client: Client,
@@ -114,12 +114,12 @@ impl Discovery {
         discovery
     }
 
-    /// For the webhooks.
+    /// Subscribes to changes of the capabilities.
     pub fn environment(&self) -> watch::Receiver<Environment> {
         self.environments.subscribe()
     }
 
-    /// E.3: looks again until everything is served. From then on nothing is asked for, and the watches show what becomes of it.
+    /// Polls until all required kinds are served, so that steady state needs no discovery requests.
     pub async fn follow(mut self) {
         let Some(provider) = self.environments.borrow().scheduler_provider else {
             return;
@@ -143,7 +143,7 @@ impl Discovery {
         tracing::info!(
             workload = served.workload,
             pod_group = served.pod_group,
-            "what is served of {} has changed",
+            "served kinds of {} changed",
             api(provider)
         );
         if self.start_watches(provider, served) {
@@ -157,7 +157,8 @@ impl Discovery {
         self.environments.send_replace(environment);
     }
 
-    /// Starts them if that can be done and was not; they run until the process ends.
+    /// Starts the watches at most once, when their kinds are served. Returns whether it started
+    /// them.
     fn start_watches(&mut self, provider: SchedulerProvider, served: ServedKinds) -> bool {
         if !is_complete(provider, served) {
             return false;
@@ -171,7 +172,7 @@ impl Discovery {
         true
     }
 
-    /// `None` if the API server did not say.
+    /// Returns the served kinds, or `None` if the request failed.
     async fn look(&self, provider: SchedulerProvider) -> Option<ServedKinds> {
         let api = api(provider);
         let asked = timeout(LOOK_LIMIT, self.client.list_api_group_resources(api));
@@ -179,11 +180,11 @@ impl Discovery {
             Ok(Ok(list)) => list.resources,
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => Vec::new(),
             Ok(Err(error)) => {
-                tracing::warn!(%error, "what is served of {api} is not known");
+                tracing::warn!(%error, "discovery of {api} failed");
                 return None;
             }
             Err(_) => {
-                tracing::warn!("no answer in time to what is served of {api}");
+                tracing::warn!("discovery of {api} timed out");
                 return None;
             }
         };
@@ -201,10 +202,10 @@ mod tests {
     use crate::config;
 
     #[test]
-    fn gang_cfg_1_cfg_2_cfg_3_provider_and_gate_are_independent() {
+    fn provider_and_feature_gate_are_independent() {
         let environment = |body: &str| {
             let text = format!("apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n{body}");
-            let of = configured(&config::parse(&text).expect("a file").configuration);
+            let of = configured(&config::parse(&text).unwrap().configuration);
             (of.workload_aware_scheduling, of.scheduler_provider)
         };
         let gate = "featureGates: {WorkloadAwareScheduling: true}\n";

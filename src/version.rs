@@ -1,4 +1,4 @@
-//! What was built: version, commit and date, given by the release build through the environment of the compiler.
+//! Build information, which release builds set through compile-time environment variables.
 
 /// Release version.
 pub const GIT_VERSION: &str = match option_env!("LWS_GIT_VERSION") {
@@ -16,22 +16,22 @@ pub const BUILD_DATE: &str = match option_env!("LWS_BUILD_DATE") {
     None => "N/A",
 };
 
-/// FLG-1: the three lines of `--version`.
+/// Returns the output of `--version`.
 pub fn lines() -> String {
     format!("Version: {GIT_VERSION}\nBuild Date: {BUILD_DATE}\nGit Commit: {GIT_COMMIT}")
 }
 
-/// CLI-2: the user agent of every request.
+/// Returns the user agent for API requests.
 pub fn user_agent() -> String {
     agent(GIT_VERSION, std::env::consts::OS, arch(), GIT_COMMIT)
 }
 
-/// Operating system and architecture, as Go calls them.
+/// Returns the platform in Go's notation, such as `linux/amd64`.
 pub fn platform() -> String {
     format!("{}/{}", std::env::consts::OS, arch())
 }
 
-/// UPG-1: whether an API server of this version is supported. Some providers write `35+`.
+/// Returns whether an API server version is supported. Some providers report a minor like `35+`.
 pub fn supports(major: &str, minor: &str) -> bool {
     let minor = minor.trim_end_matches(|letter: char| !letter.is_ascii_digit());
     major == "1"
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ops_upg_1_supported_api_servers() {
+    fn supports_only_tested_minor_versions() {
         for (minor, expected) in [
             ("33", false),
             ("34", true),
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_cli_2_user_agent() {
+    fn user_agent_has_version_platform_and_short_commit() {
         assert_eq!(
             agent("v1.0.0", "linux", "amd64", "a1b2c3d4e5"),
             "lws/v1.0.0 (linux/amd64) a1b2c3d"

@@ -1,4 +1,6 @@
-//! Which kinds are watched, how (CLI-5, CLI-6, KRS-37), and where their objects go.
+//! Starts one watch per kind and feeds the cache.
+//!
+//! To save memory, child objects are selected by label and trimmed to the fields that are used.
 
 mod monitor;
 mod transport;
@@ -35,10 +37,11 @@ use crate::informer;
 use crate::informer::Told;
 use crate::runtime::{SharedRuntime, Watched};
 
-/// Revisions of sets. Those that Kubernetes makes of each worker StatefulSet carry the name of the set as well, and a hash of their own.
+/// Selects LeaderWorkerSet revisions. The StatefulSet controller's own revisions also have the name
+/// label, so they are excluded by their hash label.
 const REVISIONS: &str = "leaderworkerset.sigs.k8s.io/name,!controller.kubernetes.io/hash";
 
-/// Those that gang scheduling needs, which not every API server serves (E.3, CLI-5).
+/// Returns the kinds that a gang provider needs. Not every cluster serves them.
 pub fn of_gangs(provider: SchedulerProvider) -> &'static [Watched] {
     match provider {
         SchedulerProvider::Kubernetes => &[
@@ -49,7 +52,7 @@ pub fn of_gangs(provider: SchedulerProvider) -> &'static [Watched] {
     }
 }
 
-/// A PodGroup of Volcano, of which only metadata is read (VOL-3).
+/// The metadata of a Volcano PodGroup. The controller reads nothing else from it.
 #[derive(Clone, Debug, Deserialize)]
 struct VolcanoPodGroup {
     metadata: ObjectMeta,
@@ -82,7 +85,7 @@ impl From<VolcanoPodGroup> for VolcanoGroup {
     }
 }
 
-/// Starts the watches of [`of_gangs`]; they run until the set of tasks is dropped.
+/// Starts the watches of [`of_gangs`]. They run until the result is dropped.
 pub fn start_gangs(
     provider: SchedulerProvider,
     client: &Client,
@@ -99,7 +102,8 @@ pub fn start_gangs(
     let ours = || watcher::Config::default().labels(label::NAME);
     match provider {
         SchedulerProvider::Kubernetes => {
-            // NAT-55: those of ancestors are not ours.
+            // No selector: a LeaderWorkerSet can use its owner's Workload, which lacks the name
+            // label.
             watches.add(
                 Kind::Workload,
                 watcher::Config::default(),
@@ -126,7 +130,7 @@ pub fn start_gangs(
     tasks
 }
 
-/// Starts all watches but those of [`of_gangs`]; they run until the set of tasks is dropped.
+/// Starts all watches except those of [`of_gangs`]. They run until the result is dropped.
 pub fn start(client: &Client, runtime: &Arc<SharedRuntime>, notices: &Notices) -> JoinSet<()> {
     let all = watcher::Config::default;
     let ours = || all().labels(label::NAME);

@@ -1,5 +1,5 @@
-//! The manager as a process, without a cluster: how it ends.
-#![allow(clippy::expect_used, reason = "a test may panic")]
+//! Tests the startup, shutdown and exit codes of the manager process, without a cluster.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// Far more than any of it takes; so that nothing waits for ever.
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn manager(arguments: &[&str]) -> Command {
@@ -26,7 +25,8 @@ fn manager(arguments: &[&str]) -> Command {
     command
 }
 
-/// An API server that takes connections and never answers, and the home folder of a manager of it.
+/// An API server that accepts connections but never responds, and a home directory whose kubeconfig
+/// points to it.
 struct Silent {
     folder: TempDir,
     listener: TcpListener,
@@ -35,25 +35,25 @@ struct Silent {
 
 impl Silent {
     fn start() -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a listener");
-        listener.set_nonblocking(true).expect("a listener");
-        let port = listener.local_addr().expect("an address").port();
+        let folder = tempfile::tempdir().unwrap();
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let port = listener.local_addr().unwrap().port();
         let kubeconfig = format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: a\n\
              clusters: [{{name: a, cluster: {{server: \"http://127.0.0.1:{port}\"}}}}]\n\
              users: [{{name: a, user: {{token: none}}}}]\n\
              contexts: [{{name: a, context: {{cluster: a, user: a}}}}]\n"
         );
-        fs::create_dir(folder.path().join(".kube")).expect("a folder");
-        fs::write(folder.path().join(".kube/config"), kubeconfig).expect("written");
+        fs::create_dir(folder.path().join(".kube")).unwrap();
+        fs::write(folder.path().join(".kube/config"), kubeconfig).unwrap();
         let probes = free_port();
         let config = format!(
             "apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n\
              leaderElection: {{leaderElect: false}}\nmetrics: {{bindAddress: \"0\"}}\n\
              health: {{healthProbeBindAddress: \"127.0.0.1:{probes}\"}}\n"
         );
-        fs::write(folder.path().join("config"), config).expect("written");
+        fs::write(folder.path().join("config"), config).unwrap();
         Self {
             folder,
             listener,
@@ -65,7 +65,8 @@ impl Silent {
         self.folder.path().join(name).display().to_string()
     }
 
-    /// A manager that finds the way to this server, and to others, in the places of a configuration.
+    /// Starts a manager in this home directory. `flag` and `variable` are the servers that
+    /// `--kubeconfig` and `KUBECONFIG` point to.
     fn manager(&self, flag: Option<&Self>, variable: Option<&Self>) -> Child {
         let flag = flag.map(|server| format!("--kubeconfig={}", server.file(".kube/config")));
         let config = format!("--config={}", self.file("config"));
@@ -75,22 +76,22 @@ impl Silent {
             command.env("KUBECONFIG", server.file(".kube/config"));
         }
         let command = command.env("ENABLE_WEBHOOKS", "false");
-        command.spawn().expect("a process")
+        command.spawn().unwrap()
     }
 
-    /// A manager of this server that answers probes.
+    /// Starts a manager and waits until it serves probes.
     fn running_manager(&self) -> Child {
         let process = self.manager(Some(self), None);
         until("the health check", || self.answers("/readyz/shutdown", 200));
         process
     }
 
-    /// Whether somebody has connected since it was asked last.
+    /// Returns whether a client has connected since the last call.
     fn is_sought(&self) -> bool {
         self.listener.accept().is_ok()
     }
 
-    /// Status line of a probe; `None` without an answer.
+    /// Returns the HTTP status line of a probe, if the manager responds.
     fn probe(&self, path: &str) -> Option<String> {
         let mut probe = TcpStream::connect((Ipv4Addr::LOCALHOST, self.probes)).ok()?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
@@ -107,33 +108,33 @@ impl Silent {
 }
 
 fn free_port() -> u16 {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a listener");
-    listener.local_addr().expect("an address").port()
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    listener.local_addr().unwrap().port()
 }
 
 fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let end = Instant::now() + LIMIT;
     while !is_so() {
-        assert!(Instant::now() < end, "{what} does not come");
+        assert!(Instant::now() < end, "timed out waiting for {what}");
         sleep(Duration::from_millis(20));
     }
 }
 
 fn code(mut process: Child) -> Option<i32> {
     let mut status = None;
-    until("the end", || {
-        status = process.try_wait().expect("a process of ours");
+    until("the process to exit", || {
+        status = process.try_wait().unwrap();
         status.is_some()
     });
     status.and_then(|status| status.code())
 }
 
 fn terminate(process: &Child) {
-    kill_process(Pid::from_child(process), Signal::TERM).expect("a signal");
+    kill_process(Pid::from_child(process), Signal::TERM).unwrap();
 }
 
 #[test]
-fn ops_shd_3_exit_codes_of_what_cannot_start() {
+fn exit_code_distinguishes_usage_and_configuration_errors() {
     let rows: [(&[&str], i32); 4] = [
         (&["--version"], 0),
         (&["--no-such-flag"], 2),
@@ -141,13 +142,13 @@ fn ops_shd_3_exit_codes_of_what_cannot_start() {
         (&["--config=no/such/file"], 1),
     ];
     for (arguments, expected) in rows {
-        let process = manager(arguments).spawn().expect("a process");
+        let process = manager(arguments).spawn().unwrap();
         assert_eq!(code(process), Some(expected), "{arguments:?}");
     }
 }
 
 #[test]
-fn ops_shd_1_shd_2_shd_3_stop_is_clean_while_the_api_server_never_answers() {
+fn shuts_down_cleanly_while_the_api_server_hangs() {
     let server = Silent::start();
     let process = server.running_manager();
     terminate(&process);
@@ -155,30 +156,34 @@ fn ops_shd_1_shd_2_shd_3_stop_is_clean_while_the_api_server_never_answers() {
 }
 
 #[test]
-fn ops_shd_1_shd_3_second_signal_ends_it_at_once() {
+fn second_signal_exits_immediately() {
     let server = Silent::start();
     let process = server.running_manager();
     terminate(&process);
-    until("the stop", || server.answers("/readyz/shutdown", 500));
+    until("shutdown to begin", || {
+        server.answers("/readyz/shutdown", 500)
+    });
     terminate(&process);
     assert_eq!(code(process), Some(1));
 }
 
-/// A place inside of a cluster comes before the home folder; it needs files that only a pod has.
+/// The in-cluster configuration is not covered, because it needs files that only a pod has.
 #[test]
-fn ops_flg_5_the_first_configuration_that_there_is_counts() {
+fn kubeconfig_precedence_is_flag_then_variable_then_home() {
     let [flag, variable, home] = [(); 3].map(|()| Silent::start());
     let rows = [
         ("the flag", Some(&flag), Some(&variable), &flag),
         ("the variable", None, Some(&variable), &variable),
-        ("the home folder", None, None, &home),
+        ("the home directory", None, None, &home),
     ];
     for (place, flag, variable, wanted) in rows {
         let process = home.manager(flag, variable);
-        until(&format!("a connection by {place}"), || wanted.is_sought());
-        kill_process(Pid::from_child(&process), Signal::KILL).expect("a signal");
+        until(&format!("a connection through {place}"), || {
+            wanted.is_sought()
+        });
+        kill_process(Pid::from_child(&process), Signal::KILL).unwrap();
         assert_eq!(code(process), None);
     }
-    fs::remove_dir_all(home.folder.path().join(".kube")).expect("removed");
+    fs::remove_dir_all(home.folder.path().join(".kube")).unwrap();
     assert_eq!(code(home.manager(None, None)), Some(1));
 }

@@ -1,4 +1,4 @@
-//! KRS-20: what a refusal of the API server means for the pass.
+//! Maps API server errors to an [`ErrorKind`], which determines how a reconcile retries.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use kube::core::Status;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 
-/// KRS-18: when the server does not say.
+/// The delay after a 429 without a `Retry-After` header.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// The failure that the answer `code`, `body` to `request` is.
+/// Classifies an error response to `request`.
 pub(super) fn failure(
     request: &Request,
     code: StatusCode,
@@ -43,7 +43,7 @@ pub(super) fn failure(
 fn class(request: &Request, code: StatusCode, status: &Status) -> ErrorKind {
     let is_create = matches!(request, Request::Create { .. } | Request::DryRun { .. });
     match code {
-        // A create finds no namespace; nothing else of a create's URL can be missing in a cluster that we are installed in.
+        // The namespace was deleted. Any other 404 on a create means that the kind is not served.
         StatusCode::NOT_FOUND if is_create && is_about(status, "namespaces") => {
             ErrorKind::NamespaceTerminating
         }
@@ -51,7 +51,7 @@ fn class(request: &Request, code: StatusCode, status: &Status) -> ErrorKind {
         StatusCode::NOT_FOUND => ErrorKind::NotFound,
         StatusCode::CONFLICT if status.is_already_exists() => ErrorKind::AlreadyExists,
         StatusCode::CONFLICT => ErrorKind::Conflict,
-        // A body that carries another UID than the live object's.
+        // The UID in the body differs from the stored one, so the object was recreated.
         StatusCode::UNPROCESSABLE_ENTITY
             if has_cause(status, |cause| cause.field == "metadata.uid") =>
         {
@@ -63,7 +63,7 @@ fn class(request: &Request, code: StatusCode, status: &Status) -> ErrorKind {
             ErrorKind::NamespaceTerminating
         }
         StatusCode::TOO_MANY_REQUESTS => ErrorKind::Throttled,
-        // Answered with 500 though it is the body's fault: a list with two items of one key (KRS-56).
+        // Server-side apply returns 500 for duplicate list keys, although a retry cannot succeed.
         StatusCode::INTERNAL_SERVER_ERROR
             if status
                 .message
@@ -71,7 +71,7 @@ fn class(request: &Request, code: StatusCode, status: &Status) -> ErrorKind {
         {
             ErrorKind::Rejected
         }
-        // A token that has just expired is read anew for the next request.
+        // A 401 can be transient: the client reloads an expired token.
         StatusCode::UNAUTHORIZED | StatusCode::REQUEST_TIMEOUT => ErrorKind::Unknown,
         code if code.is_client_error() => ErrorKind::Rejected,
         _ => ErrorKind::Unknown,

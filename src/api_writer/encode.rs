@@ -1,4 +1,4 @@
-//! Requests as HTTP: URL, verb, body, field manager (CLI-3) and preconditions (KRS-58).
+//! Encodes planned requests as HTTP, including the field manager and preconditions.
 
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE};
@@ -9,11 +9,11 @@ use lws_core::plan::executor::Request;
 use serde_json::{Value, json};
 
 const JSON: &str = "application/json";
-/// An error is no object, and comes as the second.
+/// Requests a metadata-only response. Errors use the plain JSON fallback.
 const METADATA: &str =
     "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1, application/json";
 
-/// The HTTP request for `request`; the client adds the server's address.
+/// Builds the HTTP request. The client adds the server address.
 pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower::BoxError> {
     let manager = match request {
         Request::Patch { target, .. } if target.kind == Kind::StatefulSet => PATCH_FIELD_MANAGER,
@@ -97,7 +97,7 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
 }
 
 fn bytes(body: &Value) -> Vec<u8> {
-    // Plain data with text keys: it has no way not to be serialised.
+    // Serializing a `Value` cannot fail.
     serde_json::to_vec(body).unwrap_or_default()
 }
 

@@ -88,7 +88,7 @@ fn delete(propagation: Propagation) -> Intent {
     }
 }
 
-/// What was sent for one step, and what became of it when the server answered so.
+/// Executes `intent` against a canned response, and returns the request head, body and outcome.
 async fn exchange(
     intent: Intent,
     code: u16,
@@ -97,9 +97,9 @@ async fn exchange(
 ) -> (http::request::Parts, Value, Outcome) {
     let (writer, mut handle) = writer(Fence::open());
     let server = async {
-        let (request, respond) = handle.next_request().await.expect("a request");
+        let (request, respond) = handle.next_request().await.unwrap();
         let (head, sent) = request.into_parts();
-        let sent = sent.collect_bytes().await.expect("a body");
+        let sent = sent.collect_bytes().await.unwrap();
         let mut response = Response::builder().status(code);
         for (name, value) in headers {
             response = response.header(*name, *value);
@@ -107,7 +107,7 @@ async fn exchange(
         respond.send_response(
             response
                 .body(Body::from(body.to_string().into_bytes()))
-                .expect("a response"),
+                .unwrap(),
         );
         drop(handle);
         (
@@ -115,7 +115,7 @@ async fn exchange(
             if sent.is_empty() {
                 Value::Null
             } else {
-                serde_json::from_slice(&sent).expect("JSON")
+                serde_json::from_slice(&sent).unwrap()
             },
         )
     };
@@ -125,7 +125,7 @@ async fn exchange(
 }
 
 #[tokio::test]
-async fn krs_76_requests_as_sent() {
+async fn encodes_each_intent() {
     let json = "application/json";
     for (intent, method, uri, media_type, body) in [
         (
@@ -194,7 +194,7 @@ async fn krs_76_requests_as_sent() {
 }
 
 #[tokio::test]
-async fn answers_are_no_longer_than_what_is_read_of_them() {
+async fn requests_only_metadata_unless_the_object_is_needed() {
     let mut claimed = create();
     if let Intent::Create { claim, .. } = &mut claimed {
         *claim = true;
@@ -207,21 +207,21 @@ async fn answers_are_no_longer_than_what_is_read_of_them() {
         (delete(Propagation::Background), true),
     ] {
         let (head, ..) = exchange(intent, 500, &[], json!({})).await;
-        let accepted = head.headers["accept"].to_str().expect("text");
+        let accepted = head.headers["accept"].to_str().unwrap();
         assert_eq!(accepted == "application/json", is_whole, "{}", head.uri);
         assert!(
             accepted.ends_with("application/json"),
-            "errors are no objects"
+            "errors need the plain JSON fallback"
         );
     }
 }
 
 fn status(code: u16, reason: &str, details: Value) -> Value {
-    json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "reason": reason, "message": "words", "details": details})
+    json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "reason": reason, "message": "details", "details": details})
 }
 
-#[tokio::test]
-async fn krs_20_every_class() {
+#[test]
+fn classifies_error_responses() {
     let none = json!({});
     let uid = json!({"causes": [{"field": "metadata.uid", "reason": "FieldValueInvalid", "message": "m"}]});
     let ending = json!({"causes": [{"reason": "NamespaceTerminating", "message": "m", "field": "metadata.namespace"}]});
@@ -283,70 +283,49 @@ async fn krs_20_every_class() {
         ),
         (apply(), 504, "Timeout", &none, ErrorKind::Unknown),
     ] {
-        let encoded = match &intent {
-            Intent::Create { target, body, .. } => Request::Create {
-                target: target.clone(),
-                body: body.clone(),
-                claim: false,
-            },
-            Intent::Apply { target, body, .. } => Request::Apply {
-                target: target.clone(),
-                body: (**body).clone(),
-            },
-            Intent::Patch { target, .. }
-            | Intent::DryRun { target, .. }
-            | Intent::SetCondition { target, .. }
-            | Intent::Delete { target, .. } => Request::Delete {
-                target: target.clone(),
-                uid: "u1".into(),
-                resource_version: None,
-                propagation: Propagation::Background,
-            },
-        };
+        let mut executor = Executor::new(vec![Step::new(Why::StatusDiffers, intent)]);
+        let request = executor.next_request().unwrap();
         let body = status(code, reason, details.clone()).to_string();
         let failure = classify::failure(
-            &encoded,
-            StatusCode::from_u16(code).expect("a code"),
+            &request,
+            StatusCode::from_u16(code).unwrap(),
             None,
             body.as_bytes(),
         );
         assert_eq!(failure.class, class, "{code} {reason} {details}");
-        assert_eq!(failure.message, "words");
+        assert_eq!(failure.message, "details");
     }
 }
 
 #[tokio::test]
-async fn krs_18_throttled_waits_as_long_as_the_server_says() {
+async fn throttling_honors_retry_after() {
     let throttled = || status(429, "TooManyRequests", json!({}));
     let (_, _, outcome) = exchange(apply(), 429, &[("retry-after", "7")], throttled()).await;
     assert_eq!(
-        outcome.failure.expect("a failure").retry_after,
+        outcome.failure.unwrap().retry_after,
         Some(Duration::from_secs(7))
     );
     let (_, _, outcome) = exchange(apply(), 429, &[], throttled()).await;
     assert_eq!(
-        outcome.failure.expect("a failure").retry_after,
+        outcome.failure.unwrap().retry_after,
         Some(Duration::from_secs(1))
     );
 }
 
 #[tokio::test]
-async fn krs_56_duplicate_keys_in_an_apply_are_rejected() {
+async fn duplicate_keys_in_an_apply_are_rejected() {
     let mut answer = status(500, "InternalError", json!({}));
     answer["message"] = json!(
         "failed to create typed patch object (ns/demo; apps/v1, Kind=StatefulSet): errors: duplicate entries for key"
     );
     let (_, _, outcome) = exchange(apply(), 500, &[], answer).await;
-    assert_eq!(
-        outcome.failure.expect("a failure").class,
-        ErrorKind::Rejected
-    );
+    assert_eq!(outcome.failure.unwrap().class, ErrorKind::Rejected);
 }
 
 #[tokio::test]
-async fn krs_20_answers_that_are_not_readable_leave_the_outcome_unknown() {
+async fn unparsable_response_has_an_unknown_outcome() {
     let (_, _, outcome) = exchange(apply(), 502, &[], json!("<html>")).await;
-    let failure = outcome.failure.expect("a failure");
+    let failure = outcome.failure.unwrap();
     assert_eq!(
         (failure.class, failure.message.as_str()),
         (ErrorKind::Unknown, "502 Bad Gateway")
@@ -354,21 +333,18 @@ async fn krs_20_answers_that_are_not_readable_leave_the_outcome_unknown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn krs_14_no_answer_within_30_s_leaves_the_outcome_unknown() {
+async fn timed_out_write_has_an_unknown_outcome() {
     let (writer, mut handle) = writer(Fence::open());
     let start = Instant::now();
     let steps = vec![Step::new(Why::LeaderSetDiffers, apply())];
     let (held, outcome) = tokio::join!(handle.next_request(), writer.execute_all(steps));
     assert!(held.is_some());
-    assert_eq!(
-        outcome.failure.expect("a failure").class,
-        ErrorKind::Unknown
-    );
+    assert_eq!(outcome.failure.unwrap().class, ErrorKind::Unknown);
     assert_eq!(start.elapsed(), WRITE_TIMEOUT);
 }
 
 #[tokio::test(start_paused = true)]
-async fn ops_le_7_a_write_ends_with_the_lease() {
+async fn write_is_cancelled_when_the_lease_expires() {
     let fence = Fence::shut();
     let (writer, mut handle) = writer(fence.clone());
     let start = Instant::now();
@@ -379,31 +355,25 @@ async fn ops_le_7_a_write_ends_with_the_lease() {
     let steps = vec![Step::new(Why::LeaderSetDiffers, apply())];
     let (held, outcome) = tokio::join!(handle.next_request(), writer.execute_all(steps));
     assert!(held.is_some());
-    assert_eq!(
-        outcome.failure.expect("a failure").class,
-        ErrorKind::Unknown
-    );
+    assert_eq!(outcome.failure.unwrap().class, ErrorKind::Unknown);
     assert_eq!(start.elapsed(), Duration::from_secs(15));
 }
 
 #[tokio::test]
-async fn ops_le_7_no_write_starts_without_the_lease() {
+async fn no_write_starts_without_the_lease() {
     let fence = Fence::open();
     fence.close();
     let (writer, mut handle) = writer(fence);
     let outcome = writer
         .execute_all(vec![Step::new(Why::LeaderSetDiffers, apply())])
         .await;
-    assert_eq!(
-        outcome.failure.expect("a failure").class,
-        ErrorKind::Unknown
-    );
+    assert_eq!(outcome.failure.unwrap().class, ErrorKind::Unknown);
     drop(writer);
-    assert!(handle.next_request().await.is_none(), "nothing was sent");
+    assert!(handle.next_request().await.is_none(), "a request was sent");
 }
 
 #[tokio::test]
-async fn krs_58_a_delete_of_what_is_gone_is_done() {
+async fn deleting_a_missing_or_replaced_object_succeeds() {
     for (code, reason) in [(404, "NotFound"), (409, "Conflict")] {
         let (_, _, outcome) = exchange(
             delete(Propagation::Background),

@@ -4,21 +4,21 @@ use serde_json::Value;
 
 use super::{Configuration, GROUP, KIND};
 
-/// Why a text is no configuration.
+/// An error in decoding the configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
-    /// Not YAML, or a key given twice.
+    /// Invalid YAML or a duplicate key.
     #[error("could not parse the configuration: {0}")]
     Yaml(String),
     /// No apiVersion or kind.
     #[error("Object '{0}' is missing")]
     Missing(&'static str),
-    /// Another object.
+    /// An unsupported kind or version.
     #[error("no kind \"{kind}\" is registered for version \"{version}\"")]
     OtherObject {
-        /// Its kind.
+        /// The `kind` in the file.
         kind: String,
-        /// Its apiVersion.
+        /// The `apiVersion` in the file.
         version: String,
     },
     /// A section that is a list.
@@ -29,14 +29,14 @@ pub enum DecodeError {
     Field(serde_path_to_error::Error<serde_json::Error>),
 }
 
-/// CFG-1: versions of the format.
+/// The version of the file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Version {
     V1,
     V1Alpha1,
 }
 
-/// Decodes `text`; defaults stand for what is absent.
+/// Decodes YAML, using defaults for absent fields.
 pub(super) fn decode(text: &str) -> Result<(Configuration, Version), DecodeError> {
     let options = serde_saphyr::options! { with_snippet: false };
     let mut given: Value =
@@ -84,7 +84,7 @@ fn version(given: &Value) -> Result<Version, DecodeError> {
         })
 }
 
-/// An explicit null is as good as an absent field.
+/// Removes explicit nulls, so that they get defaults like absent fields.
 fn drop_nulls(value: &mut Value) {
     match value {
         Value::Object(fields) => {

@@ -1,4 +1,4 @@
-//! Feature gates (FG).
+//! Feature gates.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ const ALL_BETA: &str = "AllBeta";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureGates(BTreeMap<&'static str, bool>);
 
-/// A `--feature-gates` text that is not of the form `A=true,B=false`.
+/// A malformed `--feature-gates` value.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("invalid feature gates {0:?}, expected A=true,B=false")]
 pub struct InvalidGates(String);
 
 impl FeatureGates {
-    /// FG-3: what a gate says itself, else what `AllAlpha` says, else its default.
+    /// Resolves each gate from its explicit value, then `AllAlpha`, then its default.
     pub fn effective(given: &BTreeMap<String, bool>) -> Self {
         let all = given.get(ALL_ALPHA).copied();
         Self(
@@ -33,13 +33,13 @@ impl FeatureGates {
         )
     }
 
-    /// A gate is on.
+    /// Returns whether a gate is enabled.
     pub fn is_on(&self, name: &str) -> bool {
         self.0.get(name).copied().unwrap_or(false)
     }
 }
 
-/// FG-5: `Name=bool` of all gates, sorted.
+/// Formats the gates as sorted, comma-separated `Name=bool` pairs.
 impl std::fmt::Display for FeatureGates {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let all: Vec<String> = self
@@ -51,10 +51,10 @@ impl std::fmt::Display for FeatureGates {
     }
 }
 
-/// Reads `A=true,B=false`.
+/// Parses `A=true,B=false`.
 ///
 /// # Errors
-/// When the text has another form.
+/// Fails if an entry is malformed.
 pub fn parse(text: &str) -> Result<BTreeMap<String, bool>, InvalidGates> {
     let entry = |entry: &str| {
         let (name, value) = entry.split_once('=')?;
@@ -66,7 +66,7 @@ pub fn parse(text: &str) -> Result<BTreeMap<String, bool>, InvalidGates> {
         .collect()
 }
 
-/// FG-1, FG-4: gates that do not exist.
+/// Returns an error for each unknown gate.
 pub(super) fn field_errors(given: &BTreeMap<String, bool>) -> Vec<FieldError> {
     let known: Vec<&str> = [ALL_ALPHA, ALL_BETA]
         .into_iter()
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ops_fg_3_a_named_gate_wins_over_all_alpha() {
+    fn explicit_gate_overrides_all_alpha() {
         let effective = |text: &str| FeatureGates::effective(&parse(text).expect(text)).to_string();
         assert_eq!(effective(""), "WorkloadAwareScheduling=false");
         assert_eq!(effective("AllAlpha=true"), "WorkloadAwareScheduling=true");
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_fg_1_texts_of_another_form_are_refused() {
+    fn rejects_malformed_entries() {
         for text in ["A", "A=", "A=1,B", "A=yes"] {
             assert_eq!(parse(text), Err(InvalidGates(text.into())));
         }

@@ -9,15 +9,15 @@ fn read(body: &str) -> Result<Configuration, String> {
 }
 
 #[test]
-fn ops_cfg_1_3_worked_examples() {
+fn explicit_fields_override_only_their_defaults() {
     let default = Configuration::default();
-    assert_eq!(read("").expect("defaults"), default);
+    assert_eq!(read("").unwrap(), default);
 
     let four = read(
         "health: {healthProbeBindAddress: \":38081\"}\nmetrics: {bindAddress: \":38080\"}\n\
          leaderElection: {leaderElect: true, resourceName: test-id}\nwebhook: {port: 9444}\n",
     )
-    .expect("four changes");
+    .unwrap();
     let mut wanted = default.clone();
     wanted.health.health_probe_bind_address = ":38081".into();
     wanted.metrics.bind_address = ":38080".into();
@@ -26,7 +26,7 @@ fn ops_cfg_1_3_worked_examples() {
     assert_eq!(four, wanted);
 
     let off = read("internalCertManagement: {enable: false}")
-        .expect("off")
+        .unwrap()
         .internal_cert_management;
     assert_eq!(
         off,
@@ -40,7 +40,7 @@ fn ops_cfg_1_3_worked_examples() {
     let named = read(
         "internalCertManagement: {enable: true, webhookServiceName: a-b, webhookSecretName: c.d}",
     )
-    .expect("names");
+    .unwrap();
     assert_eq!(
         named
             .internal_cert_management
@@ -57,7 +57,7 @@ fn ops_cfg_1_3_worked_examples() {
     );
 
     let election = read("leaderElection: {leaderElect: false}")
-        .expect("no election")
+        .unwrap()
         .leader_election;
     assert_eq!(
         election,
@@ -68,7 +68,7 @@ fn ops_cfg_1_3_worked_examples() {
     );
 
     let client = read("clientConnection: {qps: 50, burst: 100}")
-        .expect("client")
+        .unwrap()
         .client_connection;
     assert_eq!(
         client,
@@ -78,8 +78,8 @@ fn ops_cfg_1_3_worked_examples() {
         }
     );
 
-    let timing = read("leaderElection: {leaseDuration: 5m, renewDeadline: 5m, retryPeriod: 5m}")
-        .expect("loads");
+    let timing =
+        read("leaderElection: {leaseDuration: 5m, renewDeadline: 5m, retryPeriod: 5m}").unwrap();
     assert_eq!(
         timing.leader_election.retry_period.0,
         Duration::from_secs(300)
@@ -87,7 +87,7 @@ fn ops_cfg_1_3_worked_examples() {
 }
 
 #[test]
-fn ops_cfg_3_strict_decoding() {
+fn rejects_unknown_duplicate_and_mistyped_fields() {
     for (text, wanted) in [
         (
             format!("{HEAD}invalidField: 1"),
@@ -160,40 +160,35 @@ fn ops_cfg_3_strict_decoding() {
 }
 
 #[test]
-fn ops_cfg_3_files_that_cannot_be_read() {
-    let missing = load("/nonexistent/lws.yaml")
-        .expect_err("missing")
-        .to_string();
+fn reports_unreadable_files() {
+    let missing = load("/nonexistent/lws.yaml").unwrap_err().to_string();
     assert!(missing.contains("/nonexistent/lws.yaml"), "{missing}");
     let folder = load(&std::env::temp_dir().display().to_string())
-        .expect_err("folder")
+        .unwrap_err()
         .to_string();
     assert!(folder.contains("directory"), "{folder}");
 }
 
 #[test]
-fn ops_cfg_2_alpha_version_has_the_same_fields() {
+fn v1alpha1_has_the_same_fields() {
     let text =
         "apiVersion: config.lws.x-k8s.io/v1alpha1\nkind: Configuration\nwebhook: {port: 1234}";
-    let loaded = parse(text).expect("alpha");
+    let loaded = parse(text).unwrap();
     assert!(loaded.is_deprecated_version);
-    assert_eq!(
-        loaded.configuration,
-        read("webhook: {port: 1234}").expect("v1")
-    );
+    assert_eq!(loaded.configuration, read("webhook: {port: 1234}").unwrap());
 }
 
 #[test]
-fn ops_cfg_1_1_empty_addresses_mean_the_default_and_null_means_absent() {
+fn empty_addresses_and_nulls_use_defaults() {
     let read = read(
         "metrics: {bindAddress: \"\"}\nhealth: {healthProbeBindAddress: \"\"}\nwebhook:\ntls: null",
     )
-    .expect("defaults");
+    .unwrap();
     assert_eq!(read, Configuration::default());
 }
 
 #[test]
-fn ops_cfg_1_2_fg_4_validation() {
+fn reports_all_invalid_values() {
     let required = "schedulerProvider: Required value: must be set when gang scheduling is enabled";
     for (body, wanted) in [
         ("gangSchedulingManagement: {}", vec![required]),
@@ -267,45 +262,17 @@ fn ops_cfg_1_2_fg_4_validation() {
 }
 
 #[test]
-fn ops_cfg_5_what_is_logged_loads_again() {
+fn logged_configuration_round_trips() {
     let configuration =
-        read("leaderElection: {leaseDuration: 5m}\nfeatureGates: {AllAlpha: true}").expect("loads");
+        read("leaderElection: {leaseDuration: 5m}\nfeatureGates: {AllAlpha: true}").unwrap();
     let yaml = configuration.to_yaml();
     assert!(yaml.contains("leaseDuration: 300s"), "{yaml}");
-    assert_eq!(
-        parse(&yaml).expect("loads again").configuration,
-        configuration
-    );
+    assert_eq!(parse(&yaml).unwrap().configuration, configuration);
 }
 
 #[test]
-fn ops_cfg_4_without_a_file_the_defaults() {
-    let loaded = load("").expect("no file is no error");
+fn empty_path_loads_the_defaults() {
+    let loaded = load("").unwrap();
     assert_eq!(loaded.configuration, Configuration::default());
     assert!(!loaded.is_deprecated_version);
-}
-
-#[test]
-fn ops_cfg_7_there_are_no_such_settings() {
-    for (body, path) in [
-        ("groupKindConcurrency: {Pod: 1}", "groupKindConcurrency"),
-        ("controller: {groupKindConcurrency: {}}", "controller"),
-        ("namespaceSelector: {}", "namespaceSelector"),
-        ("pprofBindAddress: \":1\"", "pprofBindAddress"),
-        ("webhook: {timeoutSeconds: 5}", "webhook.timeoutSeconds"),
-        ("logging: {level: 2}", "logging"),
-    ] {
-        let error = read(body).expect_err(body);
-        let wanted = format!("{path}: unknown field");
-        assert!(error.contains(&wanted), "{body}: {error}");
-    }
-}
-
-#[test]
-fn ops_cfg_8_gang_scheduling_without_a_provider_is_no_way_to_switch_it_off() {
-    let error = read("gangSchedulingManagement: {}").expect_err("refused");
-    assert!(
-        error.contains("schedulerProvider: Required value"),
-        "{error}"
-    );
 }

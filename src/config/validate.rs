@@ -1,4 +1,4 @@
-//! Checks of the values of a configuration (CFG 1.2). All findings are reported together.
+//! Validates the values of a configuration.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use super::{ClientConnection, Configuration, GangSchedulingManagement, gates};
 
 const PROVIDERS: [&str; 2] = ["kubernetes", "volcano"];
 
-/// Everything that is wrong with `configuration`.
+/// Returns all invalid fields.
 pub(super) fn field_errors(configuration: &Configuration) -> Vec<FieldError> {
     let mut field_errors = invalid("webhook", configuration.webhook.validate());
     let certificates = &configuration.internal_cert_management;
@@ -27,7 +27,7 @@ pub(super) fn field_errors(configuration: &Configuration) -> Vec<FieldError> {
     field_errors
 }
 
-/// A larger number than the field can hold is read as infinite, and would be logged as what nobody can read again.
+/// Rejects a `qps` that overflowed `f32`. It would be logged as YAML that cannot be loaded again.
 fn rate(client: &ClientConnection) -> Option<FieldError> {
     let qps = client.qps;
     (!qps.is_finite()).then(|| {
@@ -39,7 +39,7 @@ fn rate(client: &ClientConnection) -> Option<FieldError> {
     })
 }
 
-/// CFG-8; the path is upstream's.
+/// Validates the provider. As in upstream, the error path omits the section name.
 fn provider(gang: &GangSchedulingManagement) -> Option<FieldError> {
     let (kind, detail) = match gang.scheduler_provider.as_deref().unwrap_or_default() {
         "" => (
@@ -99,7 +99,7 @@ fn camel_case(field: &str) -> String {
     name
 }
 
-/// A label of RFC 1035: a letter first, at most 63 characters.
+/// Validates an RFC 1035 label: at most 63 characters, starting with a letter.
 pub(super) fn dns_1035_label(name: &str) -> Result<(), ValidationError> {
     let is_label = name.len() <= 63
         && is_dns_label(name)
@@ -111,7 +111,7 @@ pub(super) fn dns_1035_label(name: &str) -> Result<(), ValidationError> {
     }
 }
 
-/// A subdomain of RFC 1123: labels joined by dots, at most 253 characters.
+/// Validates an RFC 1123 subdomain: dot-separated labels, at most 253 characters.
 pub(super) fn dns_1123_subdomain(name: &str) -> Result<(), ValidationError> {
     if name.len() <= 253 && name.split('.').all(is_dns_label) {
         Ok(())

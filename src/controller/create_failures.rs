@@ -22,7 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::limiter::NamespaceLocks;
 use crate::runtime::SharedRuntime;
 
-/// How long a child may be missing before events are listed. Also the requeue interval while one
+/// Time that a child may be missing before events are listed. Also the requeue interval while one
 /// is missing, because the creation of a worker pod does not trigger a reconcile.
 pub(super) const GRACE: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::*;
 
-/// An API server that holds one Lease. Watches of it never answer.
+/// A fake API server with one Lease. Watch requests hang.
 #[derive(Clone, Default)]
 struct Server(Arc<Mutex<Stored>>);
 
@@ -16,11 +16,12 @@ struct Stored {
     lease: Option<Value>,
     version: u64,
     is_down: bool,
-    /// Every request is refused at once; how often the Lease itself was asked for.
+    /// If set, every request fails with 503, and this counts the GETs of the Lease.
     refused: Option<u32>,
 }
 
-/// After so many refusals there is no answer any more: without a pause between them time would stand still here.
+/// Requests hang after this many rejections. A busy retry loop would otherwise keep the paused
+/// clock from advancing, and the test would never finish.
 const MANY: u32 = 1000;
 
 impl Server {
@@ -61,11 +62,11 @@ impl Server {
     }
 
     fn stored(&self) -> std::sync::MutexGuard<'_, Stored> {
-        self.0.lock().expect("a lock")
+        self.0.lock().unwrap()
     }
 
     fn spec(&self, field: &str) -> Value {
-        self.stored().lease.as_ref().expect("a lease")["spec"][field].clone()
+        self.stored().lease.as_ref().unwrap()["spec"][field].clone()
     }
 
     fn put(&self, spec: Value) {
@@ -116,8 +117,8 @@ impl Stored {
 
 fn election(server: &Server, fence: &Fence) -> Election {
     let gauges = Gauges {
-        leads: IntGauge::new("leads", "leads").expect("a gauge"),
-        slow: IntCounter::new("slow", "slow").expect("a counter"),
+        leads: IntGauge::new("leads", "leads").unwrap(),
+        slow: IntCounter::new("slow", "slow").unwrap(),
     };
     Election::new(
         server.client(),
@@ -125,7 +126,7 @@ fn election(server: &Server, fence: &Fence) -> Election {
         fence.clone(),
         gauges,
     )
-    .expect("good settings")
+    .unwrap()
 }
 
 fn may_write(fence: &Fence) -> bool {
@@ -133,27 +134,27 @@ fn may_write(fence: &Fence) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ops_le_6_a_lease_that_does_not_exist_is_created_and_given_back() {
+async fn creates_renews_and_releases_the_lease() {
     let (server, fence) = (Server::default(), Fence::shut());
     let election = election(&server, &fence);
     let me = election.me.clone();
     let leads_now = election.gauges.leads.clone();
     let (lead, leads) = oneshot::channel();
     let (release, released) = oneshot::channel::<()>();
-    let lead = move || lead.send(()).expect("waited for");
+    let lead = move || lead.send(()).unwrap();
     let running = tokio::spawn(election.run(lead, async move {
         let _ = released.await;
     }));
-    leads.await.expect("it leads");
+    leads.await.unwrap();
     assert!(may_write(&fence));
     assert_eq!(server.spec("holderIdentity"), json!(me));
     assert_eq!(server.spec("leaseDurationSeconds"), json!(15));
     tokio::time::sleep(Duration::from_secs(60)).await;
-    assert!(may_write(&fence), "it is renewed");
-    assert_eq!(leads_now.get(), 1, "MET-4");
+    assert!(may_write(&fence), "the Lease was not renewed");
+    assert_eq!(leads_now.get(), 1);
 
-    release.send(()).expect("runs");
-    running.await.expect("ends").expect("well");
+    release.send(()).unwrap();
+    running.await.unwrap().unwrap();
     assert_eq!(leads_now.get(), 0);
     assert!(!may_write(&fence));
     assert_eq!(server.spec("holderIdentity"), json!(""));
@@ -162,39 +163,37 @@ async fn ops_le_6_a_lease_that_does_not_exist_is_created_and_given_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ops_le_6_a_lease_that_is_not_renewed_is_taken_over_after_its_own_duration() {
+async fn takes_over_after_the_holders_lease_duration() {
     let (server, fence) = (Server::default(), Fence::shut());
     let long_ago = "2020-01-01T00:00:00.000000Z";
     server.put(json!({"holderIdentity": "other", "leaseDurationSeconds": 20, "renewTime": long_ago, "leaseTransitions": 4}));
     let (lead, mut leads) = oneshot::channel();
     let start = Instant::now();
-    let running = tokio::spawn(election(&server, &fence).run(
-        move || lead.send(()).expect("waited for"),
-        std::future::pending(),
-    ));
+    let running = tokio::spawn(
+        election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
+    );
     tokio::time::sleep(Duration::from_secs(19)).await;
     assert!(
         leads.try_recv().is_err(),
-        "times in the record do not count"
+        "expiry must use the local clock, not renewTime"
     );
-    leads.await.expect("it leads");
+    leads.await.unwrap();
     assert!(start.elapsed() < Duration::from_secs(23));
     assert_eq!(server.spec("leaseTransitions"), json!(5));
     running.abort();
 }
 
 #[tokio::test(start_paused = true)]
-async fn ops_le_7_without_renewal_leadership_is_lost_after_the_deadline() {
+async fn loses_leadership_after_the_renew_deadline() {
     let (server, fence) = (Server::default(), Fence::shut());
     let (lead, leads) = oneshot::channel();
-    let running = tokio::spawn(election(&server, &fence).run(
-        move || lead.send(()).expect("waited for"),
-        std::future::pending(),
-    ));
-    leads.await.expect("it leads");
+    let running = tokio::spawn(
+        election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
+    );
+    leads.await.unwrap();
     let start = Instant::now();
     server.stored().is_down = true;
-    let ended = running.await.expect("ends");
+    let ended = running.await.unwrap();
     assert!(matches!(ended, Err(LeaseError::Lost)));
     assert!(
         start.elapsed() <= Duration::from_secs(15),
@@ -205,38 +204,36 @@ async fn ops_le_7_without_renewal_leadership_is_lost_after_the_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ops_le_6_another_holder_ends_leadership() {
+async fn loses_leadership_to_another_holder() {
     let (server, fence) = (Server::default(), Fence::shut());
     let (lead, leads) = oneshot::channel();
-    let running = tokio::spawn(election(&server, &fence).run(
-        move || lead.send(()).expect("waited for"),
-        std::future::pending(),
-    ));
-    leads.await.expect("it leads");
+    let running = tokio::spawn(
+        election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
+    );
+    leads.await.unwrap();
     server.put(json!({"holderIdentity": "other", "leaseDurationSeconds": 15}));
-    let ended = running.await.expect("ends");
+    let ended = running.await.unwrap();
     assert!(matches!(ended, Err(LeaseError::Lost)));
     assert_eq!(server.spec("holderIdentity"), json!("other"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn ops_le_6_a_lease_that_cannot_be_read_is_read_again_after_the_retry_period() {
+async fn retries_failed_reads_after_the_retry_period() {
     let (server, fence) = (Server::default(), Fence::shut());
     server.stored().refused = Some(0);
     let (lead, leads) = oneshot::channel();
-    let running = tokio::spawn(election(&server, &fence).run(
-        move || lead.send(()).expect("waited for"),
-        std::future::pending(),
-    ));
+    let running = tokio::spawn(
+        election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
+    );
     tokio::time::sleep(Duration::from_secs(60)).await;
-    let refused = server.stored().refused.take().expect("it is counted");
-    assert!((29..=31).contains(&refused), "every two seconds: {refused}");
-    leads.await.expect("it leads once it is answered");
+    let refused = server.stored().refused.take().unwrap();
+    assert!((29..=31).contains(&refused), "{refused} reads in 60s");
+    leads.await.unwrap();
     running.abort();
 }
 
 #[test]
-fn ops_le_5_only_leases() {
+fn only_the_leases_lock_is_supported() {
     assert!(check_lock("leases").is_ok());
     for removed in [
         "endpoints",
@@ -253,7 +250,7 @@ fn ops_le_5_only_leases() {
     }
     assert!(
         check_lock("other")
-            .expect_err("other")
+            .unwrap_err()
             .to_string()
             .contains("invalid lock type")
     );

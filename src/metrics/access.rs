@@ -1,4 +1,4 @@
-//! MET-3: who may scrape. Tokens and permissions are reviewed by the API server, and its answers kept for a while.
+//! Authenticates and authorizes scrapes with cached TokenReviews and SubjectAccessReviews.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -20,28 +20,27 @@ const ALLOWED_KEPT: Duration = Duration::from_secs(5 * 60);
 const DENIED_KEPT: Duration = Duration::from_secs(30);
 /// Maximum entries per cache. Unauthenticated clients choose the keys.
 const MAX_CACHE_ENTRIES: usize = 256;
-/// Keeps a flood of made-up tokens from using up the manager's share of the API server.
+/// Keeps a flood of invalid tokens from exhausting the manager's share of the API server.
 const MAX_CONCURRENT_REVIEWS: usize = 2;
 const REVIEW_LIMIT: Duration = Duration::from_secs(10);
-/// Further tries after a review that failed, and the first wait before one, which grows.
 const TRIES: u32 = 5;
 const FIRST_WAIT: Duration = Duration::from_millis(500);
 
-/// Why a scrape is not answered.
+/// The reason for rejecting a scrape.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// No token, or one that nobody has.
+    /// The token is missing or invalid.
     Unauthorized,
-    /// The token could not be reviewed.
+    /// The TokenReview request failed.
     AuthenticationFailed,
-    /// Whether this user may scrape could not be found out.
+    /// The SubjectAccessReview request for this user failed.
     AuthorizationFailed(String),
-    /// This user may not.
+    /// This user lacks permission.
     Denied(String),
 }
 
 impl Refusal {
-    /// Status code and text of the answer.
+    /// Returns the HTTP status code and body.
     pub fn answer(&self) -> (u16, String) {
         match self {
             Self::Unauthorized => (401, "Unauthorized".to_owned()),
@@ -54,22 +53,21 @@ impl Refusal {
     }
 }
 
-/// What a user may do, as far as it was asked.
+/// Authorization decisions and their expiry, by user name, verb and path.
 type Verdicts = HashMap<(String, String, String), (bool, Instant)>;
 
-/// Asks the API server, and remembers.
+/// An authorizer that delegates to the API server.
 pub struct Access {
     reviews: Semaphore,
     tokens: Api<TokenReview>,
     permissions: Api<SubjectAccessReview>,
-    /// Users by token; `None`: nobody's. With the time until which that is believed.
+    /// Users and their cache expiry, by token. `None` marks an invalid token.
     users: Mutex<HashMap<String, (Option<UserInfo>, Instant)>>,
-    /// By user name, verb and path.
     verdicts: Mutex<Verdicts>,
 }
 
 impl Access {
-    /// Nothing is known yet.
+    /// Creates an authorizer with empty caches.
     pub fn new(client: &Client) -> Self {
         Self {
             reviews: Semaphore::new(MAX_CONCURRENT_REVIEWS),
@@ -80,10 +78,10 @@ impl Access {
         }
     }
 
-    /// Whether the holder of `token` may send a request of this method to `path`.
+    /// Authorizes a request with a bearer token.
     ///
     /// # Errors
-    /// The reason why not.
+    /// Fails if the token is invalid, the user lacks permission, or a review fails.
     pub async fn check(
         &self,
         token: Option<&str>,
@@ -167,7 +165,7 @@ fn known<K: std::hash::Hash + Eq, V: Clone>(
     (*until > Instant::now()).then(|| answer.clone())
 }
 
-/// Keeps an answer for a time, and drops the ones whose time is over.
+/// Evicts expired entries, then caches a value unless the cache is full.
 fn keep<K: std::hash::Hash + Eq, V>(
     answers: &Mutex<HashMap<K, (V, Instant)>>,
     question: K,
@@ -182,7 +180,7 @@ fn keep<K: std::hash::Hash + Eq, V>(
     }
 }
 
-/// A review with the API server's answer; `None` if there is none after all tries.
+/// Creates a review, retrying with backoff. Returns `None` if every attempt fails.
 async fn reviewed<K>(api: &Api<K>, review: &K) -> Option<K>
 where
     K: Clone + Serialize + DeserializeOwned + std::fmt::Debug,
@@ -195,8 +193,8 @@ where
         }
         match timeout(REVIEW_LIMIT, api.create(&PostParams::default(), review)).await {
             Ok(Ok(review)) => return Some(review),
-            Ok(Err(error)) => tracing::warn!(%error, "review for the metrics server failed"),
-            Err(_) => tracing::warn!("review for the metrics server was not answered in time"),
+            Ok(Err(error)) => tracing::warn!(%error, "metrics access review failed"),
+            Err(_) => tracing::warn!("metrics access review timed out"),
         }
     }
     None

@@ -1,6 +1,6 @@
-//! Bounds of the histograms (MET-4, MET-7).
+//! Histogram buckets, in seconds.
 
-/// Time of reconciles.
+/// Returns controller-runtime's buckets for reconcile durations.
 pub(super) fn reconcile() -> Vec<f64> {
     let fine = [
         0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45, 0.5,
@@ -14,12 +14,12 @@ pub(super) fn reconcile() -> Vec<f64> {
     [&fine[..], &middle, &coarse].concat()
 }
 
-/// Times in queues: from 1e-8 to 1e3.
+/// Returns the workqueue buckets, from 1e-8 to 1e3.
 pub(super) fn powers_of_ten() -> Vec<f64> {
     (-8..=3).map(|exponent| 10_f64.powi(exponent)).collect()
 }
 
-/// Rollouts and starts of groups.
+/// Returns the buckets for rollouts and group startup, which take minutes.
 pub(super) fn minutes() -> Vec<f64> {
     [1, 5, 15, 30, 60, 120, 300, 600, 1200, 1800, 3600, 7200]
         .map(f64::from)

@@ -1,4 +1,4 @@
-//! Metrics that are read off the cache and the queues when they are asked for (MET-4, MET-7).
+//! Metrics computed from the cache and the work queues at scrape time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::runtime::{SharedRuntime, Watched};
 const SET: &[&str] = &["namespace", "name"];
 const QUEUE: &[&str] = &["name", "controller"];
 
-/// Collects them anew each time, so that nothing of an object stays behind.
+/// A collector that rebuilds its series on every scrape, so deleted objects leave none behind.
 pub(super) struct Objects {
     runtime: Arc<SharedRuntime>,
     metrics: Arc<Metrics>,
@@ -45,7 +45,7 @@ impl Collector for Objects {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        // They could be made when they were described.
+        // The same call succeeded in `new`, so this cannot fail.
         let Ok(families) = Families::new() else {
             return Vec::new();
         };
@@ -95,19 +95,23 @@ impl Families {
         Ok(Self {
             desired: gauges(
                 &lws("desired_replicas"),
-                "Groups that a set shall have",
+                "Desired groups of a LeaderWorkerSet",
                 SET,
             )?,
-            replicas: gauges(&lws("replicas"), "Groups of a set", SET)?,
-            ready: gauges(&lws("ready_replicas"), "Ready groups of a set", SET)?,
+            replicas: gauges(&lws("replicas"), "Current groups of a LeaderWorkerSet", SET)?,
+            ready: gauges(
+                &lws("ready_replicas"),
+                "Ready groups of a LeaderWorkerSet",
+                SET,
+            )?,
             updated: gauges(
                 &lws("updated_replicas"),
-                "Groups of a set as it is written now",
+                "Groups of a LeaderWorkerSet at the desired revision",
                 SET,
             )?,
             exhausted: gauges(
                 "lws_group_restart_budget_exhausted",
-                "Groups of a set that were given up because they failed too often",
+                "Groups currently stopped by an exhausted restart budget",
                 SET,
             )?,
             recreations: counters(
@@ -132,33 +136,37 @@ impl Families {
             )?,
             blocked: gauges(
                 "disaggregatedset_rollout_blocked",
-                "Whether a rollout in a slice cannot go on",
+                "Whether the rollout of a slice is blocked",
                 &["namespace", "name", "slice"],
             )?,
             synced: gauges(
                 "lws_cache_synced",
-                "Whether a kind has been listed",
+                "Whether the initial LIST of a kind has completed",
                 &["kind"],
             )?,
             depth: gauges(
                 "workqueue_depth",
-                "Items that are ready",
+                "Items waiting for a worker",
                 &["name", "controller", "priority"],
             )?,
             workers: gauges(
                 "controller_runtime_max_concurrent_reconciles",
-                "Reconciles that may be under way at a time",
+                "Maximum concurrent reconciles",
                 &["controller"],
             )?,
-            adds: counters("workqueue_adds_total", "Items that became ready", QUEUE)?,
-            retries: counters("workqueue_retries_total", "Items to be tried again", QUEUE)?,
+            adds: counters("workqueue_adds_total", "Items added to the queue", QUEUE)?,
+            retries: counters(
+                "workqueue_retries_total",
+                "Items requeued for a retry",
+                QUEUE,
+            )?,
             unfinished: seconds(
                 "workqueue_unfinished_work_seconds",
-                "Time that items under way have been worked on, together",
+                "Total running time of the items in progress",
             )?,
             longest: seconds(
                 "workqueue_longest_running_processor_seconds",
-                "Time that the item longest under way has been worked on",
+                "Running time of the oldest item in progress",
             )?,
         })
     }

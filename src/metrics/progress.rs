@@ -1,4 +1,4 @@
-//! How sets and groups fare (MET-7): recreations, rollouts and starts, told by the controllers as they look at objects.
+//! Derives rollout, group startup and recreation metrics from finished reconciles.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
 
 use super::buckets;
 
-/// More slices of a set are not shown.
+/// Bounds the number of series per DisaggregatedSet.
 const MOST_SLICES: u32 = 256;
 
 /// A per-set counter of responses to group failures.
@@ -52,7 +52,7 @@ impl Counter {
     }
 }
 
-/// See the module.
+/// Lifecycle metrics, and the state needed to detect transitions between reconciles.
 pub struct Progress {
     rollouts: HistogramVec,
     starts: Histogram,
@@ -61,22 +61,22 @@ pub struct Progress {
 
 #[derive(Default)]
 struct State {
-    /// Rollouts that are under way, by kind and set, and since when.
+    /// Start times of rollouts in progress, by kind and object.
     rolling: BTreeMap<(&'static str, ObjectKey), Timestamp>,
-    /// Leaders of groups, and whether their group was ready once.
+    /// The leader UID of each group, and whether the group has been ready with that leader.
     groups: BTreeMap<ObjectKey, (Uid, bool)>,
     /// Counter values by set.
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
     /// The leader and action last counted for each group, so that a repeated write counts once.
     counted: BTreeMap<ObjectKey, (Uid, Why)>,
-    /// Slices of DisaggregatedSets in which the last pass found no possible step, or did.
+    /// Whether the last reconcile found each slice blocked, by DisaggregatedSet.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
 }
 
 impl Progress {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let rollouts = HistogramVec::new(
-            HistogramOpts::new("lws_rollout_duration_seconds", "Time that rollouts took")
+            HistogramOpts::new("lws_rollout_duration_seconds", "Duration of rollouts")
                 .buckets(buckets::minutes()),
             &["kind", "outcome"],
         )?;
@@ -134,7 +134,8 @@ impl Progress {
         }
     }
 
-    /// A set (`lws` or `ds`) was looked at; `rolling` is its condition that a rollout is under way.
+    /// Starts or stops timing a rollout. `kind` is `lws` or `ds`, and `rolling` is the condition
+    /// that is true during a rollout.
     pub fn set_seen(
         &self,
         kind: &'static str,
@@ -157,7 +158,7 @@ impl Progress {
         }
     }
 
-    /// A set is gone.
+    /// Discards the state of a deleted LeaderWorkerSet or DisaggregatedSet.
     pub fn set_gone(&self, kind: &'static str, key: &ObjectKey, now: Timestamp) {
         let mut state = self.state.lock();
         state.blocked.remove(key);
@@ -175,7 +176,8 @@ impl Progress {
             .observe(now.duration_since(since).as_secs_f64().max(0.0));
     }
 
-    /// A group was looked at. The start of one that was ready when it was first seen is not known.
+    /// Records the startup time when a group first becomes ready. Skips groups that were already
+    /// ready when first observed, because their startup time is unknown.
     pub fn group_seen(&self, key: &ObjectKey, group: &GroupSnapshot, now: Timestamp) {
         let Some(leader) = &group.leader else {
             return;
@@ -200,7 +202,7 @@ impl Progress {
             .insert(key.clone(), (leader.meta.uid.clone(), is_ready));
     }
 
-    /// A group is gone.
+    /// Discards the state of a deleted group.
     pub fn group_gone(&self, key: &ObjectKey) {
         let mut state = self.state.lock();
         state.groups.remove(key);
@@ -237,7 +239,7 @@ impl Progress {
             .unwrap_or_default()
     }
 
-    /// The slices of a DisaggregatedSet, and in which of them a rollout cannot go on.
+    /// Records which slices of a DisaggregatedSet are blocked.
     pub fn slices_seen(&self, set: &ObjectKey, slices: u32, blocked: &[u32]) {
         let slices = (0..slices.min(MOST_SLICES)).map(|slice| (slice, blocked.contains(&slice)));
         self.state
@@ -246,7 +248,7 @@ impl Progress {
             .insert(set.clone(), slices.collect());
     }
 
-    /// Slices by set, and whether a rollout in them cannot go on.
+    /// Returns whether each slice is blocked, by DisaggregatedSet.
     pub(super) fn blocked(&self) -> BTreeMap<ObjectKey, BTreeMap<u32, bool>> {
         self.state.lock().blocked.clone()
     }
@@ -260,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_successful_writes_once_per_leader_until_the_set_is_deleted() {
+    fn counts_successful_writes_once_per_leader() {
         let progress = Progress::register(&Registry::new()).unwrap();
         let set = ObjectKey::new("ns", "x");
         for (leader, why, succeeded) in [

@@ -1,4 +1,4 @@
-//! Serves metrics over HTTPS (MET-1, MET-2) to whom [`Access`] lets.
+//! Serves metrics over HTTPS to clients that [`Access`] authorizes.
 
 use std::convert::Infallible;
 use std::io::Write as _;
@@ -19,40 +19,40 @@ use rcgen::{CertificateParams, KeyPair};
 use super::{Access, Metrics};
 use crate::listen;
 
-/// MET-2.
+/// controller-runtime's default, where existing manifests mount the certificate.
 const FOLDER: &str = "/tmp/k8s-metrics-server/serving-certs";
 const MAX_CONNECTIONS: usize = 64;
 const PATH: &str = "/metrics";
 
-/// Why metrics are not served.
+/// An error that prevents the metrics server from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
-    /// `metrics.bindAddress`.
+    /// `metrics.bindAddress` could not be bound.
     #[error("could not serve metrics on {address}")]
     Listen {
-        /// Where.
+        /// The bind address.
         address: String,
-        /// The operating system's word.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// TLS.
+    /// The TLS options are unusable.
     #[error(transparent)]
     Server(#[from] ServerError),
-    /// The files of the certificate.
+    /// The certificate files are invalid.
     #[error(transparent)]
     Certificate(#[from] CertificateError),
-    /// No certificate can be made.
-    #[error("could not make a certificate for the metrics server")]
+    /// A self-signed certificate could not be generated.
+    #[error("could not generate a certificate for the metrics server")]
     Make(#[from] rcgen::Error),
-    /// Two metrics of one name, which a test would show.
+    /// A metric could not be registered.
     #[error(transparent)]
     Metrics(#[from] prometheus::Error),
 }
 
-/// The metrics server, listening.
+/// A bound metrics server.
 pub struct MetricsServer {
     server: Server,
-    /// Where the certificate is read anew from.
+    /// The certificate files to watch, unless the certificate is self-signed.
     files: Option<CertFiles>,
 }
 
@@ -62,10 +62,11 @@ struct Answers {
 }
 
 impl MetricsServer {
-    /// Listens, with the certificate of the folder of MET-2 or one of its own.
+    /// Binds `address`. Uses the mounted certificate if there is one, and otherwise a self-signed
+    /// one.
     ///
     /// # Errors
-    /// It cannot listen, or the files hold no usable certificate.
+    /// Fails if the address cannot be bound or the certificate files are invalid.
     pub async fn bind(
         address: &str,
         tls: &Tls,
@@ -105,7 +106,7 @@ impl MetricsServer {
         })
     }
 
-    /// Serves until `shutdown` is over.
+    /// Serves until `shutdown` completes.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
         let follow = async {
             match self.files {
@@ -126,7 +127,7 @@ fn has_pair(folder: &Path) -> bool {
         .all(|name| folder.join(name).is_file())
 }
 
-/// ECDSA P-256, for this machine, kept in memory only.
+/// Generates an in-memory, self-signed certificate for localhost.
 fn set_own(certificates: &CertStore) -> Result<(), MetricsError> {
     let names = ["localhost", "127.0.0.1"].map(str::to_owned);
     let key = KeyPair::generate()?;
@@ -150,7 +151,7 @@ async fn answer(
     let scrape = tokio::task::spawn_blocking(move || match answers.metrics.text() {
         Ok(text) => written(text, accepts_gzip(&headers)),
         Err(error) => {
-            tracing::error!(%error, "metrics cannot be written down");
+            tracing::error!(%error, "failed to encode metrics");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
     });
@@ -165,7 +166,6 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
-/// Whether gzip is among the encodings that a scraper takes.
 fn accepts_gzip(headers: &HeaderMap) -> bool {
     headers
         .get_all(header::ACCEPT_ENCODING)
@@ -188,7 +188,7 @@ fn written(text: String, gzip: bool) -> Response {
             let encoding = (header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
             ([kind, encoding], bytes).into_response()
         }
-        // Written into memory, this does not fail; the plain text is right in any case.
+        // An uncompressed response is always acceptable.
         Some(Err(_)) | None => ([kind], text).into_response(),
     }
 }

@@ -7,11 +7,11 @@ use serde_json::json;
 use super::*;
 
 fn metrics() -> Arc<Metrics> {
-    Arc::new(Metrics::new().expect("no name is taken twice"))
+    Arc::new(Metrics::new().unwrap())
 }
 
 fn has(metrics: &Metrics, line: &str) -> bool {
-    let text = metrics.text().expect("a text");
+    let text = metrics.text().unwrap();
     text.lines().any(|found| found == line)
 }
 
@@ -30,7 +30,7 @@ fn failed() -> Retry {
 }
 
 #[test]
-fn ops_met_4_results_of_reconciles() {
+fn records_reconcile_results_and_durations() {
     for (next, result) in [
         (ReconcileResult::default(), "success"),
         (done(None, 10), "requeue_after"),
@@ -45,7 +45,7 @@ fn ops_met_4_results_of_reconciles() {
         let name = "controller_runtime_reconcile_total{controller=\"pod\",result=";
         assert!(
             has(&metrics, &format!("{name}\"{result}\"}} 0")),
-            "made at the start"
+            "the series must start at zero"
         );
         metrics.taken(Controller::Group, Duration::from_secs(2));
         assert!(has(
@@ -84,7 +84,7 @@ fn ops_met_4_results_of_reconciles() {
 }
 
 #[test]
-fn ops_met_4_met_7_buckets() {
+fn buckets_cover_the_expected_ranges() {
     let reconcile = buckets::reconcile();
     assert_eq!(reconcile.len(), 40);
     assert!(reconcile.is_sorted());
@@ -101,12 +101,10 @@ fn ops_met_4_met_7_buckets() {
 }
 
 #[test]
-fn ops_fg_5_feature_gates() {
+fn exports_feature_gates() {
     let metrics = metrics();
     let given = [("WorkloadAwareScheduling".to_owned(), true)].into();
-    metrics
-        .features(&FeatureGates::effective(&given))
-        .expect("once");
+    metrics.features(&FeatureGates::effective(&given)).unwrap();
     assert!(has(
         &metrics,
         "lws_feature_enabled{name=\"WorkloadAwareScheduling\",stage=\"ALPHA\"} 1"
@@ -122,14 +120,14 @@ fn set(ready: i32) -> lws_core::model::Lws {
         "status": {"readyReplicas": ready, "replicas": 2, "updatedReplicas": 1},
     });
     serde_json::from_value::<lws_api::leaderworkerset::LeaderWorkerSet>(set)
-        .expect("a set")
+        .unwrap()
         .into()
 }
 
 #[test]
-fn ops_met_7_series_of_objects_come_and_go_with_them() {
+fn object_series_are_deleted_with_the_object() {
     let (metrics, runtime) = (metrics(), Arc::new(SharedRuntime::new(4, 16, 4)));
-    metrics.show(&runtime).expect("once");
+    metrics.show(&runtime).unwrap();
     let sets = lws_core::model::Kind::LeaderWorkerSet.into();
     let tell = |change| {
         runtime.apply(
@@ -146,7 +144,7 @@ fn ops_met_7_series_of_objects_come_and_go_with_them() {
         assert!(has(&metrics, &format!("{sample} {value}")), "{sample}");
     }
     let workers = "controller_runtime_max_concurrent_reconciles{controller=\"pod\"} 16";
-    assert!(has(&metrics, workers), "CON-2");
+    assert!(has(&metrics, workers));
     assert!(has(
         &metrics,
         "lws_cache_synced{kind=\"LeaderWorkerSet\"} 0"
@@ -160,17 +158,17 @@ fn ops_met_7_series_of_objects_come_and_go_with_them() {
         &metrics,
         "lws_cache_synced{kind=\"LeaderWorkerSet\"} 1"
     ));
-    assert!(!metrics.text().expect("a text").contains("name=\"demo\""));
+    assert!(!metrics.text().unwrap().contains("name=\"demo\""));
 }
 
 #[test]
-fn ops_met_7_rollouts_are_timed_from_their_condition() {
+fn rollouts_are_timed_from_their_condition() {
     let metrics = metrics();
     let key = ObjectKey::new("ns", "demo");
-    let at = |seconds| jiff::Timestamp::from_second(seconds).expect("a time");
+    let at = |seconds| jiff::Timestamp::from_second(seconds).unwrap();
     let rolling = |status: &str| {
         let condition = json!({"type": "UpdateInProgress", "status": status, "reason": "x", "message": "", "lastTransitionTime": at(100).to_string()});
-        serde_json::from_value(condition).expect("a condition")
+        serde_json::from_value(condition).unwrap()
     };
     metrics.progress.set_seen("lws", &key, None, at(90));
     metrics
@@ -192,7 +190,7 @@ fn ops_met_7_rollouts_are_timed_from_their_condition() {
     assert!(has(&metrics, sum));
 }
 
-/// A group of one pod, the leader, created at second 100.
+/// Returns a leader-only group that was created at second 100.
 fn group(uid: &str, is_ready: bool) -> GroupSnapshot {
     let labels = json!({"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/worker-index": "0"});
     let ready = if is_ready { "True" } else { "False" };
@@ -200,18 +198,18 @@ fn group(uid: &str, is_ready: bool) -> GroupSnapshot {
         "metadata": {"namespace": "ns", "name": "demo-0", "uid": uid, "labels": labels, "creationTimestamp": "1970-01-01T00:01:40Z"},
         "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]},
     });
-    let pod: wire::Pod = serde_json::from_value(pod).expect("a pod");
+    let pod: wire::Pod = serde_json::from_value(pod).unwrap();
     let mut cache = lws_core::cache::Cache::default();
     cache.apply_pods(Change::Applied(pod.into()));
-    lws_core::controllers::group::observe(&ObjectKey::new("ns", "demo-0"), &cache).expect("a group")
+    lws_core::controllers::group::observe(&ObjectKey::new("ns", "demo-0"), &cache).unwrap()
 }
 
 #[test]
-fn ops_met_7_start_of_a_group_is_timed_once() {
+fn group_startup_is_timed_once() {
     let metrics = metrics();
     let key = ObjectKey::new("ns", "demo-0");
     let seen = |uid, is_ready, seconds| {
-        let now = jiff::Timestamp::from_second(seconds).expect("a time");
+        let now = jiff::Timestamp::from_second(seconds).unwrap();
         metrics
             .progress
             .group_seen(&key, &group(uid, is_ready), now);
@@ -219,7 +217,7 @@ fn ops_met_7_start_of_a_group_is_timed_once() {
     seen("a", true, 130);
     assert!(
         has(&metrics, "lws_group_ready_duration_seconds_count 0"),
-        "began unseen"
+        "an already ready group must not be timed"
     );
     seen("b", false, 140);
     seen("b", true, 145);

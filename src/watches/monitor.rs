@@ -192,7 +192,7 @@ mod tests {
         br#"{"type": "DELETED", "object": {"metadata": {"resourceVersion": "2"}}}"#;
 
     #[tokio::test(start_paused = true)]
-    async fn reports_a_bad_object_and_a_denied_watch_until_they_are_resolved() {
+    async fn reports_undecodable_objects_and_denied_watches_until_resolved() {
         static ALLOWED: AtomicBool = AtomicBool::new(false);
         let (sender, mut posted) = tokio::sync::mpsc::unbounded_channel::<Value>();
         let server = tower::service_fn(move |request: Request<Body>| {

@@ -1,20 +1,18 @@
-//! The CRDs as they are published (CRD-1 … CRD-12): what kube derives from the types, made fit for users.
+//! Generates the published CRDs from the Rust types.
 //!
-//! kube's output accepts `null` where Kubernetes would apply a default, knows no list keys of pod templates and carries a
-//! title. [`all`] cures that and puts the committed fragments of Kubernetes' own schema in the place of templates. Nothing is
-//! read but the types and the fragments; writing files is the business of `cargo xtask crds`.
+//! The schemas that kube derives accept `null` where Kubernetes would apply a default, and do not
+//! describe pod templates. [`all`] corrects them and embeds the Kubernetes schemas from `schema/`.
+//! `cargo xtask crds` writes the result to files.
 
 use kube::CustomResourceExt;
 use kube::core::Rule;
-use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
 use crate::disaggregatedset::DisaggregatedSet;
 use crate::leaderworkerset::{LeaderWorkerSet, LeaderWorkerTemplate};
 use crate::rolescaler::DisaggregatedSetRoleScaler;
+use crate::schema::rules;
 use crate::template::{CLAIM_TEMPLATE_FORMAT, POD_TEMPLATE_FORMAT};
-
-pub(crate) mod rules;
 
 const POD_TEMPLATE_FRAGMENT: &str = include_str!("../schema/pod-template.json");
 const CLAIM_TEMPLATE_FRAGMENT: &str = include_str!("../schema/claim-template.json");
@@ -22,16 +20,22 @@ const CLAIM_TEMPLATE_FRAGMENT: &str = include_str!("../schema/claim-template.jso
 /// One published CRD.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PublishedCrd {
-    /// Name of its file, `<group>_<plural>.yaml`.
+    /// File name, `<group>_<plural>.yaml`.
     pub file: String,
     /// The CustomResourceDefinition.
     pub definition: Value,
 }
 
-/// The CRDs of this project, in the order in which they are installed.
+/// Returns the CRDs in installation order.
+///
+/// ```
+/// let crds = lws_api::crd::all()?;
+/// assert_eq!(crds[0].definition["spec"]["names"]["kind"], "LeaderWorkerSet");
+/// # Ok::<(), serde_json::Error>(())
+/// ```
 ///
 /// # Errors
-/// When a committed fragment is not JSON.
+/// Fails if an embedded schema is not valid JSON.
 pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
     let fragments = Fragments::read()?;
     Ok(vec![
@@ -62,14 +66,14 @@ pub fn all() -> Result<Vec<PublishedCrd>, serde_json::Error> {
     ])
 }
 
-/// What the root of a schema says beyond the types.
+/// Settings of the root schema that cannot be derived from the types.
 struct Root {
     required: &'static [&'static str],
     rules: Vec<Rule>,
     defaults_status: bool,
 }
 
-/// CRD-10: the schemas of embedded templates.
+/// The Kubernetes schemas of embedded templates.
 struct Fragments {
     pod_template: Value,
     claim_template: Value,
@@ -83,7 +87,7 @@ impl Fragments {
         })
     }
 
-    /// The fragment that a placeholder stands for.
+    /// Returns the fragment that replaces `schema`, if it is a placeholder.
     fn of(&self, schema: &Map<String, Value>) -> Option<&Value> {
         match schema.get("format")?.as_str()? {
             POD_TEMPLATE_FORMAT => Some(&self.pod_template),
@@ -108,7 +112,7 @@ fn publish<K: CustomResourceExt>(
     Ok(PublishedCrd { file, definition })
 }
 
-/// CRD-2, CRD-7 and API-3: required members, the three members of every object, and the CEL rules of the whole object.
+/// Adds required fields, type and object metadata, and CEL rules to the root schema.
 fn complete_root(schema: &mut Value, root: Root) {
     let Some(schema) = schema.as_object_mut() else {
         return;
@@ -151,7 +155,7 @@ fn default_observed_generation(status: &mut Value) {
     }
 }
 
-/// Walks a schema and corrects what kube derives differently from what Kubernetes publishes.
+/// Recursively rewrites a derived schema to follow Kubernetes conventions.
 fn cure(schema: &mut Value, fragments: &Fragments) {
     let Some(object) = schema.as_object_mut() else {
         return;
@@ -176,7 +180,7 @@ fn cure(schema: &mut Value, fragments: &Fragments) {
     }
 }
 
-/// CRD-10: a fragment, with the description of the field that it serves.
+/// Returns `fragment` with the description of the placeholder that it replaces.
 fn in_place_of(placeholder: &Map<String, Value>, fragment: &Value) -> Value {
     let mut schema = fragment.clone();
     if let (Some(schema), Some(description)) =
@@ -187,11 +191,11 @@ fn in_place_of(placeholder: &Map<String, Value>, fragment: &Value) -> Value {
     schema
 }
 
-/// CRD-1: no `nullable`. CRD-6: both types of an int-or-string. The derived default of the required group template would
-/// hide its absence; bounds are integers, which the Rust type of the CRD turns into floats; descriptions flow in one line. The API server
-/// does not look at the format of integers, and nobody could read an object with a larger one (KRS-22).
+/// Corrects the keywords of one schema node.
 fn cure_keywords(schema: &mut Map<String, Value>) {
+    // The API server does not default an explicit null in a nullable field.
     schema.remove("nullable");
+    // The derived default would hide a missing leaderWorkerTemplate, which is required.
     if schema.get("default") == Some(&json!(LeaderWorkerTemplate::default())) {
         schema.remove("default");
     }
@@ -201,9 +205,11 @@ fn cure_keywords(schema: &mut Map<String, Value>) {
             json!([{"type": "integer"}, {"type": "string"}]),
         );
     }
+    // The API server does not enforce the format, and clients cannot decode a larger value.
     if schema.get("format").is_some_and(|format| format == "int32") {
         schema.entry("maximum").or_insert(i32::MAX.into());
     }
+    // The CRD type of k8s-openapi stores bounds as floats.
     for bound in ["minimum", "maximum"] {
         if let Some(whole) = schema
             .get(bound)
@@ -218,59 +224,8 @@ fn cure_keywords(schema: &mut Map<String, Value>) {
     }
 }
 
-/// A bound written without a fraction.
 fn whole_number(bound: f64) -> Option<Value> {
     format!("{bound:.0}").parse::<i64>().ok().map(Value::from)
-}
-
-/// Conditions as every Kubernetes API has them (API-19).
-pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "array",
-        "x-kubernetes-list-type": "map",
-        "x-kubernetes-list-map-keys": ["type"],
-        "items": {
-            "type": "object",
-            "required": ["lastTransitionTime", "message", "reason", "status", "type"],
-            "properties": {
-                "lastTransitionTime": {
-                    "type": "string",
-                    "format": "date-time",
-                    "description": "When the status of the condition changed last.",
-                },
-                "message": {"type": "string", "maxLength": 32768, "description": "The reason in words."},
-                "observedGeneration": {
-                    "type": "integer",
-                    "format": "int64",
-                    "minimum": 0,
-                    "description": "Generation of the object that the condition was made from.",
-                },
-                "reason": {
-                    "type": "string",
-                    "minLength": 1,
-                    "maxLength": 1024,
-                    "pattern": "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$",
-                    "description": "Why the condition has its status, as one word.",
-                },
-                "status": {
-                    "type": "string",
-                    "enum": ["True", "False", "Unknown"],
-                    "description": "Whether the condition holds.",
-                },
-                "type": {
-                    "type": "string",
-                    "maxLength": 316,
-                    "pattern": "^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$",
-                    "description": "Name of the condition.",
-                },
-            },
-        },
-    })
-}
-
-/// Takes the description off an enum's schema, since it would hide that of the field.
-pub(crate) fn undescribed(schema: &mut Schema) {
-    schema.remove("description");
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! The DisaggregatedSet resource (api-disaggregatedset sections 2 to 6) and the values that count when a member is absent.
+//! The DisaggregatedSet resource.
 //!
-//! As in [`crate::leaderworkerset`], every member that a stored object may lack is optional and controllers ask the methods.
-//! The spec of a role is a LeaderWorkerSet spec, but none of the rules of a LeaderWorkerSet about changes reach it: roles
-//! stay mutable (MUT-1).
+//! As in [`crate::leaderworkerset`], optional fields have accessors that apply their defaults. A
+//! role embeds a LeaderWorkerSet spec, but not its immutability rules: a rollout creates new
+//! LeaderWorkerSets instead of updating the old ones.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::crd::{conditions, rules, undescribed};
-use crate::leaderworkerset::{LeaderWorkerSetSpec, empty_as_absent, is_zero};
+use crate::leaderworkerset::LeaderWorkerSetSpec;
+use crate::schema::{conditions, empty_as_absent, is_zero, rules, undescribed};
 
-/// Wanted roles, and how they are scaled, rolled out and placed together.
+/// Desired state of the DisaggregatedSet.
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "disaggregatedset.x-k8s.io",
@@ -57,27 +57,29 @@ use crate::leaderworkerset::{LeaderWorkerSetSpec, empty_as_absent, is_zero};
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["roles"], "x-kubernetes-validations" = rules::roles()))]
 pub struct DisaggregatedSetSpec {
-    /// The roles; each becomes one LeaderWorkerSet per slice and revision.
+    /// Roles of the service. Each runs as one LeaderWorkerSet per slice and revision.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(min = 1, max = 10),
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub roles: Vec<Role>,
-    /// Number of independent copies of all roles. It must be 1 while a role is scaled externally.
+    /// Number of independent copies of all roles. Must be 1 if any role is scaled externally.
+    /// Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), extend("default" = 1))]
     pub slices: Option<i32>,
-    /// How a changed number of replicas meets a running rollout.
+    /// Controls scaling during a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling_policy: Option<ScalingPolicy>,
-    /// How slices are kept apart in the cluster. A change reaches existing slices at their next rollout.
+    /// Placement of slices in topology domains. A change applies to existing slices at their next
+    /// rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<PlacementPolicy>,
 }
 
 impl DisaggregatedSetSpec {
-    /// Copies of all roles, 1 when absent.
+    /// Returns the number of slices, by default 1.
     pub fn slices(&self) -> i32 {
         self.slices.unwrap_or(1)
     }
@@ -94,7 +96,7 @@ impl DisaggregatedSetSpec {
             .unwrap_or_default()
     }
 
-    /// How slices are kept apart.
+    /// Returns the placement type, by default `None`.
     pub fn placement_type(&self) -> PlacementType {
         self.placement_policy
             .as_ref()
@@ -102,7 +104,7 @@ impl DisaggregatedSetSpec {
             .unwrap_or_default()
     }
 
-    /// Node label of the placement domains, empty when absent (PLC-1).
+    /// Returns the topology key, or an empty string.
     pub fn placement_topology(&self) -> &str {
         self.placement_policy
             .as_ref()
@@ -116,65 +118,66 @@ impl DisaggregatedSetSpec {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["name"]))]
 pub struct Role {
-    /// Name of the role, unique in the set.
+    /// Name of the role, unique within the DisaggregatedSet.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(
         length(min = 1, max = 63),
         regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
     )]
     pub name: String,
-    /// Shares of the groups of this role, each scaled by itself. Then neither the role's scaling nor its spec.replicas counts.
+    /// Splits the groups of this role into independently scaled sub-roles. If set, the role's
+    /// scaling and spec.replicas are ignored.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 32),
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub sub_roles: Option<Vec<SubRole>>,
-    /// Where the number of replicas comes from; absent: from spec.replicas.
+    /// Source of the replica count. Defaults to spec.replicas.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling: Option<Scaling>,
     /// Labels and annotations of the LeaderWorkerSets of this role.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<EmbeddedMetadata>,
-    /// Spec of the LeaderWorkerSets of this role. Its replicas are groups per slice.
+    /// Spec of the LeaderWorkerSets of this role. The replicas field counts groups per slice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spec: Option<LeaderWorkerSetSpec>,
 }
 
 impl Role {
-    /// Where the number of replicas comes from.
+    /// Returns the scaling mode, by default `Static`.
     pub fn scaling_mode(&self) -> ScalingMode {
         mode(self.scaling.as_ref())
     }
 
-    /// The shares of this role, none when it is not partitioned.
+    /// Returns the sub-roles, if any.
     pub fn sub_roles(&self) -> &[SubRole] {
         self.sub_roles.as_deref().unwrap_or_default()
     }
 
-    /// SUB-1: whether the groups of this role are divided among sub-roles.
+    /// Returns whether the role has sub-roles.
     pub fn is_partitioned(&self) -> bool {
         !self.sub_roles().is_empty()
     }
 }
 
-/// A share of the groups of a role.
+/// An independently scaled subset of the groups of a role.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["name"], "x-kubernetes-validations" = rules::sub_roles()))]
 pub struct SubRole {
-    /// Name of the share, unique in its role.
+    /// Name of the sub-role, unique within the role.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(
         length(min = 1, max = 63),
         regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
     )]
     pub name: String,
-    /// Groups per slice, 1 when absent. It must be absent while scaling.mode is External.
+    /// Number of groups per slice. Must be omitted if scaling.mode is External. Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub replicas: Option<i32>,
-    /// Where the number of replicas comes from; absent: from replicas.
+    /// Source of the replica count. Defaults to the replicas field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling: Option<Scaling>,
     /// Groups that a rollout may add to this sub-role: a number, or a percentage of its replicas
@@ -188,12 +191,12 @@ pub struct SubRole {
 }
 
 impl SubRole {
-    /// Groups per slice when the share is Static, 1 when absent.
+    /// Returns the groups per slice of a `Static` sub-role, by default 1.
     pub fn replicas(&self) -> i32 {
         self.replicas.unwrap_or(1)
     }
 
-    /// Where the number of replicas comes from.
+    /// Returns the scaling mode, by default `Static`.
     pub fn scaling_mode(&self) -> ScalingMode {
         mode(self.scaling.as_ref())
     }
@@ -203,11 +206,12 @@ fn mode(scaling: Option<&Scaling>) -> ScalingMode {
     scaling.and_then(|scaling| scaling.mode).unwrap_or_default()
 }
 
-/// Where a number of replicas comes from.
+/// Scaling settings of a role or sub-role.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Scaling {
-    /// Static: from this object. External: from a DisaggregatedSetRoleScaler, which an autoscaler or `kubectl scale` drives.
+    /// Static (default) uses the replica count in this object. External uses that of a
+    /// DisaggregatedSetRoleScaler, which an autoscaler or `kubectl scale` can set.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -216,7 +220,7 @@ pub struct Scaling {
     pub mode: Option<ScalingMode>,
 }
 
-/// Where a number of replicas comes from.
+/// The source of a replica count.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum ScalingMode {
@@ -227,17 +231,17 @@ pub enum ScalingMode {
     External,
 }
 
-/// Labels and annotations that a template gives to what is made from it. The other members are kept and not used.
+/// Metadata for the objects created from a template. Only labels and annotations are used.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EmbeddedMetadata {
-    /// Annotations.
+    /// Annotations to add to the LeaderWorkerSets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<BTreeMap<String, String>>,
     /// Not used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finalizers: Option<Vec<String>>,
-    /// Labels.
+    /// Labels to add to the LeaderWorkerSets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<BTreeMap<String, String>>,
     /// Not used.
@@ -248,12 +252,12 @@ pub struct EmbeddedMetadata {
     pub namespace: Option<String>,
 }
 
-/// How a changed number of replicas meets a running rollout.
+/// Scaling behavior during a rollout.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ScalingPolicy {
-    /// Deferred: the new revision is scaled down after the rollout. Immediate: it is scaled down
-    /// during the rollout, as far as availability allows.
+    /// Deferred (default) scales the new revision down after the rollout. Immediate scales it down
+    /// during the rollout, within the availability limits.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -279,23 +283,24 @@ pub enum DuringRollout {
     AdvanceRollout,
 }
 
-/// When a scale-down takes effect during a rollout.
+/// The timing of a scale-down during a rollout.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum ScaleDownPolicy {
-    /// A smaller number waits for the end of the rollout.
+    /// After the rollout.
     #[default]
     Deferred,
-    /// The newest number counts at once.
+    /// During the rollout.
     Immediate,
 }
 
-/// How slices are kept apart in the cluster.
+/// Placement of slices in topology domains.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PlacementPolicy {
-    /// None: nowhere. ExclusiveSlice: the roles of a slice share a domain, which no other slice of this set enters.
-    /// ExclusiveTopology: nor does a slice of another set.
+    /// None (default) adds no constraint. ExclusiveSlice places all roles of a slice in one
+    /// topology domain and excludes other slices of this DisaggregatedSet from it.
+    /// ExclusiveTopology also excludes slices of other DisaggregatedSets.
     #[serde(
         rename = "type",
         deserialize_with = "empty_as_absent",
@@ -303,37 +308,37 @@ pub struct PlacementPolicy {
     )]
     #[schemars(extend("default" = "None"))]
     pub type_: Option<PlacementType>,
-    /// Node label whose values are the domains; required unless type is None.
+    /// Node label key that defines the topology domains. Required unless type is None.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topology: Option<String>,
 }
 
-/// How slices are kept apart in the cluster.
+/// The exclusivity of a slice's topology domain.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum PlacementType {
-    /// Not at all.
+    /// No constraint.
     #[default]
     None,
-    /// From other slices of the same set.
+    /// Excludes other slices of the same DisaggregatedSet.
     ExclusiveSlice,
-    /// From slices of any set.
+    /// Excludes other slices of any DisaggregatedSet.
     ExclusiveTopology,
 }
 
-/// What the controller observed.
+/// Observed state of the DisaggregatedSet.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisaggregatedSetStatus {
-    /// Generation of the set that this status was made from.
+    /// Most recent generation observed by the controller.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
     /// One entry for each role, in spec order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub role_statuses: Vec<RoleStatus>,
-    /// Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer than v1.0.0),
-    /// Reconciling, Stalled and ReplicaFailure.
+    /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
+    /// than upstream v1.0.0), Reconciling, Stalled and ReplicaFailure.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
@@ -367,7 +372,7 @@ pub struct RoleStatus {
     pub sub_role_statuses: Vec<ReplicaStatus>,
 }
 
-/// Numbers of groups of one role or sub-role.
+/// Group counts of one role or sub-role.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["name"]))]
@@ -375,16 +380,16 @@ pub struct ReplicaStatus {
     /// Name of the role or sub-role.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Desired groups over all slices. Absent while the target is unknown.
+    /// Desired number of groups across all slices. Absent while the target is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub desired_replicas: Option<i32>,
-    /// Groups that exist, over all slices and revisions.
+    /// Number of groups across all slices and revisions.
     #[serde(skip_serializing_if = "is_zero")]
     pub replicas: i32,
-    /// Ready groups, over all slices and revisions.
+    /// Number of ready groups across all slices and revisions.
     #[serde(skip_serializing_if = "is_zero")]
     pub ready_replicas: i32,
-    /// Groups of the current revision.
+    /// Number of groups at the desired revision.
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
     /// Ready groups whose slice and revision have a ready group of every required role. Newer than
@@ -404,7 +409,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ds_absent_members_read_as_defaults() {
+    fn absent_fields_use_defaults() {
         let spec: DisaggregatedSetSpec =
             serde_json::from_value(json!({"roles": [{"name": "prefill"}]})).unwrap();
         assert_eq!(spec.slices(), 1);
@@ -436,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn ds_present_members_win() {
+    fn explicit_fields_override_defaults() {
         let spec: DisaggregatedSetSpec = serde_json::from_value(json!({
             "roles": [{"name": "a", "subRoles": [{"name": "b", "replicas": 0, "scaling": {"mode": "External"}}]}],
             "slices": 3,
@@ -462,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn ds_sts_1_zero_numbers_are_left_out() {
+    fn status_omits_zero_counts() {
         let status = ReplicaStatus {
             name: "decode".into(),
             ready_replicas: 2,

@@ -1,24 +1,36 @@
-//! The LeaderWorkerSet resource (api-leaderworkerset sections 1 to 3) and the values that count when a member is absent.
+//! The LeaderWorkerSet resource.
 //!
-//! Every member that a stored object may lack is optional here. Controllers do not look at the fields but ask the methods,
-//! which apply the defaults of ORD-22 and of the schema: a write may have bypassed the webhook, and an object may be older
-//! than a field. An object without `spec`, which only a missing webhook lets through, does not decode: it asks for nothing.
-//! An empty text in an enum reads as absent (section 2: "empty equals"). Schema limits and defaults stand
-//! beside the fields; what they look like in the published CRD is decided in [`crate::crd`].
+//! Read optional fields through their accessors, which apply the defaults: a stored object may have
+//! bypassed the defaulting webhook or predate a field. Empty and unknown enum values decode as
+//! absent.
+//!
+//! ```
+//! use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
+//!
+//! let mut spec = LeaderWorkerSetSpec::default();
+//! spec.leader_worker_template.size = Some(4);
+//! let lws = LeaderWorkerSet::new("llm", spec);
+//!
+//! assert_eq!(lws.spec.replicas, None);
+//! assert_eq!((lws.spec.replicas(), lws.spec.size()), (1, 4));
+//! assert_eq!(lws.spec.group_identity(), GroupIdentity::Ordinal);
+//! ```
+
+use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::CustomResource;
 use schemars::JsonSchema;
-use serde::de::value::StrDeserializer;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
-use crate::crd::{conditions, undescribed};
+use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use crate::placement::GroupPlacement;
 pub use crate::scheduling::*;
+use crate::schema::{conditions, empty_as_absent, is_zero, undescribed};
 use crate::template::{ClaimTemplate, PodTemplate};
 
-/// Wanted groups: how many, what they are made of, and how they are replaced.
+/// Desired state of the LeaderWorkerSet.
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "leaderworkerset.x-k8s.io",
@@ -31,7 +43,7 @@ use crate::template::{ClaimTemplate, PodTemplate};
     status = "LeaderWorkerSetStatus",
     derive = "Default",
     derive = "PartialEq",
-    doc = "A LeaderWorkerSet runs groups of pods, each group with one leader and a number of workers, and scales, updates and restarts each group as a whole.",
+    doc = "A LeaderWorkerSet runs groups of pods, each group with one leader and zero or more workers, and scales, updates and restarts each group as a whole.",
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -64,18 +76,20 @@ use crate::template::{ClaimTemplate, PodTemplate};
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["leaderWorkerTemplate"]))]
 pub struct LeaderWorkerSetSpec {
-    /// Number of groups. A HorizontalPodAutoscaler or `kubectl scale` may drive it.
+    /// Number of groups. Can be set through the scale subresource, for example by a
+    /// HorizontalPodAutoscaler. Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000), extend("default" = 1))]
     pub replicas: Option<i32>,
-    /// What a group is made of. A change rolls all groups, except of maxGroupRestarts and restartBackoff.
+    /// Template of a group. Changing any field except maxGroupRestarts and restartBackoff starts a
+    /// rollout.
     pub leader_worker_template: LeaderWorkerTemplate,
-    /// How groups are replaced when the template changes.
+    /// Strategy for replacing groups when the template changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = {"type": "RollingUpdate"}))]
     pub rollout_strategy: Option<RolloutStrategy>,
-    /// When the workers of a group are created: LeaderCreated, as soon as the leader pod exists; LeaderReady, once it is
-    /// ready.
+    /// Determines when workers are created: as soon as the leader pod exists (LeaderCreated, the
+    /// default) or once it is ready (LeaderReady).
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -85,56 +99,58 @@ pub struct LeaderWorkerSetSpec {
     /// Network identity of the pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network_config: Option<NetworkConfig>,
-    /// Gang scheduling of the groups (alpha). It needs the feature gate WorkloadAwareScheduling and a scheduler provider, and
-    /// cannot be changed later.
+    /// Gang scheduling settings (alpha). Requires the WorkloadAwareScheduling feature gate and a
+    /// scheduler provider. Immutable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling: Option<Scheduling>,
-    /// How groups get their names (alpha): Ordinal, numbers in a StatefulSet; Hash, a key per leader pod that is never used
-    /// again. It cannot be changed later.
+    /// Determines how groups are named (alpha). Ordinal (default) uses stable StatefulSet ordinals.
+    /// Hash uses a random key per leader pod that is never reused. Immutable.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     #[schemars(extend("default" = "Ordinal"))]
     pub group_identity: Option<GroupIdentity>,
-    /// When the replacement of a group may be scheduled (alpha): PostTermination, once the old group is gone; Immediate, at
-    /// once, only with groupIdentity Hash.
+    /// Determines when a replacement group can be scheduled (alpha). PostTermination (default)
+    /// waits until the old group is deleted. Immediate does not wait, and requires groupIdentity
+    /// Hash.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     #[schemars(extend("default" = "PostTermination"))]
     pub group_replacement_policy: Option<GroupReplacementPolicy>,
-    /// Order in which the pods of a group terminate (alpha): Sequential, workers after the leader
-    /// is gone; Parallel, together with it. Immutable on a LeaderWorkerSet.
+    /// Order in which the pods of a group terminate (alpha). Sequential (default) deletes the
+    /// workers after the leader. Parallel deletes them together. Immutable on a LeaderWorkerSet.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     #[schemars(extend("default" = "Sequential"))]
     pub pod_termination_policy: Option<PodTerminationPolicy>,
-    /// Exclusive placement of groups and subgroups (newer than v1.0.0). A change rolls all groups.
+    /// Exclusive placement of groups and subgroups (newer than upstream v1.0.0). A change starts a
+    /// rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<GroupPlacement>,
 }
 
 impl LeaderWorkerSetSpec {
-    /// Wanted groups, 1 when absent (ORD-22).
+    /// Returns the desired number of groups, by default 1.
     pub fn replicas(&self) -> i32 {
         self.replicas.unwrap_or(1)
     }
 
-    /// Pods per group, leader included (ORD-22).
+    /// Returns the pods per group including the leader, by default 1.
     pub fn size(&self) -> i32 {
         self.leader_worker_template.size()
     }
 
-    /// When workers are created.
+    /// Returns the startup policy, by default `LeaderCreated`.
     pub fn startup_policy(&self) -> StartupPolicy {
         self.startup_policy.unwrap_or_default()
     }
 
-    /// Host names of the pods: one Service for all, or one for each group (ORD-22).
+    /// Returns the subdomain policy, by default `Shared`.
     pub fn subdomain_policy(&self) -> SubdomainPolicy {
         self.network_config
             .as_ref()
@@ -142,40 +158,67 @@ impl LeaderWorkerSetSpec {
             .unwrap_or_default()
     }
 
-    /// How groups get their names.
+    /// Returns the group identity, by default `Ordinal`.
     pub fn group_identity(&self) -> GroupIdentity {
         self.group_identity.unwrap_or_default()
     }
 
-    /// When a replacement group may be scheduled.
+    /// Returns the replacement policy, by default `PostTermination`.
     pub fn group_replacement_policy(&self) -> GroupReplacementPolicy {
         self.group_replacement_policy.unwrap_or_default()
     }
 
-    /// Order in which the pods of a group end.
+    /// Returns the termination policy, by default `Sequential`.
     pub fn pod_termination_policy(&self) -> PodTerminationPolicy {
         self.pod_termination_policy.unwrap_or_default()
     }
 
-    /// Lowest group index that is updated, 0 when absent (ORD-22).
+    /// Returns the lowest group index that a rollout updates, by default 0.
     pub fn partition(&self) -> i32 {
         self.rolling_update()
             .and_then(|update| update.partition)
             .unwrap_or(0)
     }
 
-    /// Groups that may be missing during a rollout, 1 when absent (ORD-22).
+    /// Returns `maxUnavailable` in groups or as a percentage, by default 1.
     pub fn max_unavailable(&self) -> IntOrString {
         self.rolling_update()
             .and_then(|update| update.max_unavailable.clone())
             .unwrap_or(IntOrString::Int(1))
     }
 
-    /// Groups that may be added during a rollout, 0 when absent (ORD-22).
+    /// Returns `maxSurge` in groups or as a percentage, by default 0.
     pub fn max_surge(&self) -> IntOrString {
         self.rolling_update()
             .and_then(|update| update.max_surge.clone())
             .unwrap_or(IntOrString::Int(0))
+    }
+
+    /// Returns the topology key if groups are placed exclusively.
+    pub fn group_topology(&self) -> Option<&str> {
+        self.placement_policy.as_ref()?.group_topology()
+    }
+
+    /// Returns the topology key if subgroups are placed exclusively.
+    pub fn subgroup_topology(&self) -> Option<&str> {
+        self.placement_policy.as_ref()?.subgroup_topology()
+    }
+
+    /// Replaces `placement_policy` with the canonical form of the effective placement. A level
+    /// that the field does not make exclusive falls back to its annotation on the set.
+    pub fn with_effective_placement(
+        mut self,
+        annotations: Option<&BTreeMap<String, String>>,
+    ) -> Self {
+        let annotation = |key: &str| annotations?.get(key).map(String::as_str);
+        let has_subgroups = self.leader_worker_template.sub_group_policy.is_some();
+        self.placement_policy = GroupPlacement::exclusive(
+            self.group_topology().or(annotation(EXCLUSIVE_TOPOLOGY)),
+            self.subgroup_topology()
+                .or(annotation(SUBGROUP_EXCLUSIVE_TOPOLOGY))
+                .filter(|_| has_subgroups),
+        );
+        self
     }
 
     fn rolling_update(&self) -> Option<&RollingUpdateConfiguration> {
@@ -186,62 +229,64 @@ impl LeaderWorkerSetSpec {
     }
 }
 
-/// What a group is made of.
+/// Template of a group.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["workerTemplate"]))]
 pub struct LeaderWorkerTemplate {
-    /// Template of the leader pods; absent: leaders use workerTemplate.
+    /// Template of the leader pods. Defaults to workerTemplate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader_template: Option<PodTemplate>,
     /// Template of the worker pods.
     pub worker_template: PodTemplate,
-    /// Pods per group, the leader included.
+    /// Number of pods per group, including the leader. Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 1))]
     pub size: Option<i32>,
-    /// What happens when a pod of a group is deleted or one of its containers restarts: RecreateGroupOnPodRestart makes the
-    /// whole group anew; RecreateGroupAfterStart does so only once all pods of the group run; None leaves the group alone.
-    /// Default is deprecated and stored as None.
+    /// Determines what happens when a pod is deleted or a container restarts.
+    /// RecreateGroupOnPodRestart (default) recreates the whole group. RecreateGroupAfterStart does
+    /// so only if all its pods exist and none is pending. None leaves the other pods running. The
+    /// value Default is a deprecated alias of None.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     #[schemars(extend("default" = "RecreateGroupOnPodRestart"))]
     pub restart_policy: Option<RestartPolicy>,
-    /// How often a group may be recreated before it is stopped (alpha); absent: without limit.
+    /// Number of times a group can be recreated before it is stopped (alpha). Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_group_restarts: Option<i32>,
-    /// Waiting time before a group is recreated, growing with each recreation (alpha); absent: no wait.
+    /// Exponential backoff before a failed group is recreated (alpha). No delay if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_backoff: Option<RestartBackoff>,
-    /// Division of a group into subgroups, which can be placed apart. It cannot be added or removed later.
+    /// Splits each group into subgroups that can be placed separately. Cannot be added or removed
+    /// after creation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sub_group_policy: Option<SubGroupPolicy>,
-    /// Claims that every pod gets, one volume each. Not with groupIdentity Hash.
+    /// PersistentVolumeClaims to create for each pod. Not supported with groupIdentity Hash.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub volume_claim_templates: Option<Vec<ClaimTemplate>>,
-    /// What happens to the claims when the set is deleted or scaled down.
+    /// Lifecycle of the claims created from volumeClaimTemplates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub persistent_volume_claim_retention_policy: Option<ClaimRetentionPolicy>,
 }
 
 impl LeaderWorkerTemplate {
-    /// Pods per group, leader included, 1 when absent (ORD-22).
+    /// Returns the pods per group including the leader, by default 1.
     pub fn size(&self) -> i32 {
         self.size.unwrap_or(1)
     }
 
-    /// The template of leader pods: their own, or the workers'.
+    /// Returns the leader template, by default the worker template.
     pub fn leader_template(&self) -> &PodTemplate {
         self.leader_template
             .as_ref()
             .unwrap_or(&self.worker_template)
     }
 
-    /// What a failed pod does to its group; `Default` reads as `None` (API-12).
+    /// Returns the restart policy, with the deprecated `Default` mapped to `None`.
     pub fn restart_policy(&self) -> RestartPolicy {
         match self.restart_policy.unwrap_or_default() {
             RestartPolicy::Default | RestartPolicy::None => RestartPolicy::None,
@@ -250,7 +295,7 @@ impl LeaderWorkerTemplate {
         }
     }
 
-    /// FAIL-4, FAIL-32: a failed pod ends its whole group.
+    /// Returns whether a pod failure can recreate the whole group.
     pub fn recreates_groups(&self) -> bool {
         match self.restart_policy() {
             RestartPolicy::Default | RestartPolicy::None => false,
@@ -260,18 +305,18 @@ impl LeaderWorkerTemplate {
         }
     }
 
-    /// The claim templates, none when absent.
+    /// Returns the volume claim templates, if any.
     pub fn claim_templates(&self) -> &[ClaimTemplate] {
         self.volume_claim_templates.as_deref().unwrap_or_default()
     }
 }
 
-/// How groups are replaced when the template changes.
+/// Strategy for replacing groups when the template changes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["type"]))]
 pub struct RolloutStrategy {
-    /// RollingUpdate is the only type.
+    /// Type of the rollout. Only RollingUpdate is supported.
     #[serde(
         rename = "type",
         deserialize_with = "empty_as_absent",
@@ -298,15 +343,18 @@ pub enum RolloutStrategyType {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RollingUpdateConfiguration {
-    /// Lowest group index that is updated. It must be 0 with groupIdentity Hash.
+    /// Lowest group index to update. Lower groups keep their revision. Must be 0 with groupIdentity
+    /// Hash. Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 0))]
     pub partition: Option<i32>,
-    /// How many groups may be unavailable during the update: a number, or a percentage of replicas rounded down.
+    /// Maximum unavailable groups during a rollout: a number, or a percentage of replicas (rounded
+    /// down). Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 1))]
     pub max_unavailable: Option<IntOrString>,
-    /// How many groups may exist above replicas during the update: a number, or a percentage of replicas rounded up.
+    /// Maximum groups above replicas during a rollout: a number, or a percentage of replicas
+    /// (rounded up). Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 0))]
     pub max_surge: Option<IntOrString>,
@@ -317,7 +365,7 @@ pub struct RollingUpdateConfiguration {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["subdomainPolicy"]))]
 pub struct NetworkConfig {
-    /// Shared: one headless Service for all groups. UniquePerReplica: one for each group.
+    /// Shared creates one headless Service for all groups. UniquePerReplica creates one per group.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -325,7 +373,7 @@ pub struct NetworkConfig {
     pub subdomain_policy: Option<SubdomainPolicy>,
 }
 
-/// Which headless Service names the pods.
+/// The scope of the headless Service that provides the pods' DNS names.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum SubdomainPolicy {
@@ -336,7 +384,7 @@ pub enum SubdomainPolicy {
     UniquePerReplica,
 }
 
-/// When the workers of a group are created.
+/// The point at which the workers of a group are created.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum StartupPolicy {
@@ -347,29 +395,29 @@ pub enum StartupPolicy {
     LeaderReady,
 }
 
-/// How groups get their names.
+/// The naming scheme of groups.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum GroupIdentity {
-    /// By number; the leaders stand in a StatefulSet.
+    /// Stable ordinals. A StatefulSet manages the leaders.
     #[default]
     Ordinal,
-    /// By a random key of each leader pod; the leaders stand in a Deployment.
+    /// A random key per leader pod. A Deployment manages the leaders.
     Hash,
 }
 
-/// When the replacement of a group may be scheduled.
+/// The point at which a replacement group can be scheduled.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum GroupReplacementPolicy {
-    /// At once.
+    /// Without waiting for the old group.
     Immediate,
-    /// Once the old group is gone.
+    /// After the old group is deleted.
     #[default]
     PostTermination,
 }
 
-/// Order in which the pods of a group end.
+/// The order in which the pods of a group terminate.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum PodTerminationPolicy {
@@ -381,42 +429,42 @@ pub enum PodTerminationPolicy {
     Parallel,
 }
 
-/// What a failed pod does to its group.
+/// The response to a pod failure.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum RestartPolicy {
     /// Deprecated name of `None`.
     Default,
-    /// The whole group is made anew.
+    /// Recreates the whole group.
     #[default]
     RecreateGroupOnPodRestart,
-    /// The whole group is made anew, but only when all its pods exist and none is pending.
+    /// Recreates the whole group, but only if all its pods exist and none is pending.
     RecreateGroupAfterStart,
-    /// The pod alone is replaced.
+    /// Restarts or replaces only the failed pod.
     None,
 }
 
-/// Waiting time before a group is recreated: base × 2^count seconds, at most cap.
+/// The delay before a group is recreated: min(base × 2^restarts, cap) seconds.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestartBackoff {
-    /// Seconds before the first recreation; each further one doubles it.
+    /// Delay in seconds before the first recreation. Doubles with each recreation. Defaults to 10.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), extend("default" = 10))]
     pub base_seconds: Option<i32>,
-    /// Longest waiting time in seconds.
+    /// Maximum delay in seconds. Defaults to 300.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), extend("default" = 300))]
     pub cap_seconds: Option<i32>,
 }
 
 impl RestartBackoff {
-    /// Seconds before the first recreation.
+    /// Returns the initial delay in seconds, by default 10.
     pub fn base_seconds(&self) -> i32 {
         self.base_seconds.unwrap_or(10)
     }
 
-    /// Longest waiting time in seconds.
+    /// Returns the maximum delay in seconds, by default 300.
     pub fn cap_seconds(&self) -> i32 {
         self.cap_seconds.unwrap_or(300)
     }
@@ -426,90 +474,73 @@ impl RestartBackoff {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SubGroupPolicy {
-    /// LeaderWorker: the leader belongs to the first subgroup. LeaderExcluded: it belongs to none.
+    /// LeaderWorker (default) puts the leader in the first subgroup. LeaderExcluded puts it in
+    /// none.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     #[schemars(extend("default" = "LeaderWorker"))]
     pub sub_group_policy_type: Option<SubGroupPolicyType>,
-    /// Pods per subgroup. It must divide size, or size without the leader, and cannot be changed later.
+    /// Number of pods per subgroup. Must divide size or size - 1. Immutable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sub_group_size: Option<i32>,
 }
 
 impl SubGroupPolicy {
-    /// Where the leader belongs.
+    /// Returns the policy type, by default `LeaderWorker`.
     pub fn policy_type(&self) -> SubGroupPolicyType {
         self.sub_group_policy_type.unwrap_or_default()
     }
 }
 
-/// Where the leader of a divided group belongs.
+/// The subgroup membership of the leader.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = undescribed)]
 pub enum SubGroupPolicyType {
-    /// To the first subgroup.
+    /// The leader is in the first subgroup.
     #[default]
     LeaderWorker,
-    /// To no subgroup.
+    /// The leader is in no subgroup.
     LeaderExcluded,
 }
 
-/// What happens to the claims of pods; the StatefulSet API knows `Retain` and `Delete` and refuses other values.
+/// Lifecycle of PersistentVolumeClaims, with the same values as in a StatefulSet.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClaimRetentionPolicy {
-    /// When the set is deleted: Retain or Delete.
+    /// Retain or Delete the claims when the LeaderWorkerSet is deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when_deleted: Option<String>,
-    /// When the set is scaled down: Retain or Delete.
+    /// Retain or Delete the claims when the LeaderWorkerSet is scaled down.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when_scaled: Option<String>,
 }
 
-/// What the controllers observed.
+/// Observed state of the LeaderWorkerSet.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderWorkerSetStatus {
-    /// Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled, ReplicaFailure
-    /// and WorkloadSchedulingCreated.
+    /// Conditions of type Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
+    /// ReplicaFailure and WorkloadSchedulingCreated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
-    /// Groups whose pods are all ready, updated or not.
+    /// Number of groups whose pods are all ready, at any revision.
     #[serde(skip_serializing_if = "is_zero")]
     pub ready_replicas: i32,
-    /// Groups made from the current template, ready or not.
+    /// Number of groups at the desired revision, ready or not.
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
-    /// Groups that exist.
+    /// Total number of groups.
     #[serde(skip_serializing_if = "is_zero")]
     pub replicas: i32,
     /// Label selector of the leader pods, for a HorizontalPodAutoscaler.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub hpa_pod_selector: String,
-    /// Generation of the set that this status was made from.
+    /// Most recent generation observed by the controller.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
-}
-
-/// Reads an enum whose empty or unknown value counts as absent, so that an object stored under a
-/// newer CRD can still be decoded.
-pub(crate) fn empty_as_absent<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
-where
-    D: Deserializer<'de>,
-    T: Deserialize<'de>,
-{
-    match Option::<String>::deserialize(deserializer)?.as_deref() {
-        None | Some("") => Ok(None),
-        Some(text) => Ok(T::deserialize(StrDeserializer::<D::Error>::new(text)).ok()),
-    }
-}
-
-/// API-19: numbers of a status are left out when they are 0.
-pub(crate) fn is_zero<T: PartialEq + From<u8>>(number: &T) -> bool {
-    *number == T::from(0)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 #![deny(missing_docs)]
 #![allow(
     clippy::duplicated_attributes,
-    reason = "printer columns of equal type are attributes of their own"
+    reason = "false positive for printer columns of the same type"
 )]
 
 pub mod crd;
@@ -14,4 +14,5 @@ pub mod names;
 pub mod placement;
 pub mod rolescaler;
 pub mod scheduling;
+mod schema;
 pub mod template;

@@ -1,45 +1,44 @@
-//! Texts of the findings that both the webhook and the CEL rules of the CRD report (API-3), so that a user reads the same
-//! words whoever refuses the object.
+//! Validation messages shared by the webhook and the CEL rules, so that both report the same error.
 
-/// V-9.
-pub const SUBGROUP_SIZE_REQUIRED: &str = "is needed when subGroupPolicy is set";
-/// V-10, first part.
+/// `subGroupPolicy` has no `subGroupSize`.
+pub const SUBGROUP_SIZE_REQUIRED: &str = "must be set when subGroupPolicy is set";
+/// `subGroupSize` is zero or negative.
 pub const SUBGROUP_SIZE_POSITIVE: &str = "must be at least 1";
-/// V-10, second part.
-pub const SUBGROUP_SIZE_DIVIDES: &str = "size or size - 1 must be divisible by it";
-/// V-10, third part.
+/// The group does not split into equal subgroups.
+pub const SUBGROUP_SIZE_DIVIDES: &str = "size or size - 1 must be divisible by subGroupSize";
+/// A subgroup is larger than the group.
 pub const SUBGROUP_SIZE_FITS: &str = "must not be greater than size";
-/// V-10, fourth part.
+/// The workers do not split into equal subgroups under `LeaderExcluded`.
 pub const SUBGROUP_SIZE_EXCLUDED: &str =
-    "size - 1 must be divisible by it when the leader is excluded";
-/// V-12.
+    "size - 1 must be divisible by subGroupSize when the leader is excluded";
+/// A restart budget is set, but groups are never recreated.
 pub const MAX_GROUP_RESTARTS_POLICY: &str =
     "maxGroupRestarts is only supported when restartPolicy recreates the group";
-/// V-13 (a).
+/// A restart backoff is set, but groups are never recreated.
 pub const RESTART_BACKOFF_POLICY: &str =
     "restartBackoff is only supported when restartPolicy recreates the group";
-/// V-13 (b) and (c).
+/// `baseSeconds` or `capSeconds` is zero or negative.
 pub const RESTART_BACKOFF_POSITIVE: &str = "must be greater than 0";
-/// V-13 (d).
+/// The initial backoff exceeds the maximum.
 pub const RESTART_BACKOFF_ORDER: &str = "baseSeconds must not be greater than capSeconds";
-/// V-14.
-pub const IMMEDIATE_NEEDS_HASH: &str = "Immediate needs groupIdentity Hash";
-/// V-15, first part.
+/// Immediate replacement is combined with Ordinal identity, which reuses pod names.
+pub const IMMEDIATE_NEEDS_HASH: &str = "Immediate requires groupIdentity Hash";
+/// Hash identity is combined with claim templates, which need stable pod names.
 pub const HASH_WITHOUT_CLAIMS: &str = "Hash is not supported together with volumeClaimTemplates";
-/// V-15, second part.
+/// Hash identity is combined with a partition, which needs ordinals.
 pub const HASH_WITHOUT_PARTITION: &str = "Hash is not supported together with a partition";
 /// An exclusive placement level has no topology key.
 pub const TOPOLOGY_REQUIRED: &str = "topology is required when type is ExclusiveTopology";
 /// A placement level that is not exclusive has a topology key.
 pub const TOPOLOGY_UNUSED: &str = "topology must be empty when type is None";
-/// U-2.
-pub const SUBGROUP_POLICY_ADDED: &str = "subGroupPolicy cannot be added to an existing set";
-/// U-3.
-pub const SUBGROUP_POLICY_REMOVED: &str = "subGroupPolicy cannot be removed from an existing set";
-/// U-1, U-5, S-11.
+/// An update adds `subGroupPolicy`.
+pub const SUBGROUP_POLICY_ADDED: &str = "subGroupPolicy cannot be added after creation";
+/// An update removes `subGroupPolicy`.
+pub const SUBGROUP_POLICY_REMOVED: &str = "subGroupPolicy cannot be removed after creation";
+/// An update changes an immutable field.
 pub const IMMUTABLE: &str = "field is immutable";
-/// CEL-1 of api-disaggregatedset.
+/// Only some of the static roles are scaled to zero.
 pub const ROLES_ZERO_OR_NOT: &str = "replicas must be zero for all non-External unpartitioned roles or non-zero for all non-External unpartitioned roles";
-/// CEL-2 of api-disaggregatedset.
+/// An External sub-role sets `replicas`.
 pub const EXTERNAL_WITHOUT_REPLICAS: &str =
     "replicas must be omitted when scaling.mode is External";

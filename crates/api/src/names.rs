@@ -1,11 +1,10 @@
-//! Names of labels, annotations, variables, gates, finalizers and objects (api-leaderworkerset section 5,
-//! api-disaggregatedset section 7). This module is the one place where they are spelt.
+//! Well-known labels, annotations, environment variables, gates and finalizers.
 
 /// API group of LeaderWorkerSet.
 pub const GROUP: &str = "leaderworkerset.x-k8s.io";
 /// API group of DisaggregatedSet and its role scaler.
 pub const DS_GROUP: &str = "disaggregatedset.x-k8s.io";
-/// Field manager of every write (API 5.3).
+/// Field manager of the controllers.
 pub const FIELD_MANAGER: &str = "lws";
 /// Reason of the event that a manager emits on its own pod while a watch keeps failing.
 pub const WATCH_FAILED: &str = "WatchFailed";
@@ -14,12 +13,12 @@ pub const WATCH_RECOVERED: &str = "WatchRecovered";
 /// Field manager of merge patches to StatefulSets. An `Update` entry of [`FIELD_MANAGER`] would be
 /// mistaken for the one that a create leaves, and would replace the entry of our apply.
 pub const PATCH_FIELD_MANAGER: &str = "lws-patch";
-/// Reporting controller of events about a LeaderWorkerSet (ORD-115).
+/// Reporting controller of events about a LeaderWorkerSet.
 pub const REPORTING_CONTROLLER: &str = "leaderworkerset";
 /// Reporting controller of events about a DisaggregatedSet.
 pub const DS_REPORTING_CONTROLLER: &str = "disaggregatedset";
 
-/// Labels (API 5.1).
+/// Labels of the objects that belong to a LeaderWorkerSet.
 pub mod label {
     /// Name of the LeaderWorkerSet, on everything that belongs to it.
     pub const NAME: &str = "leaderworkerset.sigs.k8s.io/name";
@@ -29,7 +28,7 @@ pub mod label {
     pub const GROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/group-index";
     /// 40 hex characters that identify the group.
     pub const GROUP_KEY: &str = "leaderworkerset.sigs.k8s.io/group-key";
-    /// Key of the ControllerRevision that the object was made from.
+    /// Hash of the ControllerRevision that the object was created from.
     pub const REVISION: &str = "leaderworkerset.sigs.k8s.io/template-revision-hash";
     /// `leader` or `worker`, on the metadata of workload objects only.
     pub const ROLE: &str = "leaderworkerset.sigs.k8s.io/role";
@@ -39,27 +38,28 @@ pub mod label {
     pub const SUBGROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/subgroup-index";
     /// 40 hex characters that identify the subgroup of a pod.
     pub const SUBGROUP_KEY: &str = "leaderworkerset.sigs.k8s.io/subgroup-key";
-    /// Which ReplicaSet of its Deployment made a pod.
+    /// Identifies the ReplicaSet of a Deployment's pod. Set by Kubernetes.
     pub const POD_TEMPLATE_HASH: &str = "pod-template-hash";
-    /// Which revision of its StatefulSet a pod was created from.
+    /// Identifies the StatefulSet revision of a pod. Set by Kubernetes.
     pub const CONTROLLER_REVISION_HASH: &str = "controller-revision-hash";
 }
 
-/// Annotations (API 5.2).
+/// Annotations of a LeaderWorkerSet and the objects that belong to it.
 pub mod annotation {
-    /// Node label key: one group per value of it.
+    /// Topology key. Each group gets its own topology domain.
     pub const EXCLUSIVE_TOPOLOGY: &str = "leaderworkerset.sigs.k8s.io/exclusive-topology";
-    /// Node label key: one subgroup per value of it.
+    /// Topology key. Each subgroup gets its own topology domain.
     pub const SUBGROUP_EXCLUSIVE_TOPOLOGY: &str =
         "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
     /// `true` on a ControllerRevision whose data includes the exclusive placement, if there is any.
     pub const PLACEMENT_RECORDED: &str = "leaderworkerset.sigs.k8s.io/placement-recorded";
-    /// Presence adds the pending check to `RecreateGroupOnPodRestart` (FAIL-33).
+    /// If present, `RecreateGroupOnPodRestart` behaves like `RecreateGroupAfterStart`.
     pub const RECREATE_AFTER_START: &str =
         "leaderworkerset.sigs.k8s.io/experimental-recreate-group-after-start";
-    /// Pods of the group, leader included, as decimal.
+    /// Number of pods in the group, including the leader.
     pub const SIZE: &str = "leaderworkerset.sigs.k8s.io/size";
-    /// `spec.replicas` at the last apply, on the leader workload (ORD-54).
+    /// Last applied `spec.replicas`, on the leader workload. Used to detect scaling during a
+    /// rollout.
     pub const REPLICAS: &str = "leaderworkerset.sigs.k8s.io/replicas";
     /// Number of groups before the rollout, on the leader workload while old groups exist.
     pub const ROLLOUT_BASELINE: &str = "leaderworkerset.sigs.k8s.io/rollout-baseline-replicas";
@@ -69,19 +69,20 @@ pub mod annotation {
     pub const LEADER_NAME: &str = "leaderworkerset.sigs.k8s.io/leader-name";
     /// `<hostname>.<subdomain>.<namespace>` of the leader, on workers.
     pub const LEADER_ADDRESS: &str = "leaderworkerset.sigs.k8s.io/leader-address";
-    /// `Hash` on pods of Hash sets.
+    /// `Hash`, on the pods of a LeaderWorkerSet with Hash identity.
     pub const GROUP_IDENTITY: &str = "leaderworkerset.sigs.k8s.io/group-identity";
     /// `UniquePerReplica`, on leaders with that policy (camel case in the key).
     pub const SUBDOMAIN_POLICY: &str = "leaderworkerset.sigs.k8s.io/subdomainPolicy";
-    /// Pods of a subgroup, as decimal.
+    /// Number of pods in a subgroup.
     pub const SUBGROUP_SIZE: &str = "leaderworkerset.sigs.k8s.io/subgroup-size";
     /// `LeaderWorker` or `LeaderExcluded`.
     pub const SUBGROUP_POLICY_TYPE: &str = "leaderworkerset.sigs.k8s.io/subgroup-policy-type";
     /// `true` on workers whose leader requests TPUs.
     pub const LEADER_REQUESTS_TPUS: &str = "leaderworkerset.sigs.k8s.io/leader-requests-tpus";
-    /// `Parallel` on leaders, as a hint for when the set is gone (FAIL-94).
+    /// `Parallel` on leaders, so that the policy still applies after the LeaderWorkerSet is
+    /// deleted.
     pub const POD_TERMINATION_POLICY: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
-    /// JSON object of restart counts, on the set (FAIL-50).
+    /// JSON map from `<revision>/<group index>` to restart count, on the LeaderWorkerSet.
     pub const GROUP_RESTART_COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
     /// JSON object on the set: for each restart count, a digest of the last leader counted.
     /// Newer than upstream v1.0.0.
@@ -91,10 +92,10 @@ pub mod annotation {
     pub const WORKER_UIDS: &str = "leaderworkerset.sigs.k8s.io/worker-uids";
     /// UID of the leader that [`WORKER_UIDS`] was written to.
     pub const WORKER_UIDS_LEADER: &str = "leaderworkerset.sigs.k8s.io/worker-uids-leader";
-    /// `true` on the leader of a group whose restart budget is used up.
+    /// `true` on the leader of a group whose restart budget is exhausted.
     pub const RESTART_BUDGET_EXHAUSTED: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted";
-    /// `true`, set by the user, releases an exhausted group.
+    /// `true`, set by the user on the leader of an exhausted group to recreate it.
     pub const RECOVER: &str = "leaderworkerset.sigs.k8s.io/recover";
     /// Time of the decision to recreate a group after its backoff, on the leader. Never parsed.
     pub const GROUP_RECREATE_PENDING: &str = "leaderworkerset.sigs.k8s.io/group-recreate-pending";
@@ -103,31 +104,31 @@ pub mod annotation {
         "leaderworkerset.sigs.k8s.io/workload-aware-scheduling";
     /// Workload of native gang scheduling.
     pub const WORKLOAD_NAME: &str = "leaderworkerset.sigs.k8s.io/workload-name";
-    /// PodGroup of Volcano (VOL-1).
+    /// Name of a pod's Volcano PodGroup.
     pub const VOLCANO_GROUP_NAME: &str = "scheduling.k8s.io/group-name";
-    /// Queue of Volcano, on the set (VOL-6).
+    /// Name of the Volcano queue, on the LeaderWorkerSet.
     pub const VOLCANO_QUEUE_NAME: &str = "scheduling.volcano.sh/queue-name";
-    /// Annotations of the set that its PodGroups of Volcano have too begin with this (VOL-6).
+    /// Prefix of the annotations that are copied to Volcano PodGroups.
     pub const VOLCANO_PREFIX: &str = "volcano.sh/";
-    /// On a PersistentVolumeClaim: the UID of the set that deletes it when its group is scaled down.
+    /// On a PersistentVolumeClaim: the UID of the LeaderWorkerSet that deletes it on scale-down.
     pub const DELETE_WHEN_SCALED: &str = "leaderworkerset.sigs.k8s.io/delete-when-scaled";
-    /// What client-side apply stores; never copied to a child (ORD-61).
+    /// The manifest stored by client-side apply. Never copied to child objects.
     pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-    /// Template of an ancestor's Workload that a set uses (NAT-54).
+    /// Name of the PodGroup template to use from the Workload of an owner of the LeaderWorkerSet.
     pub const GROUP_TEMPLATE_NAME: &str = "scheduling.k8s.io/group-template-name";
-    /// Composite group above the groups of a set (NAT-54).
+    /// Name of the parent CompositePodGroup of the LeaderWorkerSet's PodGroups.
     pub const PARENT_COMPOSITE_POD_GROUP: &str = "scheduling.k8s.io/parent-compositepodgroup";
     /// Deletion cost that ReplicaSets read.
     pub const POD_DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 }
 
-/// Variables of every container of an LWS pod (ENV-1).
+/// Environment variables injected into the containers of a LeaderWorkerSet.
 pub mod env {
     /// Address of the leader.
     pub const LEADER_ADDRESS: &str = "LWS_LEADER_ADDRESS";
-    /// Pods of the group.
+    /// Number of pods in the group.
     pub const GROUP_SIZE: &str = "LWS_GROUP_SIZE";
-    /// Position of the pod in its group.
+    /// Index of the pod in its group. The leader is 0.
     pub const WORKER_INDEX: &str = "LWS_WORKER_INDEX";
     /// Hosts of all members of a TPU slice, comma-separated.
     pub const TPU_WORKER_HOSTNAMES: &str = "TPU_WORKER_HOSTNAMES";
@@ -141,7 +142,7 @@ pub mod env {
     pub const TPU_PROCESS_PORT: &str = "TPU_PROCESS_PORT";
 }
 
-/// Labels of what belongs to a DisaggregatedSet (its API 7.1).
+/// Labels of the objects that belong to a DisaggregatedSet.
 pub mod ds_label {
     /// Name of the DisaggregatedSet.
     pub const NAME: &str = "disaggregatedset.x-k8s.io/name";
@@ -153,25 +154,25 @@ pub mod ds_label {
     pub const REVISION: &str = "disaggregatedset.x-k8s.io/revision";
     /// Name of the sub-role, on the pods of an assigned group and on its scaler.
     pub const SUBROLE: &str = "disaggregatedset.x-k8s.io/subrole";
-    /// What the controller sets on child sets and their pods.
+    /// The labels that the controller adds to child LeaderWorkerSets and their pods.
     pub const INJECTED: [&str; 4] = [NAME, ROLE, SLICE, REVISION];
 }
 
-/// Annotations of a DisaggregatedSet and of its child sets (its API 7.2).
+/// Annotations of a DisaggregatedSet and its child LeaderWorkerSets.
 pub mod ds_annotation {
-    /// Intended groups of the role in that revision, on a child set.
+    /// On a child: the replicas that its role was meant to have at its revision.
     pub const INITIAL_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-replicas";
     /// JSON map on a DisaggregatedSet from `role` or `role/subRole` to its last `maxUnavailable`.
     pub const MAX_UNAVAILABLE: &str = "disaggregatedset.x-k8s.io/max-unavailable";
-    /// The revision value that a child set stands for.
+    /// On a child: the hash of the role templates that its revision represents.
     pub const CONTENT_HASH: &str = "disaggregatedset.x-k8s.io/content-hash";
-    /// Which values the revisions of a set are (REV-6).
+    /// Version of the algorithm that computes a DisaggregatedSet's revision hashes.
     pub const REVISION_HASH_VERSION: &str = "disaggregatedset.x-k8s.io/revision-hash-version";
-    /// Issued counts of the sub-roles, on a child set.
+    /// On a child: the groups currently allocated to each sub-role.
     pub const SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/subrole-replicas";
-    /// Intended counts of the sub-roles in that revision, on a child set.
+    /// On a child: the replicas that each sub-role was meant to have at its revision.
     pub const INITIAL_SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-subrole-replicas";
-    /// Accepted counts of a shrink that is under way, on a child set.
+    /// On a child: the target sub-role counts of a scale-down in progress.
     pub const SUBROLE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-plan";
     /// On a Hash leader that is marked for removal: its earlier deletion cost, `none` or `gated`.
     pub const ORIGINAL_DELETION_COST: &str = "disaggregatedset.x-k8s.io/original-deletion-cost";
@@ -179,9 +180,9 @@ pub mod ds_annotation {
     pub const SUBROLE_SCALE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-scale-plan";
 }
 
-/// Variables of every container of a DisaggregatedSet's pods (its API 7.3).
+/// Environment variables injected into the containers of a DisaggregatedSet.
 pub mod ds_env {
-    /// Name of the set.
+    /// Name of the DisaggregatedSet.
     pub const NAME: &str = "DISAGGREGATEDSET_NAME";
     /// Name of the role.
     pub const ROLE: &str = "DISAGGREGATEDSET_ROLE";
@@ -189,13 +190,13 @@ pub mod ds_env {
     pub const SLICE: &str = "DISAGGREGATEDSET_SLICE";
     /// Revision.
     pub const REVISION: &str = "DISAGGREGATEDSET_REVISION";
-    /// All of them, in their order.
+    /// All variables, in injection order.
     pub const ALL: [&str; 4] = [NAME, ROLE, SLICE, REVISION];
 }
 
-/// Finalizer of the pods of an exhausted group (FAIL-72).
+/// Finalizer that keeps the pods of an exhausted group for inspection.
 pub const BUDGET_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart-budget-cleanup";
-/// Scheduling gate of leaders (GATE-1).
+/// Scheduling gate that holds a leader until the group it replaces is deleted.
 pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 /// Readiness gate of Hash leaders.
 pub const GROUP_READY: &str = "leaderworkerset.sigs.k8s.io/group-ready";
@@ -214,9 +215,9 @@ pub mod role {
 mod tests {
     use super::*;
 
-    /// Others read these by the letter: no constant here may change.
+    /// Kueue and users' launch scripts depend on these exact names.
     #[test]
-    fn kue_kq_3_usr_11_names_that_others_read() {
+    fn names_used_by_integrations_are_stable() {
         for (name, expected) in [
             (label::NAME, "name"),
             (label::WORKER_INDEX, "worker-index"),

@@ -1,13 +1,9 @@
 //! `spec.placementPolicy` of a LeaderWorkerSet, which is newer than upstream v1.0.0.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::crd::{rules, undescribed};
-use crate::leaderworkerset::{LeaderWorkerSetSpec, empty_as_absent};
-use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
+use crate::schema::{empty_as_absent, rules, undescribed};
 
 /// Exclusive placement of groups and subgroups.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
@@ -94,33 +90,4 @@ impl GroupPlacement {
 
 fn exclusive_key(type_: Option<GroupPlacementType>, key: Option<&str>) -> Option<&str> {
     key.filter(|_| type_ == Some(GroupPlacementType::ExclusiveTopology))
-}
-
-impl LeaderWorkerSetSpec {
-    /// Returns the topology key if groups are placed exclusively.
-    pub fn group_topology(&self) -> Option<&str> {
-        self.placement_policy.as_ref()?.group_topology()
-    }
-
-    /// Returns the topology key if subgroups are placed exclusively.
-    pub fn subgroup_topology(&self) -> Option<&str> {
-        self.placement_policy.as_ref()?.subgroup_topology()
-    }
-
-    /// Replaces `placement_policy` with the canonical form of the effective placement. A level
-    /// that the field does not make exclusive falls back to its annotation on the set.
-    pub fn with_effective_placement(
-        mut self,
-        annotations: Option<&BTreeMap<String, String>>,
-    ) -> Self {
-        let annotation = |key: &str| annotations?.get(key).map(String::as_str);
-        let has_subgroups = self.leader_worker_template.sub_group_policy.is_some();
-        self.placement_policy = GroupPlacement::exclusive(
-            self.group_topology().or(annotation(EXCLUSIVE_TOPOLOGY)),
-            self.subgroup_topology()
-                .or(annotation(SUBGROUP_EXCLUSIVE_TOPOLOGY))
-                .filter(|_| has_subgroups),
-        );
-        self
-    }
 }

@@ -1,15 +1,15 @@
-//! The DisaggregatedSetRoleScaler resource (api-disaggregatedset section 8): the scale target of one role or sub-role whose
-//! number of replicas comes from outside. The controller makes it; autoscalers and people write its `spec.replicas`.
+//! The DisaggregatedSetRoleScaler resource: the scale target of an External role or sub-role.
+//!
+//! The controller creates it. Autoscalers and users set its `spec.replicas`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::crd::conditions;
-use crate::leaderworkerset::is_zero;
+use crate::schema::{conditions, is_zero};
 
-/// Wanted groups of one role.
+/// Desired scale of the role or sub-role.
 #[derive(
     CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq,
 )]
@@ -40,26 +40,26 @@ use crate::leaderworkerset::is_zero;
 )]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisaggregatedSetRoleScalerSpec {
-    // SCR-1: always serialised, since `/scale` cannot be read when the path leads nowhere.
-    /// Wanted groups of the role, written by an autoscaler, by `kubectl scale` or by hand.
+    // Always serialized, because the scale subresource cannot be read if the field is absent.
+    /// Desired number of groups, set by an autoscaler or a user. Defaults to 0.
     #[schemars(range(min = 0), extend("default" = 0))]
     pub replicas: i32,
 }
 
-/// What the controller observed.
+/// Observed scale of the role or sub-role.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisaggregatedSetRoleScalerStatus {
-    /// Groups that exist, over all revisions.
+    /// Number of groups across all revisions.
     #[serde(skip_serializing_if = "is_zero")]
     pub replicas: i32,
-    /// Label selector of one pod of each group, for an autoscaler.
+    /// Label selector that matches one pod per group, for autoscalers.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub selector: String,
-    /// Generation of the scaler that this status was made from.
+    /// Most recent generation observed by the controller.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
-    /// Only Ready.
+    /// Conditions of the scaler. The only type is Ready.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ds_scr_1_replicas_are_always_serialised() {
+    fn zero_replicas_are_serialized() {
         let spec = DisaggregatedSetRoleScalerSpec::default();
         assert_eq!(serde_json::to_value(spec).unwrap(), json!({"replicas": 0}));
     }

@@ -1,20 +1,20 @@
-//! `spec.scheduling` (api-leaderworkerset 2.4): what the user asks of a gang scheduler. Which level is active, and what a
-//! combination of members means, is decided by those who read it (admission section 6), not here.
+//! Gang scheduling settings (`spec.scheduling`). The webhook validates combinations of fields.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Gang scheduling of the set, of each group, or of the leader and workers of each group; one level at a time.
+/// Gang scheduling at one of three levels: the whole LeaderWorkerSet, each group, or the leader and
+/// workers of each group separately.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Scheduling {
-    /// Policy of the whole set: basic or gang.
+    /// Scheduling policy of the whole LeaderWorkerSet: basic or gang.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_policy: Option<CompositePolicy>,
-    /// Where the whole set may be placed.
+    /// Topology constraints for the whole LeaderWorkerSet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_constraints: Option<SchedulingConstraints>,
-    /// What is disrupted together in the whole set: single or all.
+    /// Determines whether the pods of the LeaderWorkerSet are disrupted individually or together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_mode: Option<DisruptionMode>,
     /// Scheduling of each group.
@@ -26,13 +26,13 @@ pub struct Scheduling {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReplicaScheduling {
-    /// Policy of a group: basic or gang.
+    /// Scheduling policy of each group: basic or gang.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_policy: Option<CompositePolicy>,
-    /// Where a group may be placed.
+    /// Topology constraints for each group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_constraints: Option<SchedulingConstraints>,
-    /// What is disrupted together in a group: single or all.
+    /// Determines whether the pods of a group are disrupted individually or together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_mode: Option<DisruptionMode>,
     /// Scheduling of the leader of each group.
@@ -47,16 +47,16 @@ pub struct ReplicaScheduling {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RoleScheduling {
-    /// Policy of these pods: basic or gang.
+    /// Scheduling policy of these pods: basic or gang.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_policy: Option<LeafPolicy>,
-    /// Where these pods may be placed.
+    /// Topology constraints for these pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheduling_constraints: Option<SchedulingConstraints>,
-    /// What is disrupted together among these pods: single or all.
+    /// Determines whether these pods are disrupted individually or together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_mode: Option<DisruptionMode>,
-    /// Resource claims that these pods share; each must stand in their pod template too.
+    /// Resource claims shared by these pods. Each must also be listed in their pod template.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 4),
@@ -65,14 +65,14 @@ pub struct RoleScheduling {
     pub resource_claims: Option<Vec<SharedResourceClaim>>,
 }
 
-/// Policy of something that consists of groups of pods; exactly one member is set.
+/// Scheduling policy for a collection of pod groups. Exactly one field must be set.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CompositePolicy {
-    /// Pods are scheduled one by one.
+    /// Schedules pods independently.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub basic: Option<Marker>,
-    /// Pods are scheduled all or none.
+    /// Schedules pods all-or-nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gang: Option<CompositeGang>,
 }
@@ -81,19 +81,19 @@ pub struct CompositePolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CompositeGang {
-    /// Least number of groups that are scheduled together.
+    /// Minimum number of groups that must be scheduled together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_group_count: Option<i32>,
 }
 
-/// Policy of something that consists of pods; exactly one member is set.
+/// Scheduling policy for a collection of pods. Exactly one field must be set.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeafPolicy {
-    /// Pods are scheduled one by one.
+    /// Schedules pods independently.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub basic: Option<Marker>,
-    /// Pods are scheduled all or none.
+    /// Schedules pods all-or-nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gang: Option<LeafGang>,
 }
@@ -102,48 +102,48 @@ pub struct LeafPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeafGang {
-    /// Least number of pods that are scheduled together.
+    /// Minimum number of pods that must be scheduled together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_count: Option<i32>,
 }
 
-/// What is disrupted together; exactly one member is set.
+/// The unit of disruption, such as preemption. Exactly one field must be set.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisruptionMode {
-    /// Each pod by itself.
+    /// Pods can be disrupted individually.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub single: Option<Marker>,
-    /// All pods at once.
+    /// Pods can only be disrupted together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub all: Option<Marker>,
 }
 
-/// A choice that is made by its presence.
+/// An empty object whose presence selects an option.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Marker {}
 
-/// Where pods may be placed.
+/// Constraints on pod placement.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SchedulingConstraints {
-    /// Topology domains that hold all the pods; at most one.
+    /// Requires all pods to run in the same topology domain. At most one entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub topology: Option<Vec<TopologyConstraint>>,
 }
 
-/// One topology domain that holds all the pods.
+/// A requirement that all pods run in the same topology domain.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["key"]))]
 pub struct TopologyConstraint {
-    /// Node label whose values are the domains.
+    /// Node label key that defines the topology domains.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub key: String,
 }
 
-/// A resource claim that pods share; exactly one of the two references is set.
+/// A resource claim shared by pods. Exactly one of the two references must be set.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["name"]))]
@@ -151,10 +151,10 @@ pub struct SharedResourceClaim {
     /// Name of the claim in the pod template.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// An existing ResourceClaim.
+    /// Name of an existing ResourceClaim.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resource_claim_name: Option<String>,
-    /// A ResourceClaimTemplate to make the claim from.
+    /// Name of the ResourceClaimTemplate to create the claim from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resource_claim_template_name: Option<String>,
 }

@@ -1,6 +1,6 @@
-//! Pod and claim templates as raw JSON (API-1, ORD-31): what a user wrote is kept byte for byte in meaning, however much
-//! newer than this program it is. The code reads it through the accessors here and passes it on as it is. Stored templates
-//! are hostile input: a member of an unexpected type reads as absent.
+//! Pod and claim templates as raw JSON, which preserves fields from newer Kubernetes versions.
+//!
+//! Templates are untrusted input. The accessors treat a field of an unexpected type as absent.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,12 +9,21 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// `format` of the placeholder schema that the CRD assembly replaces by the fragment of PodTemplateSpec (CRD-10).
+/// `format` of the placeholder that CRD generation replaces with the PodTemplateSpec schema.
 pub const POD_TEMPLATE_FORMAT: &str = "lws-pod-template";
-/// `format` of the placeholder schema that the CRD assembly replaces by the fragment of PersistentVolumeClaim (CRD-10).
+/// `format` of the placeholder that CRD generation replaces with the PersistentVolumeClaim schema.
 pub const CLAIM_TEMPLATE_FORMAT: &str = "lws-claim-template";
 
-/// A PodTemplateSpec: shared raw JSON, cheap to clone.
+/// A PodTemplateSpec as shared raw JSON, cheap to clone.
+///
+/// ```
+/// use lws_api::template::PodTemplate;
+/// use serde_json::json;
+///
+/// let template = PodTemplate::new(json!({"spec": {"containers": 7, "futureField": true}}));
+/// assert_eq!(template.spec_field("futureField"), Some(&json!(true)));
+/// assert_eq!(template.containers().count(), 0);
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PodTemplate(Arc<Value>);
@@ -26,70 +35,70 @@ impl Default for PodTemplate {
 }
 
 impl PodTemplate {
-    /// A template with this content.
+    /// Wraps a PodTemplateSpec without validating it.
     pub fn new(value: Value) -> Self {
         Self(Arc::new(value))
     }
 
-    /// The whole template as it is stored.
+    /// Returns the raw JSON.
     pub fn as_value(&self) -> &Value {
         &self.0
     }
 
-    /// The whole template for editing; copies it when it is shared.
+    /// Returns the raw JSON for editing, cloning it if it is shared.
     pub fn into_value(self) -> Value {
         Arc::unwrap_or_clone(self.0)
     }
 
-    /// The labels of the pods, in key order.
+    /// Returns the pod labels in key order.
     pub fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
         strings(self.0.pointer("/metadata/labels"))
     }
 
-    /// One label of the pods.
+    /// Returns the value of a pod label.
     pub fn label(&self, key: &str) -> Option<&str> {
         self.0.pointer("/metadata/labels")?.get(key)?.as_str()
     }
 
-    /// The annotations of the pods, in key order.
+    /// Returns the pod annotations in key order.
     pub fn annotations(&self) -> impl Iterator<Item = (&str, &str)> {
         strings(self.0.pointer("/metadata/annotations"))
     }
 
-    /// One annotation of the pods.
+    /// Returns the value of a pod annotation.
     pub fn annotation(&self, key: &str) -> Option<&str> {
         self.0.pointer("/metadata/annotations")?.get(key)?.as_str()
     }
 
-    /// One member of the pod spec.
+    /// Returns a top-level field of the pod spec.
     pub fn spec_field(&self, name: &str) -> Option<&Value> {
         self.0.get("spec")?.get(name)
     }
 
-    /// The containers, in order, without init containers.
+    /// Returns the containers, excluding init containers.
     pub fn containers(&self) -> impl Iterator<Item = ContainerRef<'_>> {
         self.spec_list("containers").map(ContainerRef)
     }
 
-    /// The init containers, in order.
+    /// Returns the init containers.
     pub fn init_containers(&self) -> impl Iterator<Item = ContainerRef<'_>> {
         self.spec_list("initContainers").map(ContainerRef)
     }
 
-    /// `spec.priorityClassName`, absent when empty.
+    /// Returns `spec.priorityClassName` unless it is empty.
     pub fn priority_class_name(&self) -> Option<&str> {
         self.spec_field("priorityClassName")?
             .as_str()
             .filter(|name| !name.is_empty())
     }
 
-    /// Whether `spec.schedulingGroup` is set (S-24).
+    /// Returns whether `spec.schedulingGroup` is set.
     pub fn has_scheduling_group(&self) -> bool {
         self.spec_field("schedulingGroup")
             .is_some_and(|group| !group.is_null())
     }
 
-    /// `spec.resourceClaims`, in order (S-25).
+    /// Returns `spec.resourceClaims`.
     pub fn resource_claims(&self) -> impl Iterator<Item = &Value> {
         self.spec_list("resourceClaims")
     }
@@ -102,17 +111,17 @@ impl PodTemplate {
     }
 }
 
-/// One container of a [`PodTemplate`], read in place.
+/// A borrowed container of a [`PodTemplate`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ContainerRef<'a>(&'a Value);
 
 impl<'a> ContainerRef<'a> {
-    /// Reads a container, of a template or of a pod.
+    /// Wraps a container of a template or pod.
     pub fn new(container: &'a Value) -> Self {
         Self(container)
     }
 
-    /// Name of the container, empty when it has none.
+    /// Returns the name, or an empty string.
     pub fn name(self) -> &'a str {
         self.0
             .get("name")
@@ -120,23 +129,23 @@ impl<'a> ContainerRef<'a> {
             .unwrap_or_default()
     }
 
-    /// The container as it is stored.
+    /// Returns the raw JSON.
     pub fn as_value(self) -> &'a Value {
         self.0
     }
 
-    /// `resources.requests[resource]`.
+    /// Returns `resources.requests[resource]`.
     pub fn request(self, resource: &str) -> Option<&'a Value> {
         self.0.pointer("/resources/requests")?.get(resource)
     }
 
-    /// `resources.limits[resource]`.
+    /// Returns `resources.limits[resource]`.
     pub fn limit(self, resource: &str) -> Option<&'a Value> {
         self.0.pointer("/resources/limits")?.get(resource)
     }
 }
 
-/// A PersistentVolumeClaim used as a template: shared raw JSON, cheap to clone (API-11).
+/// A PersistentVolumeClaim template as shared raw JSON, cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClaimTemplate(Arc<Value>);
@@ -148,17 +157,17 @@ impl Default for ClaimTemplate {
 }
 
 impl ClaimTemplate {
-    /// A claim template with this content.
+    /// Wraps a PersistentVolumeClaim without validating it.
     pub fn new(value: Value) -> Self {
         Self(Arc::new(value))
     }
 
-    /// The whole claim as it is stored.
+    /// Returns the raw JSON.
     pub fn as_value(&self) -> &Value {
         &self.0
     }
 
-    /// `metadata.name`, empty when it has none.
+    /// Returns `metadata.name`, or an empty string.
     pub fn name(&self) -> &str {
         self.0
             .pointer("/metadata/name")
@@ -201,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lws_api_1_accessors_read_what_is_there() {
+    fn accessors_return_template_fields() {
         let template = PodTemplate::new(json!({
             "metadata": {"labels": {"a": "1", "odd": 3}, "annotations": {"b": "2"}},
             "spec": {
@@ -238,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn lws_hostile_templates_read_as_empty() {
+    fn malformed_templates_read_as_empty() {
         for value in [
             json!(null),
             json!(7),
@@ -257,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn lws_claim_accessors_read_what_is_there() {
+    fn claim_name_defaults_to_empty() {
         let claim = ClaimTemplate::new(json!({
             "metadata": {"name": "data"},
             "spec": {"storageClassName": "fast", "resources": {"requests": {"storage": "1Gi"}}},

@@ -1,4 +1,4 @@
-//! The command line, as kubectl's: the same flags, and exit code 1 for everything that went wrong.
+//! Parses and dispatches the command line. As in kubectl, every failure exits with code 1.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -12,14 +12,14 @@ use crate::output::{self, Paint};
 use crate::{completion, doctor, preview, recover, rollout, status, validate};
 
 const EXAMPLES: &str = "Examples:
-  kubectl lws status llm               what runs, and why something does not
-  kubectl lws preview -f llm.yaml      what applying this would do
-  kubectl lws rollout status llm       follow a rollout to its end
-  kubectl lws recover llm              bring groups back whose restart budget is used up
-  kubectl lws validate -f llm.yaml     what the webhook would say, without a cluster
-  kubectl lws doctor                   is the installation sound?";
+  kubectl lws status llm               Show groups and pods, and why they are not ready
+  kubectl lws preview -f llm.yaml      Show what applying a manifest would do
+  kubectl lws rollout status llm       Wait for a rollout to complete
+  kubectl lws recover llm              Recreate groups that exhausted their restart budget
+  kubectl lws validate -f llm.yaml     Validate a manifest without a cluster
+  kubectl lws doctor                   Check the installation";
 
-/// Shows, foretells and steers LeaderWorkerSets and DisaggregatedSets.
+/// Inspect and manage LeaderWorkerSets and DisaggregatedSets.
 #[derive(Parser)]
 #[command(name = "kubectl-lws", bin_name = "kubectl lws", version, after_help = EXAMPLES)]
 struct Arguments {
@@ -31,43 +31,34 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Show sets as trees of groups and pods, and why something is not ready.
+    /// Show groups and pods, and why they are not ready.
     Status(status::Arguments),
     /// Follow, restart, pause and resume rollouts.
     #[command(subcommand)]
     Rollout(rollout::Command),
-    /// Foretell what applying a manifest would do.
+    /// Show what applying a manifest would do.
     Preview(preview::Arguments),
-    /// Bring groups back whose restart budget is used up.
+    /// Recreate groups that exhausted their restart budget.
     Recover(recover::Arguments),
-    /// Check manifests without a cluster, with the messages of the webhook.
+    /// Validate manifests without a cluster.
     Validate(validate::Arguments),
     /// Check the installation in the cluster.
     Doctor(doctor::Arguments),
-    /// Print the completion script of a shell.
+    /// Print a shell completion script.
     Completion(Completion),
 }
 
 /// Arguments of `kubectl lws completion`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
-  source <(kubectl-lws completion bash)                    for the command with a dash
-  ln -s kubectl-lws ~/.local/bin/kubectl_complete-lws      for kubectl lws, by the completion of kubectl")]
+  source <(kubectl-lws completion bash)                    Complete `kubectl-lws`
+  ln -s kubectl-lws ~/.local/bin/kubectl_complete-lws      Complete `kubectl lws`")]
 struct Completion {
-    /// The shell.
+    /// Shell to generate the script for.
     shell: Shell,
 }
 
-/// What a command found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
-    /// All is well.
-    Good,
-    /// Something is wrong with what was looked at; it was printed.
-    Bad,
-}
-
-/// Runs one command line.
+/// Runs a command line, whose first item is the binary name, and returns the exit code.
 pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let words: Vec<OsString> = words.into_iter().collect();
     let outcome = if words.first().is_some_and(|name| completion::is_asked(name)) {
@@ -79,8 +70,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
         }
     };
     match outcome {
-        Ok(Found::Good) => ExitCode::SUCCESS,
-        Ok(Found::Bad) => ExitCode::FAILURE,
+        Ok(code) => code,
         Err(error) => {
             output::complain(&format!("error: {}", told(&error)));
             ExitCode::FAILURE
@@ -88,7 +78,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-/// The error with its causes, but for those that it repeats. Of an answer of the API server only what it says to people.
+/// Formats an error and its causes without repetitions. Shows only the message of an API error.
 fn told(error: &anyhow::Error) -> String {
     let mut words = String::new();
     for cause in error.chain() {
@@ -110,14 +100,14 @@ fn told(error: &anyhow::Error) -> String {
     words
 }
 
-fn complete(words: Vec<OsString>) -> Result<Found> {
+fn complete(words: Vec<OsString>) -> Result<ExitCode> {
     output::print(&completion::lines(Arguments::command(), words)?)?;
-    Ok(Found::Good)
+    Ok(ExitCode::SUCCESS)
 }
 
-/// kubectl ends with 1 where clap would with 2.
+/// Prints help or a usage error. Like kubectl, exits with 1 where clap would exit with 2.
 fn refuse(error: &clap::Error) -> ExitCode {
-    // Help goes to stdout; a closed one is no failure.
+    // A closed stdout, as in `--help | head`, is not an error.
     let _ = error.print();
     if error.use_stderr() {
         ExitCode::FAILURE
@@ -127,7 +117,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
 }
 
 #[tokio::main]
-async fn perform(arguments: Arguments) -> Result<Found> {
+async fn perform(arguments: Arguments) -> Result<ExitCode> {
     let Arguments {
         connection,
         command,
@@ -144,7 +134,7 @@ async fn perform(arguments: Arguments) -> Result<Found> {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), "kubectl-lws", &mut script);
             output::print(&String::from_utf8(script)?)?;
-            Ok(Found::Good)
+            Ok(ExitCode::SUCCESS)
         }
     }
 }
@@ -158,12 +148,12 @@ mod tests {
     }
 
     #[test]
-    fn kc_command_line_is_sound() {
+    fn clap_definition_is_valid() {
         Arguments::command().debug_assert();
     }
 
     #[test]
-    fn kc_flags_stand_where_kubectl_users_put_them() {
+    fn parses_flags_like_kubectl() {
         for line in [
             "kubectl-lws status llm -n demo",
             "kubectl-lws -n demo status llm -o json",
@@ -179,7 +169,7 @@ mod tests {
             "kubectl-lws preview -f x.yaml --from y.yaml",
             "kubectl-lws recover llm 1",
             "kubectl-lws validate -f -",
-            "kubectl-lws validate -f x.yaml -f folder",
+            "kubectl-lws validate -f x.yaml -f dir",
             "kubectl-lws doctor --system-namespace x",
             "kubectl-lws completion bash",
         ] {
@@ -198,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn kc_completion_answers_as_kubectl_asks() {
+    fn completion_follows_the_kubectl_protocol() {
         let lines = |words: &str| {
             let words = ["kubectl_complete-lws"].into_iter().chain(words.split(' '));
             completion::lines(Arguments::command(), words.map(OsString::from).collect()).unwrap()
@@ -220,14 +210,14 @@ mod tests {
     }
 
     #[test]
-    fn kc_causes_are_told_once() {
+    fn error_lists_each_cause_once() {
         let error = anyhow::anyhow!("no file").context("cannot read x: no file");
         let error = error.context("no cluster");
         assert_eq!(told(&error), "no cluster: cannot read x: no file");
     }
 
     #[test]
-    fn kc_answers_of_the_api_server_are_told_in_its_words() {
+    fn api_error_shows_only_its_message() {
         let status = kube::core::Status::failure("sets \"x\" not found", "NotFound");
         let error = anyhow::Error::new(kube::Error::Api(status.boxed()));
         let error = error.context("cannot read x");
@@ -235,14 +225,14 @@ mod tests {
     }
 
     #[test]
-    fn kc_every_command_has_examples() {
+    fn every_command_has_examples() {
         for command in Arguments::command().get_subcommands_mut() {
             let help = command.render_long_help().to_string();
             assert!(help.contains("Example"), "{}", command.get_name());
         }
     }
 
-    /// Commands of a page, without comments and what they are piped to.
+    /// Extracts plugin commands from the shell blocks of a page, without comments and pipes.
     fn commands(page: &str) -> Vec<String> {
         let mut commands = Vec::new();
         let mut is_shell = false;
@@ -259,27 +249,14 @@ mod tests {
         commands
     }
 
-    fn pages(folder: &std::path::Path) -> Vec<std::path::PathBuf> {
-        let mut found = Vec::new();
-        for entry in std::fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                found.extend(pages(&path));
-            } else if path.extension().is_some_and(|extension| extension == "md") {
-                found.push(path);
-            }
-        }
-        found
-    }
-
     #[test]
-    fn kc_commands_of_the_documentation_exist() {
+    fn documented_commands_parse() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut found = vec![root.join("README.md")];
         found.extend(
             ["docs", "examples"]
                 .iter()
-                .flat_map(|folder| pages(&root.join(folder))),
+                .flat_map(|folder| crate::examples::files(&root.join(folder), "md")),
         );
         let mut checked = 0;
         for page in found {

@@ -1,4 +1,4 @@
-//! How to reach a cluster, as kubectl does, and which object a name means.
+//! Connects to a cluster and parses object names, following kubectl's conventions.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -10,40 +10,38 @@ use kube::{Client, Config};
 
 /// Flags that every command takes.
 #[derive(clap::Args, Clone, Debug, Default)]
-#[command(next_help_heading = "Which cluster")]
+#[command(next_help_heading = "Connection options")]
 pub struct Connection {
-    /// Namespace; that of the context if absent.
+    /// Namespace. Defaults to the namespace of the context.
     #[arg(short, long, global = true, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
-    /// Context of the kubeconfig; the current one if absent.
+    /// Kubeconfig context. Defaults to the current context.
     #[arg(long, global = true, value_name = "CONTEXT")]
     context: Option<String>,
-    /// Path of the kubeconfig; as kubectl's if absent.
+    /// Path to the kubeconfig. Defaults to $KUBECONFIG or ~/.kube/config.
     #[arg(long, global = true, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
 }
 
-/// A cluster and the namespace that names are looked for in.
+/// A client and the selected namespace.
 #[derive(Clone)]
 pub struct Cluster {
-    /// The client.
     pub client: Client,
-    /// The namespace.
     pub namespace: String,
 }
 
 impl Connection {
-    /// Connects.
+    /// Creates a client from the flags, the kubeconfig or the in-cluster configuration.
     pub async fn connect(&self) -> Result<Cluster> {
         let mut config = self
             .config()
             .await
-            .context("no cluster is known; name one by KUBECONFIG or --kubeconfig")?;
+            .context("cannot load the cluster configuration; set KUBECONFIG or --kubeconfig")?;
         if let Some(namespace) = &self.namespace {
             config.default_namespace.clone_from(namespace);
         }
         let namespace = config.default_namespace.clone();
-        let client = Client::try_from(config).context("cannot make a client")?;
+        let client = Client::try_from(config).context("cannot create the API client")?;
         Ok(Cluster { client, namespace })
     }
 
@@ -100,18 +98,14 @@ fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&String>) -> Option<String
 /// The kinds that commands work on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, strum::Display)]
 pub enum Kind {
-    /// `lws`.
     LeaderWorkerSet,
-    /// `ds`.
     DisaggregatedSet,
 }
 
-/// `NAME` or `KIND/NAME`.
+/// A `NAME` or `KIND/NAME` argument. The kind defaults to LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
-    /// The kind, LeaderWorkerSet unless it is said.
     pub kind: Kind,
-    /// The name.
     pub name: String,
 }
 
@@ -125,7 +119,7 @@ impl FromStr for Named {
             "ds" | "dset" | "disaggset" | "disaggregatedset" | "disaggregatedsets" => {
                 Kind::DisaggregatedSet
             }
-            other => return Err(format!("{other:?} is neither lws nor ds")),
+            other => return Err(format!("unknown kind {other:?}, expected lws or ds")),
         };
         if name.is_empty() {
             return Err("the name is empty".to_owned());
@@ -136,7 +130,7 @@ impl FromStr for Named {
 }
 
 impl Named {
-    /// As commands take it.
+    /// Formats the name as a command-line argument.
     pub fn word(&self) -> String {
         match self.kind {
             Kind::LeaderWorkerSet => self.name.clone(),
@@ -156,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kc_names_as_kubectl_takes_them() {
+    fn parses_names_and_kind_aliases() {
         for (text, kind, name) in [
             ("llm", Kind::LeaderWorkerSet, "llm"),
             ("lws/llm", Kind::LeaderWorkerSet, "llm"),

@@ -1,5 +1,7 @@
-//! Completion of `kubectl lws`: kubectl runs a program `kubectl_complete-lws` with the words that were typed, the last of which is to be completed, and
-//! offers the lines that it prints. This program is that one, too, when it is called by that name.
+//! Shell completion for `kubectl lws`.
+//!
+//! kubectl runs `kubectl_complete-lws` with the arguments typed so far, and offers the printed
+//! lines as completions of the last one. That command is a symlink to this binary.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt::Debug;
@@ -20,23 +22,22 @@ use serde::de::DeserializeOwned;
 
 use crate::cluster::{Cluster, Connection};
 
-/// The name that kubectl looks for.
 const NAME: &str = "kubectl_complete-lws";
-/// Who presses a key waits no longer for a cluster.
+/// Keeps an unreachable cluster from freezing the shell.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Whether the program is called by that name.
+/// Returns whether the binary was invoked through the completion symlink.
 pub fn is_asked(program: &OsStr) -> bool {
     Path::new(program).file_stem() == Some(OsStr::new(NAME))
 }
 
-/// What the last word may become: a line for each, and one that tells the shell what not to add.
+/// Returns one line per candidate for the last argument, followed by a Cobra directive.
 pub fn lines(command: Command, words: Vec<OsString>) -> Result<String> {
     let connection = typed(command.clone(), &words);
     let last = words.len().saturating_sub(1);
     let folder = std::env::current_dir().ok();
     let mut command = with_names(command, &connection);
-    // As kubectl has it, flags are offered to those who begin one.
+    // Like kubectl, offer flags only after a dash.
     let is_flag = |word: &OsStr| word.to_string_lossy().starts_with('-');
     let begins_flag = words.last().is_some_and(|word| is_flag(word));
     let mut found = clap_complete::engine::complete(&mut command, words, last, folder.as_deref())?;
@@ -49,12 +50,13 @@ pub fn lines(command: Command, words: Vec<OsString>) -> Result<String> {
         }
         text.push('\n');
     }
-    // Names of files are in the list already. After a folder no blank is added, since its files follow.
+    // Directive 4 disables the shell's file completion, because files are already listed. Directive
+    // 6 also omits the trailing space, so that the user can continue into a directory.
     text.push_str(if text.contains("/\n") { ":6\n" } else { ":4\n" });
     Ok(text)
 }
 
-/// The cluster that the words name, as far as they are there.
+/// Extracts the connection flags from an incomplete command line.
 fn typed(command: Command, words: &[OsString]) -> Connection {
     let matches = command.ignore_errors(true).try_get_matches_from(words);
     matches
@@ -62,7 +64,7 @@ fn typed(command: Command, words: &[OsString]) -> Connection {
         .unwrap_or_default()
 }
 
-/// Lets names be completed that only the cluster or the kubeconfig knows.
+/// Adds dynamic completion of object, namespace and context names.
 fn with_names(command: Command, connection: &Connection) -> Command {
     let command = command.mut_args(|argument| {
         let connection = connection.clone();
@@ -101,7 +103,7 @@ fn contexts() -> Vec<CompletionCandidate> {
     names.map(CompletionCandidate::new).collect()
 }
 
-/// Names of all objects of a kind. None if the cluster does not tell them: an error in the middle of a command line helps nobody.
+/// Lists object names. Errors are ignored, because printing them would garble the prompt.
 #[tokio::main(flavor = "current_thread")]
 async fn names<K>(
     connection: &Connection,

@@ -1,6 +1,6 @@
-//! `kubectl lws doctor`: is the installation sound?
+//! `kubectl lws doctor`: checks the installation.
 //!
-//! [`facts`] reads and tries, and changes nothing: what it creates are dry runs. [`checks`] judges what was found, and gives advice.
+//! [`facts`] inspects the cluster with reads and dry runs. [`checks`] evaluates the results.
 
 mod checks;
 mod facts;
@@ -11,10 +11,11 @@ mod watches;
 #[cfg(test)]
 mod tests;
 
+use std::process::ExitCode;
+
 use anyhow::Result;
 
 use self::checks::{Check, Verdict};
-use crate::cli::Found;
 use crate::cluster::Connection;
 use crate::output::{self, Cell, Format, Paint, Table, Tone};
 
@@ -23,7 +24,7 @@ const EXAMPLES: &str = "Examples:
   kubectl lws doctor --system-namespace my-lws
   kubectl lws doctor -o json
 
-Ends with 1 if something is broken. Nothing is changed: objects are created as dry runs only, in the namespace of the context or of -n.";
+Exits with 1 if a check fails. Changes nothing: webhooks are tested with dry runs in the current namespace.";
 
 /// Arguments of `kubectl lws doctor`.
 #[derive(clap::Args)]
@@ -32,29 +33,30 @@ pub struct Arguments {
     /// Namespace that the manager runs in.
     #[arg(long, value_name = "NAMESPACE", default_value = "lws-system")]
     system_namespace: String,
-    /// How to print.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
 }
 
 /// Runs the command.
-pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<Found> {
+pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
     let facts = facts::gather(&cluster, &arguments.system_namespace).await;
     let mut checks = checks::checks(&facts);
     checks.extend(watches::checks(&cluster, &arguments.system_namespace).await);
     checks.extend(stored::checks(&cluster).await);
-    let text = match output::structured(&checks, arguments.output)? {
-        Some(text) => text,
-        None => render(&checks, paint),
-    };
+    let text = output::format(&checks, arguments.output, || render(&checks, paint))?;
     output::print(&text)?;
     let is_broken = checks.iter().any(|check| check.verdict == Verdict::Broken);
-    Ok(if is_broken { Found::Bad } else { Found::Good })
+    Ok(if is_broken {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
 fn render(checks: &[Check], paint: Paint) -> String {
-    let mut table = Table::new(&["CHECK", "VERDICT", "FOUND"]);
+    let mut table = Table::new(&["CHECK", "STATUS", "DETAILS"]);
     for check in checks {
         let tone = match check.verdict {
             Verdict::Good => Tone::Good,

@@ -13,15 +13,16 @@ use crate::validate::{self, Assumed, Provider};
 
 const NAMESPACE: &str = "demo";
 
-fn files(folder: &Path) -> Vec<PathBuf> {
+/// Recursively lists the files with the extension `suffix`.
+pub fn files(folder: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            found.extend(files(&path));
+            found.extend(files(&path, suffix));
         } else if path
             .extension()
-            .is_some_and(|extension| extension == "yaml")
+            .is_some_and(|extension| extension == suffix)
         {
             found.push(path);
         }
@@ -35,10 +36,10 @@ fn examples() -> PathBuf {
 }
 
 #[test]
-fn kc_examples_are_valid_and_described() {
-    let files = files(&examples());
+fn examples_are_valid() {
+    let files = files(&examples(), "yaml");
     assert!(files.len() >= 15, "{files:?}");
-    // As docs/concepts/gang-scheduling.md has the manager configured.
+    // The gang examples assume the configuration from docs/concepts/gang-scheduling.md.
     let gangs = Assumed {
         scheduler_provider: Some(Provider::Kubernetes),
     };
@@ -74,7 +75,7 @@ fn first_group(manifest: &Manifest) -> Vec<Value> {
     cluster.list(lws_sim::Kind::Pod).cloned().collect()
 }
 
-/// The command line of the first container with variables expanded, as the kubelet does it.
+/// Returns the first container's command line, with variables expanded as by the kubelet.
 fn command(pod: &Value) -> String {
     let container = &pod["spec"]["containers"][0];
     let words = ["command", "args"]
@@ -90,7 +91,7 @@ fn command(pod: &Value) -> String {
     line
 }
 
-/// Variables of the first container, those of the downward API included.
+/// Returns the first container's environment, including downward API values.
 fn variables(pod: &Value) -> BTreeMap<String, String> {
     let list = pod["spec"]["containers"][0]["env"]
         .as_array()
@@ -132,9 +133,9 @@ fn example(file: &str) -> Vec<Value> {
     first_group(set)
 }
 
-/// USR-1, USR-2, IM-1 … IM-6: per file, parts of the command line of every pod of the first group.
+/// Each case lists, per pod of the first group, substrings of its command line.
 #[test]
-fn kue_usr_1_usr_2_launch_commands_of_the_examples() {
+fn launch_commands_get_rank_size_and_leader_address() {
     let rows: [(&str, &[&[&str]]); 6] = [
         (
             "vllm/gpu.yaml",
@@ -216,7 +217,7 @@ fn kue_usr_1_usr_2_launch_commands_of_the_examples() {
 }
 
 #[test]
-fn pod_tpu_slice_of_the_example() {
+fn tpu_pods_get_worker_ids_and_hostnames() {
     let pods = example("vllm/tpu.yaml");
     let hosts =
         "vllm-tpu-0.vllm-tpu,vllm-tpu-0-1.vllm-tpu,vllm-tpu-0-2.vllm-tpu,vllm-tpu-0-3.vllm-tpu";
@@ -232,9 +233,8 @@ fn pod_tpu_slice_of_the_example() {
     }
 }
 
-/// IM-5: the key is there at admission, and the same in the whole group.
 #[test]
-fn pod_group_key_of_the_example() {
+fn leader_and_worker_share_the_group_key() {
     let pods = example("tensorrt-llm/lws.yaml");
     let key = |pod: &Value| {
         pod["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/group-key"]
@@ -247,9 +247,9 @@ fn pod_group_key_of_the_example() {
     assert_eq!(variables(&pods[0])["GROUP_KEY"], key(&pods[0]));
 }
 
-/// IM-6: names of workers follow from the address of the leader.
+/// The llama.cpp leader computes its workers' addresses from its own.
 #[test]
-fn kue_usr_2_worker_names_of_the_example() {
+fn worker_addresses_derive_from_the_leader_address() {
     let pods = example("llamacpp/lws.yaml");
     for (index, pod) in pods.iter().enumerate().skip(1) {
         let address = format!(
@@ -264,9 +264,8 @@ fn kue_usr_2_worker_names_of_the_example() {
     }
 }
 
-/// DOC-1: each folder is described.
 #[test]
-fn kc_examples_have_a_readme() {
+fn every_example_has_a_readme() {
     let index = std::fs::read_to_string(examples().join("README.md")).unwrap();
     for entry in std::fs::read_dir(examples()).unwrap() {
         let path = entry.unwrap().path();

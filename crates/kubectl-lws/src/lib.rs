@@ -1,8 +1,8 @@
-//! `kubectl lws`: what users ask about their sets, and the few things they do to them.
+//! The `kubectl lws` plugin.
 //!
-//! Every command is cut in two. What it says is decided from objects alone, in functions that are tested without a cluster; reading those objects and
-//! writing the few patches is a thin shell around that. Rules, plans and messages are those of `lws-core`, so that what is foretold here is what the
-//! controller does.
+//! Each command fetches objects and passes them to pure functions, which are tested without a
+//! cluster. Validation and rollout planning come from `lws-core`, so the plugin and the controller
+//! agree.
 
 mod cli;
 mod cluster;

@@ -1,4 +1,4 @@
-//! The program that kubectl runs for `kubectl lws`.
+//! The `kubectl-lws` binary.
 
 use std::process::ExitCode;
 
@@ -8,7 +8,7 @@ fn main() -> ExitCode {
     kubectl_lws::run(std::env::args_os())
 }
 
-/// Executes this program again if `NO_PROXY` has entries that kube rejects, such as the empty one
+/// Re-executes this binary if `NO_PROXY` has entries that kube rejects, such as the empty one
 /// after a trailing comma. Changing the environment in place would need unsafe code.
 #[cfg(unix)]
 fn sanitize_no_proxy() {

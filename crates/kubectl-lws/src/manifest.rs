@@ -1,4 +1,4 @@
-//! Reads manifests: files and folders of them, with one or several documents each, in YAML or JSON.
+//! Reads multi-document YAML or JSON manifests from files and directories.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -10,22 +10,19 @@ use serde_json::Value;
 
 use crate::cluster::Kind;
 
-/// An object of ours in a manifest.
+/// A LeaderWorkerSet or DisaggregatedSet from a manifest.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
-    /// Its kind.
     pub kind: Kind,
-    /// The object as it is written.
+    /// The object before defaulting.
     pub object: Value,
 }
 
 impl Manifest {
-    /// `metadata.name`.
     pub fn name(&self) -> &str {
         self.text("/metadata/name")
     }
 
-    /// `metadata.namespace`, if it is written.
     pub fn namespace(&self) -> Option<&str> {
         Some(self.text("/metadata/namespace")).filter(|name| !name.is_empty())
     }
@@ -36,7 +33,7 @@ impl Manifest {
     }
 }
 
-/// All objects of ours in files and folders; `-` is stdin. Other kinds are passed over.
+/// Reads files, directories or stdin (`-`), skipping other kinds. Fails if no object remains.
 pub fn read(paths: &[PathBuf]) -> Result<Vec<Manifest>> {
     let mut manifests = Vec::new();
     for path in paths {
@@ -53,14 +50,14 @@ pub fn read(paths: &[PathBuf]) -> Result<Vec<Manifest>> {
             .map(|path| path.display().to_string())
             .collect();
         bail!(
-            "no LeaderWorkerSet and no DisaggregatedSet in {}",
+            "no LeaderWorkerSet or DisaggregatedSet found in {}",
             paths.join(", ")
         );
     }
     Ok(manifests)
 }
 
-/// The files that kubectl would take from a folder, or the file itself.
+/// Expands a directory to its manifest files, like kubectl without `--recursive`.
 fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);
@@ -83,7 +80,7 @@ fn text(file: &Path) -> io::Result<String> {
     }
 }
 
-/// The objects of ours in a text.
+/// Parses the content of one file, and flattens `List` objects.
 pub fn parse(text: &str) -> Result<Vec<Manifest>> {
     let mut options = serde_saphyr::Options::default();
     // kubectl reads YAML 1.1, where `0755` is octal, and keeps the last of two equal keys.
@@ -135,7 +132,10 @@ fn ours(object: Value) -> Result<Option<Manifest>> {
         _ => return Ok(None),
     };
     if version != "v1" {
-        bail!("{kind} of {}: only v1 is known", text("apiVersion"));
+        bail!(
+            "{kind} has unsupported apiVersion {}; use v1",
+            text("apiVersion")
+        );
     }
     Ok(Some(Manifest { kind, object }))
 }
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kc_documents_of_ours_are_taken_and_others_passed_over() {
+    fn skips_other_kinds() {
         let text = "
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
@@ -174,7 +174,7 @@ metadata: {name: c, namespace: prod}
     }
 
     #[test]
-    fn kc_folders_are_read_as_kubectl_does() {
+    fn reads_directories_without_recursion() {
         let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples");
         let found = read(&[examples.join("vllm"), examples.join("nginx/lws.yaml")]).unwrap();
         let names: Vec<_> = found.iter().map(Manifest::name).collect();
@@ -195,7 +195,7 @@ metadata: {name: c, namespace: prod}
     }
 
     #[test]
-    fn kc_other_versions_are_refused() {
+    fn rejects_other_api_versions() {
         let text = "{apiVersion: leaderworkerset.x-k8s.io/v2, kind: LeaderWorkerSet}";
         assert!(parse(text).is_err());
     }

@@ -1,4 +1,4 @@
-//! How reports are printed: tables, colours, JSON and YAML.
+//! Prints reports as tables, JSON or YAML.
 
 use std::io::Write;
 
@@ -8,39 +8,33 @@ use anyhow::Result;
 use clap::ValueEnum;
 use serde::Serialize;
 
-/// Characters by which keys of groups and revisions are told apart, and that are shown of them.
+/// Length to which group keys and revision hashes are abbreviated.
 pub const SHORT_KEY: usize = 8;
 
-/// `-o`.
+/// The value of `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Table,
-    /// For people with wide screens.
+    /// Text with additional columns.
     Wide,
-    /// For programs.
     Json,
-    /// For programs and people.
     Yaml,
 }
 
-/// Colours, or none.
+/// The color setting of the output.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Paint {
     is_on: bool,
 }
 
-/// What a colour says.
+/// The meaning of a piece of output, which selects its color.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
-    /// As it should be.
     Good,
-    /// On the way.
     Busy,
-    /// Wrong.
     Bad,
-    /// Nothing special.
     Plain,
 }
 
@@ -73,7 +67,6 @@ impl Paint {
 pub struct Cell(String, Tone);
 
 impl Cell {
-    /// A cell in a colour.
     pub fn toned(tone: Tone, text: impl Into<String>) -> Self {
         Self(text.into(), tone)
     }
@@ -104,7 +97,6 @@ enum Line {
 }
 
 impl Table {
-    /// A table with a heading.
     pub fn new(heading: &[&str]) -> Self {
         let row = heading.iter().map(|text| Cell::from(*text)).collect();
         Self {
@@ -112,17 +104,16 @@ impl Table {
         }
     }
 
-    /// Adds a row.
     pub fn row(&mut self, cells: Vec<Cell>) {
         self.lines.push(Line::Row(cells));
     }
 
-    /// Adds a line that keeps to no column.
+    /// Adds a line that spans all columns.
     pub fn text(&mut self, tone: Tone, text: impl Into<String>) {
         self.lines.push(Line::Text(tone, text.into()));
     }
 
-    /// The table as text, three blanks between columns, as kubectl's.
+    /// Renders the table with three spaces between columns, like kubectl.
     pub fn render(&self, paint: Paint) -> String {
         let widths = self.widths();
         let mut text = String::new();
@@ -162,12 +153,16 @@ fn render_row(cells: &[Cell], widths: &[usize], paint: Paint) -> String {
     row.trim_end().to_owned()
 }
 
-/// The report as JSON or YAML; `None` for the formats that a command writes itself.
-pub fn structured<T: Serialize>(report: &T, format: Format) -> Result<Option<String>> {
+/// Formats `report` as JSON or YAML, or calls `render` for the human-readable formats.
+pub fn format(
+    report: &impl Serialize,
+    format: Format,
+    render: impl FnOnce() -> String,
+) -> Result<String> {
     Ok(match format {
-        Format::Table | Format::Wide => None,
-        Format::Json => Some(format!("{}\n", serde_json::to_string_pretty(report)?)),
-        Format::Yaml => Some(serde_saphyr::to_string(report)?),
+        Format::Table | Format::Wide => render(),
+        Format::Json => format!("{}\n", serde_json::to_string_pretty(report)?),
+        Format::Yaml => serde_saphyr::to_string(report)?,
     })
 }
 
@@ -180,12 +175,12 @@ pub fn print(text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Writes a line to stderr. Nobody is left to tell when that is closed.
+/// Writes a line to stderr. A failure to do so cannot be reported.
 pub fn complain(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
-/// A time span as kubectl shows ages: 12s, 5m, 3h, 2d.
+/// Formats an age like kubectl: 12s, 5m, 3h, 2d.
 pub fn age(seconds: i64) -> String {
     let (minute, hour, day) = (60, 3600, 86400);
     match seconds.max(0) {
@@ -201,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kc_columns_are_aligned_and_colours_take_no_room() {
+    fn color_codes_do_not_affect_column_alignment() {
         let mut table = Table::new(&["NAME", "READY"]);
         table.row(vec!["├─ a".into(), Cell::toned(Tone::Good, "1/1")]);
         table.text(Tone::Bad, "   why");
@@ -216,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn kc_ages_as_kubectl_shows_them() {
+    fn formats_ages_like_kubectl() {
         for (seconds, text) in [
             (-5, "0s"),
             (119, "119s"),
@@ -229,16 +224,14 @@ mod tests {
     }
 
     #[test]
-    fn kc_structured_formats() {
+    fn serializes_json_and_yaml() {
         let report = serde_json::json!({"a": [1], "b": []});
-        assert_eq!(structured(&report, Format::Table).unwrap(), None);
+        let output = |kind| format(&report, kind, || "table".to_owned()).unwrap();
+        assert_eq!(output(Format::Table), "table");
         assert_eq!(
-            structured(&report, Format::Json).unwrap().unwrap(),
+            output(Format::Json),
             "{\n  \"a\": [\n    1\n  ],\n  \"b\": []\n}\n"
         );
-        assert_eq!(
-            structured(&report, Format::Yaml).unwrap().unwrap(),
-            "a:\n- 1\nb: []\n"
-        );
+        assert_eq!(output(Format::Yaml), "a:\n- 1\nb: []\n");
     }
 }

@@ -1,7 +1,7 @@
-//! `kubectl lws preview`: what applying a manifest would do.
+//! `kubectl lws preview`: shows what applying a manifest would do.
 //!
-//! [`fetch`] reads what there is, or makes it up from a second manifest; [`report`] says what follows, with the planners of the controller; [`render`]
-//! prints it.
+//! [`fetch`] reads the live state, [`report`] runs the controller's planners on it, and [`render`]
+//! formats the result.
 
 mod fetch;
 mod render;
@@ -10,46 +10,46 @@ mod slice_warnings;
 mod templates;
 
 use std::path::PathBuf;
+use std::process::ExitCode;
 
 use anyhow::Result;
 
-use crate::cli::Found;
 use crate::cluster::Connection;
 use crate::manifest;
 use crate::output::{self, Format, Paint};
 use crate::validate::Assumed;
 
 const EXAMPLES: &str = "Examples:
-  kubectl lws preview -f llm.yaml                     against the live object
-  kubectl lws preview -f llm.yaml --offline           as a new object, without a cluster
-  kubectl lws preview -f new.yaml --from old.yaml     as a change of a healthy set, without a cluster
+  kubectl lws preview -f llm.yaml                     Compare with the live object
+  kubectl lws preview -f llm.yaml --offline           Preview a new object, without a cluster
+  kubectl lws preview -f new.yaml --from old.yaml     Compare two files, without a cluster
   kubectl lws preview -f llm.yaml -o json
 
-What a manifest leaves out stays as it is, unless the last kubectl apply had set it: then it goes back to its default. New groups are taken to
-become ready one after the other, the highest index first.";
+As with kubectl apply, an omitted field keeps its value unless the previous apply set it.
+The preview assumes that new groups become ready one at a time, highest index first.";
 
 /// Arguments of `kubectl lws preview`.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// File or folder with manifests; - is stdin. May be repeated.
+    /// Manifest file or directory, or - for stdin. Can be repeated.
     #[arg(short, long, value_name = "FILE", required = true)]
     filename: Vec<PathBuf>,
-    /// Ask no cluster: the objects are new.
+    /// Treat the objects as new, without contacting a cluster.
     #[arg(long, conflicts_with = "from")]
     offline: bool,
-    /// Ask no cluster: the objects of this file run, with every group ready.
+    /// Compare with this file instead of a cluster, assuming that all groups are ready.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     #[command(flatten)]
     assumed: Assumed,
-    /// How to print.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
 }
 
 /// Runs the command.
-pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<Found> {
+pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<ExitCode> {
     let manifests = manifest::read(&arguments.filename)?;
     let mut reports = Vec::new();
     if arguments.offline || arguments.from.is_some() {
@@ -84,11 +84,14 @@ pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -
             reports.push(report);
         }
     }
-    let text = match output::structured(&reports, arguments.output)? {
-        Some(text) => text,
-        None => render::render(&reports, paint),
-    };
+    let text = output::format(&reports, arguments.output, || {
+        render::render(&reports, paint)
+    })?;
     output::print(&text)?;
     let is_denied = reports.iter().any(|report| report.denial.is_some());
-    Ok(if is_denied { Found::Bad } else { Found::Good })
+    Ok(if is_denied {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::SUCCESS
+    })
 }

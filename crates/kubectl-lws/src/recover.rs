@@ -1,40 +1,41 @@
-//! `kubectl lws recover`: brings groups back whose restart budget is used up (FAIL-74).
+//! `kubectl lws recover`: recreates groups that exhausted their restart budget.
 //!
-//! The request is an annotation on the leader pod that was kept; the controller does the rest.
+//! The command only annotates the retained leader pod. The controller recreates the group.
+
+use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube::api::{Api, ListParams, Patch, PatchParams};
+use kube::api::{Api, ListParams, Patch};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{annotation, label};
 use lws_core::model::decode::Lenient;
 use serde_json::{Value, json};
 
-use crate::cli::Found;
 use crate::cluster::{Connection, Kind, Named};
 use crate::objects;
 use crate::output::{self, SHORT_KEY};
-use crate::rollout::FIELD_MANAGER;
+use crate::rollout::patch_params;
 
 /// Arguments of `kubectl lws recover`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
-  kubectl lws recover llm        all groups of llm whose restart budget is used up
-  kubectl lws recover llm 1      only group 1
+  kubectl lws recover llm        Recover all exhausted groups
+  kubectl lws recover llm 1      Recover only group 1
 
-The group comes back with its full budget. Look at its pods first: they were kept for that.")]
+Recovery resets the restart budget and removes the failed pods, so inspect them first.")]
 pub struct Arguments {
     /// NAME or lws/NAME.
     name: Named,
-    /// The group as the status names it, or its leader pod.
+    /// Group index or key as shown by `kubectl lws status`, or the name of the leader pod.
     group: Option<String>,
 }
 
-/// The leaders to annotate.
+/// Selects the leaders to annotate.
 ///
 /// # Errors
-/// When a group is named that needs no recovery.
+/// Fails if `group` does not exist or is not exhausted.
 pub fn choose<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
     let is_exhausted = |leader: &&Pod| {
         leader
@@ -51,12 +52,12 @@ pub fn choose<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod
         leader.name_any() == group || index == group || is_key && index.starts_with(group)
     };
     let Some(leader) = leaders.iter().find(is_meant) else {
-        return Err(format!("there is no group {group}"));
+        return Err(format!("group {group} not found"));
     };
     if !is_exhausted(&leader) {
         let name = leader.name_any();
         return Err(format!(
-            "the restart budget of group {group} is not used up; to make the group anew, delete its leader pod {name}"
+            "the restart budget of group {group} is not exhausted; to recreate the group, delete its leader pod {name}"
         ));
     }
     Ok(vec![leader])
@@ -69,17 +70,17 @@ fn index(leader: &Pod) -> &str {
         .map_or("", String::as_str)
 }
 
-/// FAIL-74. The UID keeps a successor of that name from being annotated.
+/// Builds the patch. The UID makes it fail on a replacement pod with the same name.
 fn request(leader: &Pod) -> Value {
     json!({"metadata": {"uid": leader.metadata.uid, "annotations": {annotation::RECOVER: "true"}}})
 }
 
 /// Runs the command.
-pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<Found> {
+pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
     let Arguments { name, group } = arguments;
     if name.kind == Kind::DisaggregatedSet {
         bail!(
-            "name the LeaderWorkerSet of the role: kubectl get lws -l disaggregatedset.x-k8s.io/name={}",
+            "specify the LeaderWorkerSet of the role: kubectl get lws -l disaggregatedset.x-k8s.io/name={}",
             name.name
         );
     }
@@ -100,13 +101,9 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<Found
     if chosen.is_empty() {
         output::print(&format!("no group of {} needs recovery\n", name.name))?;
     }
-    let parameters = PatchParams {
-        field_manager: Some(FIELD_MANAGER.to_owned()),
-        ..PatchParams::default()
-    };
     for leader in chosen {
         let patch = Patch::Merge(request(leader));
-        pods.patch(&leader.name_any(), &parameters, &patch)
+        pods.patch(&leader.name_any(), &patch_params(), &patch)
             .await
             .context("cannot annotate the leader pod")?;
         output::print(&format!(
@@ -115,7 +112,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<Found
             name.name
         ))?;
     }
-    Ok(Found::Good)
+    Ok(ExitCode::SUCCESS)
 }
 
 #[cfg(test)]
@@ -133,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_74_groups_to_recover() {
+    fn selects_only_exhausted_groups() {
         let leaders = [leader("0", false), leader("1", true), leader("2", true)];
         let names = |group| -> Result<Vec<String>, String> {
             Ok(choose(&leaders, group)?
@@ -149,7 +146,7 @@ mod tests {
                 .unwrap_err()
                 .contains("delete its leader pod llm-0")
         );
-        assert_eq!(names(Some("7")).unwrap_err(), "there is no group 7");
+        assert_eq!(names(Some("7")).unwrap_err(), "group 7 not found");
         let leaders = [leader("c6da7bcc0123", true), leader("12345678", true)];
         for (group, found) in [("c6da7bcc", true), ("c6da7b", false), ("1234567", false)] {
             assert_eq!(choose(&leaders, Some(group)).is_ok(), found, "{group}");
@@ -157,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_74_request_names_the_incarnation() {
+    fn patch_has_a_uid_precondition() {
         let expected =
             json!({"metadata": {"uid": "u", "annotations": {annotation::RECOVER: "true"}}});
         assert_eq!(request(&leader("1", true)), expected);

@@ -1,10 +1,12 @@
 //! `kubectl lws rollout`: follow, restart, pause and resume.
 //!
-//! A rollout is paused by the user's own partition, so that any tool can see it and undo it. Sets with Hash identity have no partition, and a
-//! DisaggregatedSet rolls its roles itself: neither can be paused. There is no history and no undo, since old revisions are not kept.
+//! Pausing sets the partition in the spec, so other tools can see and revert it. Hash identity and
+//! DisaggregatedSets have no partition and cannot be paused. There is no history or undo, because
+//! old revisions are not kept.
 
 mod verify;
 
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -23,12 +25,11 @@ use lws_core::model::decode::Lenient;
 use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
 
-use crate::cli::Found;
 use crate::cluster::{Cluster, Connection, Kind, Named};
 use crate::{objects, output};
 
-/// Field manager of what users change through this plugin.
-pub const FIELD_MANAGER: &str = "kubectl-lws";
+/// Field manager of the plugin's writes.
+const FIELD_MANAGER: &str = "kubectl-lws";
 /// Annotation that `kubectl rollout restart` uses for other kinds.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
@@ -47,38 +48,38 @@ pub enum Command {
     Status {
         /// NAME, lws/NAME or ds/NAME.
         name: Named,
-        /// With --watch=false say how it stands, and end.
+        /// Wait for completion. With --watch=false, print the current status and exit.
         #[arg(
             short, long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set,
             num_args = 0..=1, require_equals = true, default_missing_value = "true"
         )]
         watch: bool,
-        /// Give up after this time, e.g. 90s or 10m; without it never.
+        /// Maximum time to wait, such as 90s or 10m. Unlimited by default.
         #[arg(long, value_parser = duration)]
         timeout: Option<Duration>,
     },
-    /// Make all groups anew, under the rollout strategy.
+    /// Recreate all groups, following the rollout strategy.
     Restart {
         /// NAME, lws/NAME or ds/NAME.
         name: Named,
     },
-    /// Let no further group be updated.
+    /// Stop updating further groups.
     #[command(
-        after_help = "Sets spec.rolloutStrategy.rollingUpdateConfiguration.partition to what the rollout has reached; without a rollout to the
-number of groups, so that the next change waits; with maxSurge the surge groups alone come up with it."
+        after_help = "Sets spec.rolloutStrategy.rollingUpdateConfiguration.partition to the rollout's current position.
+If no rollout is in progress, sets it to replicas, so that the next change creates only surge groups."
     )]
     Pause {
         /// NAME or lws/NAME.
         name: Named,
     },
-    /// Let a paused rollout go on.
+    /// Resume a paused rollout.
     #[command(after_help = "Examples:
-  kubectl lws rollout resume llm                   to the end
-  kubectl lws rollout resume llm --partition 3     groups 3 and up only: a canary")]
+  kubectl lws rollout resume llm                   Update all groups
+  kubectl lws rollout resume llm --partition 3     Update only groups 3 and above, as a canary")]
     Resume {
         /// NAME or lws/NAME.
         name: Named,
-        /// Lowest group index that is updated.
+        /// Lowest group index to update.
         #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(i32).range(0..))]
         partition: i32,
     },
@@ -87,17 +88,15 @@ number of groups, so that the next change waits; with maxSurge the surge groups 
 fn duration(text: &str) -> Result<Duration, String> {
     let span = text.parse::<jiff::SignedDuration>().ok();
     let span = span.and_then(|span| Duration::try_from(span).ok());
-    span.ok_or_else(|| "not a time such as 90s or 10m".to_owned())
+    span.ok_or_else(|| "expected a duration such as 90s or 10m".to_owned())
 }
 
-/// How a rollout stands.
+/// The state of a rollout, with the message to print.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// It is complete.
     Done(String),
-    /// It is on the way, or waits.
     Going(String),
-    /// It cannot complete without a user.
+    /// The rollout cannot complete without user action.
     Stalled(String),
 }
 
@@ -114,7 +113,7 @@ fn failure(set: &impl ResourceExt, conditions: &[Condition]) -> Option<Progress>
         .or(retried.map(Progress::Going))
 }
 
-/// How the rollout of a LeaderWorkerSet stands.
+/// Derives the rollout state of a LeaderWorkerSet from its status.
 pub fn progress(set: &LeaderWorkerSet) -> Progress {
     let name = set.name_any();
     let status = set.status.clone().unwrap_or_default();
@@ -123,7 +122,7 @@ pub fn progress(set: &LeaderWorkerSet) -> Progress {
     }
     if status.observed_generation < set.metadata.generation.unwrap_or_default() {
         return Progress::Going(format!(
-            "Waiting for the controller to see the change of {name}"
+            "Waiting for the controller to observe the update of {name}"
         ));
     }
     let wanted = set.spec.replicas();
@@ -132,7 +131,8 @@ pub fn progress(set: &LeaderWorkerSet) -> Progress {
         GroupIdentity::Hash => 0,
     };
     let to_update = wanted.saturating_sub(partition).max(0);
-    // Surge groups are new ones. With a partition they stay until it is 0.
+    // Surge groups count as updated, but replace no old group. They remain until the partition is
+    // 0.
     let surge = status.replicas.saturating_sub(wanted).max(0);
     let updated = status.updated_replicas.saturating_sub(surge).max(0);
     let ready = status.ready_replicas;
@@ -143,13 +143,13 @@ pub fn progress(set: &LeaderWorkerSet) -> Progress {
         return Progress::Going(text);
     }
     if surge > 0 && partition == 0 {
-        return Progress::Going(format!("{surge} groups of {name} are still to be removed"));
+        return Progress::Going(format!("{surge} groups of {name} are pending removal"));
     }
     if ready < wanted || !is_true(&status.conditions, "Available") {
         return Progress::Going(format!("{ready} of {wanted} groups of {name} are ready"));
     }
     if partition > 0 && is_true(&status.conditions, "UpdateInProgress") {
-        return Progress::Going(format!("{name} waits at partition {partition}"));
+        return Progress::Going(format!("{name} is waiting at partition {partition}"));
     }
     let held = match partition {
         0 => String::new(),
@@ -160,7 +160,7 @@ pub fn progress(set: &LeaderWorkerSet) -> Progress {
     ))
 }
 
-/// How the rollout of a DisaggregatedSet stands.
+/// Derives the rollout state of a DisaggregatedSet from its status.
 pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
     let name = set.name_any();
     let status = set.status.clone().unwrap_or_default();
@@ -169,7 +169,7 @@ pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
     }
     if status.observed_generation < set.metadata.generation.unwrap_or_default() {
         return Progress::Going(format!(
-            "Waiting for the controller to see the change of {name}"
+            "Waiting for the controller to observe the update of {name}"
         ));
     }
     let roles: Vec<String> = status
@@ -204,7 +204,7 @@ fn is_true(conditions: &[Condition], kind: &str) -> bool {
     find_true(conditions, kind).is_some()
 }
 
-/// What pausing takes: the partition to set, or why there is nothing to set.
+/// Returns the partition that pauses the rollout, or the reason why it cannot be paused.
 pub fn pause(set: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32, String> {
     let name = set.name_any();
     if set.spec.group_identity() == GroupIdentity::Hash {
@@ -227,26 +227,25 @@ pub fn pause(set: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32
         && revisions.is_some_and(|status| status.current_revision != status.update_revision);
     if !is_true(&status.conditions, "UpdateInProgress") && !is_finishing {
         let all = set.spec.replicas();
-        // ORD-124: under a higher partition updated groups would be rebuilt from the old revision. Surge groups count as updated.
+        // Raising the partition above updated groups would recreate them from the old revision when
+        // they fail. Surge groups count as updated, so compare with all existing groups.
         let holds_back = status.updated_replicas < all.max(status.replicas);
         return if own > 0 && (own >= all || holds_back) {
-            Err(format!("{name} is paused already: its partition is {own}"))
+            Err(format!("{name} is already paused at partition {own}"))
         } else {
             Ok(all)
         };
     }
     match reached {
         0 => Err(format!(
-            "{name} cannot be paused any more: its last groups are being updated"
+            "{name} can no longer be paused: its last groups are being updated"
         )),
-        reached if reached <= own => {
-            Err(format!("{name} is paused already: its partition is {own}"))
-        }
+        reached if reached <= own => Err(format!("{name} is already paused at partition {own}")),
         reached => Ok(reached),
     }
 }
 
-/// Whether resuming changes anything, or why not.
+/// Returns `partition` if it is lower than the current one, and an error message otherwise.
 pub fn resume(set: &LeaderWorkerSet, partition: i32) -> Result<i32, String> {
     let name = set.name_any();
     if set.spec.group_identity() == GroupIdentity::Hash {
@@ -256,7 +255,7 @@ pub fn resume(set: &LeaderWorkerSet, partition: i32) -> Result<i32, String> {
     }
     match set.spec.partition() {
         0 => Err(format!("{name} is not paused")),
-        own if partition >= own => Err(format!("the partition of {name} is {own} already")),
+        own if partition >= own => Err(format!("the partition of {name} is already {own}")),
         _ => Ok(partition),
     }
 }
@@ -279,7 +278,7 @@ fn ensure_not_paused(set: &LeaderWorkerSet) -> Result<()> {
     Ok(())
 }
 
-/// The merge patch that changes every template.
+/// Builds a merge patch that sets the restart annotation on the pod templates.
 pub fn restart(set: &LeaderWorkerSet, now: Timestamp) -> Value {
     let template = template_patch(now);
     let group = match set.spec.leader_worker_template.leader_template {
@@ -293,7 +292,8 @@ fn template_patch(now: Timestamp) -> Value {
     json!({"metadata": {"annotations": {RESTARTED_AT: at(now)}}})
 }
 
-/// The set with every template of every role changed. A list is patched as a whole, so the version that was read goes with it.
+/// Builds a merge patch that sets the restart annotation on the pod templates of every role. It
+/// replaces the whole list, so it includes the resourceVersion to detect concurrent changes.
 pub fn restart_roles(mut set: Value, now: Timestamp) -> Value {
     let roles = set.pointer_mut("/spec/roles").and_then(Value::as_array_mut);
     for role in roles.into_iter().flatten() {
@@ -328,7 +328,7 @@ fn at(now: Timestamp) -> String {
 }
 
 /// Runs a command.
-pub async fn run(connection: &Connection, command: &Command) -> Result<Found> {
+pub async fn run(connection: &Connection, command: &Command) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
     match command {
         Command::Status {
@@ -356,7 +356,7 @@ pub async fn run(connection: &Connection, command: &Command) -> Result<Found> {
 
 async fn only_sets(cluster: &Cluster, name: &Named) -> Result<LeaderWorkerSet> {
     if name.kind == Kind::DisaggregatedSet {
-        bail!("{name} cannot be paused: it rolls its roles out itself, and has no partition");
+        bail!("{name} cannot be paused: a DisaggregatedSet has no partition");
     }
     sets(cluster)
         .get(&name.name)
@@ -378,29 +378,30 @@ async fn write_partition(
     set: &LeaderWorkerSet,
     partition: Result<i32, String>,
     done: &str,
-) -> Result<Found> {
+) -> Result<ExitCode> {
     let partition = partition.map_err(anyhow::Error::msg)?;
     let name = set.name_any();
     let own = set.spec.partition();
     let patch = Patch::Merge(partition_patch(set, partition));
     sets(cluster)
-        .patch(&name, &parameters(), &patch)
+        .patch(&name, &patch_params(), &patch)
         .await
-        .context("cannot write the partition")?;
+        .context("cannot update the partition")?;
     output::print(&format!(
         "leaderworkerset/{name} {done}: partition {own} -> {partition}\n"
     ))?;
-    Ok(Found::Good)
+    Ok(ExitCode::SUCCESS)
 }
 
-fn parameters() -> PatchParams {
+/// Returns the parameters for a patch by the plugin.
+pub fn patch_params() -> PatchParams {
     PatchParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
         ..PatchParams::default()
     }
 }
 
-async fn restart_now(cluster: &Cluster, name: &Named) -> Result<Found> {
+async fn restart_now(cluster: &Cluster, name: &Named) -> Result<ExitCode> {
     let now = Timestamp::now();
     let failed = || format!("cannot restart {name}");
     let kind = match name.kind {
@@ -410,7 +411,7 @@ async fn restart_now(cluster: &Cluster, name: &Named) -> Result<Found> {
             let set = objects::with_complete_spec(set)?;
             ensure_not_paused(&set).with_context(failed)?;
             let patch = Patch::Merge(restart(&set, now));
-            sets.patch(&name.name, &parameters(), &patch)
+            sets.patch(&name.name, &patch_params(), &patch)
                 .await
                 .with_context(failed)?;
             "leaderworkerset"
@@ -420,14 +421,14 @@ async fn restart_now(cluster: &Cluster, name: &Named) -> Result<Found> {
             let set = sets.get(&name.name).await.with_context(failed)?;
             let set = objects::with_complete_spec(set)?;
             let patch = Patch::Merge(restart_roles(serde_json::to_value(set)?, now));
-            sets.patch(&name.name, &parameters(), &patch)
+            sets.patch(&name.name, &patch_params(), &patch)
                 .await
                 .with_context(failed)?;
             "disaggregatedset"
         }
     };
     output::print(&format!("{kind}/{} restarted\n", name.name))?;
-    Ok(Found::Good)
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn follow(
@@ -435,14 +436,14 @@ async fn follow(
     name: &Named,
     watch: bool,
     timeout: Option<Duration>,
-) -> Result<Found> {
+) -> Result<ExitCode> {
     let told = follow_and_verify(cluster, name, watch);
     match timeout {
         None => told.await,
         Some(limit) => match tokio::time::timeout(limit, told).await {
             Ok(told) => told,
             Err(_) => bail!(
-                "{name} is not rolled out within {limit:?}; kubectl lws status {} says why",
+                "timed out after {limit:?} waiting for the rollout of {name}; run `kubectl lws status {}` for details",
                 name.word()
             ),
         },
@@ -450,7 +451,7 @@ async fn follow(
 }
 
 /// Follows the status, and reports success only if the pods confirm it.
-async fn follow_and_verify(cluster: &Cluster, name: &Named, watch: bool) -> Result<Found> {
+async fn follow_and_verify(cluster: &Cluster, name: &Named, watch: bool) -> Result<ExitCode> {
     let mut contradicted = Duration::ZERO;
     loop {
         let done = match name.kind {
@@ -460,12 +461,12 @@ async fn follow_and_verify(cluster: &Cluster, name: &Named, watch: bool) -> Resu
             }
         };
         let Some(done) = done else {
-            return Ok(Found::Good);
+            return Ok(ExitCode::SUCCESS);
         };
         let start = Instant::now();
         let Some(shortfall) = verify::shortfall(cluster, name).await? else {
             output::print(&format!("{done}\n"))?;
-            return Ok(Found::Good);
+            return Ok(ExitCode::SUCCESS);
         };
         if contradicted >= STALE_AFTER {
             bail!(
@@ -482,7 +483,7 @@ async fn follow_and_verify(cluster: &Cluster, name: &Named, watch: bool) -> Resu
     }
 }
 
-/// Prints a rollout that is under way, fails on a stalled one, and returns the summary of a
+/// Prints a rollout that is in progress, fails on a stalled one, and returns the summary of a
 /// complete one.
 fn show(progress: &Progress) -> Result<Option<String>> {
     match progress {
@@ -525,7 +526,7 @@ where
         .map(Some)
 }
 
-/// Goes on where the watch fails, since it recovers by itself; not where the API server refuses it, since that lasts.
+/// Follows a watch until the rollout completes. Retries all watch errors except 401 and 403.
 async fn follow_changes<K>(
     changes: impl Stream<Item = watcher::Result<Option<K>>>,
     name: &Named,
@@ -535,16 +536,14 @@ async fn follow_changes<K>(
     pin_mut!(changes);
     loop {
         let set = match changes.next().await.context("the watch ended")? {
-            Ok(set) => set.with_context(|| format!("{name} is gone"))?,
+            Ok(set) => set.with_context(|| format!("{name} was deleted"))?,
             Err(error) => {
                 let answer = answer(&error);
                 let words = answer.map_or_else(|| error.to_string(), |said| said.message.clone());
                 if answer.is_some_and(|said| matches!(said.code, 401 | 403)) {
                     bail!("cannot watch {name}: {words}");
                 }
-                output::complain(&format!(
-                    "warning: cannot watch {name}, trying again: {words}"
-                ));
+                output::complain(&format!("warning: cannot watch {name}, retrying: {words}"));
                 continue;
             }
         };
@@ -558,7 +557,7 @@ async fn follow_changes<K>(
     }
 }
 
-/// What the API server said, if it is that which failed the watch.
+/// Returns the API server's status, if it caused the watch error.
 fn answer(error: &watcher::Error) -> Option<&Status> {
     match error {
         watcher::Error::InitialListFailed(kube::Error::Api(status))

@@ -21,20 +21,20 @@ static CRDS: LazyLock<serde_json::Result<Vec<PublishedCrd>>> = LazyLock::new(crd
 
 fn schema_of(kind: impl std::fmt::Display) -> Result<&'static Value> {
     let name = Value::from(kind.to_string());
-    let crds = CRDS.as_ref().context("the schemas cannot be read")?;
+    let crds = CRDS.as_ref().context("cannot load the embedded CRDs")?;
     crds.iter()
         .find(|crd| crd.definition.pointer("/spec/names/kind") == Some(&name))
         .and_then(|crd| {
             crd.definition
                 .pointer("/spec/versions/0/schema/openAPIV3Schema")
         })
-        .with_context(|| format!("there is no schema of {kind}"))
+        .with_context(|| format!("no schema for {kind}"))
 }
 
 /// Returns the unknown fields of the object, or else its violations of the structural schema.
 ///
 /// # Errors
-/// When this program has no schema of the kind.
+/// Fails if the embedded CRDs cannot be loaded.
 pub fn refusal(kind: Kind, object: &Value) -> Result<Option<String>> {
     let mut validator = Validator::default();
     validator.object("", schema_of(kind)?, &defaulted(kind, object)?);
@@ -103,7 +103,7 @@ struct Validator {
 }
 
 impl Validator {
-    /// Unknown members are found while the object is read, so that nothing else is looked at.
+    /// Formats the errors. As in the API server, unknown fields fail decoding and hide the rest.
     fn into_message(self) -> Option<String> {
         let unknown: Vec<String> = self
             .unknown
@@ -224,12 +224,12 @@ fn list_key(list_schema: &Value, item: &Value) -> Option<Value> {
     }
 }
 
-/// What is there, or null.
+/// Returns a field, or null if it is absent.
 fn member<'a>(value: &'a Value, name: &str) -> &'a Value {
     value.get(name).unwrap_or(&Value::Null)
 }
 
-/// Members that are there: `null` reads as absent.
+/// Returns the fields that are not null.
 fn present(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let members = value.as_object().into_iter().flat_map(Map::iter);
     members
@@ -297,7 +297,7 @@ fn unmet_constraint(schema: &Value, value: &Value) -> Option<String> {
     }
 }
 
-/// The type of a value in the words of a schema.
+/// Returns the OpenAPI type of a value.
 fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn crd_schema_finds_what_an_api_server_finds() {
+    fn reports_the_same_errors_as_the_api_server() {
         let template = |members: Value| json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [members]}}}});
         for (spec, denial) in [
             (
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn crd_schema_of_roles_is_known_too() {
+    fn rejects_unknown_fields_in_roles() {
         let set = json!({"spec": {"roles": [{"name": "a", "spce": {}}]}});
         let words = refusal(Kind::DisaggregatedSet, &set).unwrap().unwrap();
         assert!(words.contains("spec.roles[0].spce"), "{words}");

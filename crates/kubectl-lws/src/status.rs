@@ -1,71 +1,68 @@
-//! `kubectl lws status`: sets as trees of groups and pods, and why something is not ready.
+//! `kubectl lws status`: shows a tree of groups and pods, and why they are not ready.
 //!
-//! [`fetch`] reads the objects of a namespace, [`report`] makes the tree, [`roles`] puts a DisaggregatedSet above its trees, [`why`] finds the reasons, [`render`] prints.
+//! [`fetch`] reads the objects, [`report`] and [`roles`] build the tree, [`reasons`] explains what
+//! is not ready, and [`render`] formats the result.
 
 mod fetch;
+mod reasons;
 mod render;
 mod report;
 mod roles;
-mod why;
 
 #[cfg(test)]
 mod tests;
 
+use std::process::ExitCode;
+
 use anyhow::Result;
 
-use crate::cli::Found;
 use crate::cluster::{Connection, Kind, Named};
 use crate::output::{self, Format, Paint};
 
 const EXAMPLES: &str = "Examples:
-  kubectl lws status                one line per set of the namespace
-  kubectl lws status -A             of all namespaces
-  kubectl lws status llm            groups and pods of one set, with reasons
-  kubectl lws status ds/llm         a DisaggregatedSet and the sets of its roles
+  kubectl lws status                List the LeaderWorkerSets in the namespace
+  kubectl lws status -A             List them in all namespaces
+  kubectl lws status llm            Show groups and pods, and why they are not ready
+  kubectl lws status ds/llm         Show a DisaggregatedSet and its LeaderWorkerSets
   kubectl lws status llm -o json";
 
 /// Arguments of `kubectl lws status`.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// NAME, lws/NAME or ds/NAME; without it all LeaderWorkerSets are listed.
+    /// NAME, lws/NAME or ds/NAME. If omitted, lists all LeaderWorkerSets.
     name: Option<Named>,
-    /// List the sets of all namespaces.
+    /// List LeaderWorkerSets in all namespaces.
     #[arg(short = 'A', long, conflicts_with = "name")]
     all_namespaces: bool,
-    /// How to print.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
 }
 
 /// Runs the command.
-pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<Found> {
+pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
     let is_wide = arguments.output == Format::Wide;
     let text = match &arguments.name {
         Some(name) if name.kind == Kind::DisaggregatedSet => {
             let roles = fetch::roles(&cluster, name).await?;
-            match output::structured(&roles, arguments.output)? {
-                Some(text) => text,
-                None => roles.render(is_wide, paint),
-            }
+            output::format(&roles, arguments.output, || roles.render(is_wide, paint))?
         }
         Some(name) => {
             let report = report::report(&fetch::set(&cluster, name).await?);
-            match output::structured(&report, arguments.output)? {
-                Some(text) => text,
-                None => render::tree(&report, is_wide, paint),
-            }
+            output::format(&report, arguments.output, || {
+                render::tree(&report, is_wide, paint)
+            })?
         }
         None => {
             let sets = fetch::all(&cluster, arguments.all_namespaces).await?;
             let lines: Vec<_> = sets.iter().map(report::summary).collect();
-            match output::structured(&lines, arguments.output)? {
-                Some(text) => text,
-                None => render::list(&lines, arguments.all_namespaces, paint),
-            }
+            output::format(&lines, arguments.output, || {
+                render::list(&lines, arguments.all_namespaces, paint)
+            })?
         }
     };
     output::print(&text)?;
-    Ok(Found::Good)
+    Ok(ExitCode::SUCCESS)
 }

@@ -1,8 +1,9 @@
-//! `kubectl lws validate`: what the webhooks would say about a manifest, without a cluster.
+//! `kubectl lws validate`: validates manifests without a cluster.
 //!
-//! Decides with the schema of the CRDs and then with the rules of admission itself, so the messages are those of the API server and of the webhook.
+//! It uses the CRD schemas and the webhook's own code, so its messages match those of a cluster.
 
 use std::path::PathBuf;
+use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::ValueEnum;
@@ -11,7 +12,6 @@ use lws_core::model::{Environment, SchedulerProvider, ServedKinds};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cli::Found;
 use crate::cluster::Kind;
 use crate::manifest::Manifest;
 use crate::output::Format;
@@ -27,25 +27,25 @@ const EXAMPLES: &str = "Examples:
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// File or folder with manifests; - is stdin. May be repeated.
+    /// Manifest file or directory, or - for stdin. Can be repeated.
     #[arg(short, long, value_name = "FILE", required = true)]
     filename: Vec<PathBuf>,
     #[command(flatten)]
     assumed: Assumed,
-    /// How to print.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
 }
 
-/// What is assumed of the manager in the cluster.
+/// The manager configuration to assume when there is no cluster.
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
 pub struct Assumed {
-    /// Gang scheduler that the manager is configured for; its gate is taken to be on.
+    /// Assume that gang scheduling is enabled with this provider.
     #[arg(long, value_enum)]
     pub scheduler_provider: Option<Provider>,
 }
 
-/// Who schedules gangs.
+/// A gang scheduling provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Provider {
     Kubernetes,
@@ -70,25 +70,22 @@ impl Assumed {
     }
 }
 
-/// What is said about one object.
+/// The validation result of one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Judgement {
-    /// Its kind.
     pub kind: Kind,
-    /// Its name.
     pub name: String,
-    /// Why it is refused.
+    /// The rejection message, if the object is invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub denial: Option<String>,
-    /// What is said beside that.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// Judges a manifest: a create, or with `old` an update.
+/// Validates a manifest as a create, or as an update of `old`.
 ///
 /// # Errors
-/// When the schemas cannot be read.
+/// Fails if the embedded CRDs cannot be loaded.
 pub fn judge(manifest: &Manifest, old: Option<&Value>, assumed: Assumed) -> Result<Judgement> {
     let environment = assumed.environment();
     let object = schema::defaulted(manifest.kind, &complete(manifest))?;
@@ -117,7 +114,7 @@ pub fn judge(manifest: &Manifest, old: Option<&Value>, assumed: Assumed) -> Resu
     })
 }
 
-/// The object with the defaults of the webhook, in a namespace: kubectl gives it one before anybody sees it.
+/// Applies the webhook's defaults, and sets a missing namespace as kubectl would.
 pub fn complete(manifest: &Manifest) -> Value {
     let mut object = manifest.object.clone();
     let metadata = object
@@ -136,24 +133,27 @@ pub fn complete(manifest: &Manifest) -> Value {
 }
 
 /// Runs the command.
-pub fn run(arguments: &Arguments) -> Result<Found> {
+pub fn run(arguments: &Arguments) -> Result<ExitCode> {
     let manifests = manifest::read(&arguments.filename)?;
     let judgements = manifests
         .iter()
         .map(|manifest| judge(manifest, None, arguments.assumed))
         .collect::<Result<Vec<_>>>()?;
-    let text = match output::structured(&judgements, arguments.output)? {
-        Some(text) => text,
-        None => judgements.iter().map(describe).collect(),
-    };
+    let text = output::format(&judgements, arguments.output, || {
+        judgements.iter().map(describe).collect()
+    })?;
     output::print(&text)?;
     let is_denied = judgements
         .iter()
         .any(|judgement| judgement.denial.is_some());
-    Ok(if is_denied { Found::Bad } else { Found::Good })
+    Ok(if is_denied {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
-/// Lines about one object.
+/// Formats a result as human-readable text.
 pub fn describe(judgement: &Judgement) -> String {
     let Judgement {
         kind,
@@ -189,7 +189,7 @@ mod tests {
     const TEMPLATE: &str = "workerTemplate: {spec: {containers: [{name: c, image: i}]}}";
 
     #[test]
-    fn adm_adm_4_validate_says_what_the_webhook_says() {
+    fn reports_schema_and_webhook_errors() {
         for (spec, denial) in [
             (format!("{{leaderWorkerTemplate: {{{TEMPLATE}}}}}"), None),
             (
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn adm_validate_takes_gangs_for_either_scheduler() {
+    fn gang_scheduling_requires_a_provider() {
         let text = set(&format!(
             "{{scheduling: {{}}, leaderWorkerTemplate: {{{TEMPLATE}}}}}"
         ));
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn adm_adm_8_validate_warns() {
+    fn prints_webhook_warnings() {
         let name = &"n".repeat(52);
         let text = set(&format!(
             "{{leaderWorkerTemplate: {{size: 2, {TEMPLATE}}}}}"
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn ds_validate_says_what_the_webhook_says() {
+    fn reports_ds_webhook_errors() {
         let text = "{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSet, metadata: {name: pd}, spec: {slices: 2, roles: [{name: a, scaling: {mode: External}, spec: {leaderWorkerTemplate: {workerTemplate: {spec: {containers: [{name: c, image: i}]}}}}}]}}";
         let denial = judged(text).denial.unwrap_or_default();
         assert!(denial.starts_with("spec.slices: Forbidden"), "{denial}");

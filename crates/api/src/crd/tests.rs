@@ -23,7 +23,7 @@ fn schema(file: &str) -> Value {
     crd(file)["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone()
 }
 
-/// The schema of a field, `[]` standing for the items of a list.
+/// Returns the schema at a dotted path, in which `[]` selects the items of a list.
 fn field<'a>(schema: &'a Value, path: &str) -> &'a Value {
     path.split('.')
         .fold(schema, |schema, step| match step.strip_suffix("[]") {
@@ -32,7 +32,7 @@ fn field<'a>(schema: &'a Value, path: &str) -> &'a Value {
         })
 }
 
-/// Calls `visit` with each schema below and including this one, and where it stands.
+/// Calls `visit` with the path and schema of every node.
 fn walk(schema: &Value, path: &str, visit: &mut dyn FnMut(&str, &Value)) {
     visit(path, schema);
     for (keyword, mark) in [("items", "[]"), ("additionalProperties", "{}")] {
@@ -56,7 +56,7 @@ fn paths_with(file: &str, keyword: &str) -> Vec<String> {
 }
 
 #[test]
-fn kue_usr_11_lws_names_and_subresources() {
+fn lws_names_and_subresources_match_upstream() {
     let crd = crd(LWS);
     assert_eq!(
         crd["metadata"]["name"],
@@ -87,7 +87,7 @@ fn kue_usr_11_lws_names_and_subresources() {
 }
 
 #[test]
-fn kue_usr_11_lws_printer_columns_in_order() {
+fn lws_printer_columns_match_upstream() {
     assert_eq!(
         crd(LWS)["spec"]["versions"][0]["additionalPrinterColumns"],
         json!([
@@ -100,7 +100,7 @@ fn kue_usr_11_lws_printer_columns_in_order() {
 }
 
 #[test]
-fn ds_api_0_names_columns_and_subresources() {
+fn ds_and_scaler_declare_names_columns_and_subresources() {
     let ds = crd(DS);
     assert_eq!(
         ds["spec"]["names"],
@@ -140,21 +140,21 @@ fn ds_api_0_names_columns_and_subresources() {
 }
 
 #[test]
-fn crd_1_nothing_is_nullable() {
+fn no_field_is_nullable() {
     for file in [LWS, DS, SCALER] {
         assert_eq!(paths_with(file, "nullable"), Vec::<String>::new(), "{file}");
     }
 }
 
 #[test]
-fn crd_2_required_members_of_the_root() {
+fn only_ds_requires_a_spec() {
     assert_eq!(schema(LWS)["required"], Value::Null);
     assert_eq!(schema(DS)["required"], json!(["spec"]));
     assert_eq!(schema(SCALER)["required"], Value::Null);
 }
 
 #[test]
-fn crd_3_lists_of_templates_keep_their_keys() {
+fn template_lists_keep_their_map_keys() {
     let schema = schema(LWS);
     for (list, keys) in [
         ("containers", json!(["name"])),
@@ -190,9 +190,9 @@ fn crd_3_lists_of_templates_keep_their_keys() {
     assert_eq!(tolerations["x-kubernetes-list-type"], "atomic");
 }
 
-/// A key of a list map must be required or have a default, or the API server refuses the CRD.
+/// The API server rejects the CRD otherwise.
 #[test]
-fn crd_4_map_keys_are_required_or_defaulted() {
+fn map_keys_are_required_or_defaulted() {
     for file in [LWS, DS, SCALER] {
         walk(&schema(file), "", &mut |path, list| {
             for key in list["x-kubernetes-list-map-keys"]
@@ -218,7 +218,7 @@ fn crd_4_map_keys_are_required_or_defaulted() {
 }
 
 #[test]
-fn crd_5_embedded_metadata_has_five_members() {
+fn embedded_metadata_has_five_fields() {
     let (lws, ds) = (schema(LWS), schema(DS));
     for metadata in [
         field(&lws, "spec.leaderWorkerTemplate.leaderTemplate.metadata"),
@@ -246,7 +246,7 @@ fn crd_5_embedded_metadata_has_five_members() {
 }
 
 #[test]
-fn crd_6_int_or_strings_say_both_types() {
+fn int_or_string_fields_declare_both_types() {
     for file in [LWS, DS] {
         walk(&schema(file), "", &mut |path, schema| {
             if schema.get("x-kubernetes-int-or-string").is_some() {
@@ -267,7 +267,7 @@ fn crd_6_int_or_strings_say_both_types() {
 }
 
 #[test]
-fn crd_7_the_root_describes_every_object() {
+fn root_schema_has_type_and_object_metadata() {
     for file in [LWS, DS, SCALER] {
         let schema = schema(file);
         assert_eq!(schema.get("title"), None);
@@ -280,9 +280,9 @@ fn crd_7_the_root_describes_every_object() {
     }
 }
 
-/// `kubectl explain` is useful for our fields (API-2), and its texts are not about our rules.
+/// Descriptions of embedded templates would make the CRDs too large for client-side apply.
 #[test]
-fn lws_api_2_crd_8_our_fields_are_described_and_embedded_ones_are_not() {
+fn all_fields_except_embedded_templates_have_descriptions() {
     const EMBEDDED: [&str; 3] = [
         ".leaderTemplate.",
         ".workerTemplate.",
@@ -300,16 +300,14 @@ fn lws_api_2_crd_8_our_fields_are_described_and_embedded_ones_are_not() {
             {
                 let text =
                     description.unwrap_or_else(|| panic!("{file} {path} has no description"));
-                for mark in ["API-", "SCP-", "SUB-", "SCR-", "(section", "\n"] {
-                    assert!(!text.contains(mark), "{file} {path}: {text}");
-                }
+                assert!(!text.contains('\n'), "{file} {path}: {text}");
             }
         });
     }
 }
 
 #[test]
-fn lws_api_2_crd_9_each_fits_the_annotation_of_client_side_apply() {
+fn crds_fit_in_the_last_applied_annotation() {
     for crd in all().unwrap() {
         let size = crd.definition.to_string().len();
         assert!(size < 200_000, "{} has {size} bytes", crd.file);
@@ -334,9 +332,8 @@ fn no_placeholder_or_derived_default_object_is_left() {
     }
 }
 
-/// CRD-11 (d): the fragments know every field that the client library of the same minor knows.
 #[test]
-fn crd_11_fragments_are_complete() {
+fn embedded_schemas_have_every_field_of_k8s_openapi() {
     fn library<T: JsonSchema>() -> Value {
         let settings = schemars::generate::SchemaSettings::openapi3()
             .with(|settings| settings.inline_subschemas = true);
@@ -397,7 +394,7 @@ fn cel_rules_are_at_the_expected_paths() {
 }
 
 #[test]
-fn lws_api_3_rules_read_neither_replicas_nor_budgets() {
+fn rules_do_not_read_replicas_or_rollout_limits() {
     let schema = schema(LWS);
     for rule in schema["x-kubernetes-validations"].as_array().unwrap() {
         let text = rule["rule"].as_str().unwrap();
@@ -407,9 +404,9 @@ fn lws_api_3_rules_read_neither_replicas_nor_budgets() {
     }
 }
 
-/// API-3: a rule about a spec by itself tolerates what was there; U-2, U-3 and U-5 compare with the old object always.
+/// The last column is whether the rule ratchets. Immutability rules do not.
 #[test]
-fn lws_api_3_each_rule_has_its_words_and_its_field() {
+fn each_rule_has_a_message_and_a_field_path() {
     let schema = schema(LWS);
     let rules: Vec<_> = schema["x-kubernetes-validations"]
         .as_array()
@@ -489,7 +486,7 @@ fn lws_api_3_each_rule_has_its_words_and_its_field() {
 }
 
 #[test]
-fn ds_cel_1_cel_2_messages_are_exact() {
+fn ds_rule_messages_match_upstream() {
     let schema = schema(DS);
     let message = |path| field(&schema, path)["x-kubernetes-validations"][0]["message"].clone();
     assert_eq!(

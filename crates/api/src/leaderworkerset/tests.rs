@@ -7,7 +7,7 @@ fn spec(value: Value) -> LeaderWorkerSetSpec {
 }
 
 #[test]
-fn ord_22_absent_members_read_as_defaults() {
+fn absent_fields_use_defaults() {
     for empty in [
         json!({}),
         json!({"rolloutStrategy": {}, "networkConfig": {}, "leaderWorkerTemplate": {}}),
@@ -39,7 +39,7 @@ fn ord_22_absent_members_read_as_defaults() {
 }
 
 #[test]
-fn ord_22_present_members_win() {
+fn explicit_fields_override_defaults() {
     let spec = spec(json!({
         "replicas": 0,
         "leaderWorkerTemplate": {"size": 4, "restartPolicy": "None", "restartBackoff": {"capSeconds": 20}},
@@ -61,7 +61,7 @@ fn ord_22_present_members_win() {
 }
 
 #[test]
-fn lws_empty_text_in_an_enum_reads_as_absent() {
+fn empty_enum_value_reads_as_absent() {
     let spec =
         spec(json!({"groupIdentity": "", "startupPolicy": "", "rolloutStrategy": {"type": ""}}));
     assert_eq!((spec.group_identity, spec.startup_policy), (None, None));
@@ -77,7 +77,7 @@ fn unknown_enum_value_reads_as_absent() {
 }
 
 #[test]
-fn lws_api_12_default_is_an_alias_of_none() {
+fn restart_policy_default_is_an_alias_of_none() {
     let template = LeaderWorkerTemplate {
         restart_policy: Some(RestartPolicy::Default),
         ..Default::default()
@@ -86,7 +86,7 @@ fn lws_api_12_default_is_an_alias_of_none() {
 }
 
 #[test]
-fn lws_api_1_templates_survive_a_round_trip_untouched() {
+fn templates_round_trip_unchanged() {
     let written = json!({
         "leaderWorkerTemplate": {
             "leaderTemplate": {"spec": {"fieldOfTheFuture": {"x": [1, null]}}},
@@ -101,7 +101,7 @@ fn lws_api_1_templates_survive_a_round_trip_untouched() {
 }
 
 #[test]
-fn lws_api_19_an_empty_status_is_an_empty_object() {
+fn empty_status_serializes_to_an_empty_object() {
     assert_eq!(
         serde_json::to_value(LeaderWorkerSetStatus::default()).unwrap(),
         json!({})
@@ -109,7 +109,7 @@ fn lws_api_19_an_empty_status_is_an_empty_object() {
 }
 
 #[test]
-fn lws_leaders_use_the_worker_template_when_they_have_none() {
+fn leader_template_defaults_to_the_worker_template() {
     let spec = spec(
         json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"priorityClassName": "high"}}}}),
     );

@@ -1,9 +1,10 @@
-//! Judges what was found. Decides from the facts alone.
+//! Evaluates the state of an installation, without I/O.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use lws_api::names::{DS_GROUP, GROUP};
 use serde::Serialize;
 use x509_parser::pem::Pem;
 
@@ -24,23 +25,20 @@ const WEBHOOKS: [(&str, &[&str]); 2] = [
         &["vleaderworkerset.kb.io", "vdisaggregatedset.kb.io"],
     ),
 ];
-/// UPG-1.
+/// The supported range of Kubernetes minor versions.
 const OLDEST: u32 = 34;
 const NEWEST: u32 = 37;
-/// A certificate that ends sooner is told of.
+/// Remaining certificate lifetime below which a warning is shown.
 const SOON: SignedDuration = SignedDuration::from_hours(14 * 24);
-/// A Lease that was not renewed for so many of its durations has no holder.
+/// Number of lease durations without renewal after which a Lease counts as abandoned.
 const STALE: i64 = 2;
 
-/// Something that the manager must be allowed to do (RBAC-1).
+/// An RBAC permission.
 pub struct Permission {
-    /// API group.
     pub group: &'static str,
-    /// Resource.
     pub resource: &'static str,
-    /// Subresource, or nothing.
+    /// Empty for the main resource.
     pub subresource: &'static str,
-    /// Verb.
     pub verb: &'static str,
 }
 
@@ -58,7 +56,7 @@ const fn may(
     }
 }
 
-/// What nothing works without.
+/// The permissions that the manager cannot work without.
 pub const NEEDED: &[Permission] = &[
     may("", "pods", "", "watch"),
     may("", "pods", "", "patch"),
@@ -79,32 +77,12 @@ pub const NEEDED: &[Permission] = &[
     may("apps", "controllerrevisions", "", "delete"),
     may("apps", "deployments", "", "patch"),
     may("apps", "replicasets", "", "watch"),
-    may("leaderworkerset.x-k8s.io", "leaderworkersets", "", "watch"),
-    may("leaderworkerset.x-k8s.io", "leaderworkersets", "", "create"),
-    may(
-        "leaderworkerset.x-k8s.io",
-        "leaderworkersets",
-        "status",
-        "patch",
-    ),
-    may(
-        "disaggregatedset.x-k8s.io",
-        "disaggregatedsets",
-        "",
-        "watch",
-    ),
-    may(
-        "disaggregatedset.x-k8s.io",
-        "disaggregatedsets",
-        "status",
-        "patch",
-    ),
-    may(
-        "disaggregatedset.x-k8s.io",
-        "disaggregatedsetrolescalers",
-        "",
-        "create",
-    ),
+    may(GROUP, "leaderworkersets", "", "watch"),
+    may(GROUP, "leaderworkersets", "", "create"),
+    may(GROUP, "leaderworkersets", "status", "patch"),
+    may(DS_GROUP, "disaggregatedsets", "", "watch"),
+    may(DS_GROUP, "disaggregatedsets", "status", "patch"),
+    may(DS_GROUP, "disaggregatedsetrolescalers", "", "create"),
     may("", "pods", "", "list"),
     may("", "services", "", "list"),
     may("", "services", "", "watch"),
@@ -118,53 +96,40 @@ pub const NEEDED: &[Permission] = &[
     may("apps", "replicasets", "", "list"),
     may("apps", "controllerrevisions", "", "list"),
     may("apps", "controllerrevisions", "", "watch"),
-    may("leaderworkerset.x-k8s.io", "leaderworkersets", "", "list"),
-    may("disaggregatedset.x-k8s.io", "disaggregatedsets", "", "list"),
-    may(
-        "disaggregatedset.x-k8s.io",
-        "disaggregatedsetrolescalers",
-        "",
-        "list",
-    ),
-    may(
-        "disaggregatedset.x-k8s.io",
-        "disaggregatedsetrolescalers",
-        "",
-        "watch",
-    ),
+    may(GROUP, "leaderworkersets", "", "list"),
+    may(DS_GROUP, "disaggregatedsets", "", "list"),
+    may(DS_GROUP, "disaggregatedsetrolescalers", "", "list"),
+    may(DS_GROUP, "disaggregatedsetrolescalers", "", "watch"),
 ];
 
-/// What is thought of one thing.
+/// The outcome of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
 #[strum(serialize_all = "camelCase")]
 #[serde(rename_all = "camelCase")]
 pub enum Verdict {
-    /// As it should be.
     Good,
-    /// It works, but look at it.
+    /// Works, but needs attention.
     Doubtful,
-    /// It does not work.
+    /// Does not work. The command exits with 1.
     Broken,
-    /// It could not be looked at, or does not matter here.
+    /// Could not be checked, or does not apply.
     Unknown,
 }
 
-/// One thing that was looked at.
+/// One row of the report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Check {
-    /// What.
+    /// The checked component.
     pub area: &'static str,
-    /// What is thought of it.
     pub verdict: Verdict,
-    /// What was found.
+    /// The observed state.
     pub found: String,
-    /// What to do.
+    /// The suggested fix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
 }
 
 impl Check {
-    /// Without advice.
     pub fn new(area: &'static str, verdict: Verdict, found: impl Into<String>) -> Self {
         let found = found.into();
         Self {
@@ -175,25 +140,24 @@ impl Check {
         }
     }
 
-    /// With advice.
     pub fn advise(self, advice: impl Into<String>) -> Self {
         let advice = Some(advice.into());
         Self { advice, ..self }
     }
 
-    /// Something that may not be read, in the words of who said so.
+    /// Creates an inconclusive check for an object that could not be read.
     pub fn unreadable(area: &'static str, words: &str) -> Self {
         Self::new(area, Verdict::Unknown, format!("cannot be read: {words}"))
     }
 }
 
-/// Judges everything.
+/// Runs all checks.
 pub fn checks(facts: &Facts) -> Vec<Check> {
     let mut checks = vec![version(facts)];
     checks.extend(crds(facts));
     checks.extend(webhooks(facts));
-    checks.push(trial("webhook for sets", &facts.set_trial));
-    checks.push(trial("webhook for pods", &facts.pod_trial));
+    checks.push(trial("LWS webhook", &facts.set_trial));
+    checks.push(trial("pod webhook", &facts.pod_trial));
     checks.push(secret(facts));
     checks.push(manager(facts));
     checks.push(lease(facts));
@@ -216,11 +180,10 @@ fn version(facts: &Facts) -> Check {
         .and_then(|minor| minor.parse::<u32>().ok());
     match minor {
         Some(minor) if minor < OLDEST => Check::new(area, Verdict::Broken, text).advise(format!(
-            "1.{OLDEST} is the oldest supported version; update the cluster"
+            "1.{OLDEST} is the oldest supported version; upgrade the cluster"
         )),
-        Some(minor) if minor > NEWEST => Check::new(area, Verdict::Doubtful, text).advise(format!(
-            "newer than 1.{NEWEST}, the newest version that is tested"
-        )),
+        Some(minor) if minor > NEWEST => Check::new(area, Verdict::Doubtful, text)
+            .advise(format!("the newest tested version is 1.{NEWEST}")),
         Some(_) => Check::new(area, Verdict::Good, text),
         None => Check::new(area, Verdict::Unknown, text),
     }
@@ -294,15 +257,16 @@ fn configuration(
     let hooks = match found {
         Err(words) => return Check::unreadable(area, words),
         Ok(None) => {
-            return Check::new(area, Verdict::Broken, format!("{name} is missing"))
-                .advise("without it pods do not get their place in a group; see docs/getting-started/install.md");
+            return Check::new(area, Verdict::Broken, format!("{name} is missing")).advise(
+                "pods need the webhooks to join their groups; see docs/getting-started/install.md",
+            );
         }
         Ok(Some(hooks)) => hooks,
     };
     for wanted in wanted {
         let Some((_, client)) = hooks.iter().find(|(name, _)| name == wanted) else {
             return Check::new(area, Verdict::Broken, format!("{name} lacks {wanted}"))
-                .advise("apply the manifests of this release again");
+                .advise("reapply the manifests of this release");
         };
         if let Some(check) = bundle(
             area,
@@ -316,7 +280,7 @@ fn configuration(
     Check::new(area, Verdict::Good, name)
 }
 
-/// What is wrong with the certificate that a webhook trusts, if anything.
+/// Returns a failed check if a `caBundle` is missing, invalid or about to expire.
 fn bundle(
     area: &'static str,
     name: &str,
@@ -326,7 +290,7 @@ fn bundle(
     let bundle = bundle.map(|bundle| bundle.0.as_slice()).unwrap_or_default();
     if bundle.is_empty() {
         let check = Check::new(area, Verdict::Broken, format!("{name} has no caBundle"));
-        return Some(check.advise("the manager injects it when it runs; with cert-manager look at the annotation cert-manager.io/inject-ca-from"));
+        return Some(check.advise("the manager injects it at startup; with cert-manager, check the cert-manager.io/inject-ca-from annotation"));
     }
     expiry_check(area, name, bundle, now).filter(|check| check.verdict != Verdict::Good)
 }
@@ -335,22 +299,22 @@ fn expiry_check(area: &'static str, name: &str, pem: &[u8], now: Timestamp) -> O
     let Some(end) = expiry(pem) else {
         return Some(
             Check::new(area, Verdict::Broken, format!("{name}: not a certificate"))
-                .advise("delete the content, so that it is made anew"),
+                .advise("clear the value so that it is regenerated"),
         );
     };
     let left = end.duration_since(now);
     Some(if left.is_negative() {
         Check::new(area, Verdict::Broken, format!("{name}: expired at {end}"))
-            .advise("restart the manager, or renew the certificate with the tool that made it")
+            .advise("restart the manager, or renew the certificate with its issuer")
     } else if left < SOON {
         Check::new(area, Verdict::Doubtful, format!("{name}: expires at {end}"))
-            .advise("it is due for renewal; see whether that happens")
+            .advise("check that certificate renewal is working")
     } else {
-        Check::new(area, Verdict::Good, format!("{name}: good until {end}"))
+        Check::new(area, Verdict::Good, format!("{name}: valid until {end}"))
     })
 }
 
-/// When the first certificate of a chain ends.
+/// Returns the expiry of the first certificate in a PEM chain.
 fn expiry(pem: &[u8]) -> Option<Timestamp> {
     let pem = Pem::iter_from_buffer(pem).next()?.ok()?;
     let certificate = pem.parse_x509().ok()?;
@@ -359,15 +323,15 @@ fn expiry(pem: &[u8]) -> Option<Timestamp> {
 
 fn trial(area: &'static str, trial: &Trial) -> Check {
     match trial {
-        Trial::Completed => Check::new(area, Verdict::Good, "answers, and completes objects"),
-        Trial::Untouched => Check::new(area, Verdict::Broken, "was not asked")
-            .advise("look at the rules and selectors of the webhook configurations"),
+        Trial::Completed => Check::new(area, Verdict::Good, "responds and mutates objects"),
+        Trial::Untouched => Check::new(area, Verdict::Broken, "was not called")
+            .advise("check the rules and selectors of the webhook configurations"),
         Trial::Refused(words) if words.contains("failed calling webhook") => {
             Check::new(area, Verdict::Broken, words.as_str()).advise(why_it_fails(words))
         }
-        // A denial is an answer.
+        // A denial shows that the webhook is reachable.
         Trial::Refused(words) if words.contains("denied the request") => {
-            Check::new(area, Verdict::Good, "answers")
+            Check::new(area, Verdict::Good, "responds")
         }
         Trial::Refused(words) => Check::new(area, Verdict::Unknown, words.as_str()),
     }
@@ -375,13 +339,13 @@ fn trial(area: &'static str, trial: &Trial) -> Check {
 
 fn why_it_fails(words: &str) -> &'static str {
     if words.contains("x509") || words.contains("certificate") {
-        "the API server does not trust the certificate: compare caBundle with the Secret of the manager"
+        "the API server does not trust the certificate; compare caBundle with the manager's Secret"
     } else if words.contains("no endpoints") || words.contains("connection refused") {
-        "no manager is ready: kubectl get pods of its namespace, and look at its log"
+        "no manager is ready; check its pods and logs"
     } else if words.contains("deadline") || words.contains("timeout") {
-        "the API server does not reach the manager: look at network policies and firewalls, port 9443"
+        "the API server cannot reach the manager; check network policies and firewalls for port 9443"
     } else {
-        "look at the log of the manager"
+        "check the manager's logs"
     }
 }
 
@@ -393,7 +357,7 @@ fn secret(facts: &Facts) -> Check {
             return Check::new(
                 area,
                 Verdict::Unknown,
-                "no Secret lws-webhook-server-cert: the certificate comes from elsewhere",
+                "Secret lws-webhook-server-cert not found; the certificate may be managed externally",
             );
         }
         Ok(Some(secret)) => secret,
@@ -404,8 +368,8 @@ fn secret(facts: &Facts) -> Check {
         .filter(|pem| !pem.is_empty());
     let check = pem.and_then(|pem| expiry_check(area, "tls.crt", pem, facts.now));
     check.unwrap_or_else(|| {
-        Check::new(area, Verdict::Broken, "the Secret holds none yet")
-            .advise("the manager fills it when it starts; look at its log")
+        Check::new(area, Verdict::Broken, "the Secret has no certificate")
+            .advise("the manager generates it at startup; check its logs")
     })
 }
 
@@ -420,7 +384,7 @@ fn manager(facts: &Facts) -> Check {
                 Verdict::Unknown,
                 format!("no Deployment lws-controller-manager in {namespace}"),
             )
-            .advise("if it runs in another namespace, name that with --system-namespace");
+            .advise("if it runs in another namespace, pass --system-namespace");
         }
         Ok(Some(manager)) => manager,
     };
@@ -448,36 +412,36 @@ fn lease(facts: &Facts) -> Check {
             return Check::new(
                 area,
                 Verdict::Unknown,
-                "there is no Lease: leader election is off, or no manager ever ran",
+                "Lease not found; leader election is disabled or no manager has started",
             );
         }
         Ok(Some(lease)) => lease.spec.clone().unwrap_or_default(),
     };
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
     if holder.is_empty() {
-        return Check::new(area, Verdict::Broken, "nobody leads")
-            .advise("start a manager, and look at its log");
+        return Check::new(area, Verdict::Broken, "the Lease has no holder")
+            .advise("start a manager and check its logs");
     }
     match renewed(&spec, facts.now) {
-        Some((_, true)) => Check::new(area, Verdict::Good, format!("{holder} leads")),
+        Some((_, true)) => Check::new(area, Verdict::Good, format!("held by {holder}")),
         Some((age, false)) => Check::new(
             area,
             Verdict::Broken,
-            format!("{holder} led, but has not renewed the Lease for {age}s"),
+            format!("{holder} has not renewed the Lease for {age}s"),
         )
-        .advise("the manager is gone or cannot reach the API server; look at its log"),
-        None => Check::new(area, Verdict::Unknown, format!("{holder} leads")),
+        .advise("the manager is down or cannot reach the API server; check its logs"),
+        None => Check::new(area, Verdict::Unknown, format!("held by {holder}")),
     }
 }
 
-/// Seconds since the holder renewed its Lease, and whether it still has it; `None` if it never did.
+/// Returns the seconds since the last renewal, if any, and whether that is recent.
 fn renewed(spec: &LeaseSpec, now: Timestamp) -> Option<(i64, bool)> {
     let age = now.duration_since(spec.renew_time.as_ref()?.0).as_secs();
     let limit = STALE * i64::from(spec.lease_duration_seconds.unwrap_or(15));
     Some((age, age <= limit))
 }
 
-/// WHK-2: two managers with Leases in different namespaces would both work on every set.
+/// Detects duplicate installations. Leases in different namespaces do not exclude each other.
 fn installations(facts: &Facts) -> Check {
     let area = "installations";
     let leases = match &facts.leases {
@@ -490,14 +454,14 @@ fn installations(facts: &Facts) -> Check {
         .filter_map(|lease| lease.metadata.namespace.as_deref())
         .collect();
     match led.as_slice() {
-        [] => Check::new(area, Verdict::Unknown, "no manager leads in any namespace"),
+        [] => Check::new(area, Verdict::Unknown, "no active manager in any namespace"),
         [one] => Check::new(area, Verdict::Good, format!("one, in {one}")),
         _ => Check::new(
             area,
             Verdict::Broken,
-            format!("managers lead in {}", led.join(" and ")),
+            format!("active managers in {}", led.join(" and ")),
         )
-        .advise("both work on every set: remove one, then apply the manifests of the other again"),
+        .advise("they reconcile the same objects; uninstall one, then reapply the manifests of the other"),
     }
 }
 
@@ -515,7 +479,7 @@ fn access(facts: &Facts) -> Check {
         return Check::new(
             area,
             Verdict::Unknown,
-            "not asked, since the account of the manager is not known",
+            "skipped because the manager's ServiceAccount is unknown",
         );
     }
     let mut missing = Vec::new();
@@ -527,14 +491,18 @@ fn access(facts: &Facts) -> Check {
         }
     }
     if missing.is_empty() {
-        return Check::new(area, Verdict::Good, "the manager may do what it needs");
+        return Check::new(
+            area,
+            Verdict::Good,
+            "the manager has the required permissions",
+        );
     }
     Check::new(
         area,
         Verdict::Broken,
-        format!("the manager may not {}", missing.join(", ")),
+        format!("the manager cannot {}", missing.join(", ")),
     )
-    .advise("apply the ClusterRole of this release again")
+    .advise("reapply the ClusterRole of this release")
 }
 
 impl std::fmt::Display for Permission {
@@ -550,7 +518,7 @@ impl std::fmt::Display for Permission {
             write!(to, "/{subresource}")?;
         }
         if !group.is_empty() {
-            write!(to, " of {group}")?;
+            write!(to, " in {group}")?;
         }
         Ok(())
     }

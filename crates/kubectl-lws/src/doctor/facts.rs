@@ -1,4 +1,5 @@
-//! What the doctor looks at. Everything is read by itself, so that one thing that may not be read hides no other.
+//! Reads the state of an installation. Each read keeps its own result, so a missing permission
+//! affects only one check.
 
 use jiff::Timestamp;
 use k8s_openapi::api::admissionregistration::v1::{
@@ -19,66 +20,58 @@ use super::checks::{CRDS, NEEDED, Permission};
 use crate::cluster::Cluster;
 use crate::objects;
 
-/// Name of the Lease (LE-1).
+/// The default name of the leader election Lease.
 const LEASE: &str = "b8b2488c.x-k8s.io";
-/// Name of both webhook configurations, after their kind.
 pub const MUTATING: &str = "lws-mutating-webhook-configuration";
-/// As [`MUTATING`].
 pub const VALIDATING: &str = "lws-validating-webhook-configuration";
 /// Name of the objects that are created as dry runs.
 const TRIAL: &str = "kubectl-lws-doctor";
 
-/// Something that was looked for: there, not there, or not to be read.
+/// The result of a GET: the object, `None` if it does not exist, or an error message.
 pub type Looked<T> = Result<Option<T>, String>;
 
-/// How a dry run of a create ended.
+/// The result of a dry-run create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trial {
-    /// The webhook has completed the object.
+    /// The webhook mutated the object.
     Completed,
-    /// The object came through as it was.
+    /// The object was accepted without mutation.
     Untouched,
-    /// It was refused.
+    /// The request failed with this message.
     Refused(String),
 }
 
-/// Everything that was found.
+/// The observed state of an installation.
 pub struct Facts {
     /// Version of the API server.
     pub version: Result<String, String>,
     /// The CRDs, in the order of [`CRDS`].
     pub crds: Vec<Looked<CustomResourceDefinition>>,
-    /// Webhooks that complete objects.
     pub mutating: Looked<MutatingWebhookConfiguration>,
-    /// Webhooks that judge objects.
     pub validating: Looked<ValidatingWebhookConfiguration>,
-    /// What became of a LeaderWorkerSet.
     pub set_trial: Trial,
-    /// What became of a pod of a LeaderWorkerSet.
     pub pod_trial: Trial,
-    /// Where the manager keeps its certificate.
+    /// The Secret with the serving certificate.
     pub secret: Looked<Secret>,
-    /// The Lease of the managers.
+    /// The leader election Lease.
     pub lease: Looked<Lease>,
     /// The Leases of that name in all namespaces.
     pub leases: Result<Vec<Lease>, String>,
     /// Configuration of the manager.
     pub configuration: Looked<ConfigMap>,
-    /// The manager.
     pub manager: Looked<Deployment>,
     /// Kinds of `scheduling.k8s.io/v1beta1` that are served.
     pub scheduling: Vec<String>,
     /// Kinds of `scheduling.volcano.sh/v1beta1` that are served.
     pub volcano: Vec<String>,
-    /// What the manager's account may do, in the order of [`NEEDED`]; empty without a manager.
+    /// Access review results in the order of [`NEEDED`]. Empty if the manager was not found.
     pub access: Vec<Result<bool, String>>,
     /// The namespace of the manager.
     pub namespace: String,
-    /// The time.
     pub now: Timestamp,
 }
 
-/// Looks at everything.
+/// Inspects the installation in `namespace`.
 pub async fn gather(cluster: &Cluster, namespace: &str) -> Facts {
     let client = &cluster.client;
     let mut crds = Vec::new();
@@ -166,6 +159,7 @@ async fn try_set(cluster: &Cluster) -> Trial {
         Err(error) => Err(error.to_string()),
     };
     match created {
+        // Only the webhook defaults this field. The CRD does not.
         Ok(set) if set.spec.network_config.is_some() => Trial::Completed,
         Ok(_) => Trial::Untouched,
         Err(words) => Trial::Refused(words),

@@ -1,4 +1,4 @@
-//! Whether the API is there by which the manager is configured to schedule gangs.
+//! Checks that the API of the configured gang scheduler is served.
 
 use serde_json::Value;
 
@@ -7,7 +7,6 @@ use super::facts::Facts;
 
 const AREA: &str = "gang scheduling";
 
-/// Judges it.
 pub fn check(facts: &Facts) -> Check {
     let map = match &facts.configuration {
         Err(words) => return Check::unreadable(AREA, words),
@@ -15,7 +14,7 @@ pub fn check(facts: &Facts) -> Check {
             return Check::new(
                 AREA,
                 Verdict::Unknown,
-                "no ConfigMap lws-manager-config: the configuration is elsewhere",
+                "ConfigMap lws-manager-config not found; the manager may be configured elsewhere",
             );
         }
         Ok(Some(map)) => map,
@@ -24,9 +23,9 @@ pub fn check(facts: &Facts) -> Check {
     let configuration: Value = match serde_saphyr::from_str(file.map_or("", String::as_str)) {
         Ok(configuration) => configuration,
         Err(error) => {
-            let found = format!("the configuration of the manager is not YAML: {error}");
+            let found = format!("the manager's configuration is not valid YAML: {error}");
             return Check::new(AREA, Verdict::Broken, found)
-                .advise("mend the ConfigMap lws-manager-config, and restart the manager");
+                .advise("fix ConfigMap lws-manager-config and restart the manager");
         }
     };
     let provider = configuration.pointer("/gangSchedulingManagement/schedulerProvider");
@@ -34,18 +33,18 @@ pub fn check(facts: &Facts) -> Check {
         Some("volcano") => served(
             ("scheduling.volcano.sh/v1beta1", &["PodGroup"]),
             &facts.volcano,
-            "install Volcano: until then no group gets workers",
+            "install Volcano; workers are not created without it",
         ),
         Some("kubernetes") if is_gate_on(&configuration) => served(
             ("scheduling.k8s.io/v1beta1", &["Workload", "PodGroup"]),
             &facts.scheduling,
-            "kube-apiserver needs the gate GenericWorkload and --runtime-config=scheduling.k8s.io/v1beta1=true, from Kubernetes 1.37 on",
+            "requires Kubernetes 1.37 or later with the GenericWorkload feature gate and --runtime-config=scheduling.k8s.io/v1beta1=true",
         ),
-        _ => Check::new(AREA, Verdict::Good, "off"),
+        _ => Check::new(AREA, Verdict::Good, "disabled"),
     }
 }
 
-/// FG-3: what the gate says itself, else what `AllAlpha` says. It is off by default.
+/// Resolves the feature gate as the manager does: an explicit value overrides `AllAlpha`.
 fn is_gate_on(configuration: &Value) -> bool {
     let gates = configuration.get("featureGates");
     let gate = |name| gates?.get(name)?.as_bool();
@@ -58,8 +57,11 @@ fn served((api, kinds): (&str, &[&str]), there: &[String], advice: &str) -> Chec
     let is_missing = |kind: &&&str| !there.iter().any(|served| served == **kind);
     let missing: Vec<&str> = kinds.iter().filter(is_missing).copied().collect();
     if missing.is_empty() {
-        return Check::new(AREA, Verdict::Good, format!("on, by {api}"));
+        return Check::new(AREA, Verdict::Good, format!("enabled, using {api}"));
     }
-    let found = format!("on, but {api} does not serve {}", missing.join(" and "));
+    let found = format!(
+        "enabled, but {api} does not serve {}",
+        missing.join(" and ")
+    );
     Check::new(AREA, Verdict::Broken, found).advise(advice)
 }

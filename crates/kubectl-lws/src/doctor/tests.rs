@@ -15,7 +15,7 @@ fn from<T: DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()
 }
 
-/// A certificate that is good until the start of this year.
+/// Returns a certificate that expires on January 1 of `year`.
 fn pem(year: i32) -> String {
     let mut params = CertificateParams::new(vec!["lws".to_owned()]).unwrap();
     params.not_after = date_time_ymd(year, 1, 1);
@@ -40,7 +40,7 @@ fn configured(file: &str) -> Looked<ConfigMap> {
     Ok(Some(from(json!({"data": {"c.yaml": file}}))))
 }
 
-/// Kubernetes schedules gangs, as far as the gates let it.
+/// Returns a configuration with the `kubernetes` provider and the given feature gates.
 fn native(gates: &str) -> Looked<ConfigMap> {
     configured(&format!(
         "featureGates: {{{gates}}}\ngangSchedulingManagement: {{schedulerProvider: kubernetes}}"
@@ -92,25 +92,25 @@ fn worst(facts: &Facts) -> Vec<Check> {
 }
 
 #[test]
-fn kc_doctor_finds_nothing_wrong() {
+fn healthy_installation_passes() {
     let facts = healthy();
     assert_eq!(worst(&facts), []);
     let text = render(&checks(&facts), Paint::default());
     assert!(
-        text.contains("leader election         good      m-1 leads\n"),
+        text.contains("leader election         good      held by m-1\n"),
         "{text}"
     );
 }
 
 #[test]
-fn kc_doctor_finds_what_is_wrong() {
+fn reports_each_problem_with_advice() {
     type Spoil = fn(&mut Facts);
     let rows: [(Spoil, &str, Verdict, &str); 19] = [
         (
             |f| f.leases = Ok(vec![held("lws-system"), held("other"), Lease::default()]),
             "installations",
             Verdict::Broken,
-            "managers lead in lws-system and other",
+            "active managers in lws-system and other",
         ),
         (
             |f| f.version = Ok("v1.33.1".to_owned()),
@@ -152,19 +152,19 @@ fn kc_doctor_finds_what_is_wrong() {
                     "failed calling webhook \"mpod.kb.io\": x509: unknown authority".to_owned(),
                 )
             },
-            "webhook for pods",
+            "pod webhook",
             Verdict::Broken,
             "unknown authority",
         ),
         (
             |f| f.set_trial = Trial::Untouched,
-            "webhook for sets",
+            "LWS webhook",
             Verdict::Broken,
-            "was not asked",
+            "was not called",
         ),
         (
             |f| f.set_trial = Trial::Refused("namespaces \"x\" not found".to_owned()),
-            "webhook for sets",
+            "LWS webhook",
             Verdict::Unknown,
             "not found",
         ),
@@ -172,7 +172,7 @@ fn kc_doctor_finds_what_is_wrong() {
             |f| f.secret = Ok(Some(from(json!({"metadata": {}})))),
             "serving certificate",
             Verdict::Broken,
-            "holds none",
+            "has no certificate",
         ),
         (
             |f| {
@@ -237,7 +237,7 @@ fn kc_doctor_finds_what_is_wrong() {
             |f| f.access[4] = Ok(false),
             "permissions",
             Verdict::Broken,
-            "the manager may not update pods/finalizers",
+            "the manager cannot update pods/finalizers",
         ),
     ];
     for (spoil, area, verdict, words) in rows {
@@ -255,9 +255,8 @@ fn kc_doctor_finds_what_is_wrong() {
     }
 }
 
-/// CFG-2, CFG-3: it takes a provider and the gate.
 #[test]
-fn kc_doctor_finds_gang_scheduling_off() {
+fn native_gang_scheduling_needs_both_provider_and_gate() {
     for configuration in [
         configured("featureGates: {WorkloadAwareScheduling: true}"),
         configured("featureGates: {AllAlpha: true}"),
@@ -271,7 +270,7 @@ fn kc_doctor_finds_gang_scheduling_off() {
 }
 
 #[test]
-fn kc_doctor_says_what_it_may_not_read() {
+fn forbidden_reads_are_inconclusive() {
     let mut facts = healthy();
     facts.secret = Err("secrets is forbidden".to_owned());
     facts.access[0] = Err("subjectaccessreviews is forbidden".to_owned());
@@ -285,7 +284,7 @@ fn kc_doctor_says_what_it_may_not_read() {
 }
 
 #[test]
-fn kc_doctor_takes_a_denial_for_an_answer() {
+fn webhook_denial_counts_as_a_response() {
     let mut facts = healthy();
     facts.pod_trial =
         Trial::Refused("admission webhook \"mpod.kb.io\" denied the request: x".to_owned());

@@ -1,4 +1,5 @@
-//! Reads what a preview is compared with. The object as it would be stored comes from a dry run, so that defaults and denials are the cluster's own.
+//! Reads the live state for a preview. The new object comes from a server-side dry run, so the
+//! cluster's own defaulting and validation apply.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -27,38 +28,36 @@ use crate::cluster::{Cluster, Kind};
 use crate::manifest::Manifest;
 use crate::objects;
 
-/// The name by which kubectl applies.
+/// The field manager of `kubectl apply --server-side`.
 const KUBECTL: &str = "kubectl";
-/// Where it keeps what it applied last.
+/// JSON pointer to the manifest that client-side apply stores.
 const LAST_APPLIED: &str =
     "/metadata/annotations/kubectl.kubernetes.io~1last-applied-configuration";
 
-/// What there is, and what there would be.
+/// The live state and the dry-run result for one manifest.
 pub struct Seen {
     /// The live object.
     pub old: Option<Value>,
-    /// The object as it would be stored, or why it is refused.
+    /// The object as it would be stored, or the rejection message.
     pub new: Result<Value, String>,
-    /// What the live object runs.
     pub running: Running,
 }
 
-/// What a live object runs.
+/// The children of a live object.
 pub enum Running {
-    /// Nothing, or it does not matter.
+    /// The object is new, or the change was rejected.
     Nothing,
     /// The groups of a LeaderWorkerSet, which already has the new spec.
     Groups(Box<Snapshot>),
     /// The slices of a DisaggregatedSet.
     Slices {
-        /// Its children.
         children: Children,
-        /// What its scalers say.
+        /// The desired replicas of each External role or sub-role.
         scalers: BTreeMap<LeafKey, i32>,
     },
 }
 
-/// Reads it.
+/// Dry-runs `manifest` and reads the objects that it would affect.
 pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<Seen> {
     let namespace = manifest.namespace().unwrap_or(&cluster.namespace);
     let resource = match manifest.kind {
@@ -85,7 +84,7 @@ pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<Seen> {
     Ok(Seen { old, new, running })
 }
 
-/// What `kubectl apply` would store, or why it is refused. As with kubectl, members that do not exist are.
+/// Returns what `kubectl apply` would store, or the rejection. Unknown fields are rejected.
 async fn apply(
     cluster: &Cluster,
     api: &Api<Lenient<DynamicObject>>,
@@ -129,20 +128,21 @@ pub(super) async fn create(
     Ok(cluster.client.request(request).await)
 }
 
-/// Whether `kubectl apply --server-side` keeps the object.
+/// Returns whether the object is managed with `kubectl apply --server-side`.
 fn is_applied_by_server(old: &Value) -> bool {
     let managers = old.pointer("/metadata/managedFields");
     let mut managers = managers.and_then(Value::as_array).into_iter().flatten();
     managers.any(|one| one["manager"] == KUBECTL && one["operation"] == "Apply")
 }
 
-/// The patch that `kubectl apply` sends: the manifest, without what it had when it was applied last and has no more.
+/// Builds the merge patch of client-side apply: the manifest, plus a null for each field that was
+/// removed since the last apply.
 fn patch_of(manifest: &Manifest, old: &Value) -> Value {
     let last = old.pointer(LAST_APPLIED).and_then(Value::as_str);
     let last = last.and_then(|text| serde_json::from_str(text).ok());
     let mut last: Value = last.unwrap_or_default();
     let mut new = manifest.object.clone();
-    // kubectl adds both to every manifest.
+    // kubectl adds a namespace and annotations to every manifest, so neither counts as removed.
     if let Some(metadata) = last.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.remove("namespace");
     }
@@ -178,7 +178,7 @@ async fn groups(cluster: &Cluster, namespace: &str, set: Lws) -> Result<Running>
     cache.apply_deployments(relisted(deployments));
     let revisions = list::<ControllerRevision>(cluster, namespace, &selector).await?;
     cache.apply_revisions(relisted(revisions));
-    let snapshot = observe(&key, &cache).context("the set is gone")?;
+    let snapshot = observe(&key, &cache).context("the LeaderWorkerSet was deleted")?;
     Ok(Running::Groups(Box::new(snapshot)))
 }
 
@@ -228,7 +228,7 @@ mod tests {
     use crate::manifest::parse;
 
     #[test]
-    fn kc_patch_is_that_of_kubectl_apply() {
+    fn patch_matches_client_side_apply() {
         let text = "{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {name: a}, spec: {startupPolicy: LeaderReady, leaderWorkerTemplate: {size: 2}}}";
         let manifest = parse(text).unwrap().remove(0);
         let last = json!({"metadata": {"name": "a", "namespace": "n", "annotations": {"old": "x"}},
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn kc_objects_of_server_side_apply_are_known() {
+    fn detects_kubectl_server_side_apply() {
         let by = |manager: &str, operation: &str| {
             is_applied_by_server(
                 &json!({"metadata": {"managedFields": [{"manager": manager, "operation": operation}]}}),

@@ -1,9 +1,8 @@
-//! Previews for people.
+//! Formats previews as human-readable text.
 
 use super::report::{Against, Groups, HashGroups, Report, Slice};
 use crate::output::{Cell, Paint, Table, Tone};
 
-/// All reports as text.
 pub fn render(reports: &[Report], paint: Paint) -> String {
     let reports: Vec<String> = reports.iter().map(|report| one(report, paint)).collect();
     reports.join("\n")
@@ -29,7 +28,7 @@ fn one(report: &Report, paint: Paint) -> String {
         text.push_str(&format!("Changes: {}\n", report.changes.join(", ")));
     }
     if let Some(unclear) = &report.unclear {
-        text.push_str(&format!("Not foretold: {unclear}\n"));
+        text.push_str(&format!("Cannot preview: {unclear}\n"));
     }
     let desired = report.groups.as_ref().map(|groups| groups.desired);
     let desired = desired.or_else(|| Some(report.hash_groups.as_ref()?.desired));
@@ -49,17 +48,17 @@ fn one(report: &Report, paint: Paint) -> String {
 
 fn groups(groups: &Groups, paint: Paint) -> String {
     let mut text = match (groups.template_changed, groups.rolls.as_slice()) {
-        (true, []) => "The template changes, but no group is made anew now.\n".to_owned(),
-        (true, [one]) => format!("The template changes: group {one} is made anew.\n"),
+        (true, []) => "The template changes, but no group is recreated yet.\n".to_owned(),
+        (true, [one]) => format!("The template changes: group {one} is recreated.\n"),
         (true, rolls) => format!(
-            "The template changes: groups {} are made anew, in this order.\n",
+            "The template changes: groups {} are recreated, in this order.\n",
             numbers(rolls)
         ),
-        (false, []) if groups.steps.is_empty() => return "No group is touched.\n".to_owned(),
-        (false, []) => "No group is made anew.\n".to_owned(),
-        (false, [one]) => format!("The rollout goes on: group {one} is made anew.\n"),
+        (false, []) if groups.steps.is_empty() => return "No groups change.\n".to_owned(),
+        (false, []) => "No group is recreated.\n".to_owned(),
+        (false, [one]) => format!("The rollout continues: group {one} is recreated.\n"),
         (false, rolls) => format!(
-            "The rollout goes on: groups {} are made anew.\n",
+            "The rollout continues: groups {} are recreated.\n",
             numbers(rolls)
         ),
     };
@@ -70,7 +69,7 @@ fn groups(groups: &Groups, paint: Paint) -> String {
         "REPLACED",
         "CREATED",
         "REMOVED",
-        "READY AT LEAST",
+        "MIN READY",
     ]);
     for (at, step) in groups.steps.iter().enumerate() {
         let tone = tone(step.lowest_ready, groups.desired);
@@ -88,7 +87,7 @@ fn groups(groups: &Groups, paint: Paint) -> String {
         text.push_str(&table.render(paint));
     }
     text.push_str(&format!(
-        "At least {} of {} groups are ready at any time; {} are now.\n",
+        "At least {} of {} groups are ready at any time; {} are ready now.\n",
         groups.lowest_ready, groups.desired, groups.ready
     ));
     text
@@ -97,7 +96,7 @@ fn groups(groups: &Groups, paint: Paint) -> String {
 fn hash_groups(groups: &HashGroups) -> String {
     let mut parts = Vec::new();
     for (count, what) in [
-        (groups.replaced, "made anew"),
+        (groups.replaced, "recreated"),
         (groups.created, "added"),
         (groups.removed, "removed"),
     ] {
@@ -106,7 +105,7 @@ fn hash_groups(groups: &HashGroups) -> String {
         }
     }
     if parts.is_empty() {
-        return "No group is touched.\n".to_owned();
+        return "No groups change.\n".to_owned();
     }
     format!(
         "Groups: {}, in an order that their Deployment chooses.\nAt least {} of {} groups are ready at any time, and at most {} exist; {} are ready now.\n",
@@ -152,7 +151,7 @@ fn slice(slice: &Slice, paint: Paint) -> String {
                 counts(&slice.to)
             );
         }
-        "unchanged" => return format!("{heading} is left alone\n"),
+        "unchanged" => return format!("{heading} is unchanged\n"),
         _ => {}
     }
     let columns = slice
@@ -173,7 +172,7 @@ fn slice(slice: &Slice, paint: Paint) -> String {
         table.row(row);
     }
     format!(
-        "{heading} is rolled in {} steps, from {}\n{}At least serving at any time: {}\n",
+        "{heading} is updated in {} steps, from {}\n{}Minimum serving groups: {}\n",
         slice.steps.len(),
         counts(&slice.from),
         table.render(paint),
@@ -196,20 +195,20 @@ mod tests {
     }
 
     #[test]
-    fn ord_50_preview_for_people() {
+    fn renders_update_no_op_and_creation() {
         let report = offline(&set("b"), Some(&set("a")), Assumed::default()).unwrap();
         let expected = "LeaderWorkerSet llm, against the other file: valid
 Changes: spec.leaderWorkerTemplate.workerTemplate
-The template changes: groups 1 0 are made anew, in this order.
-STEP   REPLICAS   PARTITION   REPLACED   CREATED   REMOVED   READY AT LEAST
+The template changes: groups 1 0 are recreated, in this order.
+STEP   REPLICAS   PARTITION   REPLACED   CREATED   REMOVED   MIN READY
 1      2          2                                          2
 2      2          1           1                              1
 3      2          0           0                              1
-At least 1 of 2 groups are ready at any time; 2 are now.
+At least 1 of 2 groups are ready at any time; 2 are ready now.
 ";
         assert_eq!(render(&[report], Paint::default()), expected);
         let same = offline(&set("a"), Some(&set("a")), Assumed::default()).unwrap();
-        assert!(render(&[same], Paint::default()).ends_with("valid\nNo group is touched.\n"));
+        assert!(render(&[same], Paint::default()).ends_with("valid\nNo groups change.\n"));
         let new = offline(&set("a"), None, Assumed::default()).unwrap();
         assert!(render(&[new], Paint::default()).ends_with("valid\n2 groups are created.\n"));
     }

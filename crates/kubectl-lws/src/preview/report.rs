@@ -1,4 +1,4 @@
-//! What a manifest leads to. Decides from objects alone; steps come from the planners of the controller.
+//! Builds previews with the controller's planners. These types define the JSON and YAML output.
 
 use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;
@@ -22,128 +22,113 @@ use crate::validate::Assumed;
 const GROUP_GAP: &str = "gap in serving: no group is ready during part of this change. \
     A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
 
-/// What applying one object would do.
+/// The predicted effect of applying one object.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
-    /// Its kind.
     pub kind: Kind,
-    /// Its name.
     pub name: String,
-    /// What it was compared with.
     pub against: Against,
-    /// Why it is refused.
+    /// The rejection message, if the object is invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub denial: Option<String>,
-    /// What the webhook says beside that.
+    /// Warnings from admission, and about availability or capacity.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// Members of the spec that differ.
+    /// Paths of the changed spec fields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<String>,
-    /// What happens to the groups of a LeaderWorkerSet.
+    /// Set for a LeaderWorkerSet with Ordinal identity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups: Option<Groups>,
-    /// What happens to the groups of a LeaderWorkerSet with Hash identity.
+    /// Set for a LeaderWorkerSet with Hash identity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hash_groups: Option<HashGroups>,
-    /// What happens to the slices of a DisaggregatedSet.
+    /// Set for a DisaggregatedSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub slices: Vec<Slice>,
-    /// What cannot be foretold, and why.
+    /// The reason why the rollout cannot be predicted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unclear: Option<String>,
 }
 
-/// What an object was compared with.
+/// The baseline of the comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Against {
-    /// Nothing: it is new.
+    /// The object is new.
     Nothing,
     /// The object in the cluster.
     LiveObject,
-    /// An object of another file.
+    /// The object in the `--from` file.
     OtherFile,
 }
 
-/// What happens to the groups of a LeaderWorkerSet.
+/// The preview of a LeaderWorkerSet with Ordinal identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Groups {
-    /// Wanted groups.
     pub desired: u32,
-    /// Another template: groups are made anew.
     pub template_changed: bool,
-    /// Groups that are made anew, the first one first.
+    /// Indexes of the recreated groups, in order.
     pub rolls: Vec<u32>,
-    /// Ready groups now.
+    /// Number of currently ready groups.
     pub ready: u32,
-    /// The fewest ready groups at any time.
+    /// Minimum number of ready groups during the change.
     pub lowest_ready: u32,
     /// The writes to the leader StatefulSet.
     pub steps: Vec<Step>,
 }
 
-/// A write to the leader StatefulSet, and what follows until the next one.
+/// A write to the leader StatefulSet, and its effects. The lists hold group indexes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
-    /// Its replicas.
     pub replicas: u32,
-    /// Its partition.
     pub partition: u32,
-    /// Groups that are made anew.
     pub replaced: Vec<u32>,
-    /// Groups that are added.
     pub created: Vec<u32>,
-    /// Groups that are removed.
     pub removed: Vec<u32>,
-    /// Groups that are not ready right after it.
+    /// Groups that are not ready immediately after the write.
     pub not_ready: Vec<u32>,
-    /// The fewest ready groups meanwhile.
+    /// Minimum number of ready groups until the next write.
     pub lowest_ready: u32,
 }
 
-/// What happens to groups that a Deployment exchanges in an order of its own.
+/// The preview of a LeaderWorkerSet with Hash identity. It has only group counts, because the
+/// Deployment controller chooses the order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HashGroups {
-    /// Wanted groups.
     pub desired: u32,
-    /// Another template: groups are made anew.
     pub template_changed: bool,
-    /// Groups that are made anew.
     pub replaced: u32,
-    /// Groups that are added.
     pub created: u32,
-    /// Groups that are removed.
     pub removed: u32,
-    /// Ready groups now.
+    /// Number of currently ready groups.
     pub ready: u32,
-    /// The fewest ready groups at any time.
+    /// Minimum number of ready groups during the change.
     pub lowest_ready: u32,
-    /// The most groups at any time.
+    /// Maximum number of groups during the change.
     pub most: u32,
 }
 
-/// What happens to a slice of a DisaggregatedSet.
+/// The preview of one slice of a DisaggregatedSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Slice {
-    /// Its index.
     pub slice: u32,
     /// `created`, `removed`, `scaled`, `rolled` or `unchanged`.
     pub course: &'static str,
-    /// The roles that the counts are of.
+    /// Role names, in the order of the counts below.
     pub roles: Vec<String>,
-    /// Groups now.
+    /// Groups before the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<u64>,
-    /// Groups in the end.
+    /// Groups after the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<u64>,
-    /// The fewest serving groups at any time.
+    /// Minimum number of serving groups during the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lowest_serving: Vec<u64>,
     /// The steps of a rollout.
@@ -165,7 +150,7 @@ pub struct RoleStep {
     pub serving: Vec<u64>,
 }
 
-/// Compares with another manifest, or with nothing.
+/// Previews an update from `old`, or a creation, without a cluster.
 pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: Assumed) -> Result<Report> {
     let before = old.map(validate::complete);
     let judgement = validate::judge(new, before.as_ref(), assumed)?;
@@ -201,7 +186,7 @@ pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: Assumed) -> Resu
     Ok(report)
 }
 
-/// Compares with what runs.
+/// Previews a change to the live state.
 pub fn live(new: &Manifest, seen: &Seen) -> Result<Report> {
     let against = match &seen.old {
         Some(_) => Against::LiveObject,
@@ -290,13 +275,13 @@ impl Report {
     }
 }
 
-/// Where a change of a LeaderWorkerSet starts from.
+/// The state of a LeaderWorkerSet before the change.
 enum Before<'a> {
     /// It does not exist yet.
     Nothing,
-    /// This one runs, with every group ready.
+    /// This object, with all groups ready.
     Rest(&'a Lws),
-    /// What runs in the cluster.
+    /// The observed state in the cluster.
     Running(&'a Snapshot),
 }
 
@@ -414,7 +399,7 @@ impl RoleStep {
     }
 }
 
-/// Members of the spec that differ, those of `leaderWorkerTemplate` one by one.
+/// Returns the paths of changed fields directly under `spec` and `spec.leaderWorkerTemplate`.
 fn changes(old: Option<&Value>, new: &Value) -> Vec<String> {
     let Some(old) = old else {
         return Vec::new();
@@ -442,13 +427,13 @@ fn changes(old: Option<&Value>, new: &Value) -> Vec<String> {
     paths
 }
 
-/// The set as the controller sees it.
+/// Decodes a LeaderWorkerSet into the controller's model.
 pub fn lws(object: Value) -> Result<Lws> {
     let set: LeaderWorkerSet = serde_json::from_value(object).context("not a LeaderWorkerSet")?;
     Ok(set.into())
 }
 
-/// The set as the controller sees it.
+/// Decodes a DisaggregatedSet into the controller's model.
 pub fn ds(object: Value) -> Result<Ds> {
     let set: DisaggregatedSet = serde_json::from_value(object).context("not a DisaggregatedSet")?;
     Ok(set.into())
@@ -486,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_50_preview_of_an_update_lists_every_step() {
+    fn update_lists_every_step() {
         let report = report(&set("b", BUDGET), Some(&set("a", BUDGET)));
         assert_eq!(report.changes, ["spec.leaderWorkerTemplate.workerTemplate"]);
         let groups = report.groups.unwrap();
@@ -523,7 +508,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_50_preview_of_what_rolls_nothing() {
+    fn scaling_and_startup_policy_recreate_no_groups() {
         let new = set("a", "replicas: 5, startupPolicy: LeaderReady");
         let report = report(&new, Some(&set("a", "replicas: 4")));
         assert_eq!(report.changes, ["spec.replicas", "spec.startupPolicy"]);
@@ -533,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn adm_preview_of_what_is_refused_foretells_nothing() {
+    fn rejected_manifest_has_no_steps() {
         let report = report(&set("a", "replicas: -1"), None);
         assert!(report.denial.is_some() && report.groups.is_none());
         let hash = set("a", "groupIdentity: Hash");
@@ -545,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn hash_18_preview_of_a_hash_set_counts_the_groups() {
+    fn hash_rollout_reports_group_counts() {
         let spec = "replicas: 4, groupIdentity: Hash";
         let report = report(&set("b", spec), Some(&set("a", spec)));
         let groups = report.hash_groups.unwrap();
@@ -573,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn dsr_preview_of_a_rollout_in_step() {
+    fn ds_rollout_reports_steps_per_role() {
         let pair = |image: &str| {
             let role = |name: &str, replicas: i32| {
                 format!(

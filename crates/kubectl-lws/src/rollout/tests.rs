@@ -12,19 +12,8 @@ fn set(patch: Value) -> LeaderWorkerSet {
             "conditions": [condition("Available", "True"), condition("UpdateInProgress", "False")],
         },
     });
-    merge(&mut object, &patch);
+    json_patch::merge(&mut object, &patch);
     serde_json::from_value(object).unwrap()
-}
-
-fn merge(object: &mut Value, patch: &Value) {
-    match patch.as_object() {
-        Some(members) => {
-            for (name, value) in members {
-                merge(&mut object[name], value);
-            }
-        }
-        None => *object = patch.clone(),
-    }
 }
 
 fn condition(kind: &str, status: &str) -> Value {
@@ -45,13 +34,13 @@ fn leaders(partition: i32) -> StatefulSet {
 }
 
 #[test]
-fn kc_rollout_status_of_a_set() {
+fn reports_lws_progress() {
     for (patch, is_done, text) in [
         (json!({}), true, "llm is rolled out: 4 groups are ready"),
         (
             json!({"metadata": {"generation": 3}}),
             false,
-            "Waiting for the controller to see the change of llm",
+            "Waiting for the controller to observe the update of llm",
         ),
         (
             json!({"status": {"updatedReplicas": 1, "readyReplicas": 3}}),
@@ -71,7 +60,7 @@ fn kc_rollout_status_of_a_set() {
         (
             json!({"status": {"replicas": 5, "updatedReplicas": 5}}),
             false,
-            "1 groups of llm are still to be removed",
+            "1 groups of llm are pending removal",
         ),
         (
             json!({"status": {"replicas": 5, "updatedReplicas": 2}, "spec": partition(3)}),
@@ -100,7 +89,7 @@ fn kc_rollout_status_of_a_set() {
 }
 
 #[test]
-fn kc_rollout_status_of_roles() {
+fn reports_ds_progress_per_role() {
     let set = |ready: i32, updated: i32| -> DisaggregatedSet {
         let role = json!({"name": "a", "desiredReplicas": 2, "replicas": 2, "readyReplicas": ready, "updatedReplicas": updated});
         serde_json::from_value(json!({"metadata": {"name": "pd"}, "spec": {"roles": []},
@@ -118,7 +107,7 @@ fn kc_rollout_status_of_roles() {
 }
 
 #[test]
-fn kc_rollout_status_goes_on_where_the_watch_fails() {
+fn status_retries_only_transient_watch_errors() {
     let refused = |code| {
         let status = Status::failure("no", "R").with_code(code);
         Err(watcher::Error::WatchStartFailed(kube::Error::Api(
@@ -137,12 +126,12 @@ fn kc_rollout_status_goes_on_where_the_watch_fails() {
         let denied = "cannot watch LeaderWorkerSet llm: no".to_owned();
         assert_eq!(follow(refused(code)), Err(denied), "{code}");
     }
-    let gone = "LeaderWorkerSet llm is gone".to_owned();
+    let gone = "LeaderWorkerSet llm was deleted".to_owned();
     assert_eq!(follow(Ok(None)), Err(gone));
 }
 
 #[test]
-fn kc_rollout_pause_takes_the_partition_that_is_reached() {
+fn pause_holds_the_current_partition() {
     for (patch, reached, expected) in [
         (json!({"status": updating()}), 2, Ok(2)),
         (
@@ -153,20 +142,20 @@ fn kc_rollout_pause_takes_the_partition_that_is_reached() {
         (
             json!({"status": updating(), "spec": partition(2)}),
             2,
-            Err("paused already"),
+            Err("already paused"),
         ),
         (json!({}), 0, Ok(4)),
-        (json!({"spec": partition(4)}), 4, Err("paused already")),
+        (json!({"spec": partition(4)}), 4, Err("already paused")),
         (json!({"spec": partition(3)}), 3, Ok(4)),
         (
             json!({"spec": partition(3), "status": {"updatedReplicas": 1}}),
             3,
-            Err("paused already"),
+            Err("already paused"),
         ),
         (
             json!({"spec": partition(1), "status": {"replicas": 5, "updatedReplicas": 4}}),
             1,
-            Err("paused already"),
+            Err("already paused"),
         ),
         (
             json!({"spec": {"groupIdentity": "Hash"}}),
@@ -186,7 +175,7 @@ fn kc_rollout_pause_takes_the_partition_that_is_reached() {
 }
 
 #[test]
-fn kc_rollout_resume() {
+fn resume_only_lowers_the_partition() {
     assert_eq!(resume(&set(json!({"spec": partition(3)})), 0), Ok(0));
     assert_eq!(resume(&set(json!({"spec": partition(3)})), 1), Ok(1));
     assert!(resume(&set(json!({"spec": partition(3)})), 3).is_err());
@@ -203,7 +192,7 @@ fn kc_rollout_resume() {
 }
 
 #[test]
-fn kc_rollout_restart_changes_every_template() {
+fn restart_annotates_every_template() {
     let now = Timestamp::UNIX_EPOCH;
     let template = json!({"metadata": {"annotations": {RESTARTED_AT: "1970-01-01T00:00:00Z"}}});
     assert_eq!(
@@ -227,14 +216,14 @@ fn kc_rollout_restart_changes_every_template() {
 }
 
 #[test]
-fn kc_rollout_timeouts() {
+fn parses_timeouts() {
     assert_eq!(duration("90s"), Ok(Duration::from_secs(90)));
     assert_eq!(duration("10m"), Ok(Duration::from_secs(600)));
     assert!(duration("-1s").is_err() && duration("soon").is_err());
 }
 
 #[test]
-fn restart_of_a_paused_set_asks_to_resume() {
+fn restart_is_rejected_while_paused() {
     assert!(ensure_not_paused(&set(json!({}))).is_ok());
     for paused_at in [1, 4] {
         let error = ensure_not_paused(&set(json!({"spec": partition(paused_at)}))).unwrap_err();
@@ -243,7 +232,7 @@ fn restart_of_a_paused_set_asks_to_resume() {
 }
 
 #[test]
-fn pause_is_refused_while_the_last_leader_starts() {
+fn pause_is_rejected_while_the_last_leader_starts() {
     let mut leaders = leaders(0);
     let status = json!({"replicas": 4, "currentRevision": "a", "updateRevision": "b"});
     leaders.status = serde_json::from_value(status).unwrap();

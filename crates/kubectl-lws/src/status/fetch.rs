@@ -1,4 +1,4 @@
-//! Reads what a status is made from.
+//! Reads the objects for a status report.
 
 use anyhow::{Context, Result};
 use jiff::Timestamp;
@@ -15,7 +15,7 @@ use super::roles::Roles;
 use crate::cluster::{Cluster, Named};
 use crate::objects;
 
-/// A LeaderWorkerSet.
+/// Reads a LeaderWorkerSet and its related objects.
 pub async fn set(cluster: &Cluster, name: &Named) -> Result<Seen> {
     let found = api::<LeaderWorkerSet>(cluster).get(&name.name).await;
     let found = found
@@ -24,7 +24,7 @@ pub async fn set(cluster: &Cluster, name: &Named) -> Result<Seen> {
     one(cluster, found, &around(cluster).await?).await
 }
 
-/// A DisaggregatedSet with its LeaderWorkerSets.
+/// Reads a DisaggregatedSet and its LeaderWorkerSets.
 pub async fn roles(cluster: &Cluster, name: &Named) -> Result<Roles> {
     let found = api::<DisaggregatedSet>(cluster).get(&name.name).await;
     let found = found
@@ -44,7 +44,7 @@ pub async fn roles(cluster: &Cluster, name: &Named) -> Result<Roles> {
     Ok(Roles::of(&found, &around.events, &seen))
 }
 
-/// All LeaderWorkerSets of the namespace, or of all.
+/// Lists the LeaderWorkerSets in the selected namespace or in all namespaces.
 pub async fn all(cluster: &Cluster, everywhere: bool) -> Result<Vec<LeaderWorkerSet>> {
     let sets: Api<Lenient<LeaderWorkerSet>> = if everywhere {
         Api::all(cluster.client.clone())
@@ -55,7 +55,7 @@ pub async fn all(cluster: &Cluster, everywhere: bool) -> Result<Vec<LeaderWorker
     found.context("cannot list LeaderWorkerSets")
 }
 
-/// What stands beside the sets: objects under names that a set needs may be anybody's.
+/// Objects listed without a label selector, to detect name conflicts with foreign objects.
 struct Around {
     stateful_sets: Vec<StatefulSet>,
     services: Vec<Service>,
@@ -72,7 +72,7 @@ async fn around(cluster: &Cluster) -> Result<Around> {
         services: objects::list(&api::<Service>(cluster), &all).await?,
         deployments: objects::list(&api::<Deployment>(cluster), &all).await?,
         events: objects::list(&api::<Event>(cluster), &all).await?,
-        // Users of a namespace may often not read nodes: then nothing is said about them.
+        // Many users cannot list nodes. The report then omits node problems.
         nodes: objects::list(&nodes, &all).await.unwrap_or_default(),
     })
 }

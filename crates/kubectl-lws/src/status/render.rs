@@ -1,9 +1,9 @@
-//! Statuses for people.
+//! Formats status reports as human-readable text.
 
 use super::report::{Group, Member, Report, Summary};
 use crate::output::{Cell, Paint, SHORT_KEY, Table, Tone, age};
 
-/// One line per set.
+/// Renders one row per LeaderWorkerSet.
 pub fn list(sets: &[Summary], with_namespace: bool, paint: Paint) -> String {
     if sets.is_empty() {
         return "No LeaderWorkerSets found.\n".to_owned();
@@ -40,7 +40,7 @@ pub fn list(sets: &[Summary], with_namespace: bool, paint: Paint) -> String {
     table.render(paint)
 }
 
-/// The tree of a set.
+/// Renders the groups and pods of a LeaderWorkerSet.
 pub fn tree(report: &Report, wide: bool, paint: Paint) -> String {
     let Summary {
         namespace,
@@ -58,7 +58,7 @@ pub fn tree(report: &Report, wide: bool, paint: Paint) -> String {
         text.push_str(&format!(" ({})", conditions.join(", ")));
     }
     if let Some(partition) = report.partition.filter(|partition| *partition > 0) {
-        text.push_str(&format!(", updated from group {partition} on"));
+        text.push_str(&format!(", partition {partition}"));
     }
     text.push('\n');
     for reason in &report.reasons {

@@ -1,4 +1,4 @@
-//! The tree of a set: what its groups and pods are, from objects alone.
+//! Builds the status report of a LeaderWorkerSet. Its types define the JSON and YAML output.
 
 use std::collections::BTreeMap;
 
@@ -13,132 +13,114 @@ use lws_core::controllers::group::backoff_left;
 use lws_core::model::restart_counts::RestartCounts;
 use serde::Serialize;
 
-use super::why;
+use super::reasons;
 
 /// The maximum number of groups without pods that a report lists.
 const MAX_EMPTY_GROUPS: usize = 10;
 
-/// Everything that a status is made from.
+/// The objects that a report is built from.
 #[derive(Clone, Debug)]
 pub struct Seen {
-    /// The set.
     pub set: LeaderWorkerSet,
-    /// Pods that carry its name.
+    /// The member pods of the LeaderWorkerSet.
     pub pods: Vec<Pod>,
     /// All StatefulSets of the namespace.
     pub stateful_sets: Vec<StatefulSet>,
-    /// The Deployment under the name of the set.
+    /// The Deployment with the LeaderWorkerSet's name, regardless of its owner.
     pub deployment: Option<Deployment>,
     /// All Services of the namespace.
     pub services: Vec<Service>,
     /// All events of the namespace.
     pub events: Vec<Event>,
-    /// Nodes, as far as they can be read.
+    /// Empty if the user cannot list nodes.
     pub nodes: Vec<Node>,
-    /// The time.
     pub now: Timestamp,
 }
 
-/// A set in one line.
+/// The group counts and conditions of a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Summary {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
     /// `Ordinal` or `Hash`.
     pub identity: String,
-    /// Wanted groups.
     pub desired: i32,
-    /// Ready groups.
     pub ready: i32,
-    /// Groups of the current revision.
     pub updated: i32,
-    /// Types of the conditions that hold.
+    /// Types of the conditions that are true.
     pub conditions: Vec<String>,
 }
 
-/// A set with its groups.
+/// A LeaderWorkerSet with its groups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
-    /// The set in one line.
     #[serde(flatten)]
     pub summary: Summary,
-    /// Key of the revision that the leaders shall have.
+    /// The desired revision hash.
     pub revision: String,
-    /// Lowest group index that is updated now.
+    /// The current partition of the leader StatefulSet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
-    /// What is wrong with the set as a whole.
+    /// Problems that affect the whole LeaderWorkerSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reasons: Vec<String>,
-    /// Its groups.
     pub groups: Vec<Group>,
     /// The number of further desired groups, which have no pods and are not listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub omitted_groups: Option<usize>,
 }
 
-/// A group.
+/// The status of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Group {
-    /// Its index, or with Hash identity its key.
+    /// The group index, or the group key with Hash identity.
     pub index: String,
-    /// Its leader pod; absent while there is none.
+    /// Name of the leader pod, if it exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// Key of its revision.
     pub revision: String,
-    /// That is the current one.
     pub is_updated: bool,
-    /// Ready pods.
+    /// Number of ready pods.
     pub ready: usize,
-    /// Pods that it shall have.
+    /// Desired number of pods.
     pub size: usize,
-    /// How often it was recreated in this revision, as far as that is counted.
+    /// Recorded recreations at this revision.
     pub restarts: i32,
-    /// How often it may still be recreated.
+    /// Remaining recreations under `maxGroupRestarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<i32>,
-    /// Its restart budget is used up.
     pub is_exhausted: bool,
-    /// Seconds until it is recreated.
+    /// Seconds until the group is recreated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff_seconds: Option<u64>,
-    /// Why it is not ready, apart from its pods.
+    /// Problems that are not specific to one pod.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reasons: Vec<String>,
-    /// Its pods, the leader first.
+    /// The pods in worker index order, starting with the leader.
     pub pods: Vec<Member>,
 }
 
-/// A pod.
+/// The status of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// Its name.
     pub name: String,
-    /// Its phase, or `Terminating`.
+    /// The pod phase, or `Terminating`.
     pub phase: String,
-    /// It is ready.
     pub is_ready: bool,
-    /// Its node.
     pub node: String,
-    /// Key of its revision.
     pub revision: String,
-    /// Restarts of its containers.
+    /// Total container restarts.
     pub restarts: i32,
-    /// Seconds since it was created.
     pub age_seconds: i64,
-    /// Why it is not ready.
+    /// The reason why the pod is not ready.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 
-/// A set in one line.
 pub fn summary(set: &LeaderWorkerSet) -> Summary {
     let status = set.status.clone().unwrap_or_default();
     let held = status
@@ -156,7 +138,7 @@ pub fn summary(set: &LeaderWorkerSet) -> Summary {
     }
 }
 
-/// The tree of a set.
+/// Builds the tree of groups and pods.
 pub fn report(seen: &Seen) -> Report {
     let leaders = seen.leader_set();
     let revision = match seen.set.spec.group_identity() {
@@ -184,20 +166,20 @@ pub fn report(seen: &Seen) -> Report {
                 .as_ref()?
                 .partition
         }),
-        reasons: why::set(seen),
+        reasons: reasons::set(seen),
         groups,
         omitted_groups: (omitted > 0).then_some(omitted),
     }
 }
 
 impl Seen {
-    /// The StatefulSet of the leaders, if it is the set's.
+    /// Returns the leader StatefulSet, if the LeaderWorkerSet controls it.
     pub fn leader_set(&self) -> Option<&StatefulSet> {
         self.stateful_set(&self.set.name_any())
             .filter(|set| is_controlled_by(&set.metadata, &self.set.metadata))
     }
 
-    /// The StatefulSet of that name, whosoever it is.
+    /// Returns the StatefulSet with this name, regardless of its owner.
     pub fn stateful_set(&self, name: &str) -> Option<&StatefulSet> {
         self.stateful_sets
             .iter()
@@ -205,7 +187,7 @@ impl Seen {
     }
 }
 
-/// The label `key`, empty if it is absent.
+/// Returns a label value, or an empty string.
 pub fn text<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
     meta.labels
         .as_ref()
@@ -213,7 +195,7 @@ pub fn text<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
         .map_or("", String::as_str)
 }
 
-/// The annotation `key`, empty if it is absent.
+/// Returns an annotation value, or an empty string.
 pub fn note<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
     meta.annotations
         .as_ref()
@@ -221,7 +203,6 @@ pub fn note<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
         .map_or("", String::as_str)
 }
 
-/// Whether `owner` controls the object.
 pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
     let mut owners = meta.owner_references.iter().flatten();
     owners.any(|reference| {
@@ -229,12 +210,11 @@ pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
     })
 }
 
-/// Whether the pod leads its group.
 pub fn is_leader(pod: &Pod) -> bool {
     text(&pod.metadata, label::WORKER_INDEX) == "0"
 }
 
-/// Whether the pod is ready.
+/// Returns whether the pod is ready and not terminating.
 pub fn is_ready(pod: &Pod) -> bool {
     let conditions = pod
         .status
@@ -311,7 +291,7 @@ fn group(
             .is_some_and(|meta| note(meta, annotation::RESTART_BUDGET_EXHAUSTED) == "true"),
         backoff_seconds: leader.and_then(|leader| backoff(seen, leader, restarts)),
         reasons: if ready < size {
-            why::group(seen, index, &pods, size)
+            reasons::group(seen, index, &pods, size)
         } else {
             Vec::new()
         },
@@ -319,7 +299,7 @@ fn group(
     }
 }
 
-/// FAIL-61, FAIL-64: how long the group is left as it is.
+/// Returns the remaining backoff in seconds, if a recreation is pending.
 fn backoff(seen: &Seen, leader: &Pod, restarts: i32) -> Option<u64> {
     let backoff = seen
         .set
@@ -366,12 +346,12 @@ fn member(seen: &Seen, pod: &Pod) -> Member {
         reason: if is_ready(pod) {
             None
         } else {
-            why::pod(seen, pod)
+            reasons::pod(seen, pod)
         },
     }
 }
 
-/// The newest warning about an object, with its reason.
+/// Returns the latest warning message for each event reason of an object.
 pub fn warnings<'a>(events: &'a [Event], about: &ObjectMeta) -> BTreeMap<&'a str, &'a str> {
     let told = told(events, about).into_iter();
     let warnings = told.filter(|event| event.type_.as_deref() == Some("Warning"));
@@ -380,7 +360,7 @@ pub fn warnings<'a>(events: &'a [Event], about: &ObjectMeta) -> BTreeMap<&'a str
     pairs.collect()
 }
 
-/// Events about an object, the newest last.
+/// Returns the events of an object, oldest first.
 pub fn told<'a>(events: &'a [Event], about: &ObjectMeta) -> Vec<&'a Event> {
     let is_meant = |event: &&Event| event.involved_object.uid == about.uid;
     let mut found: Vec<&Event> = events.iter().filter(is_meant).collect();

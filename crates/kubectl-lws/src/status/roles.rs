@@ -1,4 +1,4 @@
-//! How a DisaggregatedSet stands: its roles, what it waits for, and the sets below it.
+//! Builds and formats the status report of a DisaggregatedSet.
 
 use k8s_openapi::api::core::v1::Event;
 use kube::ResourceExt;
@@ -10,30 +10,27 @@ use super::render;
 use super::report::{Report, Seen, report, told};
 use crate::output::{Paint, Tone};
 
-/// Normal, since waiting is, but the answer to why nothing happens.
+/// The only Normal event that explains why a rollout is not progressing.
 const WAITS: &str = "RevisionDrainBlocked";
 
 /// A DisaggregatedSet with its LeaderWorkerSets.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Roles {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
-    /// Types of the conditions that hold.
+    /// Types of the conditions that are true.
     pub conditions: Vec<String>,
-    /// Groups of each role, as its status has them.
+    /// Group counts of each role and sub-role.
     pub roles: Vec<ReplicaStatus>,
-    /// What it waits for.
+    /// The reason why the DisaggregatedSet is failing or waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The LeaderWorkerSets.
+    /// The child LeaderWorkerSets.
     pub sets: Vec<Report>,
 }
 
 impl Roles {
-    /// Made from objects alone.
     pub fn of(set: &DisaggregatedSet, events: &[Event], sets: &[Seen]) -> Self {
         let status = set.status.clone().unwrap_or_default();
         let held = status.conditions.iter().filter(|one| one.status == "True");
@@ -58,7 +55,7 @@ impl Roles {
         }
     }
 
-    /// For people.
+    /// Formats the report as human-readable text.
     pub fn render(&self, wide: bool, paint: Paint) -> String {
         let roles = self.roles.iter().map(|role| {
             format!(

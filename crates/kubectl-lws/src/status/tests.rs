@@ -16,17 +16,8 @@ fn from<T: DeserializeOwned>(value: Value) -> T {
 }
 
 fn merged(mut object: Value, patch: Value) -> Value {
-    merge(&mut object, patch);
+    json_patch::merge(&mut object, &patch);
     object
-}
-
-fn merge(object: &mut Value, patch: Value) {
-    match patch {
-        Value::Object(members) => members
-            .into_iter()
-            .for_each(|(name, value)| merge(&mut object[name], value)),
-        other => *object = other,
-    }
 }
 
 fn owner(kind: &str, name: &str) -> Value {
@@ -52,7 +43,7 @@ fn stateful_set(name: &str, owner: Value) -> Value {
         "spec": {"replicas": 1, "serviceName": "llm", "selector": {}, "template": {}}})
 }
 
-/// A set of one group of two, all of it ready.
+/// Returns a LeaderWorkerSet with one ready group of two pods.
 fn healthy() -> Seen {
     let set = json!({
         "metadata": {"namespace": "demo", "name": "llm", "uid": "set-uid"},
@@ -84,7 +75,7 @@ fn unready() -> Value {
     json!({"status": {"conditions": [condition("Ready", "False")]}})
 }
 
-/// All reasons of a report.
+/// Joins the reasons from all levels of a report.
 fn reasons(report: &Report) -> String {
     let mut all = report.reasons.clone();
     for group in &report.groups {
@@ -95,7 +86,7 @@ fn reasons(report: &Report) -> String {
 }
 
 #[test]
-fn kc_status_of_a_healthy_set() {
+fn renders_a_healthy_lws() {
     let seen = healthy();
     let report = report(&seen);
     assert_eq!(reasons(&report), "");
@@ -113,9 +104,8 @@ NAME            READY   STATUS    REVISION   RESTARTS   NODE
     );
 }
 
-/// What a worker can lack, and the words for it.
 #[test]
-fn kc_status_says_why_a_pod_is_not_ready() {
+fn explains_why_a_pod_is_not_ready() {
     let waiting = |reason: &str, message: &str| {
         let status = json!({"name": "c", "image": "registry/engine:1", "imageID": "", "ready": false, "restartCount": 3,
             "state": {"waiting": {"reason": reason, "message": message}}, "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled"}}});
@@ -129,11 +119,11 @@ fn kc_status_says_why_a_pod_is_not_ready() {
         ),
         (
             gate(REPLACEMENT_GATE),
-            "gated: it is scheduled when the group that it replaces is gone",
+            "gated: waiting for the replaced group to terminate",
         ),
         (
             gate("kueue.x-k8s.io/admission"),
-            "gated: it waits for Kueue to admit its group",
+            "gated: waiting for Kueue to admit its group",
         ),
         (gate("example.com/a"), "gated by example.com/a"),
         (
@@ -142,23 +132,23 @@ fn kc_status_says_why_a_pod_is_not_ready() {
         ),
         (
             waiting("CrashLoopBackOff", "back-off 5m"),
-            "container c crashes (exit code 137, OOMKilled): back-off 5m",
+            "container c is crashing (exit code 137, OOMKilled): back-off 5m",
         ),
         (
             waiting("CreateContainerConfigError", "no secret"),
-            "container c waits (CreateContainerConfigError): no secret",
+            "container c is waiting (CreateContainerConfigError): no secret",
         ),
         (
             merged(unready(), json!({"spec": {"nodeName": "n9"}})),
-            "node n9 is gone",
+            "node n9 no longer exists",
         ),
         (
             json!({"metadata": {"deletionTimestamp": "1970-01-01T00:00:00Z"}}),
-            "it is terminating",
+            "terminating",
         ),
         (
             json!({"metadata": {"deletionTimestamp": "1970-01-01T00:00:00Z", "finalizers": [BUDGET_FINALIZER]}}),
-            "it is kept for inspection",
+            "kept for inspection",
         ),
         (
             json!({"status": {"phase": "Failed", "reason": "Evicted", "message": "low on memory", "conditions": []}}),
@@ -178,34 +168,34 @@ fn kc_status_says_why_a_pod_is_not_ready() {
 }
 
 #[test]
-fn kc_status_says_why_workers_are_missing() {
+fn explains_why_workers_are_missing() {
     let without_workers = || {
         let mut seen = healthy();
         seen.pods.truncate(1);
         seen.stateful_sets.truncate(1);
         seen
     };
-    assert!(reasons(&report(&without_workers())).contains("its workers are not created yet"));
+    assert!(reasons(&report(&without_workers())).contains("workers are not created yet"));
 
     let mut seen = without_workers();
     seen.set.spec.startup_policy = from(json!("LeaderReady"));
     seen.pods[0] = from(pod("llm-0", "0", "0", unready()));
     assert!(
         reasons(&report(&seen))
-            .contains("wait for the leader to be ready (startupPolicy LeaderReady)")
+            .contains("waiting for the leader to be ready (startupPolicy LeaderReady)")
     );
 
     let mut seen = without_workers();
     let exclusive = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
     seen.pods[0] = from(pod("llm-0", "0", "0", exclusive.clone()));
-    assert!(reasons(&report(&seen)).contains("node n1 of the leader to get the label rack"));
+    assert!(reasons(&report(&seen)).contains("the leader's node n1 to have the label rack"));
     seen.pods[0] = from(pod(
         "llm-0",
         "0",
         "0",
         merged(exclusive, json!({"spec": {"nodeName": null}})),
     ));
-    assert!(reasons(&report(&seen)).contains("wait for the leader to be scheduled"));
+    assert!(reasons(&report(&seen)).contains("waiting for the leader to be scheduled"));
 
     let mut seen = without_workers();
     seen.stateful_sets.push(from(stateful_set(
@@ -214,7 +204,7 @@ fn kc_status_says_why_workers_are_missing() {
     )));
     assert!(
         reasons(&report(&seen))
-            .contains("StatefulSet llm-0 is in the way: it belongs to LeaderWorkerSet other")
+            .contains("StatefulSet llm-0 already exists and belongs to LeaderWorkerSet other")
     );
 
     let mut seen = healthy();
@@ -224,12 +214,13 @@ fn kc_status_says_why_workers_are_missing() {
         json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": message, "involvedObject": {"uid": "llm-0-sts-uid"}}),
     )];
     assert!(
-        reasons(&report(&seen)).contains("a webhook fails, see kubectl lws doctor: create Pod")
+        reasons(&report(&seen))
+            .contains("a webhook is failing (run `kubectl lws doctor`): create Pod")
     );
 }
 
 #[test]
-fn kc_status_finds_the_workers_of_hash_groups() {
+fn finds_the_workers_of_hash_groups() {
     let mut seen = healthy();
     seen.set.spec.group_identity = Some(GroupIdentity::Hash);
     seen.set.spec.startup_policy = Some(StartupPolicy::LeaderReady);
@@ -248,27 +239,31 @@ fn kc_status_finds_the_workers_of_hash_groups() {
         seen.stateful_sets = sets.collect();
         report(&seen).groups[0].reasons.join("\n")
     };
-    let created = "its workers are being created";
+    let created = "workers are being created";
     assert_eq!(told("True", &[("llm-k", "llm-x")]), created);
     assert_eq!(
         told("True", &[("llm-x", "other"), ("llm-k", "llm-x")]),
         created
     );
-    assert_eq!(told("True", &[("llm-x", "llm-x")]), created, "HASH-31");
-    assert_eq!(told("True", &[]), "its workers are not created yet");
+    assert_eq!(
+        told("True", &[("llm-x", "llm-x")]),
+        created,
+        "legacy StatefulSet name"
+    );
+    assert_eq!(told("True", &[]), "workers are not created yet");
     assert!(told("False", &[]).contains("startupPolicy LeaderReady"));
 }
 
 #[test]
-fn kc_status_says_what_is_wrong_with_the_set() {
+fn explains_why_leaders_are_missing() {
     let mut seen = healthy();
     seen.pods.clear();
     seen.stateful_sets = vec![from(stateful_set("llm", Value::Null))];
     let foreign = report(&seen);
-    assert!(reasons(&foreign).contains("StatefulSet llm is in the way: nobody controls it"));
-    assert!(reasons(&foreign).contains("it has no leader pod"));
+    assert!(reasons(&foreign).contains("StatefulSet llm already exists and has no controller"));
+    assert!(reasons(&foreign).contains("no leader pod"));
     seen.stateful_sets.clear();
-    assert!(reasons(&report(&seen)).contains("does the manager run?"));
+    assert!(reasons(&report(&seen)).contains("check the manager"));
     let refusal = "statefulsets.apps \"llm\" is forbidden: exceeded quota: q";
     seen.events = vec![from(
         json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": refusal, "involvedObject": {"uid": seen.set.metadata.uid}}),
@@ -276,7 +271,7 @@ fn kc_status_says_what_is_wrong_with_the_set() {
     assert!(reasons(&report(&seen)).contains("workload cannot be created: statefulsets.apps"));
     let condition = json!({
         "type": "WorkloadSchedulingCreated", "status": "False", "reason": "PodGroupConflict",
-        "message": "PodGroup llm belongs to somebody else", "lastTransitionTime": "2026-01-01T00:00:00Z"
+        "message": "PodGroup llm belongs to another owner", "lastTransitionTime": "2026-01-01T00:00:00Z"
     });
     seen.set.status = Some(from(json!({"conditions": [condition]})));
     assert!(reasons(&report(&seen)).contains("(PodGroupConflict): PodGroup llm belongs"));
@@ -287,14 +282,17 @@ fn kc_status_says_what_is_wrong_with_the_set() {
     seen.events = vec![from(
         json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": message, "involvedObject": {"uid": "llm-sts-uid"}}),
     )];
-    assert!(reasons(&report(&seen)).contains("the quota of the namespace is used up: create Pod"));
+    assert!(reasons(&report(&seen)).contains("resource quota exceeded: create Pod"));
 }
 
 #[test]
-fn kc_status_leaves_a_service_alone_that_serves_the_set() {
+fn compatible_unowned_service_is_not_a_conflict() {
     for (address, words) in [
         ("None", ""),
-        ("10.0.0.1", "Service llm is in the way: nobody controls it"),
+        (
+            "10.0.0.1",
+            "Service llm already exists and has no controller",
+        ),
     ] {
         let mut seen = healthy();
         let spec = json!({"clusterIP": address, "selector": {label::NAME: "llm"}});
@@ -305,7 +303,7 @@ fn kc_status_leaves_a_service_alone_that_serves_the_set() {
 }
 
 #[test]
-fn kc_status_shows_budget_and_back_off() {
+fn shows_restart_budget_and_backoff() {
     let mut seen = healthy();
     let group = &mut seen.set.spec.leader_worker_template;
     group.max_group_restarts = Some(3);
@@ -332,7 +330,7 @@ fn kc_status_shows_budget_and_back_off() {
 }
 
 #[test]
-fn kc_status_shows_old_revisions_and_missing_groups() {
+fn shows_old_revisions_and_missing_groups() {
     let mut seen = healthy();
     seen.stateful_sets[0].spec.replicas = Some(2);
     seen.pods[0] = from(pod(
@@ -353,7 +351,7 @@ fn kc_status_shows_old_revisions_and_missing_groups() {
 }
 
 #[test]
-fn kc_status_of_roles_says_what_a_rollout_waits_for() {
+fn explains_a_blocked_ds_rollout() {
     let condition = |kind: &str| json!({"type": kind, "status": "True", "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
     let set = |held: &str| -> DisaggregatedSet {
         from(json!({
@@ -363,7 +361,7 @@ fn kc_status_of_roles_says_what_a_rollout_waits_for() {
     };
     let event = |reason: &str, time: &str| -> Event {
         from(
-            json!({"metadata": {}, "type": "Normal", "reason": reason, "message": format!("{reason} it is"), "eventTime": time,
+            json!({"metadata": {}, "type": "Normal", "reason": reason, "message": format!("{reason} message"), "eventTime": time,
             "involvedObject": {"uid": "pd-uid"}}),
         )
     };
@@ -373,7 +371,7 @@ fn kc_status_of_roles_says_what_a_rollout_waits_for() {
     let roles = Roles::of(&set("Progressing"), &events, &[healthy()]);
     let text = roles.render(false, Paint::default());
     assert!(
-        text.starts_with("DisaggregatedSet demo/pd: decode 1 of 2 ready (Progressing)\n! RevisionDrainBlocked it is\n\nLeaderWorkerSet demo/llm: "),
+        text.starts_with("DisaggregatedSet demo/pd: decode 1 of 2 ready (Progressing)\n! RevisionDrainBlocked message\n\nLeaderWorkerSet demo/llm: "),
         "{text}"
     );
     for (held, events) in [("Available", &events[..]), ("Progressing", &events[1..])] {

@@ -1,10 +1,10 @@
-//! Limits, enums, defaults and required members of our own fields.
+//! Limits, enums, defaults and required fields of the CRDs.
 
 use super::*;
 
-/// Every mark [S] of api-leaderworkerset section 2, and nothing where the webhook alone decides.
+/// Fields without limits here are validated by the webhook.
 #[test]
-fn lws_api_4_schema_limits_and_defaults() {
+fn lws_fields_have_limits_and_defaults() {
     let schema = schema(LWS);
     for (path, expected) in [
         (
@@ -117,7 +117,7 @@ fn without_description(schema: &Value) -> Value {
 }
 
 #[test]
-fn lws_required_members_and_lists() {
+fn lws_declares_required_fields_and_list_types() {
     let schema = schema(LWS);
     for (path, required) in [
         ("spec", json!(["leaderWorkerTemplate"])),
@@ -146,7 +146,7 @@ fn lws_required_members_and_lists() {
         assert_eq!(
             field(&schema, path)["default"],
             default,
-            "{path} is filled by the webhook or not at all"
+            "{path} must have no CRD default"
         );
     }
     let claims = field(&schema, "spec.leaderWorkerTemplate.volumeClaimTemplates");
@@ -170,7 +170,7 @@ fn lws_required_members_and_lists() {
 }
 
 #[test]
-fn ds_api_2_schema_limits_and_defaults() {
+fn ds_fields_have_limits_and_defaults() {
     let schema = schema(DS);
     let name = json!({"type": "string", "minLength": 1, "maxLength": 63, "pattern": "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"});
     let mode = json!({"type": "string", "default": "Static", "enum": ["Static", "External"]});
@@ -237,7 +237,7 @@ fn ds_api_2_schema_limits_and_defaults() {
 }
 
 #[test]
-fn ds_scr_1_scaler_replicas_default_to_zero() {
+fn scaler_replicas_default_to_zero() {
     let schema = schema(SCALER);
     assert_eq!(
         without_description(field(&schema, "spec.replicas")),
@@ -247,7 +247,7 @@ fn ds_scr_1_scaler_replicas_default_to_zero() {
 }
 
 #[test]
-fn lws_api_19_conditions_are_the_standard_ones() {
+fn conditions_use_the_standard_schema() {
     for (file, path) in [
         (LWS, "status.conditions"),
         (DS, "status.conditions"),

@@ -1,17 +1,17 @@
-//! CEL rules of the CRDs.
+//! CEL rules of the CRDs, which validate objects even when the webhook is not installed.
 //!
-//! Those of LeaderWorkerSet (API-3) say what holds for a spec by itself or against its old self, so that it is kept where no
-//! webhook answers. They stand at the root of the schema, never in the spec type, since roles of a DisaggregatedSet embed that
-//! and stay mutable. A rule about a spec by itself lets an object that already broke it be updated elsewhere: it also holds
-//! when what it reads is as it was. Presence, numbers and literals are compared, nothing else: comparing objects, lists or
-//! free texts with the old object exceeds the cost that an API server allows.
+//! Most LeaderWorkerSet rules are attached to the root schema rather than to the spec type, because
+//! DisaggregatedSet roles embed that type and must stay mutable.
+//!
+//! Rules compare only presence, numbers and literals with the old object. Comparing objects, lists
+//! or unbounded strings exceeds the API server's cost budget.
 
 use kube::core::{Reason, Rule};
 use serde_json::{Value, json};
 
 use crate::messages;
 
-/// Fields that users see in a finding.
+/// Field paths that violations are reported at.
 const SUBGROUP_FIELD: &str = ".spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
 const MAX_RESTARTS_FIELD: &str = ".spec.leaderWorkerTemplate.maxGroupRestarts";
 const BACKOFF_FIELD: &str = ".spec.leaderWorkerTemplate.restartBackoff";
@@ -21,7 +21,7 @@ const TERMINATION_FIELD: &str = ".spec.podTerminationPolicy";
 const IDENTITY_FIELD: &str = ".spec.groupIdentity";
 const REPLACEMENT_FIELD: &str = ".spec.groupReplacementPolicy";
 
-/// Terms to be read off `self` or `oldSelf`; every step is optional, as a stored object may lack any member.
+/// Expressions on `self` or `oldSelf`. They use optional chaining because any field may be absent.
 const POLICY: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy";
 const SUBGROUP: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize";
 const EXCLUDED: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded'";
@@ -38,7 +38,7 @@ const PARALLEL: &str = "?spec.?podTerminationPolicy.orValue('Sequential') == 'Pa
 const CLAIMS: &str = "?spec.?leaderWorkerTemplate.?volumeClaimTemplates.orValue([]).size() > 0";
 const PARTITION: &str = "?spec.?rolloutStrategy.?rollingUpdateConfiguration.?partition.orValue(0)";
 
-/// API-3: the rules of the root schema of LeaderWorkerSet, in the order of admission sections 4 and 5.
+/// Returns the root rules of LeaderWorkerSet, in the order of the webhook's checks.
 pub(crate) fn leader_worker_set() -> Vec<Rule> {
     [
         subgroup_rules(),
@@ -49,7 +49,7 @@ pub(crate) fn leader_worker_set() -> Vec<Rule> {
     .concat()
 }
 
-/// V-9 and the four parts of V-10, which are silent when V-9 speaks.
+/// Returns the rules for `subGroupSize`. A missing value violates only the first.
 fn subgroup_rules() -> Vec<Rule> {
     let required = lasting(
         messages::SUBGROUP_SIZE_REQUIRED,
@@ -88,7 +88,7 @@ fn subgroup_rules() -> Vec<Rule> {
     ]
 }
 
-/// V-12 and V-13; the bounds of V-13 (b) and (c) are in the schema.
+/// Returns the rules for the restart budget and backoff. Their minimums are in the schema.
 fn restart_rules() -> Vec<Rule> {
     let needs_recreation = |message, field, member: &str| {
         lasting(
@@ -121,7 +121,7 @@ fn restart_rules() -> Vec<Rule> {
     ]
 }
 
-/// V-14 and both parts of V-15.
+/// Returns the rules for features that require or exclude Hash identity.
 fn identity_rules() -> Vec<Rule> {
     vec![
         lasting(
@@ -145,7 +145,7 @@ fn identity_rules() -> Vec<Rule> {
     ]
 }
 
-/// U-2, U-3 and U-5.
+/// Returns the immutability rules.
 fn transition_rules() -> Vec<Rule> {
     vec![
         rule(
@@ -188,7 +188,8 @@ pub(crate) fn placement() -> Value {
     ])
 }
 
-/// A rule about a spec by itself, which an object that already broke it in the same way may go on breaking.
+/// Builds a ratcheting rule: an object that already violates it can still be updated, as long as
+/// the fields involved are `unchanged`.
 fn lasting(message: &str, field: &str, holds: String, unchanged: String) -> Rule {
     rule(message, field, format!("{holds} || ({unchanged})")).optional_old_self(true)
 }
@@ -197,7 +198,7 @@ fn rule(message: &str, field: &str, rule: String) -> Rule {
     Rule::new(rule).message(message).field_path(field)
 }
 
-/// CEL-1: the roles that count their own replicas are all paused or all running.
+/// Returns the rule that static roles without sub-roles are scaled to zero together or not at all.
 pub(crate) fn roles() -> Value {
     let counting = "self.roles.filter(x, (!has(x.subRoles) || x.subRoles.size() == 0) \
                     && (!has(x.scaling) || x.scaling.mode != 'External'))";
@@ -210,7 +211,7 @@ pub(crate) fn roles() -> Value {
     }])
 }
 
-/// CEL-2: an external sub-role gets its replicas from its scaler alone.
+/// Returns the rule that an External sub-role does not set `replicas`.
 pub(crate) fn sub_roles() -> Value {
     json!([{
         "message": messages::EXTERNAL_WITHOUT_REPLICAS,

@@ -81,7 +81,7 @@ pub enum StartError {
     #[error(transparent)]
     Webhooks(#[from] WebhookError),
     /// An initial LIST did not complete in time.
-    #[error("the caches were not filled within {} s", SYNC_TIMEOUT.as_secs())]
+    #[error("caches did not sync within {}s", SYNC_TIMEOUT.as_secs())]
     Sync,
     /// Leader election is misconfigured, or the Lease was lost.
     #[error(transparent)]
@@ -417,7 +417,7 @@ async fn maintain_cache(
 ) -> Result<(), StartError> {
     synced(&runtime).await?;
     health.caches_are_synced();
-    tracing::info!(target: "setup", "caches are filled");
+    tracing::info!(target: "setup", "caches are synced");
     let mut every = tokio::time::interval(EXPIRY_INTERVAL);
     loop {
         every.tick().await;
@@ -532,7 +532,7 @@ async fn log_server_version(client: Client) {
             }
         }
         Err(error) => {
-            tracing::warn!(target: "setup", %error, "the version of the API server is not known")
+            tracing::warn!(target: "setup", %error, "failed to get the API server version")
         }
     }
 }
@@ -547,7 +547,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns a client whose server accepts Lease writes, and the paths that it was asked for.
+    /// Returns a client whose server accepts Lease writes, and a receiver of its requests.
     fn lease_server() -> (Client, mpsc::UnboundedReceiver<(http::Method, String)>) {
         let (sender, requests) = mpsc::unbounded_channel();
         let service = tower::service_fn(move |request: http::Request<Body>| {
@@ -630,7 +630,7 @@ mod tests {
 
     #[test]
     fn error_chain_lists_each_source_once() {
-        let error = StartError::from(config::parse("kind: Other").expect_err("no file"));
+        let error = StartError::from(config::parse("kind: Other").unwrap_err());
         assert_eq!(
             chain(&error),
             "unable to load the configuration: Object 'apiVersion' is missing"

@@ -1,6 +1,7 @@
-//! Why something is not ready, in words that tell what to do.
+//! Explains why a LeaderWorkerSet, group or pod is not ready.
 //!
-//! The nearest cause is told: a worker that waits for its leader says so, and the leader says what it waits for.
+//! Each object reports only its direct cause. For example, a group reports that its workers wait
+//! for the leader, and the leader pod reports why it is unschedulable.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, Service};
@@ -14,17 +15,17 @@ use lws_core::resources::service::shared_selector;
 
 use super::report::{Seen, is_controlled_by, is_leader, is_ready, note, warnings};
 
-/// Gates of others that users meet.
+/// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";
-/// Whether the objects of gang scheduling are there.
+/// The condition that reports whether the gang scheduling objects exist.
 const WORKLOAD_SCHEDULING: &str = "WorkloadSchedulingCreated";
 
-/// What is wrong with the set as a whole.
+/// Returns the problems that affect the whole LeaderWorkerSet.
 pub fn set(seen: &Seen) -> Vec<String> {
     let name = seen.set.name_any();
     let mut reasons = Vec::new();
     if seen.set.metadata.deletion_timestamp.is_some() {
-        reasons.push("the set is being deleted".to_owned());
+        reasons.push("the LeaderWorkerSet is being deleted".to_owned());
     }
     let workload = match seen.set.spec.group_identity() {
         GroupIdentity::Ordinal => seen
@@ -56,7 +57,8 @@ pub fn set(seen: &Seen) -> Vec<String> {
     reasons
 }
 
-/// What keeps the workload of the leaders from being made: gang scheduling comes before it (NAT-53), and the API server may refuse it.
+/// Explains a missing leader workload. The controller creates the gang scheduling objects first, so
+/// their failure takes precedence.
 fn no_workload(seen: &Seen) -> String {
     let conditions = seen.set.status.iter().flat_map(|status| &status.conditions);
     let scheduling = conditions
@@ -65,18 +67,18 @@ fn no_workload(seen: &Seen) -> String {
     let told = warnings(&seen.events, &seen.set.metadata);
     if let Some(condition) = scheduling {
         format!(
-            "its leaders wait for gang scheduling ({}): {}",
+            "leaders are waiting for gang scheduling ({}): {}",
             condition.reason, condition.message
         )
     } else if let Some(message) = told.get("FailedCreate") {
-        format!("its leaders' workload cannot be created: {message}")
+        format!("the leader workload cannot be created: {message}")
     } else {
-        "its leaders' workload is not created yet: does the manager run? See kubectl lws doctor"
+        "the leader workload is not created yet; check the manager with `kubectl lws doctor`"
             .to_owned()
     }
 }
 
-/// ORD-74: the controller uses a Service that nobody controls if it does what its own would.
+/// Returns whether the controller would use this unowned Service in place of its own.
 fn serves(seen: &Seen, service: &Service) -> bool {
     let selector = shared_selector(&Lws::from(seen.set.clone()));
     model::Service::from(service.clone()).serves(&selector)
@@ -87,20 +89,20 @@ fn has_missing_leaders(seen: &Seen) -> bool {
     leaders < usize::try_from(seen.set.spec.replicas()).unwrap_or_default()
 }
 
-/// Why a group lacks pods.
+/// Explains why a group is stopped or is missing pods.
 pub fn group(seen: &Seen, index: &str, pods: &[&Pod], size: usize) -> Vec<String> {
     let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
-        return vec!["it has no leader pod".to_owned()];
+        return vec!["no leader pod".to_owned()];
     };
     if note(&leader.metadata, annotation::RESTART_BUDGET_EXHAUSTED) == "true" {
         let name = seen.set.name_any();
         return vec![format!(
-            "its restart budget is used up, and its pods are kept for inspection; bring it back with: kubectl lws recover {name} {index}"
+            "restart budget exhausted; pods are kept for inspection. To recreate the group, run: kubectl lws recover {name} {index}"
         )];
     }
     let mut reasons = Vec::new();
     if !note(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty() {
-        reasons.push("it failed, and is recreated when the back-off ends".to_owned());
+        reasons.push("failed; will be recreated after the restart backoff".to_owned());
     }
     if pods.len() < size {
         reasons.extend(missing_workers(seen, leader));
@@ -108,30 +110,30 @@ pub fn group(seen: &Seen, index: &str, pods: &[&Pod], size: usize) -> Vec<String
     reasons
 }
 
-/// Why workers do not exist.
 fn missing_workers(seen: &Seen, leader: &Pod) -> Vec<String> {
     let name = leader.name_any();
     if leader.metadata.deletion_timestamp.is_some() {
-        return vec!["its leader is terminating; a new group follows".to_owned()];
+        return vec!["the leader is terminating; the group will be recreated".to_owned()];
     }
     match worker_set(seen, leader) {
         Some(workers) if is_controlled_by(&workers.metadata, &leader.metadata) => {
             let failures = failures(seen, &workers.metadata);
             if failures.is_empty() {
-                vec!["its workers are being created".to_owned()]
+                vec!["workers are being created".to_owned()]
             } else {
                 failures
             }
         }
         Some(workers) if is_of_predecessor(&workers.metadata, &name) => {
-            vec!["the workers of its predecessor are still terminating".to_owned()]
+            vec!["the previous group's workers are still terminating".to_owned()]
         }
         Some(workers) => vec![in_the_way("StatefulSet", &workers.metadata)],
         None => vec![workers_wait(seen, leader)],
     }
 }
 
-/// HASH-31: a set named after the pod counts if it is of this leader; else the one that is named after the host name (ORD-4).
+/// Finds the worker StatefulSet, which is named after the leader's hostname. Upstream pre-releases
+/// used the pod name, so such a StatefulSet takes precedence if this leader controls it.
 fn worker_set<'a>(seen: &'a Seen, leader: &Pod) -> Option<&'a StatefulSet> {
     let name = leader.name_any();
     let hostname = leader
@@ -151,7 +153,7 @@ fn is_of_predecessor(meta: &ObjectMeta, leader: &str) -> bool {
         || owners.any(|owner| owner.kind == "Pod" && owner.name == leader)
 }
 
-/// What the worker StatefulSet is waiting for (ORD-80).
+/// Explains why the controller has not created the worker StatefulSet.
 fn workers_wait(seen: &Seen, leader: &Pod) -> String {
     let topology = note(&leader.metadata, annotation::EXCLUSIVE_TOPOLOGY);
     let node = leader
@@ -160,7 +162,8 @@ fn workers_wait(seen: &Seen, leader: &Pod) -> String {
         .and_then(|spec| spec.node_name.as_deref());
     if !topology.is_empty() {
         let Some(node) = node else {
-            return "its workers wait for the leader to be scheduled, since the group is placed as the leader is".to_owned();
+            return "workers are waiting for the leader to be scheduled (exclusive placement)"
+                .to_owned();
         };
         let found = seen
             .nodes
@@ -168,32 +171,32 @@ fn workers_wait(seen: &Seen, leader: &Pod) -> String {
             .find(|found| found.metadata.name.as_deref() == Some(node));
         if found.is_some_and(|found| !found.labels().contains_key(topology)) {
             return format!(
-                "its workers wait for node {node} of the leader to get the label {topology}"
+                "workers are waiting for the leader's node {node} to have the label {topology}"
             );
         }
     }
     if waits_for_leader(seen, leader) {
-        return "its workers wait for the leader to be ready (startupPolicy LeaderReady)"
+        return "workers are waiting for the leader to be ready (startupPolicy LeaderReady)"
             .to_owned();
     }
     let told = warnings(&seen.events, &seen.set.metadata);
     match told.get("FailedCreate") {
-        Some(message) => format!("its workers cannot be created: {message}"),
-        None => "its workers are not created yet".to_owned(),
+        Some(message) => format!("workers cannot be created: {message}"),
+        None => "workers are not created yet".to_owned(),
     }
 }
 
-/// ORD-80 step 16.
+/// Returns whether `startupPolicy: LeaderReady` is holding back the workers.
 fn waits_for_leader(seen: &Seen, leader: &Pod) -> bool {
     let is_up = match seen.set.spec.group_identity() {
         GroupIdentity::Ordinal => is_ready(leader),
-        // A Hash leader is Ready only once its workers are (HASH-25).
+        // A Hash leader's readiness gate waits for its workers, so only its containers count.
         GroupIdentity::Hash => leader.status.as_ref().is_some_and(are_containers_ready),
     };
     seen.set.spec.startup_policy() == StartupPolicy::LeaderReady && !is_up
 }
 
-/// Why a pod is not ready.
+/// Explains why a pod is not ready.
 pub fn pod(seen: &Seen, pod: &Pod) -> Option<String> {
     let status = pod.status.clone().unwrap_or_default();
     if pod.metadata.deletion_timestamp.is_some() {
@@ -213,11 +216,13 @@ fn terminating(seen: &Seen, pod: &Pod) -> String {
         .iter()
         .any(|finalizer| finalizer == BUDGET_FINALIZER)
     {
-        return "it is kept for inspection".to_owned();
+        return "kept for inspection".to_owned();
     }
     match on_bad_node(seen, pod) {
-        Some(node) => format!("it cannot end, since {node}; see docs/tasks/troubleshooting.md"),
-        None => "it is terminating".to_owned(),
+        Some(node) => {
+            format!("stuck terminating because {node}; see docs/tasks/troubleshooting.md")
+        }
+        None => "terminating".to_owned(),
     }
 }
 
@@ -226,17 +231,15 @@ fn gated(pod: &Pod) -> Option<String> {
     let names: Vec<&str> = gates.iter().map(|gate| gate.name.as_str()).collect();
     let first = *names.first()?;
     Some(match first {
-        REPLACEMENT_GATE => {
-            "gated: it is scheduled when the group that it replaces is gone".to_owned()
-        }
+        REPLACEMENT_GATE => "gated: waiting for the replaced group to terminate".to_owned(),
         gate if gate.starts_with(KUEUE_GATES) => {
-            format!("gated: it waits for Kueue to admit its group ({gate})")
+            format!("gated: waiting for Kueue to admit its group ({gate})")
         }
         _ => format!("gated by {}", names.join(", ")),
     })
 }
 
-/// The scheduler's own words.
+/// Returns the scheduler's message for an unschedulable pod.
 fn unscheduled(status: &PodStatus) -> Option<String> {
     let condition = condition(status, "PodScheduled").filter(|found| found.status == "False")?;
     let words = condition.message.as_deref().unwrap_or_default();
@@ -255,7 +258,7 @@ fn are_containers_ready(status: &PodStatus) -> bool {
     condition(status, "ContainersReady").is_some_and(|found| found.status == "True")
 }
 
-/// The first container that does not run.
+/// Describes the first container that is waiting or has failed.
 fn container(status: &PodStatus) -> Option<String> {
     let init = status.init_container_statuses.iter().flatten();
     init.chain(status.container_statuses.iter().flatten())
@@ -277,11 +280,11 @@ fn stopped(container: &ContainerStatus) -> Option<String> {
                 ))
             }
             "CrashLoopBackOff" => Some(format!(
-                "container {name} crashes ({}): {message}",
+                "container {name} is crashing ({}): {message}",
                 last_end(container)
             )),
             "" => None,
-            _ => Some(format!("container {name} waits ({reason}): {message}")),
+            _ => Some(format!("container {name} is waiting ({reason}): {message}")),
         };
     }
     let ended = state
@@ -319,7 +322,7 @@ fn on_bad_node(seen: &Seen, pod: &Pod) -> Option<String> {
         .iter()
         .find(|node| node.metadata.name.as_deref() == Some(name))
     else {
-        return (!seen.nodes.is_empty()).then(|| format!("node {name} is gone"));
+        return (!seen.nodes.is_empty()).then(|| format!("node {name} no longer exists"));
     };
     let conditions = node.status.as_ref()?.conditions.iter().flatten();
     let ready = conditions
@@ -336,7 +339,7 @@ fn unready(status: &PodStatus) -> Option<String> {
     }
     let waits = condition(status, GROUP_READY).is_some_and(|found| found.status != "True");
     if waits && are_containers_ready(status) {
-        return Some("it waits for its workers to be ready".to_owned());
+        return Some("waiting for the workers to be ready".to_owned());
     }
     let unready = status
         .container_statuses
@@ -347,7 +350,7 @@ fn unready(status: &PodStatus) -> Option<String> {
         .state
         .as_ref()
         .is_some_and(|state| state.running.is_some());
-    is_running.then(|| format!("container {} runs, but is not ready", unready.name))
+    is_running.then(|| format!("container {} is running but not ready", unready.name))
 }
 
 fn not_started(seen: &Seen, pod: &Pod) -> Option<String> {
@@ -356,10 +359,10 @@ fn not_started(seen: &Seen, pod: &Pod) -> Option<String> {
         .iter()
         .next_back()
         .map(|(reason, message)| format!("{reason}: {message}"));
-    words.or_else(|| Some("its containers are being created".to_owned()))
+    words.or_else(|| Some("containers are being created".to_owned()))
 }
 
-/// Why pods of a workload are not created, in the words of the API server.
+/// Returns the latest `FailedCreate` message of a workload.
 fn failures(seen: &Seen, workload: &ObjectMeta) -> Vec<String> {
     let told = warnings(&seen.events, workload);
     let message = told.get("FailedCreate").copied();
@@ -368,9 +371,9 @@ fn failures(seen: &Seen, workload: &ObjectMeta) -> Vec<String> {
 
 fn explained(message: &str) -> String {
     let what = if message.contains("failed calling webhook") {
-        "a webhook fails, see kubectl lws doctor"
+        "a webhook is failing (run `kubectl lws doctor`)"
     } else if message.contains("exceeded quota") {
-        "the quota of the namespace is used up"
+        "resource quota exceeded"
     } else {
         "pods cannot be created"
     };
@@ -382,8 +385,8 @@ fn in_the_way(kind: &str, meta: &ObjectMeta) -> String {
     let mut owners = meta.owner_references.iter().flatten();
     let owner = owners.find(|owner| owner.controller == Some(true));
     let whose = owner.map_or_else(
-        || "nobody controls it".to_owned(),
-        |owner| format!("it belongs to {} {}", owner.kind, owner.name),
+        || "has no controller".to_owned(),
+        |owner| format!("belongs to {} {}", owner.kind, owner.name),
     );
-    format!("{kind} {name} is in the way: {whose}; rename one of the two, or delete it")
+    format!("{kind} {name} already exists and {whose}; delete it or rename the LeaderWorkerSet")
 }
