@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
-use k8s_openapi::api::events::v1::{Event, EventSeries};
+use k8s_openapi::api::events::v1::{Event as KubeEvent, EventSeries};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
@@ -177,12 +177,12 @@ impl Poster {
     }
 
     /// Creates an event or updates its series. An event that has expired is recreated.
-    async fn post(&self, event: &Event) -> kube::Result<()> {
+    async fn post(&self, event: &KubeEvent) -> kube::Result<()> {
         let namespace = event.metadata.namespace.clone().unwrap_or_default();
-        let api: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
+        let api: Api<KubeEvent> = Api::namespaced(self.client.clone(), &namespace);
         if let (Some(series), Some(name)) = (&event.series, &event.metadata.name) {
             // Anyone who can edit events in the namespace may have changed this one.
-            let api: Api<Lenient<Event>> = Api::namespaced(self.client.clone(), &namespace);
+            let api: Api<Lenient<KubeEvent>> = Api::namespaced(self.client.clone(), &namespace);
             let patch = Patch::Merge(json!({"series": series}));
             match api
                 .patch(name, &PatchParams::apply(FIELD_MANAGER), &patch)
@@ -195,7 +195,7 @@ impl Poster {
         self.create(&api, event).await
     }
 
-    async fn create(&self, api: &Api<Event>, event: &Event) -> kube::Result<()> {
+    async fn create(&self, api: &Api<KubeEvent>, event: &KubeEvent) -> kube::Result<()> {
         let parameters = PostParams {
             field_manager: Some(FIELD_MANAGER.to_owned()),
             ..PostParams::default()
@@ -207,7 +207,7 @@ impl Poster {
         }
     }
 
-    fn event(&self, post: &Post) -> Event {
+    fn event(&self, post: &Post) -> KubeEvent {
         let now = Timestamp::now();
         let happened = MicroTime(now.checked_sub(post.age).unwrap_or(now));
         let series = (post.count > 1).then(|| EventSeries {
@@ -215,7 +215,7 @@ impl Poster {
             last_observed_time: happened.clone(),
         });
         let controller = reporting_controller(post.notice.regarding.target.kind);
-        Event {
+        KubeEvent {
             metadata: self.metadata(
                 &post.notice.regarding.target.key.namespace,
                 &post.notice.regarding.target.key.name,
@@ -231,7 +231,7 @@ impl Poster {
             regarding: Some(reference(&post.notice.regarding)),
             related: post.notice.related.as_ref().map(reference),
             series,
-            ..Event::default()
+            ..KubeEvent::default()
         }
     }
 
@@ -257,7 +257,7 @@ impl Poster {
         let namespace = lease.namespace.clone().unwrap_or_default();
         let id: String = uuid::Uuid::new_v4().to_string().chars().take(8).collect();
         let id = u64::from_str_radix(&id, 16).unwrap_or_default();
-        let event = Event {
+        let event = KubeEvent {
             metadata: self.metadata(&namespace, lease.name.as_deref().unwrap_or_default(), id),
             event_time: Some(MicroTime(Timestamp::now())),
             reporting_controller: Some(REPORTING_CONTROLLER.to_owned()),
@@ -267,9 +267,9 @@ impl Poster {
             type_: Some("Normal".to_owned()),
             note: Some(note.to_owned()),
             regarding: Some(lease.clone()),
-            ..Event::default()
+            ..KubeEvent::default()
         };
-        let api: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
+        let api: Api<KubeEvent> = Api::namespaced(self.client.clone(), &namespace);
         if let Ok(Err(error)) = timeout(POST_TIMEOUT, self.create(&api, &event)).await {
             tracing::warn!(%error, "failed to post the leader election event");
         }

@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn usage_errors_exit_with_2_and_help_with_0() {
+    fn exit_codes_match_go() {
         assert_eq!(parse(&["--nope"]).unwrap_err().exit_code(), 2);
         assert_eq!(parse(&["--lws-concurrency=0"]).unwrap_err().exit_code(), 2);
         assert_eq!(

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use kube::runtime::events::{Event as KubeEvent, EventType, Recorder, Reporter};
 use kube::runtime::watcher;
 use kube::{Client, Resource, ResourceExt};
 use lws_api::names::{FIELD_MANAGER, WATCH_FAILED, WATCH_RECOVERED};
@@ -140,7 +140,7 @@ impl Monitor {
 
     fn emit(&self, type_: EventType, reason: &str, outcome: &str) {
         let kind = self.kind.name();
-        let event = Event {
+        let event = KubeEvent {
             type_,
             reason: reason.to_owned(),
             note: Some(

@@ -87,13 +87,13 @@ pub struct Lifetimes {
     pub ca: Duration,
     /// Validity of a new server certificate.
     pub server: Duration,
-    /// How far `notBefore` lies in the past, to tolerate clock skew.
+    /// Time by which `notBefore` is backdated, to tolerate clock skew.
     pub backdated: Duration,
     /// Remaining validity at which a certificate is reissued.
     pub renew_before: Duration,
     /// Interval between checks when no watched object changes.
     pub check_interval: Duration,
-    /// How long the old CA stays in `caBundle` alongside a new one.
+    /// Time that the old CA stays in `caBundle` alongside a new one.
     pub overlap: Duration,
     /// Time for API servers to observe a new CA before a certificate from it is served.
     pub propagation_delay: Duration,

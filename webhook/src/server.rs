@@ -33,7 +33,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Maximum time between requests. hyper has no timeout for a client that stops reading.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long requests in flight may continue after shutdown begins.
+/// Time that requests in flight may continue after shutdown begins.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay after a failed accept, which usually means that file descriptors are exhausted.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);

@@ -33,7 +33,7 @@ const FIELD_MANAGER: &str = "kubectl-lws";
 /// Annotation that `kubectl rollout restart` uses for other kinds.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// How long the status may contradict the pods before it counts as stale.
+/// Time that the status may contradict the pods before it counts as stale.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// Commands of `kubectl lws rollout`.
@@ -216,7 +216,7 @@ pub fn pause(set: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32
     let own = set.spec.partition();
     let reached = leaders
         .and_then(|set| {
-            // Under `OnDelete` a group is replaced out of order, so only holding all of them pauses.
+            // Under `OnDelete` groups are replaced out of order, so all of them must be held.
             let rolling = set.spec.update_strategy.as_ref()?.rolling_update.as_ref();
             rolling.map_or(set.spec.replicas, |rolling| rolling.partition)
         })

@@ -211,7 +211,7 @@ async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> 
     })
     .await?;
     let said = ctx.plugin(&["status", "demo"]).await?;
-    let reasons = said.stdout.matches("it waits for Kueue to admit its group");
+    let reasons = said.stdout.matches("waiting for Kueue to admit its group");
     assert_eq!(reasons.count(), 3, "{}", said.stdout);
 
     kueue.set_quota(12)?;

@@ -22,7 +22,7 @@ async fn kc_status_of_a_broken_set_says_why() -> Result<()> {
         assert!(said.stdout.contains("! not scheduled: 0/"), "{}{}", said.stdout, said.stderr);
         assert!(said.stdout.contains("0 of 1 groups ready"), "{}", said.stdout);
         let said = ctx.plugin(&["status", "blocked"]).await?;
-        assert!(said.stdout.contains("! Service blocked is in the way: nobody controls it"), "{}{}", said.stdout, said.stderr);
+        assert!(said.stdout.contains("! Service blocked already exists and has no controller"), "{}{}", said.stdout, said.stderr);
         let said = ctx.plugin(&["status", "nothing"]).await?;
         assert!(!said.success && said.stderr.ends_with("\"nothing\" not found\n"), "{}", said.stderr);
         let said = ctx.plugin(&["status"]).await?;
@@ -113,7 +113,7 @@ async fn fail_74_recover_brings_a_group_back() -> Result<()> {
         );
         let said = ctx.plugin(&["recover", "demo", "0"]).await?;
         assert!(
-            !said.success && said.stderr.contains("is not used up"),
+            !said.success && said.stderr.contains("is not exhausted"),
             "{}",
             said.stderr
         );
@@ -186,7 +186,7 @@ async fn kc_doctor_tries_the_webhooks() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let said = ctx.plugin(&["doctor", "-o", "json"]).await?;
         let checks: Value = serde_json::from_str(&said.stdout).context(said.stderr)?;
-        for area in ["Kubernetes version", "webhook for sets", "webhook for pods"] {
+        for area in ["Kubernetes version", "LWS webhook", "pod webhook"] {
             let check = checks
                 .as_array()
                 .and_then(|checks| checks.iter().find(|check| check["area"] == area));
