@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::leaderworkerset::LeaderWorkerSetSpec;
-use crate::schema::{conditions, empty_as_absent, is_zero, rules, undescribed};
+use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, rules};
 
 /// Desired state of the DisaggregatedSet.
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
@@ -222,7 +222,7 @@ pub struct Scaling {
 
 /// The source of a replica count.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum ScalingMode {
     /// From the DisaggregatedSet.
     #[default]
@@ -275,7 +275,7 @@ pub struct ScalingPolicy {
 
 /// The deprecated spelling of [`ScaleDownPolicy`], which stored objects may still have.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum DuringRollout {
     /// Has no effect.
     RolloutCoupled,
@@ -285,7 +285,7 @@ pub enum DuringRollout {
 
 /// The timing of a scale-down during a rollout.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum ScaleDownPolicy {
     /// After the rollout.
     #[default]
@@ -315,7 +315,7 @@ pub struct PlacementPolicy {
 
 /// The exclusivity of a slice's topology domain.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum PlacementType {
     /// No constraint.
     #[default]

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use crate::placement::GroupPlacement;
 pub use crate::scheduling::*;
-use crate::schema::{conditions, empty_as_absent, is_zero, undescribed};
+use crate::schema::{conditions, empty_as_absent, is_zero, remove_description};
 use crate::template::{ClaimTemplate, PodTemplate};
 
 /// Desired state of the LeaderWorkerSet.
@@ -332,7 +332,7 @@ pub struct RolloutStrategy {
 
 /// Type of a rollout.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum RolloutStrategyType {
     /// Groups are replaced step by step.
     #[default]
@@ -375,7 +375,7 @@ pub struct NetworkConfig {
 
 /// The scope of the headless Service that provides the pods' DNS names.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum SubdomainPolicy {
     /// One Service for all groups.
     #[default]
@@ -386,7 +386,7 @@ pub enum SubdomainPolicy {
 
 /// The point at which the workers of a group are created.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum StartupPolicy {
     /// As soon as the leader pod exists.
     #[default]
@@ -397,7 +397,7 @@ pub enum StartupPolicy {
 
 /// The naming scheme of groups.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum GroupIdentity {
     /// Stable ordinals. A StatefulSet manages the leaders.
     #[default]
@@ -408,7 +408,7 @@ pub enum GroupIdentity {
 
 /// The point at which a replacement group can be scheduled.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum GroupReplacementPolicy {
     /// Without waiting for the old group.
     Immediate,
@@ -419,7 +419,7 @@ pub enum GroupReplacementPolicy {
 
 /// The order in which the pods of a group terminate.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum PodTerminationPolicy {
     /// Workers after the leader is gone. Release 0.1.0 stored this value as `Default`.
     #[default]
@@ -431,7 +431,7 @@ pub enum PodTerminationPolicy {
 
 /// The response to a pod failure.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum RestartPolicy {
     /// Deprecated name of `None`.
     Default,
@@ -496,7 +496,7 @@ impl SubGroupPolicy {
 
 /// The subgroup membership of the leader.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum SubGroupPolicyType {
     /// The leader is in the first subgroup.
     #[default]

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::schema::{empty_as_absent, rules, undescribed};
+use crate::schema::{empty_as_absent, remove_description, rules};
 
 /// Exclusive placement of groups and subgroups.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct SubGroupPlacement {
 
 /// Placement of one level: groups or subgroups.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[schemars(transform = undescribed)]
+#[schemars(transform = remove_description)]
 pub enum GroupPlacementType {
     /// No constraint.
     None,

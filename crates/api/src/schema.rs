@@ -52,7 +52,7 @@ pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Removes the description of an enum, which would otherwise replace that of the field.
-pub(crate) fn undescribed(schema: &mut Schema) {
+pub(crate) fn remove_description(schema: &mut Schema) {
     schema.remove("description");
 }
 

@@ -45,11 +45,6 @@ impl PodTemplate {
         &self.0
     }
 
-    /// Returns the raw JSON for editing, cloning it if it is shared.
-    pub fn into_value(self) -> Value {
-        Arc::unwrap_or_clone(self.0)
-    }
-
     /// Returns the pod labels in key order.
     pub fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
         strings(self.0.pointer("/metadata/labels"))
