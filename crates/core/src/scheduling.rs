@@ -1,30 +1,25 @@
-//! Gang scheduling: what a set asks of the scheduler, and how that is told in Workload and PodGroup objects (gang-scheduling.md C to E).
+//! Gang scheduling: the objects that make a scheduler place several pods together or not at all.
 //!
-//! Decides from the spec, the sizes of the groups and the stored objects which objects are wanted, and whether what is stored may stand. It never
-//! takes anything over that is not the set's own. The steps are put into a pass by the controllers of sets and of groups.
+//! The controllers describe a LeaderWorkerSet or a group to `Provider`, which dispatches to
+//! `native` or `volcano` and returns the required steps and whether pods may be created.
 
+mod adoption;
+mod cleanup;
 pub(crate) mod condition;
 mod error;
 pub mod native;
+mod plan;
+mod provider;
 mod snapshot;
 pub(crate) mod volcano;
 
-pub use error::{Fault, Reason};
-pub use snapshot::View;
-
-pub(crate) use crate::scheduling::native::desired::{of_group, of_set};
-pub(crate) use crate::scheduling::native::min_count::least_of_set;
-pub(crate) use crate::scheduling::native::names::{
+pub use self::error::{Fault, Reason};
+pub(crate) use self::native::names::{
     INCARNATION_LENGTH, Part, carried, incarnation, pod_group_name, workload_name,
 };
-pub use crate::scheduling::native::parent::Parent;
-pub(crate) use crate::scheduling::native::parent::{Source, find as find_parent};
-pub(crate) use crate::scheduling::native::pod_groups::{
-    WantedGroup, ensure as ensure_pod_group, judge as judge_pod_group,
-};
-pub use crate::scheduling::native::templates::Template;
-pub(crate) use crate::scheduling::native::templates::{sizes, templates};
-pub(crate) use crate::scheduling::native::workload::{
-    Found as FoundWorkload, ensure as ensure_workload, find as find_workload,
-    is_of as is_workload_of,
-};
+pub use self::native::parent::Parent;
+pub(crate) use self::native::parent::Source;
+pub(crate) use self::native::pod_groups::WantedGroup;
+pub use self::native::templates::Template;
+pub(crate) use self::plan::{Clearance, GroupInput, LwsInput, Ordinals};
+pub use self::snapshot::Gangs;

@@ -1,8 +1,9 @@
-//! The controller of groups: one leader pod, its workers, and what they need.
+//! The group controller, which reconciles one leader pod and its workers.
 //!
-//! [`observe`] takes a group and its surroundings from the cache, [`plan`] decides. It makes the group's Service and worker StatefulSet
-//! (reconcile-ordinal section 8) and ends groups that failed (failure-handling). It never changes a worker StatefulSet, never touches what is
-//! not controlled by the set or its leader, and leaves leaders to the leader StatefulSet.
+//! [`observe`] takes a snapshot from the cache and [`plan()`] turns it into writes. The controller
+//! creates the group's Service, PodGroups and worker StatefulSet. It recreates a failed group by
+//! deleting the leader, which the leader StatefulSet or ReplicaSet then replaces. See
+//! `docs/design/failure-handling.md`.
 
 mod backoff;
 mod failure;
@@ -31,7 +32,7 @@ use std::time::Duration;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 
-pub use self::backoff::remaining as backoff_left;
+pub use self::backoff::backoff_left;
 pub use self::plan::{GroupPlan, plan};
 pub use self::snapshot::{GroupSnapshot, observe};
 use crate::model::membership::is_group_name;
@@ -41,18 +42,17 @@ use crate::plan::ownership::Expected;
 use crate::plan::{Plan, PlanError};
 use crate::resources::group_size;
 
-/// A live group: its leader is ours, neither terminating nor exhausted, and its set wants it.
+/// A group whose leader belongs to an existing LeaderWorkerSet.
 struct Group<'a> {
     snapshot: &'a GroupSnapshot,
     leader: &'a Arc<Pod>,
-    /// The live set.
     lws: &'a Arc<Lws>,
-    /// Spec as of the leader's revision, or the live one if that revision is not known (FAIL-4, ORD-80 step 7).
+    /// The spec at the leader's revision, or the live spec if that revision is not cached.
     spec: Cow<'a, LeaderWorkerSetSpec>,
 }
 
 impl Group<'_> {
-    /// Pods of a group of this revision.
+    /// Returns the number of pods, including the leader, at the group's revision.
     fn size(&self) -> u32 {
         group_size(&self.spec)
     }
@@ -69,12 +69,12 @@ impl Group<'_> {
         peers.filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
     }
 
-    /// The group's index as events name it.
+    /// Returns the group index label: an ordinal, or the group key with Hash identity.
     fn index(&self) -> &str {
         self.leader.meta.label(label::GROUP_INDEX)
     }
 
-    /// The controller that objects of this group have.
+    /// Returns the controller that the group's Service and worker StatefulSet must have.
     fn controller(&self) -> Expected {
         Expected {
             kind: "Pod",
@@ -95,19 +95,20 @@ impl Group<'_> {
         ControlFlow::Break(())
     }
 
-    /// An event about a failed create, on the set, with the leader as related object.
+    /// Builds a `FailedCreate` event on the LeaderWorkerSet.
     fn failed_create(&self, note: impl Into<String>) -> Notice {
         Notice::warning(self.lws.as_ref(), "FailedCreate", Action::Create, note)
             .related(self.leader.as_ref())
     }
 }
 
-/// Looks again after `delay` at the latest.
+/// Requests another reconcile after at most `delay`.
 fn wake(plan: &mut Plan, delay: Duration) {
     plan.wake_after = Some(plan.wake_after.map_or(delay, |earlier| earlier.min(delay)));
 }
 
-/// ORD-135: somebody else's object is in the way; look again when it may be gone.
+/// Builds the error for a name that a foreign object holds. It is retried at a fixed interval,
+/// because the deletion of that object may not trigger a reconcile.
 fn foreign(message: String) -> PlanError {
     PlanError {
         message,
@@ -115,7 +116,7 @@ fn foreign(message: String) -> PlanError {
     }
 }
 
-/// An error that is retried by the queue's back-off.
+/// Builds an error that is retried with the work queue's backoff.
 fn error(message: String) -> PlanError {
     PlanError {
         message,

@@ -11,7 +11,7 @@ use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use crate::model::identity::short_key;
-use crate::model::{Kind, Lws, Meta, ObjectKey, Pairs, Service, StatefulSet, Uid};
+use crate::model::{Kind, Lws, Meta, ObjectKey, Pairs, Pod, Service, StatefulSet, Uid};
 use crate::plan::{Intent, Step, Subresource, Why};
 
 /// The controller that an object of ours has.
@@ -111,6 +111,40 @@ pub(crate) fn check_owner(kind: Kind, owner: &Meta) -> Step {
         Why::OwnerCheck,
         Intent::confirm(kind, owner, Subresource::Status),
     )
+}
+
+/// Returns whether `name` starts with `<LeaderWorkerSet name>-`.
+pub(crate) fn is_named_after(lws: &Lws, name: &str) -> bool {
+    name.strip_prefix(&*lws.key().name)
+        .is_some_and(|suffix| suffix.starts_with('-'))
+}
+
+/// Builds the step that makes `lws` the controller of an orphan.
+pub(crate) fn adopt_by_lws(kind: Kind, orphan: &Meta, lws: &Lws) -> Step {
+    adopt(
+        kind,
+        orphan,
+        vec![controller_reference(Kind::LeaderWorkerSet, &lws.meta)],
+    )
+}
+
+/// Builds the step that hands an orphan to its leader, or deletes it if there is no leader.
+pub(crate) fn adopt_or_delete(kind: Kind, orphan: &Meta, leader: Option<&Pod>) -> Option<Step> {
+    match leader {
+        // The leader stops first.
+        Some(leader) if leader.meta.is_terminating() => None,
+        Some(leader) => Some(adopt(
+            kind,
+            orphan,
+            vec![controller_reference(Kind::Pod, &leader.meta)],
+        )),
+        None => Some(delete_orphan(kind, orphan)),
+    }
+}
+
+/// Builds the step that deletes an orphan, unless it changed since it was read.
+pub(crate) fn delete_orphan(kind: Kind, orphan: &Meta) -> Step {
+    Step::new(Why::OrphanObsolete, Intent::delete_unchanged(kind, orphan))
 }
 
 /// Builds the step that sets the owners of an orphan.

@@ -1,4 +1,4 @@
-//! The condition `WorkloadSchedulingCreated` (NAT-53), from what was decided and what became of it.
+//! The `WorkloadSchedulingCreated` condition of a LeaderWorkerSet.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -11,21 +11,21 @@ use crate::scheduling::{Fault, Reason};
 
 const KIND: &str = "WorkloadSchedulingCreated";
 
-/// What was decided about the objects that a gang scheduler needs.
+/// The planning results that determine the condition once the plan has been executed.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(crate) struct Prepared {
-    /// Positions of the steps, and what their failure means.
+    /// The index of each scheduling step in the plan, and the reason to report if it fails.
     pub steps: Vec<(usize, Reason)>,
-    /// What is wrong already.
+    /// An error found during planning.
     pub fault: Option<Fault>,
-    /// Something comes in a later pass.
+    /// Whether some objects are left to a later reconcile.
     pub is_unfinished: bool,
-    /// PodGroups that nothing needs.
+    /// The UIDs of unused PodGroups.
     pub unneeded: Vec<Uid>,
 }
 
 impl Prepared {
-    /// Sets the condition, if this pass can tell; gives the event about one that became False.
+    /// Updates the condition if its state is known. Returns a warning if it changed and is False.
     pub fn tell(
         &self,
         lws: &Lws,
@@ -56,7 +56,7 @@ impl Prepared {
         (is_news && verdict.is_err()).then(|| Notice::warning(lws, reason, Action::Create, message))
     }
 
-    /// `None` if an earlier failure kept the steps from being tried, or not all are known yet.
+    /// Returns `None` if the scheduling steps were skipped or more are still to come.
     fn verdict(&self, outcome: &Outcome) -> Option<Result<(), Fault>> {
         if let Some(fault) = &self.fault {
             return Some(Err(fault.clone()));

@@ -1,44 +1,44 @@
-//! What keeps a set from being scheduled as it asks for (NAT-53).
+//! Errors that prevent gang scheduling.
 
 use crate::plan::batch::truncate_messages;
 
 /// Reasons of the condition `WorkloadSchedulingCreated` when it is False.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 pub enum Reason {
-    /// A kind is not served, or a field is not kept.
+    /// The API server does not serve a required kind, or drops a required field.
     #[strum(serialize = "APINotAvailable")]
     ApiNotAvailable,
-    /// No scheduler is configured, or not one that can do it.
+    /// No provider is configured, or it does not support the requested settings.
     #[strum(serialize = "UnsupportedProviderCapability")]
     Unsupported,
-    /// What is stored cannot become what is wanted.
+    /// The settings are invalid, or conflict with immutable fields of an existing object.
     #[strum(serialize = "InvalidSchedulingConfiguration")]
     Invalid,
-    /// The Workload cannot be written, or is somebody else's.
+    /// The Workload cannot be written, or has another owner.
     WorkloadCreateFailed,
-    /// The same of a PodGroup.
+    /// A PodGroup cannot be written, or has another owner.
     PodGroupCreateFailed,
     /// The ancestor's Workload cannot be found.
     #[strum(serialize = "ParentWorkloadNotReady")]
     ParentNotReady,
-    /// A PodGroup that is needed is about to go.
+    /// A required PodGroup is terminating.
     #[strum(serialize = "PodGroupCleanupBlocked")]
     CleanupBlocked,
 }
 
 impl Reason {
-    /// The API's word.
+    /// Returns the reason as it appears in conditions and events.
     pub fn as_str(self) -> &'static str {
         self.into()
     }
 }
 
-/// A reason and what there is to say about it.
+/// An error that is reported in a condition or an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// The reason.
+    /// The machine-readable reason.
     pub reason: Reason,
-    /// The error in words.
+    /// The message for the user.
     pub message: String,
 }
 
@@ -50,7 +50,7 @@ impl Fault {
         }
     }
 
-    /// NAT-53: several faults as one; the first one's reason counts.
+    /// Combines errors under the reason of the first. Returns `None` if there are none.
     pub(crate) fn joined(faults: Vec<Self>) -> Option<Self> {
         let reason = faults.first()?.reason;
         let mut messages: Vec<_> = faults.into_iter().map(|fault| fault.message).collect();
@@ -58,7 +58,6 @@ impl Fault {
         Some(Self::new(reason, messages.join("; ")))
     }
 
-    /// CFG-1: spec.scheduling with nobody to do it.
     pub(crate) fn no_provider() -> Self {
         Self::new(
             Reason::Unsupported,
@@ -66,7 +65,7 @@ impl Fault {
         )
     }
 
-    /// NAT-6, for a set that came past admission.
+    /// Reports an ambiguous level, which is only possible if the webhook was bypassed.
     pub(crate) fn no_level() -> Self {
         Self::new(
             Reason::Invalid,
@@ -74,15 +73,14 @@ impl Fault {
         )
     }
 
-    /// NAT-17, for a set that came past admission.
+    /// Reports role-level scheduling with a parent Workload, which the webhook also rejects.
     pub(crate) fn no_roles_of_parent() -> Self {
         Self::new(
             Reason::Invalid,
-            "leader and worker cannot be scheduled apart with a template of an ancestor's Workload",
+            "leader and workers cannot be scheduled separately with a template of a parent Workload",
         )
     }
 
-    /// E.3.
     pub(crate) fn not_served() -> Self {
         Self::new(
             Reason::ApiNotAvailable,
@@ -90,7 +88,6 @@ impl Fault {
         )
     }
 
-    /// The CRD of Volcano is not installed.
     pub(crate) fn volcano_not_served() -> Self {
         Self::new(
             Reason::ApiNotAvailable,
@@ -98,7 +95,6 @@ impl Fault {
         )
     }
 
-    /// VOL-14: the controller of sets makes it.
     pub(crate) fn no_group_yet(name: &str) -> Self {
         Self::new(
             Reason::PodGroupCreateFailed,
@@ -106,17 +102,16 @@ impl Fault {
         )
     }
 
-    /// VOL-1: the pod was not admitted for Volcano, so it would run ungrouped.
+    /// Reports a pod that Volcano would schedule outside its gang.
     pub(crate) fn names_no_group(pod: &str) -> Self {
         Self::new(
             Reason::Unsupported,
             format!(
-                "pod {pod} names no PodGroup of lws for Volcano: it was made for another scheduler; delete it to have its group made anew"
+                "pod {pod} was created for another scheduler and does not reference its Volcano PodGroup; delete it to recreate its group"
             ),
         )
     }
 
-    /// NAT-59: the pod came through our admission, but the API server did not keep what was added.
     pub(crate) fn field_dropped(pod: &str) -> Self {
         Self::new(
             Reason::ApiNotAvailable,

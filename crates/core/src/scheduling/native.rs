@@ -5,9 +5,10 @@ mod drift;
 pub(super) mod min_count;
 pub(super) mod names;
 pub(super) mod parent;
+pub(super) mod plan;
 pub(super) mod pod_groups;
 pub mod resources;
-pub(super) mod templates;
+pub(crate) mod templates;
 #[cfg(test)]
 mod tests;
 pub(super) mod workload;

@@ -1,67 +1,124 @@
-//! What is stored about the gang of one group, as the cache has it.
+//! The cached gang scheduling objects that a reconcile reads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Fault, Parent, Part, Source, carried, find_parent, volcano};
-use crate::cache::Cache;
-use crate::model::{Environment, Lws, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload};
+use jiff::Timestamp;
 
-/// Who schedules a group, and what tells it of the gang.
+use super::native::parent;
+use super::{Fault, Parent, Part, Source, carried, volcano};
+use crate::cache::{Cache, PodGroups};
+use crate::model::{
+    Environment, Kind, Lws, Meta, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload,
+};
+
+/// The gang scheduling objects of a LeaderWorkerSet, or of one of its groups.
 #[derive(Clone, Debug, PartialEq, Default)]
-pub struct View {
-    /// Configuration of this process, and what the API server serves.
+pub struct Gangs {
+    /// The configured provider and the kinds that the API server serves.
     pub environment: Environment,
-    /// Workloads that the set controls.
+    /// The Workloads that the LeaderWorkerSet controls.
     pub workloads: Vec<Arc<Workload>>,
-    /// The ancestor's Workload, if the set uses one.
+    /// The parent Workload, if the LeaderWorkerSet uses one.
     pub parent: Option<Parent>,
-    /// PodGroups under the names that pods of the group name, by name.
+    /// Native PodGroups by name, regardless of their owner.
     pub pod_groups: BTreeMap<Arc<str>, Arc<PodGroup>>,
-    /// The PodGroup of Volcano under the name that pods of the group get now.
-    pub volcano_group: Option<Arc<VolcanoGroup>>,
+    /// Volcano PodGroups by name, regardless of their owner.
+    pub volcano_groups: BTreeMap<Arc<str>, Arc<VolcanoGroup>>,
+    /// The names of the PodGroups that a pod references.
+    pub named: BTreeSet<Arc<str>>,
+    /// The time at which each unused PodGroup was first found unused.
+    pub unneeded: BTreeMap<Arc<str>, Timestamp>,
+    pub(super) orphaned_workloads: Vec<Arc<Workload>>,
+    pub(super) orphaned_volcano_groups: Vec<Arc<VolcanoGroup>>,
 }
 
-impl View {
-    /// With the native scheduler nothing but the configuration is looked for without `spec.scheduling`.
-    pub(crate) fn observe(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
-        let environment = cache.environment();
-        if environment.scheduler_provider == Some(SchedulerProvider::Volcano) {
-            let key = leader.key().sibling(&volcano::name_for(leader));
-            return Self {
-                environment,
-                volcano_group: cache.volcano_groups().get(&key).cloned(),
-                ..Self::default()
-            };
+impl Gangs {
+    /// Collects the objects that have the name label of `lws` or that its leaders reference.
+    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let (key, mut gangs) = (lws.key(), Self::new(lws, cache));
+        if gangs.uses_volcano() {
+            let all = cache.volcano_groups();
+            let referenced = cache
+                .leaders_of(key)
+                .filter_map(|leader| all.get(&key.sibling(&volcano::name_for(leader))));
+            for group in all.of(key).chain(referenced) {
+                let name = group.key().name.clone();
+                gangs.volcano_groups.insert(name, group.clone());
+                gangs.record_usage(all, &group.meta);
+            }
+        } else if lws.spec.scheduling.is_some() {
+            let all = cache.pod_groups();
+            let referenced = cache
+                .leaders_of(key)
+                .filter_map(|leader| all.get(&key.sibling(&leader.scheduling_group)));
+            for group in all.of(key).chain(referenced) {
+                let name = group.key().name.clone();
+                gangs.pod_groups.insert(name, group.clone());
+                gangs.record_usage(all, &group.meta);
+            }
         }
-        if lws.spec.scheduling.is_none() {
-            return Self {
-                environment,
-                ..Self::default()
-            };
-        }
-        let workloads: Vec<_> = cache.workloads_by(&lws.meta.uid).cloned().collect();
-        let of_workers = workloads
-            .first()
-            .map(|workload| Part::Workers.of_group(carried(leader, &workload.key().name), leader));
-        let names = [leader.scheduling_group.to_string()];
-        let pod_groups = names
-            .iter()
-            .chain(&of_workers)
-            .filter_map(|name| cache.pod_groups().get(&leader.key().sibling(name)))
-            .map(|group| (group.key().name.clone(), group.clone()))
+        gangs.orphaned_workloads = cache
+            .orphans_of(key, Kind::Workload)
+            .filter_map(|key| cache.workload(key).cloned())
             .collect();
-        Self {
-            environment,
-            workloads,
-            parent: find_parent(lws, cache),
-            pod_groups,
-            volcano_group: None,
+        gangs.orphaned_volcano_groups = cache
+            .volcano_groups()
+            .of(key)
+            .filter(|group| group.meta.is_adoptable())
+            .cloned()
+            .collect();
+        gangs
+    }
+
+    /// Collects only the Workload and the PodGroups that the group of `leader` needs.
+    pub(crate) fn observe_group(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
+        let mut gangs = Self::new(lws, cache);
+        if gangs.uses_volcano() {
+            let key = leader.key().sibling(&volcano::name_for(leader));
+            if let Some(group) = cache.volcano_groups().get(&key) {
+                gangs.volcano_groups.insert(key.name, group.clone());
+            }
+        } else if lws.spec.scheduling.is_some() {
+            let for_workers = gangs.workloads.first().map(|workload| {
+                Part::Workers.of_group(carried(leader, &workload.key().name), leader)
+            });
+            gangs.pod_groups = std::iter::once(&*leader.scheduling_group)
+                .chain(for_workers.as_deref())
+                .filter_map(|name| cache.pod_groups().get(&leader.key().sibling(name)))
+                .map(|group| (group.key().name.clone(), group.clone()))
+                .collect();
+        }
+        gangs
+    }
+
+    fn new(lws: &Lws, cache: &Cache) -> Self {
+        let mut gangs = Self {
+            environment: cache.environment(),
+            ..Self::default()
+        };
+        if lws.spec.scheduling.is_some() && !gangs.uses_volcano() {
+            gangs.workloads = cache.workloads_by(&lws.meta.uid).cloned().collect();
+            gangs.parent = parent::find(lws, cache);
+        }
+        gangs
+    }
+
+    fn uses_volcano(&self) -> bool {
+        self.environment.scheduler_provider == Some(SchedulerProvider::Volcano)
+    }
+
+    fn record_usage<T>(&mut self, all: &PodGroups<T>, group: &Meta) {
+        if all.is_named(&group.key) {
+            self.named.insert(group.key.name.clone());
+        }
+        if let Some(since) = all.unneeded_since(&group.key, &group.uid) {
+            self.unneeded.insert(group.key.name.clone(), since);
         }
     }
 
-    /// What the PodGroups of the group are made from.
-    pub(crate) fn source(&self, lws: &Lws) -> Result<Option<Source<'_>>, Fault> {
+    /// Returns the source of native PodGroups, or `None` if the Workload does not exist yet.
+    pub(super) fn source(&self, lws: &Lws) -> Result<Option<Source<'_>>, Fault> {
         Source::of(lws, &self.workloads, self.parent.as_ref())
     }
 }

@@ -1,8 +1,10 @@
-//! PodGroups of Volcano: one a group and revision (gang-scheduling.md B).
+//! Gang scheduling with Volcano: one PodGroup per group and revision, whose spec is never updated.
 //!
-//! Decides what Volcano can do, and whether a stored PodGroup may stand for the one that is wanted. They are created and deleted, and their
-//! spec never changes. Who makes them, and when, is decided by the controllers of sets and of groups.
+//! With `spec.scheduling` and Ordinal identity, the LeaderWorkerSet owns the PodGroups and creates
+//! them before the leaders. Otherwise each PodGroup is created for an existing leader, which owns
+//! it.
 
+pub(super) mod plan;
 pub mod resources;
 
 use std::sync::Arc;
@@ -14,17 +16,17 @@ use lws_api::scheduling::Scheduling;
 use super::{Fault, Reason};
 use crate::model::{Kind, Level, Lws, Pod, Target, VolcanoGroup};
 use crate::plan::events::{Action, Notice, Reference};
-use crate::plan::ownership::{Expected, Ownership, controller, judge as judge_owner};
+use crate::plan::ownership::{self, Expected, Ownership, controller};
 use crate::plan::{Accept, Intent, Step, Why};
 use crate::resources::group_size;
 use crate::scheduling::volcano::resources::{VolcanoGroupBody, volcano_group};
 
-/// VOL-1: the PodGroup of a group of the set `set`, all as pods carry them.
+/// Builds a PodGroup name from the name, group index and revision labels of its pods.
 pub(crate) fn name(set: &str, group: &str, revision: &str) -> String {
     format!("{set}-{group}-{revision}")
 }
 
-/// VOL-1: the PodGroup of the group of a pod. One made before Volcano was configured is no member of it: it names none, or one that Volcano made for it.
+/// Returns the name of the PodGroup for the pod's group.
 pub(crate) fn name_for(pod: &Pod) -> String {
     name(
         pod.meta.label(label::NAME),
@@ -33,13 +35,14 @@ pub(crate) fn name_for(pod: &Pod) -> String {
     )
 }
 
-/// VOL-1: admission made the pod a member of its group's PodGroup.
-pub(crate) fn is_member(pod: &Pod) -> bool {
+/// Returns whether the pod references its group's PodGroup. A pod created before the provider was
+/// configured references none, or one that Volcano generated.
+fn is_member(pod: &Pod) -> bool {
     pod.volcano_group() == name_for(pod)
 }
 
-/// VOL-12, VOL-13: Volcano gets one plain gang for each group.
-pub(crate) fn check(scheduling: &Scheduling) -> Result<(), Fault> {
+/// Rejects settings that Volcano cannot express. It supports only one plain gang per group.
+fn check(scheduling: &Scheduling) -> Result<(), Fault> {
     let unsupported = |what: &str| Err(Fault::new(Reason::Unsupported, what));
     match Level::of(scheduling) {
         None => return Err(Fault::no_level()),
@@ -64,36 +67,32 @@ pub(crate) fn check(scheduling: &Scheduling) -> Result<(), Fault> {
     Ok(())
 }
 
-/// A PodGroup as it is wanted.
+/// A desired PodGroup.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted<'a> {
-    /// The set.
+struct Wanted<'a> {
     pub lws: &'a Lws,
-    /// Its spec as of the revision of the group.
+    /// The spec at the group's revision.
     pub spec: &'a LeaderWorkerSetSpec,
-    /// Its name.
     pub name: &'a str,
-    /// Label `lws/group-index` of the pods.
+    /// The group index label of the pods.
     pub group: &'a str,
-    /// Label `lws/template-revision-hash` of the pods.
+    /// The revision label of the pods.
     pub revision: &'a str,
-    /// Its controller.
     pub owner: Owner<'a>,
-    /// What an event about a PodGroup of somebody else is about.
+    /// The object that receives the event if a foreign PodGroup holds the name.
     pub regarding: Reference,
 }
 
 /// The controller of a PodGroup.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Owner<'a> {
-    /// VOL-7, VOL-15: it goes with the leader.
+enum Owner<'a> {
+    /// The PodGroup is garbage collected with its leader.
     Leader(&'a Pod),
-    /// VOL-14: it is there before the leader.
+    /// The PodGroup is created before its leader.
     Set(&'a Lws),
 }
 
 impl Owner<'_> {
-    /// As it is judged by.
     pub fn expected(self) -> Expected {
         match self {
             Self::Leader(leader) => Expected {
@@ -106,26 +105,33 @@ impl Owner<'_> {
     }
 }
 
-/// What keeps a stored PodGroup from being used.
+/// The reason why an existing PodGroup is unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Blocked {
-    /// It will be gone soon.
+enum Blocked {
+    /// It is terminating or awaits garbage collection.
     Leaving(Fault),
-    /// It is somebody else's.
+    /// It has another controller, or none.
     Foreign(Fault),
 }
 
 impl Blocked {
-    /// As the set's condition tells it (VOL-16).
-    pub fn fault(&self) -> &Fault {
+    /// Returns a warning unless the conflict resolves by itself.
+    fn event(&self, regarding: Reference) -> Option<Notice> {
+        match self {
+            Self::Leaving(_) => None,
+            Self::Foreign(error) => Some(unexpected_owner(regarding, error.message.clone())),
+        }
+    }
+
+    fn into_error(self) -> Fault {
         match self {
             Self::Leaving(fault) | Self::Foreign(fault) => fault,
         }
     }
 }
 
-/// VOL-8, VOL-16.
-pub(crate) fn judge(stored: &VolcanoGroup, owner: Owner<'_>) -> Result<(), Blocked> {
+/// Checks that an existing PodGroup is controlled by `owner` and is not terminating.
+fn judge(stored: &VolcanoGroup, owner: Owner<'_>) -> Result<(), Blocked> {
     let name = &stored.key().name;
     let expected = owner.expected();
     if stored.meta.is_terminating() {
@@ -135,10 +141,10 @@ pub(crate) fn judge(stored: &VolcanoGroup, owner: Owner<'_>) -> Result<(), Block
         )));
     }
     let fault = |message| Fault::new(Reason::PodGroupCreateFailed, message);
-    match judge_owner(&stored.meta, &expected) {
+    match ownership::judge(&stored.meta, &expected) {
         Ownership::Ours => Ok(()),
         Ownership::Leftover => Err(Blocked::Leaving(fault(format!(
-            "PodGroup {name} is of an earlier {} {}",
+            "PodGroup {name} belongs to a previous {} {}",
             expected.kind, expected.name
         )))),
         Ownership::Foreign => Err(Blocked::Foreign(fault(foreign(name, &expected)))),
@@ -152,8 +158,8 @@ fn foreign(name: &str, expected: &Expected) -> String {
     )
 }
 
-/// VOL-8: somebody else's PodGroup has the name.
-pub(crate) fn unexpected_owner(regarding: Reference, message: String) -> Notice {
+/// Builds the event for a foreign PodGroup that holds the desired name.
+fn unexpected_owner(regarding: Reference, message: String) -> Notice {
     Notice::warning(
         regarding,
         "UnexpectedPodGroupOwner",
@@ -162,8 +168,9 @@ pub(crate) fn unexpected_owner(regarding: Reference, message: String) -> Notice 
     )
 }
 
-/// VOL-3, VOL-11: the write that makes it. One that turns out to be there is judged as by [`judge`].
-pub(crate) fn create(wanted: &Wanted<'_>) -> Step {
+/// Builds the step that creates the PodGroup. If it already exists, the executor applies the same
+/// checks as [`judge`].
+fn create(wanted: &Wanted<'_>) -> Step {
     let Wanted {
         lws,
         spec,
@@ -173,7 +180,8 @@ pub(crate) fn create(wanted: &Wanted<'_>) -> Step {
         owner,
         regarding,
     } = wanted;
-    // A leader that is no member has its place, and its workers to come are scheduled one by one.
+    // A leader that predates the provider never joins, so a full gang could not form. Its workers
+    // are scheduled individually.
     let is_of_old_group = matches!(owner, Owner::Leader(leader) if !is_member(leader));
     let body = volcano_group(&VolcanoGroupBody {
         lws,
@@ -205,8 +213,10 @@ pub(crate) fn create(wanted: &Wanted<'_>) -> Step {
     Step::new(Why::PodGroupMissing, intent)
 }
 
-/// VOL-4: workers that are made once their leader has a node, or is ready, cannot be waited for. VOL-17: but with `spec.scheduling` nobody asked for a
-/// gang of one.
+/// Returns `spec.minMember`.
+///
+/// If workers are created only once the leader is scheduled or ready, waiting for them would
+/// deadlock. An explicit `spec.scheduling` always requests the full gang.
 fn min_member(spec: &LeaderWorkerSetSpec) -> u32 {
     let is_leader_first =
         spec.startup_policy() == StartupPolicy::LeaderReady || spec.group_topology().is_some();

@@ -1,4 +1,7 @@
-//! Restart back-off: how long a group must have lived before it is recreated (FAIL-60, FAIL-61).
+//! Restart backoff: the minimum age of a group before it is recreated.
+//!
+//! The delay runs from the leader's creation, so it needs no stored timer, and a group that fails
+//! after running for a long time is recreated immediately.
 
 use std::time::Duration;
 
@@ -8,7 +11,7 @@ use lws_api::leaderworkerset::RestartBackoff;
 const BASE_SECONDS: u64 = 10;
 const CAP_SECONDS: u64 = 300;
 
-/// FAIL-60: the least life of a group that was recreated `count` times: `min(cap, base · 2^count)` seconds.
+/// Returns `min(cap, base * 2^count)` seconds for a group that was recreated `count` times.
 fn delay(backoff: &RestartBackoff, count: i32) -> Duration {
     let base = positive(backoff.base_seconds(), BASE_SECONDS);
     let cap = positive(backoff.cap_seconds(), CAP_SECONDS);
@@ -26,9 +29,11 @@ fn positive(seconds: i32, otherwise: u64) -> u64 {
         .unwrap_or(otherwise)
 }
 
-/// FAIL-61: what is left of the delay for a leader created at `created`; `None` when the group may be recreated now.
-/// A creation time in the future counts as now, so that a wrong clock cannot stretch the wait.
-pub fn remaining(
+/// Returns the remaining backoff of a group that was recreated `count` times and whose leader was
+/// created at `created`, or `None` if it may be recreated now.
+///
+/// A creation time in the future counts as `now`, so the result never exceeds the full delay.
+pub fn backoff_left(
     backoff: &RestartBackoff,
     count: i32,
     created: Option<Timestamp>,
@@ -40,7 +45,7 @@ pub fn remaining(
         .filter(|left| !left.is_zero())
 }
 
-/// FAIL-65: whole seconds, rounded up.
+/// Rounds up to whole seconds.
 pub(super) fn whole_seconds(wait: Duration) -> u64 {
     wait.as_secs() + u64::from(wait.subsec_nanos() > 0)
 }
@@ -57,11 +62,11 @@ mod tests {
     }
 
     fn at(second: i64) -> Timestamp {
-        Timestamp::from_second(second).expect("a time")
+        Timestamp::from_second(second).unwrap()
     }
 
     #[test]
-    fn fail_60_lws_api_14_delay_doubles_up_to_the_cap() {
+    fn delay_doubles_up_to_the_cap() {
         let rows = [
             (0, [10, 5, 20, 1]),
             (1, [20, 10, 20, 2]),
@@ -88,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_60_missing_or_absurd_halves_read_as_10_and_300() {
+    fn missing_or_invalid_settings_use_the_defaults() {
         for (given, first, last) in [
             (RestartBackoff::default(), 10, 300),
             (backoff(0, -1), 10, 300),
@@ -117,9 +122,10 @@ mod tests {
     }
 
     #[test]
-    fn fail_61_the_wait_is_what_is_left_of_the_life() {
-        let left =
-            |created, now| remaining(&backoff(10, 300), 0, created, now).map(|left| left.as_secs());
+    fn delay_runs_from_the_creation_of_the_leader() {
+        let left = |created, now| {
+            backoff_left(&backoff(10, 300), 0, created, now).map(|left| left.as_secs())
+        };
         assert_eq!(left(Some(at(100)), at(102)), Some(8));
         assert_eq!(left(Some(at(100)), at(110)), None);
         assert_eq!(left(Some(at(100)), at(5000)), None);
@@ -128,11 +134,11 @@ mod tests {
             Some(10),
             "created in the future"
         );
-        assert_eq!(left(None, at(40)), None, "never created");
+        assert_eq!(left(None, at(40)), None, "no creation timestamp");
     }
 
     #[test]
-    fn fail_65_seconds_are_rounded_up() {
+    fn seconds_are_rounded_up() {
         for (millis, seconds) in [(1, 1), (1000, 1), (1001, 2), (7999, 8)] {
             assert_eq!(whole_seconds(Duration::from_millis(millis)), seconds);
         }

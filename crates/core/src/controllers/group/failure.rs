@@ -1,7 +1,7 @@
-//! Which failure, if any, recreates a group now (FAIL-1 … FAIL-4, FAIL-31 … FAIL-36).
+//! Detects the failure, if any, that requires a group to be recreated.
 //!
-//! Decided from the pods of the snapshot and the tombstones, and from the spec as of the group's revision. Says nothing about budget and
-//! back-off, and never looks at a leader that is terminating or exhausted: those end the run before (FAIL-42, FAIL-43).
+//! The restart policy is that of the group's revision. The caller has already handled terminating
+//! and exhausted leaders, and `restart` applies the budget and the backoff afterwards.
 
 use lws_api::leaderworkerset::RestartPolicy;
 use lws_api::names::{annotation, label};
@@ -17,41 +17,41 @@ use crate::plan::{Cause, CauseEvent, PlanError};
 /// A failed pod.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Failed<'a> {
-    /// The pod, live or as last seen.
+    /// The pod, or its last observed state if it was deleted.
     pub pod: &'a Pod,
-    /// How it failed.
     pub how: How,
 }
 
-/// How a pod failed.
+/// The ways in which a pod can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum How {
-    /// FAIL-1: a container restarted.
+    /// A container or init container restarted.
     Restarted,
-    /// FAIL-2: it is terminating or gone.
+    /// The pod is terminating or deleted.
     Deleted,
-    /// It is a leader of a Hash set, and it is over.
+    /// A Hash leader reached the phase Failed or Succeeded.
     Over,
-    /// FAIL-64: it is a leader whose group is to be recreated since an earlier failure.
+    /// The leader is marked for recreation after the backoff of an earlier failure.
     RecreatePending,
-    /// It is a leader whose recorded workers no longer all exist.
+    /// A worker that is recorded on the leader no longer exists.
     WorkerLost,
 }
 
-/// What a look at all pods of a group gave.
+/// The result of checking a group for failures.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Search<'a> {
-    /// The first failure that counts, in the order of FAIL-30.
+    /// The first failure that requires a recreation.
     pub failed: Option<Failed<'a>>,
-    /// FAIL-33: a failed pod is there, but the group is still starting.
+    /// A failure must be checked again, because the group is still starting.
     pub look_again: bool,
     /// A recreation was skipped because the group has not started.
     pub postponed: bool,
-    /// Tombstones that the run is done with; without the failed one.
+    /// The pod UIDs of tombstones that require no action and can be dropped.
     pub judged: Vec<Uid>,
 }
 
-/// FAIL-30 steps 6–8: leader, workers, tombstones, up to the first failure that counts (FAIL-48).
+/// Checks the leader, the workers by ordinal, the tombstones and the recorded worker UIDs, and
+/// stops at the first failure. One recreation resolves all others.
 pub(super) fn search<'a>(group: &Group<'a>) -> Search<'a> {
     let mut search = Search::default();
     let tombstones = &group.snapshot.tombstones;
@@ -80,7 +80,7 @@ pub(super) fn search<'a>(group: &Group<'a>) -> Search<'a> {
         }
         search.look_again = true;
     }
-    // A replica that takes over can still hold tombstones from before the group started.
+    // A manager that becomes leader can still hold tombstones from before the group started.
     let deleted_before_start = waits_for_start(group) && has_started && !has_lost_worker;
     for tombstone in tombstones {
         let pod = tombstone.pod.as_ref();
@@ -125,8 +125,8 @@ pub(super) fn unschedulable_member(group: &Group<'_>) -> Option<Notice> {
     Some(notice.related(pod))
 }
 
-/// FAIL-34: failed workers that name no leader; each is a group by itself. No controller of ours made them, so they have no
-/// revision and the live policy counts.
+/// Returns an error for each failed worker whose leader cannot be determined. Such pods were
+/// created by hand and have no revision, so the live restart policy applies.
 pub(super) fn without_leader_name(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<PlanError> {
     let failed = snapshot
         .workers
@@ -147,7 +147,8 @@ fn leader_failure(leader: &Pod) -> Option<Failed<'_>> {
     how.map(|how| Failed { pod: leader, how })
 }
 
-/// FAIL-35, FAIL-36: leftovers of an earlier leader never recreate the new group.
+/// Returns the failure of a worker. Workers of a previous leader are ignored, or their termination
+/// would recreate every replacement group.
 fn worker_failure<'a>(group: &Group<'_>, pod: &'a Pod) -> Option<Failed<'a>> {
     let how = failure(pod)?;
     group.has_worker(pod).then_some(Failed { pod, how })
@@ -199,6 +200,7 @@ fn is_pending(group: &Group<'_>, failed: &Pod) -> bool {
 }
 
 impl Cause {
+    /// Describes a failure for events and logs.
     pub(super) fn of(failed: &Failed<'_>) -> Self {
         let pod = failed.pod;
         let event = match failed.how {

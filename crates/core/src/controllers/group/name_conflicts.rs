@@ -1,24 +1,24 @@
-//! Whether the names of a group's workers are free (ORD-84).
+//! Checks that the pod names of a new worker StatefulSet are free.
 //!
-//! A new leader usually exists long before the old workers have ended. Creating its worker StatefulSet at once makes the StatefulSet
-//! controller fail on the names and back off, and large rollouts stall.
+//! A new leader usually exists long before the old workers have terminated. If its StatefulSet were
+//! created immediately, the StatefulSet controller would hit name conflicts and back off, which
+//! stalls large rollouts.
 
 use super::Group;
 use crate::model::{Pod, Uid};
 
-/// Who holds the names of the workers that a group is to get.
+/// The availability of a group's worker names.
 #[derive(Debug, PartialEq)]
 pub(super) enum Names<'a> {
-    /// Nobody.
     Free,
-    /// Pods that will go; the last one's end wakes the group.
+    /// Pods that will be removed hold some names. Their deletion triggers a reconcile.
     Held,
-    /// A pod of a controller that exists.
+    /// A pod of another, existing controller holds a name.
     Foreign(&'a Pod),
 }
 
-/// ORD-84: looks at `<worker set>-1 … <worker set>-(size-1)`. Pods without a controller do not count: the StatefulSet controller adopts them
-/// or reports them itself.
+/// Checks the names `<StatefulSet>-1` to `<StatefulSet>-<size - 1>`. Ownerless pods are ignored,
+/// because the StatefulSet controller adopts or reports them.
 pub(super) fn names<'a>(group: &Group<'a>) -> Names<'a> {
     let holders =
         group.snapshot.holders.iter().filter(|(ordinal, pod)| {
@@ -35,7 +35,7 @@ pub(super) fn names<'a>(group: &Group<'a>) -> Names<'a> {
     names
 }
 
-/// It is terminating, or its StatefulSet no longer exists.
+/// Returns whether the pod is terminating or its StatefulSet no longer exists.
 fn is_passing(group: &Group<'_>, pod: &Pod) -> bool {
     let exists = |uid: &Uid| {
         group

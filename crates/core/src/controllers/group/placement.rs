@@ -1,12 +1,14 @@
-//! Exclusive placement: workers follow their leader into its topology domain (EX-6, ORD-80 step 20).
+//! Exclusive placement: workers run in the topology domain of their leader.
 
 use std::ops::ControlFlow;
 
 use super::{Group, error};
 use crate::plan::Plan;
 
-/// The node label and value that the workers must share with the leader, or nothing if the set does not ask for it. Ends the run while
-/// the leader has no node, or its node no such label; an empty value counts as none, because it would match any node without domain.
+/// Returns the key and value of the workers' node selector, or `None` without a placement policy.
+///
+/// Breaks until the leader is bound to a node with that label. An empty value counts as missing,
+/// because it identifies no domain.
 pub(super) fn topology<'a>(
     group: &'a Group<'_>,
     plan: &mut Plan,

@@ -1,4 +1,4 @@
-//! What is to be done about one group, in the order of FAIL-30 and ORD-80.
+//! Plans one reconcile of a group: teardown, then failure handling, then missing objects.
 
 use std::borrow::Cow;
 use std::error::Error as _;
@@ -23,22 +23,23 @@ use crate::model::membership::is_leader;
 use crate::model::{Lws, ObjectKey, Pod, Uid};
 use crate::plan::{Plan, PlanError, Step, Why};
 
-/// FAIL-33: when a failed pod of a starting group is looked at again.
+/// The interval at which the failure of a group that is still starting is checked again.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// What was decided about a group.
+/// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GroupPlan {
-    /// Writes and notices.
+    /// The writes, events and errors.
     pub plan: Plan,
-    /// FAIL-21: tombstones that are handled once the run is complete.
+    /// The pod UIDs of the tombstones to drop once all steps have succeeded.
     pub judged: Vec<Uid>,
-    /// Leader that a worker StatefulSet is made for.
+    /// The UID of the leader, if the plan creates its worker StatefulSet.
     pub made_for: Option<Uid>,
 }
 
 impl GroupPlan {
-    /// What a run of the group `group` leaves for the next one: if it was complete, what vanished is handled.
+    /// Records the executed plan in the cache. Tombstones are dropped only if all steps succeeded
+    /// (`is_complete`), so that a retry still sees the failure.
     pub fn remember(
         &self,
         cache: &mut Cache,
@@ -55,7 +56,7 @@ impl GroupPlan {
     }
 }
 
-/// Decides on one snapshot of a group.
+/// Plans the writes for one group.
 pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let mut plan = Plan {
         errors: unlabelled(snapshot),
@@ -71,7 +72,8 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     }
 }
 
-/// ORD-80 step 2: pods that did not come through admission. They take no part in the run.
+/// Returns an error for each pod that lacks a required label. The rest of the group is still
+/// reconciled.
 fn unlabelled(snapshot: &GroupSnapshot) -> Vec<PlanError> {
     let pods = snapshot.leader.iter().chain(&snapshot.workers);
     let missing = pods.filter_map(|pod| {
@@ -90,11 +92,11 @@ fn unlabelled(snapshot: &GroupSnapshot) -> Vec<PlanError> {
         .collect()
 }
 
-/// FAIL-30; returns the tombstones that the run is done with.
+/// Fills in `plan` and returns the pod UIDs of the handled tombstones.
 fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
     let all = || tombstones(snapshot).cloned().collect();
     // Kubernetes deletes a namespace's pods before anything else in it, so a retained pod that
-    // waited for the deletion of its set would block the namespace forever.
+    // waited for the deletion of its LeaderWorkerSet would block the namespace forever.
     let is_live = |lws: &&Arc<Lws>| !lws.meta.is_terminating() && !snapshot.namespace_terminating;
     let Some(lws) = snapshot.set().filter(is_live) else {
         plan.steps = tear_down(snapshot);
@@ -104,7 +106,7 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     if !plan.steps.is_empty() {
         return Vec::new();
     }
-    // FAIL-34, ORD-80 step 9: workers without a leader are leftovers, or a leader will come and find them.
+    // Workers without a leader are about to be garbage collected, or the leader is not cached yet.
     let Some(leader) = &snapshot.leader else {
         plan.errors
             .extend(failure::without_leader_name(snapshot, lws));
@@ -117,7 +119,7 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
         retain(snapshot, lws, leader, plan);
         return all();
     }
-    // FAIL-42, ORD-80 step 11: the group ends already.
+    // The group is already being replaced or removed, so its failures are not counted.
     if leader.meta.is_terminating() {
         plan.steps
             .extend(end_in_parallel(snapshot, is_parallel(lws)));
@@ -152,7 +154,7 @@ fn tombstones(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Uid> {
         .map(|tombstone| &tombstone.pod.meta.uid)
 }
 
-/// ORD-80 step 7: the group with the spec as of its leader's revision.
+/// Returns the group with the spec at its leader's revision.
 fn group<'a>(
     snapshot: &'a GroupSnapshot,
     lws: &'a Arc<Lws>,
@@ -167,6 +169,7 @@ fn group<'a>(
         None => Cow::Borrowed(&lws.spec),
     };
     if lws.unsupported.blocks_recreation() {
+        // The spec has failure handling settings that this version does not support.
         spec.to_mut().leader_worker_template.restart_policy = Some(RestartPolicy::None);
     }
     Ok(Group {
@@ -177,7 +180,6 @@ fn group<'a>(
     })
 }
 
-/// The group with the live spec.
 fn as_it_lives<'a>(
     snapshot: &'a GroupSnapshot,
     lws: &'a Arc<Lws>,
@@ -198,7 +200,7 @@ fn told(error: &RestoreError) -> String {
     }
 }
 
-/// FAIL-30 steps 6–8, then ORD-80 steps 10–21.
+/// Handles a failure if there is one, and otherwise creates the group's missing objects.
 fn run(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
     let Search {
         failed,
@@ -215,7 +217,7 @@ fn run(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
             ),
             Err(error) => plan.errors.push(error),
         }
-        // HASH-38: a leader that waits to be recreated is no more ready than its workers are.
+        // During the backoff, the leader's readiness still follows its workers.
         if plan.steps.is_empty() {
             status::sync(group, now, plan);
         }
@@ -235,21 +237,21 @@ fn run(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
     judged
 }
 
-/// ORD-80 steps 10–21.
 fn construct(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     let is_prepared = prepare(group, plan).is_continue();
     if is_prepared {
-        // Whether that ended early makes no difference here.
+        // Readiness is updated whether or not the workers could be created.
         let (ControlFlow::Continue(()) | ControlFlow::Break(())) =
             workers::ensure(group, now, plan);
     }
-    // HASH-38: whatever stands in the way, a leader is as ready as its workers are. A step may have ended it.
+    // A blocked prerequisite must not freeze the leader's readiness. If there are writes, the
+    // reconcile that they trigger updates it.
     if is_prepared || plan.steps.is_empty() {
         status::sync(group, now, plan);
     }
 }
 
-/// ORD-80 steps 10–14: what there must be before the workers; each step may end the run.
+/// Plans the prerequisites of the workers, and breaks at the first one that is blocked.
 fn prepare(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     workers::leader_is_no_worker(group, plan)?;
     service::ensure(group, plan)?;
@@ -257,12 +259,13 @@ fn prepare(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     scheduling_gate::lift(group, plan)
 }
 
-/// FAIL-30 steps 2 and 3: the set is gone or going.
+/// Plans the cleanup after the LeaderWorkerSet or its namespace was deleted.
 fn tear_down(snapshot: &GroupSnapshot) -> Vec<Step> {
     let Some(leader) = &snapshot.leader else {
         return restart_budget::release(snapshot);
     };
     let by_spec = snapshot.set().is_some_and(|lws| is_parallel(lws));
+    // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
     let by_hint = leader.meta.annotation(annotation::POD_TERMINATION_POLICY) == "Parallel";
     let ends = leader.meta.is_terminating() && !leader.is_exhausted();
     let delete = end_in_parallel(snapshot, ends && (by_spec || by_hint));
@@ -272,7 +275,6 @@ fn tear_down(snapshot: &GroupSnapshot) -> Vec<Step> {
         .collect()
 }
 
-/// FAIL-90, while the set is there.
 fn is_parallel(lws: &Lws) -> bool {
     match lws.spec.pod_termination_policy() {
         PodTerminationPolicy::Sequential => false,
@@ -280,7 +282,7 @@ fn is_parallel(lws: &Lws) -> bool {
     }
 }
 
-/// FAIL-91: the workers end together with their terminating leader.
+/// Deletes the worker StatefulSet, so that the workers terminate together with their leader.
 fn end_in_parallel(snapshot: &GroupSnapshot, parallel: bool) -> Option<Step> {
     let leader = snapshot.leader.as_ref().filter(|_| parallel)?;
     let set = snapshot.worker_set.as_ref()?;
@@ -288,7 +290,8 @@ fn end_in_parallel(snapshot: &GroupSnapshot, parallel: bool) -> Option<Step> {
     is_wanted.then(|| steps::delete_stateful_set(set, Why::ParallelTermination))
 }
 
-/// FAIL-30 step 4. A group that lost its leader set is only ever let go.
+/// Reconciles a group that exhausted its restart budget. If the leader workload no longer owns the
+/// leader, the group can be released but is never deleted.
 fn retain(snapshot: &GroupSnapshot, lws: &Arc<Lws>, leader: &Arc<Pod>, plan: &mut Plan) {
     match restart_budget::retained(snapshot, lws, leader) {
         Ok(Retained::Release(steps)) => plan.steps = steps,

@@ -1,6 +1,6 @@
-//! What follows from a failure that counts: the group is recreated, waits, or is given up (FAIL-44, FAIL-45, FAIL-64, FAIL-65).
+//! Responds to a failure: recreates the group, waits for its backoff, or stops recovery.
 //!
-//! Budget and back-off are the live ones (FAIL-5). Nothing is deleted before the count is stored, and everything carries the UID decided on.
+//! The budget and the backoff come from the live spec, so edits apply without a rollout.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use super::{Group, backoff, restart_budget, steps, wake};
 use crate::plan::events::{Action, Notice};
 use crate::plan::{Cause, Plan, PlanError, Step, Why};
 
-/// FAIL-44, FAIL-45: decides on `failed` and adds what follows to `plan`. An error means that nothing was decided.
+/// Adds the response to a failure to `plan`. Fails, adding nothing, if the stored restart counts
+/// are malformed.
 pub(super) fn respond(
     group: &Group<'_>,
     failed: &Failed<'_>,
@@ -46,13 +47,14 @@ pub(super) fn respond(
     let wait = template
         .restart_backoff
         .as_ref()
-        .and_then(|b| backoff::remaining(b, count, group.leader.meta.created, now));
+        .and_then(|b| backoff::backoff_left(b, count, group.leader.meta.created, now));
     if let Some(wait) = wait {
         plan.steps
             .extend(start_wait(group, cause, count, wait, now));
         wake(plan, wait);
         return Ok(());
     }
+    // The count is stored before the deletion, so that a crash cannot cause an uncounted restart.
     counts.charge(revision, index, leader);
     let doing = format!(
         "updating group restart count for {}",
@@ -64,8 +66,10 @@ pub(super) fn respond(
     Ok(())
 }
 
-/// HASH-61, FAIL-47: a Hash leader that is over is lost, and its whole group with it; that costs no budget. Its ReplicaSet makes another, but takes nothing
-/// away, and as long as this one is there it has the place of a group (HASH-40) and its workers run.
+/// Deletes a Hash leader in a terminal phase, without charging the restart budget.
+///
+/// Its ReplicaSet creates a replacement but never deletes the old pod. Its workers would keep
+/// running, and the replacement would stay gated.
 pub(super) fn give_up_leader(group: &Group<'_>) -> Step {
     let failed = Failed {
         pod: group.leader,
@@ -74,7 +78,7 @@ pub(super) fn give_up_leader(group: &Group<'_>) -> Step {
     recreate(group, Cause::of(&failed), Why::LeaderOver)
 }
 
-/// FAIL-45, FAIL-46: leader and workers end together.
+/// Deletes the leader. Foreground propagation keeps it until its workers are gone.
 fn recreate(group: &Group<'_>, cause: Cause, why: Why) -> Step {
     let note = format!(
         "Worker pod {} failed, deleted leader pod {} to recreate group {}: {cause}",
@@ -89,7 +93,8 @@ fn recreate(group: &Group<'_>, cause: Cause, why: Why) -> Step {
         .caused_by(cause)
 }
 
-/// FAIL-64, FAIL-65: the decision is kept on the leader, and told once.
+/// Marks the leader for recreation, unless it is already marked. The mark outlives the evidence of
+/// the failure and survives a manager restart.
 fn start_wait(
     group: &Group<'_>,
     cause: Cause,

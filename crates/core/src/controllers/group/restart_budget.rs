@@ -1,6 +1,7 @@
-//! Groups whose restart budget is used up: they are ended, retained, recovered and released (FAIL-70 … FAIL-78).
+//! Terminates, retains and releases groups that exhausted their restart budget.
 //!
-//! Retained pods are held by a finalizer of ours. Only that finalizer and our two annotations are ever taken away here.
+//! A finalizer retains the terminated pods. They use no resources, but block a replacement until
+//! the user requests recovery, or a rollout or scale-down removes the group.
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
@@ -14,7 +15,7 @@ use crate::model::{Deployment, Lws, Pod, StatefulSet};
 use crate::plan::events::{Action, Notice};
 use crate::plan::{Cause, PlanError, Step, Why};
 
-/// FAIL-51: the counts of the set, read for the group of `leader`.
+/// Parses the restart counts. `leader` is only used in the error message.
 pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError> {
     RestartCounts::of(lws).map_err(|error| PlanError {
         message: format!(
@@ -25,7 +26,8 @@ pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError
     })
 }
 
-/// FAIL-72: marks the leader, retains the pods, deletes the leader. Every step may be repeated.
+/// Marks the leader, adds the finalizer to the workers and deletes the leader. The mark comes first
+/// so that an interrupted sequence is resumed.
 pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
     let leader = group.leader;
     let mut steps: Vec<_> = mark(leader).into_iter().collect();
@@ -56,7 +58,7 @@ pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
     steps
 }
 
-/// FAIL-72 step 1. A recovery that was asked for before does not count.
+/// Marks the leader as exhausted, and discards a recovery request that predates the exhaustion.
 fn mark(leader: &Pod) -> Option<Step> {
     let is_marked = leader.is_exhausted();
     if is_marked && leader.meta.has_finalizer(BUDGET_FINALIZER) {
@@ -71,7 +73,8 @@ fn mark(leader: &Pod) -> Option<Step> {
     Some(steps::patch_pod(leader, body, Why::BudgetExhausted))
 }
 
-/// FAIL-72 step 2: a terminating pod takes no finalizer, and a pod of another leader none of ours.
+/// Returns whether a worker needs the finalizer. The API server rejects new finalizers on
+/// terminating pods.
 fn is_retainable(group: &Group<'_>, pod: &Pod) -> bool {
     pod.meta.uid != group.leader.meta.uid
         && !pod.meta.is_terminating()
@@ -79,7 +82,7 @@ fn is_retainable(group: &Group<'_>, pod: &Pod) -> bool {
         && group.snapshot.is_worker_of(&group.leader.meta, pod)
 }
 
-/// FAIL-72 step 2: the pods of the leader's group and revision, the leader included.
+/// Returns the pods with the leader's group index and revision, including the leader.
 fn members<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> impl Iterator<Item = &'a Pod> {
     let revision = leader.meta.label(label::REVISION);
     snapshot
@@ -89,7 +92,8 @@ fn members<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> impl Iterator<It
         .filter(move |pod: &&Pod| pod.meta.label(label::REVISION) == revision)
 }
 
-/// FAIL-75: lets the pods go, workers first: a leader that goes first would free its name while its workers still hold theirs.
+/// Removes the finalizers. The leader is last, or its replacement would start while the old workers
+/// still hold their names.
 pub(super) fn release(snapshot: &GroupSnapshot) -> Vec<Step> {
     let Some(leader) = &snapshot.leader else {
         return snapshot
@@ -139,7 +143,7 @@ fn release_pod(pod: &Pod) -> Option<Step> {
         .then(|| steps::patch_pod(pod, body, Why::GroupReleased))
 }
 
-/// FAIL-78: what is done about a group that is given up.
+/// Chooses the next action for an exhausted group.
 pub(super) fn retained(
     snapshot: &GroupSnapshot,
     lws: &Lws,
@@ -147,9 +151,10 @@ pub(super) fn retained(
 ) -> Result<Retained, PlanError> {
     if blocks_workload_deletion(snapshot, lws) || is_torn_down(snapshot, lws, leader)? {
         let steps = match lws.spec.group_identity() {
-            // The set prunes the count.
+            // The LeaderWorkerSet controller prunes the count.
             GroupIdentity::Ordinal => release(snapshot),
-            // HASH-68: a later leader would take the count over. What cannot be read holds nobody.
+            // Clear the count, which a later leader would inherit. Malformed counts must not block
+            // the release.
             GroupIdentity::Hash => {
                 recover(snapshot, lws, leader).unwrap_or_else(|_| release(snapshot))
             }
@@ -168,17 +173,17 @@ pub(super) fn retained(
     )
 }
 
-/// What is done about a group that is given up.
+/// The next action for an exhausted group.
 pub(super) enum Retained {
-    /// The pods go, with these steps.
+    /// Release the pods with these steps.
     Release(Vec<Step>),
-    /// They stay.
+    /// Keep retaining the pods.
     Stay,
-    /// The end of the group was not completed.
+    /// Resume an interrupted termination.
     Terminate,
 }
 
-/// FAIL-74: the counter goes first, so that the new group begins at 0.
+/// Clears the restart count before releasing the pods, so that the new group starts at 0.
 fn recover(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<Vec<Step>, PlanError> {
     let mut counts = counts(lws, leader)?;
     let cleared = counts.clear(
@@ -189,7 +194,7 @@ fn recover(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<Vec<Step
     Ok(clear.into_iter().chain(release(snapshot)).collect())
 }
 
-/// FAIL-78 step 1: the group is scaled away, or its replacement by a newer revision is due.
+/// Returns whether a scale-down or a rollout has reached the group.
 fn is_torn_down(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<bool, PlanError> {
     match lws.spec.group_identity() {
         GroupIdentity::Ordinal => match snapshot.our_leader_set(lws) {
@@ -202,7 +207,7 @@ fn is_torn_down(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<boo
     }
 }
 
-/// HASH-68: the group is of an older revision, or there are as many others as are wanted.
+/// Returns whether the group is outdated, already replaced, or in excess of `spec.replicas`.
 fn is_hash_torn_down(
     snapshot: &GroupSnapshot,
     lws: &Lws,
@@ -224,7 +229,7 @@ fn is_ordinal_torn_down(
 ) -> Result<bool, PlanError> {
     let index = leader.meta.group_index().ok_or_else(|| PlanError {
         message: format!(
-            "parsing group index for pod {}: {:?} is no index",
+            "parsing group index for pod {}: {:?} is not a valid index",
             leader.key().name,
             leader.meta.label(label::GROUP_INDEX)
         ),
@@ -234,6 +239,7 @@ fn is_ordinal_torn_down(
     let revision = leader_set.meta.label(label::REVISION);
     let is_replaced = (!revision.is_empty() && revision != leader.meta.label(label::REVISION))
         || (leader_set.is_observed() && leader_set.supersedes(&leader.meta));
+    // With `OnDelete`, the StatefulSet's own partition does not control the rollout.
     let partition = if leader_set.on_delete {
         lws.spec.partition()
     } else {

@@ -1,4 +1,5 @@
-//! The scheduling gate that holds an Ordinal leader back until the old group of its index is gone (FAIL-96, GATE-4, GATE-5).
+//! Keeps an Ordinal leader gated until the previous group with its index is gone, so that the two
+//! do not compete for capacity.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::model::{Pod, StatefulSet};
 use crate::plan::ownership::{Ownership, judge};
 use crate::plan::{Plan, scheduling_gate};
 
-/// ORD-80 step 14: a leader that stays gated gets no workers yet.
+/// Removes the leader's scheduling gate, or breaks if it must stay. A gated leader gets no workers.
 pub(super) fn lift(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     let leader = group.leader;
     if !leader.is_gated() {
@@ -20,7 +21,7 @@ pub(super) fn lift(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     }
     match group.lws.spec.group_identity() {
         GroupIdentity::Ordinal => {}
-        // HASH-44: decided by the set, for all of its leaders at once.
+        // The LeaderWorkerSet controller removes these gates, because it must consider all groups.
         GroupIdentity::Hash => return ControlFlow::Break(()),
     }
     if has_predecessor(group) {

@@ -1,4 +1,4 @@
-//! The headless Service of one group, for sets where each group has its own (ORD-71 … ORD-74).
+//! The per-group headless Service of `subdomainPolicy: UniquePerReplica`.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use crate::plan::ownership::{Ownership, judge};
 use crate::plan::{Accept, Intent, Plan, Step, Why};
 use crate::resources::service::{repair, replica_selector, replica_service};
 
-/// ORD-80 step 12: a group whose Service is not good gets nothing else.
+/// Creates or repairs the Service. Breaks if it is unusable, because the workers could not resolve
+/// their leader.
 pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     match group.spec.subdomain_policy() {
         SubdomainPolicy::Shared => return ControlFlow::Continue(()),
@@ -63,7 +64,7 @@ fn create(group: &Group<'_>) -> Step {
     Step::new(Why::ServiceMissing, intent).or_else(failure(group))
 }
 
-/// ORD-73: exactly what peers rely on.
+/// Restores only the fields that DNS resolution between the pods depends on.
 fn restored(group: &Group<'_>, service: &Service) -> Option<Step> {
     let body = repair(service, &replica_selector(group.lws, group.leader))?;
     Some(steps::patch(

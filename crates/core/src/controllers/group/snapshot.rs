@@ -1,4 +1,4 @@
-//! What a run of a group looks at: its pods and everything around them, as the cache has it at one moment.
+//! The cached objects that one reconcile of a group reads.
 
 use std::sync::Arc;
 
@@ -13,52 +13,55 @@ use crate::model::{
 };
 use crate::plan::ownership::{is_orphan, is_worker_set, orphaned_service_group};
 use crate::resources::worker_sts::worker_set_name;
-use crate::scheduling::View;
+use crate::scheduling::Gangs;
 
-/// One group and its surroundings.
+/// The pods of one group and their related objects.
 #[derive(Clone, Debug, PartialEq)]
 pub struct GroupSnapshot {
     /// The leader pod.
     pub leader: Option<Arc<Pod>>,
     /// The other pods of the group, by ordinal.
     pub workers: Vec<Arc<Pod>>,
-    /// Workers that vanished and were not judged yet.
+    /// Deleted workers whose deletion has not been handled yet.
     pub tombstones: Vec<Tombstone>,
-    /// The set that the pods name.
+    /// The LeaderWorkerSet in the pods' name label.
     pub lws: Option<Arc<Lws>>,
     /// Whether the namespace is being deleted.
     pub namespace_terminating: bool,
-    /// The StatefulSet named like the set.
+    /// The StatefulSet with the name of the LeaderWorkerSet, regardless of its owner.
     pub leader_set: Option<Arc<StatefulSet>>,
-    /// The Deployment named like the set.
+    /// The Deployment with the name of the LeaderWorkerSet, regardless of its owner.
     pub deployment: Option<Arc<Deployment>>,
     /// The ReplicaSet that controls the leader.
     pub replica_set: Option<Arc<ReplicaSet>>,
-    /// All leaders of the set; only looked for when this one is exhausted and of a Hash set (HASH-68).
+    /// All leaders of the LeaderWorkerSet. Empty unless this is an exhausted Hash group.
     pub leaders: Vec<Arc<Pod>>,
-    /// The revision that the leader names.
+    /// The ControllerRevision in the leader's revision label.
     pub revision: Option<Arc<Revision>>,
-    /// Pods with the set's name and the leader's group index: the group as its labels define it, the leader included.
+    /// All pods with the leader's name and group index labels, including the leader itself and the
+    /// workers of previous leaders.
     pub peers: Vec<Arc<Pod>>,
-    /// The StatefulSet under the name of the leader's worker set.
+    /// The StatefulSet with the name of the group's worker StatefulSet, regardless of its owner.
     pub worker_set: Option<Arc<StatefulSet>>,
     /// Whether deleting that StatefulSet could delete a PersistentVolumeClaim.
     pub endangers_claims: bool,
-    /// Worker sets of this leader that vanished.
+    /// The record of this leader's deleted worker StatefulSets.
     pub lost: Option<Lost>,
-    /// Pods that hold a name `<worker set>-<ordinal>`, with that ordinal; only looked for when there is no such StatefulSet.
+    /// Pods named `<worker StatefulSet>-<ordinal>`, with that ordinal. Empty if the StatefulSet
+    /// exists.
     pub holders: Vec<(u32, Arc<Pod>)>,
-    /// StatefulSets that control one of these pods.
+    /// The StatefulSets that control any of the pods above.
     pub controllers: Vec<Arc<StatefulSet>>,
-    /// The Service under the name of the leader's subdomain.
+    /// The Service named after the leader's subdomain.
     pub service: Option<Arc<Service>>,
     /// The Node that the leader is bound to.
     pub node: Option<Arc<Node>>,
-    /// Who schedules the group, and what tells it of the gang.
-    pub gangs: View,
+    /// The gang scheduling objects of this group.
+    pub gangs: Gangs,
 }
 
-/// The group whose leader pod has this name, as long as there is a pod or a tombstone of it.
+/// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the group has neither
+/// pods nor tombstones.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let group = cache.group(key)?;
     let leader = cache.pod(key).filter(|pod| pod.is_leader());
@@ -110,7 +113,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         node: leader.and_then(|leader| cache.node(&leader.node)).cloned(),
         gangs: lws
             .zip(leader)
-            .map(|(lws, leader)| View::observe(lws, leader, cache))
+            .map(|(lws, leader)| Gangs::observe_group(lws, leader, cache))
             .unwrap_or_default(),
         leader: leader.cloned(),
         workers,
@@ -120,7 +123,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     Some(snapshot)
 }
 
-/// HASH-31: a set named after the pod is used on if it is of this leader; else the one that is named after the host name counts.
+/// Finds the worker StatefulSet by the leader's hostname. Earlier upstream releases named it after
+/// the leader pod, and such a StatefulSet stays in use.
 fn worker_set<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<StatefulSet>> {
     let named_after_pod = cache
         .stateful_set(leader.key())
@@ -193,7 +197,8 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
 }
 
 impl GroupSnapshot {
-    /// The set that the group belongs to, unless the group is of a predecessor of that name, whose set is gone (FAIL-90).
+    /// Returns the group's LeaderWorkerSet, or `None` if it was deleted, even if a new one has its
+    /// name.
     pub(super) fn set(&self) -> Option<&Arc<Lws>> {
         let lws = self.lws.as_ref()?;
         let pod = self.leader.as_ref().or_else(|| self.workers.first())?;
@@ -205,8 +210,8 @@ impl GroupSnapshot {
         (!is_older || self.is_leader_ours(lws)).then_some(lws)
     }
 
-    /// The leader is controlled by the leader set, or by a ReplicaSet of the leader Deployment, and that by the set or about to be
-    /// (ORD-132). Other pods that merely carry our labels are left alone.
+    /// Returns whether the leader is controlled by the leader StatefulSet or by a ReplicaSet of the
+    /// leader Deployment. Labels are not enough, because any pod can copy them.
     pub(super) fn is_leader_ours(&self, lws: &Lws) -> bool {
         let Some(leader) = &self.leader else {
             return false;
@@ -222,8 +227,8 @@ impl GroupSnapshot {
         }
     }
 
-    /// Returns whether the set controller has yet to protect the group's claims or to resolve its
-    /// orphans.
+    /// Returns whether the LeaderWorkerSet controller has yet to protect the group's claims or to
+    /// resolve its orphans.
     pub(super) fn awaits_ownership(&self, lws: &Lws, leader: &Pod) -> bool {
         let workers = self.worker_set.as_ref().is_some_and(|set| {
             let is_unsafe = self.endangers_claims
@@ -236,13 +241,13 @@ impl GroupSnapshot {
             || service.is_some_and(|service| orphaned_service_group(service, lws.key()).is_some())
     }
 
-    /// The leader set, if the set controls it or will adopt it.
+    /// Returns the leader StatefulSet if `lws` controls it or will adopt it.
     pub(super) fn our_leader_set(&self, lws: &Lws) -> Option<&Arc<StatefulSet>> {
         let set = self.leader_set.as_ref();
         set.filter(|set| is_ours(&set.meta, set.selector.as_ref(), lws))
     }
 
-    /// The leader Deployment, if the set controls it or will adopt it.
+    /// Returns the leader Deployment if `lws` controls it or will adopt it.
     pub(super) fn our_deployment(&self, lws: &Lws) -> Option<&Arc<Deployment>> {
         let deployment = self.deployment.as_ref();
         deployment.filter(|found| is_ours(&found.meta, found.selector.as_ref(), lws))
@@ -296,7 +301,7 @@ fn is_ours(meta: &Meta, selector: Option<&Pairs>, lws: &Lws) -> bool {
     meta.is_controlled_by(&lws.meta.uid) || is_orphan(meta, selector, lws.key())
 }
 
-/// FAIL-22, FAIL-36: the recorded controller chain of a vanished pod ends at this leader.
+/// Returns whether the recorded owner chain of a deleted pod leads to `leader`.
 pub(super) fn was_worker_of(leader: &Meta, tombstone: &Tombstone) -> bool {
     let Some(owner) = &tombstone.pod.meta.owner else {
         return false;

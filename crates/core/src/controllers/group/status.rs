@@ -1,6 +1,7 @@
-//! The readiness gate by which a Hash leader is Ready only when its whole group is (HASH-35 … HASH-38).
+//! The `group-ready` readiness gate of Hash leaders.
 //!
-//! Only this writes the condition, and only that one: the others of the pod are the kubelet's.
+//! The leader Deployment only observes leaders. The gate keeps a leader unready until its workers
+//! are ready, so that the Deployment paces a rollout by whole groups.
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
@@ -11,13 +12,13 @@ use super::{Group, steps, workers};
 use crate::model::{Kind, StatefulSet};
 use crate::plan::{Intent, Plan, Step, Subresource, Why};
 
-/// HASH-36: writes the condition if it differs. A group without worker set has no condition yet, or lost its workers.
+/// Updates the condition if it differs from the readiness of the workers.
 pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     match group.lws.spec.group_identity() {
         GroupIdentity::Ordinal => return,
         GroupIdentity::Hash => {}
     }
-    // HASH-37: by the leader's own revision, as its gate is.
+    // A leader without workers has no readiness gate.
     if group.size() == 1 {
         return;
     }
@@ -30,12 +31,12 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     let stored = group.leader.group_ready;
     let is_ready = match workers {
         Some(set) => set.is_ready(),
-        // The set may be there and not seen yet.
+        // The StatefulSet may just be missing from the cache, so check the pods.
         None => stored == Some(true) && are_workers_ready(group),
     };
     match (stored, workers) {
         (Some(stored), _) if stored == is_ready => return,
-        // No workers yet.
+        // The condition is first written when the workers are created.
         (None, None) if !is_created => return,
         (Some(true), Some(set)) => plan.steps.push(confirm(group, set)),
         _ => {}
@@ -72,7 +73,7 @@ fn write(group: &Group<'_>, is_ready: bool, now: Timestamp) -> Step {
     } else {
         ("False", "WorkerStatefulSetNotReady")
     };
-    // What got ready meanwhile must not be taken back: the leader is as it was read, too.
+    // A stale snapshot must not mark a serving group as unready.
     let fence = (!is_ready).then(|| group.leader.meta.resource_version.clone());
     let intent = Intent::SetCondition {
         target: steps::pod(group.leader),

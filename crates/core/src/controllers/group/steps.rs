@@ -1,4 +1,5 @@
-//! The writes of a group run, each with the preconditions that its rule asks for.
+//! Builders for the group controller's writes. All have a UID precondition, because a replacement
+//! can have the same name.
 
 use lws_api::names::BUDGET_FINALIZER;
 use serde_json::Value;
@@ -6,12 +7,12 @@ use serde_json::Value;
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Propagation, Step, Subresource, Why};
 
-/// FAIL-45, FAIL-49: foreground, of exactly this pod.
+/// Deletes a pod with foreground propagation.
 pub(crate) fn delete_pod(pod: &Pod, why: Why) -> Step {
     delete(Kind::Pod, &pod.meta, why)
 }
 
-/// FAIL-91: foreground, of exactly this StatefulSet.
+/// Deletes a StatefulSet with foreground propagation.
 pub(super) fn delete_stateful_set(set: &StatefulSet, why: Why) -> Step {
     delete(Kind::StatefulSet, &set.meta, why)
 }
@@ -28,22 +29,24 @@ fn delete(kind: Kind, meta: &Meta, why: Why) -> Step {
     )
 }
 
-/// FAIL-64: a change that depends on nothing but the pod's incarnation.
+/// Patches a pod regardless of its resourceVersion.
 pub(super) fn annotate_pod(pod: &Pod, body: Value, why: Why) -> Step {
     patch(Kind::Pod, &pod.meta, body, why, false)
 }
 
-/// FAIL-49: a change of a list, which a merge patch replaces whole, or one that depends on what was read.
+/// Patches a pod unless it has changed. A merge patch replaces whole lists, so a stale one could
+/// drop the finalizers of other controllers.
 pub(super) fn patch_pod(pod: &Pod, body: Value, why: Why) -> Step {
     patch(Kind::Pod, &pod.meta, body, why, true)
 }
 
-/// FAIL-52: the set as it was read.
+/// Patches a LeaderWorkerSet unless it has changed. All groups share the annotation with the
+/// restart counts.
 pub(super) fn patch_set(lws: &Lws, body: Value, why: Why) -> Step {
     patch(Kind::LeaderWorkerSet, &lws.meta, body, why, true)
 }
 
-/// A patch of an object of ours in the version that was read.
+/// Builds a merge patch, with a resourceVersion precondition if `check_version` is set.
 pub(super) fn patch(kind: Kind, meta: &Meta, body: Value, why: Why, fenced: bool) -> Step {
     Step::new(
         why,
@@ -57,7 +60,6 @@ pub(super) fn patch(kind: Kind, meta: &Meta, body: Value, why: Why, fenced: bool
     )
 }
 
-/// The pod, as the target of a write.
 pub(super) fn pod(pod: &Pod) -> Target {
     target(Kind::Pod, &pod.meta)
 }
@@ -69,14 +71,12 @@ fn target(kind: Kind, meta: &Meta) -> Target {
     }
 }
 
-/// The pod's finalizers with the budget finalizer on them.
 pub(super) fn with_budget_finalizer(pod: &Pod) -> Vec<&str> {
     let mut finalizers = without_budget_finalizer(pod);
     finalizers.push(BUDGET_FINALIZER);
     finalizers
 }
 
-/// The pod's finalizers, but not the budget finalizer.
 pub(super) fn without_budget_finalizer(pod: &Pod) -> Vec<&str> {
     pod.meta
         .finalizers

@@ -1,4 +1,4 @@
-//! The worker StatefulSet of a group (ORD-80 steps 10–21, ORD-81 … ORD-84).
+//! Creates the worker StatefulSet of a group.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -17,10 +17,11 @@ use crate::plan::{Accept, Intent, Plan, PlanError, Step, Why};
 use crate::resources::worker_sts::{GroupTemplate, worker_set, worker_set_name};
 
 const SOON: Duration = Duration::from_secs(1);
-/// Longest pause before a worker StatefulSet that keeps vanishing is made again.
+/// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// ORD-80 step 10: a worker that passes for a leader would start an endless chain of StatefulSets.
+/// Breaks if the leader is really a worker. Without support for start ordinals, the first worker
+/// gets index 0, looks like a leader, and would start an endless chain of StatefulSets.
 pub(super) fn leader_is_no_worker(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     if group
         .leader
@@ -38,7 +39,8 @@ pub(super) fn leader_is_no_worker(group: &Group<'_>, plan: &mut Plan) -> Control
     ControlFlow::Break(())
 }
 
-/// ORD-80 steps 15–21. What exists is looked at before anything is built: a set of ours is never changed (ORD-81).
+/// Creates the worker StatefulSet once its preconditions hold. An existing one is never updated,
+/// because a rollout replaces the whole group.
 pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> ControlFlow<()> {
     if group.size() == 1 || waits_for_leader(group) {
         return ControlFlow::Break(());
@@ -46,6 +48,7 @@ pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Cont
     if let Some(set) = &group.snapshot.worker_set {
         return meet(group, set, plan);
     }
+    // Workers must match their leader's revision, so the live template is no substitute.
     if group.snapshot.revision.is_none() {
         wake(plan, SOON);
         return ControlFlow::Break(());
@@ -74,15 +77,17 @@ pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Cont
     ControlFlow::Continue(())
 }
 
-/// Whether a worker StatefulSet is among what is planned.
+/// Returns whether `plan` creates a worker StatefulSet.
 pub(super) fn are_made(plan: &Plan) -> bool {
     let mut steps = plan.steps.iter();
     steps.any(|step| step.why == Why::WorkerSetMissing)
 }
 
-/// Section 14, "Leader deleted between get and create": what is made for a leader that is gone is collected, and as long as the watch of pods does not tell, that
-/// repeats. So the n-th one that vanished must have been made 2^n seconds ago before there is another; one that lived longer makes nobody wait. Nor
-/// does a creation time in the future, which a clock can give that was set back.
+/// Returns the remaining delay before a deleted worker StatefulSet is recreated.
+///
+/// If the cache still shows a deleted leader, the garbage collector removes every StatefulSet that
+/// is created for it. To slow that loop, the n-th replacement waits until 2^n seconds after the
+/// previous creation. A creation time in the future indicates clock skew and causes no delay.
 fn pause(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
     let lost = group.snapshot.lost?;
     let elapsed = Duration::try_from(now.duration_since(lost.created?)).ok()?;
@@ -93,17 +98,16 @@ fn pause(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
         .filter(|left| !left.is_zero())
 }
 
-/// ORD-80 step 16.
 fn waits_for_leader(group: &Group<'_>) -> bool {
     match group.lws.spec.startup_policy() {
         StartupPolicy::LeaderCreated => false,
-        // A Hash leader is Ready only once its workers are (HASH-25).
+        // A Hash leader is Ready only once its workers are, so waiting for that would deadlock.
         StartupPolicy::LeaderReady if group.leader.is_hash() => !group.leader.containers_ready,
         StartupPolicy::LeaderReady => !group.leader.ready,
     }
 }
 
-/// ORD-80 step 21: a StatefulSet stands under the name.
+/// Checks the existing StatefulSet that has the desired name.
 fn meet(group: &Group<'_>, set: &StatefulSet, plan: &mut Plan) -> ControlFlow<()> {
     match judge(&set.meta, &group.controller()) {
         Ownership::Ours => scheduling::mend_split(group, set, plan),
@@ -113,7 +117,7 @@ fn meet(group: &Group<'_>, set: &StatefulSet, plan: &mut Plan) -> ControlFlow<()
     ControlFlow::Break(())
 }
 
-/// ORD-135: somebody else's object has the name.
+/// Reports that a foreign object holds a required name.
 fn refuse(group: &Group<'_>, message: String, plan: &mut Plan) {
     plan.notices.push(failure(group).because(&message));
     plan.errors.push(foreign(message));
@@ -176,7 +180,7 @@ fn foreign_set(group: &Group<'_>) -> String {
     )
 }
 
-/// ORD-80 step 18, PT-17.
+/// Builds the error for a leader without a DNS name.
 pub(super) fn no_address(leader: &Pod) -> PlanError {
     error(format!(
         "leader pod {} has no hostname or subdomain",

@@ -1,4 +1,4 @@
-//! Which PodGroups a set and its groups want (NAT-33, NAT-47, D.1).
+//! Computes the desired PodGroups at each scheduling level.
 
 use lws_api::names::{label, role};
 use lws_api::scheduling::Scheduling;
@@ -8,7 +8,8 @@ use super::templates::{Sizes, templates};
 use crate::model::{Level, Lws, Pod, StoredTemplate, Terms, Workload};
 use crate::scheduling::{Fault, Part, Source, Template, WantedGroup, carried, pod_group_name};
 
-/// The PodGroup of the whole set, at that level; none while no group is wanted. `templates` are those of the set's own Workload as it is wanted.
+/// Returns the PodGroup that spans the LeaderWorkerSet, or `None` at other levels and at zero
+/// replicas. `templates` are the desired templates of its own Workload.
 pub(crate) fn of_set<'a>(
     lws: &'a Lws,
     source: Source<'a>,
@@ -36,7 +37,7 @@ pub(crate) fn of_set<'a>(
     })
 }
 
-/// NAT-56.
+/// Returns the reference to a parent's template and its settings, which are used unchanged.
 fn copied(workload: &Workload, template: &StoredTemplate) -> ((String, String), Terms) {
     let names = (
         workload.key().name.to_string(),
@@ -45,7 +46,8 @@ fn copied(workload: &Workload, template: &StoredTemplate) -> ((String, String), 
     (names, template.terms.clone())
 }
 
-/// The PodGroups of a group of `size` pods whose leader is admitted; none at the level of the whole set.
+/// Returns the PodGroups of a group of `size` pods: one at the replica level, one per role at the
+/// role level, and none if the gang spans the LeaderWorkerSet.
 pub(crate) fn of_group<'a>(
     lws: &'a Lws,
     scheduling: &Scheduling,
@@ -74,7 +76,8 @@ pub(crate) fn of_group<'a>(
     }
 }
 
-/// The templates of the Workload must be those of the spec: what the API server dropped from them it drops here as well (NAT-41).
+/// Builds the PodGroups from the spec. Fails if the Workload differs from it, because a field that
+/// the API server dropped there would be dropped from the PodGroups too.
 fn of_own<'a>(
     lws: &'a Lws,
     scheduling: &Scheduling,

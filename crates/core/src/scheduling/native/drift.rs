@@ -1,16 +1,17 @@
-//! Whether stored objects are what is wanted, but for what may be written to them (NAT-39 … NAT-41).
+//! Compares existing and desired scheduling settings, of which only `minCount` is mutable.
 
 use crate::model::{Disruption, Policy, Terms};
 use crate::scheduling::{Fault, Reason};
 
-/// Whether a count is all that differs, or nothing at all.
+/// A difference that a patch can resolve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Difference {
     None,
     Count,
 }
 
-/// Compares terms after normalising what the API server fills in; what it dropped is told as such. `what` names the object.
+/// Compares the settings, ignoring server-side defaults. Fails if an immutable field differs or was
+/// dropped by the API server. `object` is the kind and name for the error message.
 pub(super) fn compare(stored: &Terms, wanted: &Terms, what: &str) -> Result<Difference, Fault> {
     if !wanted.topology.is_empty() && stored.topology.is_empty() {
         return Err(dropped(
@@ -44,7 +45,7 @@ pub(super) fn compare(stored: &Terms, wanted: &Terms, what: &str) -> Result<Diff
     }
 }
 
-/// What cannot be written differs.
+/// Builds the error for a difference in an immutable field.
 pub(super) fn drifted(what: &str) -> Fault {
     Fault::new(
         Reason::Invalid,
@@ -52,7 +53,8 @@ pub(super) fn drifted(what: &str) -> Fault {
     )
 }
 
-/// NAT-41: pods must not run without what the user asked for.
+/// Builds the error for a field that a disabled feature gate dropped. Continuing would run the pods
+/// without the requested constraints.
 fn dropped(what: &str, field: &str, gate: &str) -> Fault {
     Fault::new(
         Reason::Invalid,

@@ -1,8 +1,11 @@
-//! How many pods of a whole set are scheduled together while groups of different sizes exist (NAT-42).
+//! The `minCount` of a gang that spans a LeaderWorkerSet while a rollout changes the group size.
 
-/// The least number that is sure to exist: a higher one would let the gang wait for ever.
+/// Returns the number of pods that is guaranteed to exist. A higher count could block the gang
+/// indefinitely.
 ///
-/// `existing` are the sizes of the groups that there are, `size` is that of the spec.
+/// `existing` holds the sizes of the current groups and `size` is the desired size. Each group may
+/// have either, and a missing group may return with the smallest. With 3 replicas of size 3 and
+/// existing groups of 3 and 2, the result is 3 + 2 + 2.
 pub(crate) fn least_of_set(replicas: u32, size: u32, existing: &[u32]) -> u32 {
     let mut sure: Vec<u32> = existing.iter().map(|group| size.min(*group)).collect();
     sure.sort_unstable();
@@ -15,6 +18,6 @@ pub(crate) fn least_of_set(replicas: u32, size: u32, existing: &[u32]) -> u32 {
         .fold(missing.saturating_mul(smallest), |sum, group| {
             sum.saturating_add(*group)
         });
-    // The API's number is signed.
+    // `minCount` is a positive int32.
     sum.clamp(1, i32::MAX.unsigned_abs())
 }

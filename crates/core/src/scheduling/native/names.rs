@@ -1,4 +1,5 @@
-//! Names of Workloads and PodGroups (D.2, D.3).
+//! Names of Workloads and PodGroups. They match upstream's, so running pods keep their gang after a
+//! migration.
 
 use lws_api::names::{annotation, label};
 
@@ -6,17 +7,18 @@ use crate::model::identity::{is_safe_text, safe_digits};
 use crate::model::{Lws, Pod};
 use crate::revision::fnv::fnv_1a;
 
-/// Longest name of a Workload or PodGroup.
+/// The maximum length of an object name.
 const MAX_NAME: usize = 253;
-/// Random characters that tell one incarnation of a group from the next (NAT-35).
+/// The length of the random suffix that distinguishes a recreated group from its predecessor, so
+/// that each gets its own PodGroup.
 pub(crate) const INCARNATION_LENGTH: usize = 5;
 
-/// The pods of a PodGroup.
+/// The pods that a PodGroup covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// Those of the whole set.
+    /// All pods of the LeaderWorkerSet.
     Set,
-    /// Those of a group.
+    /// All pods of a group.
     Group,
     /// The leader of a group.
     Leader,
@@ -24,14 +26,15 @@ pub(crate) enum Part {
     Workers,
 }
 
-/// D.2, NAT-34: the name under which the Workload of a set is created.
+/// Returns `<name>-<hash of the UID>`, the name of a new Workload.
 pub(crate) fn workload_name(lws: &Lws) -> String {
+    // Upstream hashes Go's debug representation of the UID.
     let printed = format!("(types.UID){}", lws.meta.uid);
     let suffix = format!("-{}", safe_digits(fnv_1a(printed.as_bytes())));
     shortened(&lws.key().name, &suffix)
 }
 
-/// D.2: the PodGroup of `part` of the group `group` in the revision `revision`, both as pods carry them.
+/// Builds a PodGroup name. `group` and `revision` are the group index and revision labels.
 pub(crate) fn pod_group_name(workload: &str, part: Part, group: &str, revision: &str) -> String {
     let suffix = match part {
         Part::Set => "-lws".to_owned(),
@@ -42,19 +45,20 @@ pub(crate) fn pod_group_name(workload: &str, part: Part, group: &str, revision: 
     shortened(workload, &suffix)
 }
 
-/// The part before the suffix gives way when the name gets too long.
+/// Appends `suffix`, truncating `base` to keep the name valid.
 fn shortened(base: &str, suffix: &str) -> String {
     let room = MAX_NAME.saturating_sub(suffix.len());
     let base: String = base.chars().take(room).collect();
     format!("{base}{suffix}")
 }
 
-/// NAT-35: the Workload's name and the incarnation in the value that a leader carries; empty without one.
+/// Splits a workload name annotation, `<workload>[.<incarnation>]`, into its two parts.
 pub(crate) fn incarnation(value: &str) -> (&str, &str) {
     value.split_once('.').unwrap_or((value, ""))
 }
 
-/// NAT-35: what the workers of a leader carry as the name of the Workload `workload`.
+/// Returns the workload name annotation for the leader's workers: the leader's own value if it is
+/// well formed and refers to `workload`, and otherwise `workload`.
 pub(crate) fn carried<'a>(leader: &'a Pod, workload: &'a str) -> &'a str {
     let value = leader.meta.annotation(annotation::WORKLOAD_NAME);
     let (name, random) = incarnation(value);
@@ -64,7 +68,7 @@ pub(crate) fn carried<'a>(leader: &'a Pod, workload: &'a str) -> &'a str {
 }
 
 impl Part {
-    /// Name of the PodGroup that pods of this part name, where they carry `workload` and the labels of `leader`.
+    /// Returns the name of this PodGroup for the group of `leader`.
     pub(crate) fn of_group(self, workload: &str, leader: &Pod) -> String {
         let (group, revision) = (
             leader.meta.label(label::GROUP_INDEX),

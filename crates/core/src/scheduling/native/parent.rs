@@ -1,6 +1,8 @@
-//! What the PodGroups of a set are made from: its own Workload, or that of an ancestor when it is part of something larger (NAT-54 … NAT-56).
+//! Resolves the Workload that PodGroups are created from: the LeaderWorkerSet's own, or a parent
+//! Workload that belongs to one of its ancestors.
 //!
-//! Only what the cache holds is looked at, so that the chain of owners is followed through LeaderWorkerSets and DisaggregatedSets and no others.
+//! Only cached objects are read, so the owner chain is followed only through LeaderWorkerSets and
+//! DisaggregatedSets.
 
 use std::sync::Arc;
 
@@ -11,28 +13,28 @@ use crate::cache::Cache;
 use crate::model::{Lws, Meta, Owner, StoredTemplate, Workload};
 use crate::scheduling::{Fault, Reason, workload_name};
 
-/// Owners of owners that are looked at; a chain that is longer is a circle.
+/// The limit on the length of the owner chain, which guards against cycles.
 const MOST_HOPS: usize = 16;
 
-/// What is known of the ancestor's Workload of a set that uses one.
+/// The result of looking up a parent Workload.
 pub type Parent = Result<Arc<Workload>, Fault>;
 
-/// What PodGroups are made from.
+/// The source of PodGroup templates.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Source<'a> {
-    /// The set's own Workload.
+    /// The LeaderWorkerSet's own Workload.
     Own(&'a Workload),
-    /// A template of an ancestor's.
+    /// A parent Workload.
     Parent {
-        /// The Workload.
         workload: &'a Workload,
-        /// The template that the set names.
+        /// The template that the LeaderWorkerSet's annotation selects.
         template: &'a StoredTemplate,
     },
 }
 
 impl<'a> Source<'a> {
-    /// `None` while the set's own Workload is to be made.
+    /// Resolves the source. Returns `None` if the LeaderWorkerSet's own Workload does not exist
+    /// yet.
     pub fn of(
         lws: &Lws,
         own: &'a [Arc<Workload>],
@@ -51,7 +53,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// NAT-56: what the names of PodGroups begin with; two children of one parent never clash.
+    /// Returns the prefix of PodGroup names. A parent's name is not used, because its children
+    /// would collide.
     pub fn name(self, lws: &Lws) -> String {
         match self {
             Self::Own(workload) => workload.key().name.to_string(),
@@ -59,7 +62,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The Workload that owns the PodGroups besides the set.
+    /// Returns the Workload that co-owns the PodGroups, if any.
     pub fn owner(self) -> Option<&'a Meta> {
         match self {
             Self::Own(workload) => Some(&workload.meta),
@@ -79,7 +82,8 @@ fn named_template<'a>(lws: &Lws, workload: &'a Workload) -> Result<&'a StoredTem
     })
 }
 
-/// NAT-55; `None` for a set that has a Workload of its own.
+/// Finds the Workload of the nearest ancestor that has one. Returns `None` if `lws` selects no
+/// parent template.
 pub(crate) fn find(lws: &Lws, cache: &Cache) -> Option<Parent> {
     let name = lws.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
     (!name.is_empty()).then(|| walk(lws, cache))
@@ -104,7 +108,9 @@ fn walk(lws: &Lws, cache: &Cache) -> Parent {
             (None, _) => owner = owner_of(&of, lws, cache)?,
         }
     }
-    Err(not_ready("no owner of the set has a Workload".to_owned()))
+    Err(not_ready(
+        "no owner of the LeaderWorkerSet has a Workload".to_owned(),
+    ))
 }
 
 fn is_of(workload: &Workload, owner: &Owner) -> bool {
@@ -118,7 +124,7 @@ fn group_of(owner: &Owner) -> &str {
     group.map_or("", |(group, _)| group)
 }
 
-/// The controller of an owner that has no Workload.
+/// Returns the controller of `owner`.
 fn owner_of(owner: &Owner, lws: &Lws, cache: &Cache) -> Result<Option<Owner>, Fault> {
     let key = lws.key().sibling(&owner.name);
     let meta = match (group_of(owner), &*owner.kind) {
@@ -126,14 +132,14 @@ fn owner_of(owner: &Owner, lws: &Lws, cache: &Cache) -> Result<Option<Owner>, Fa
         (GROUP, "LeaderWorkerSet") => cache.set(&key).map(|set| &set.meta),
         (_, kind) => {
             return Err(not_ready(format!(
-                "{kind} {} has no Workload, and whose it is cannot be looked up",
+                "{kind} {} has no Workload, and its owner cannot be looked up",
                 owner.name
             )));
         }
     };
     let meta = meta
         .filter(|meta| meta.uid == owner.uid)
-        .ok_or_else(|| not_ready(format!("{} {} is not there", owner.kind, owner.name)))?;
+        .ok_or_else(|| not_ready(format!("{} {} does not exist", owner.kind, owner.name)))?;
     Ok(meta.owner.clone())
 }
 

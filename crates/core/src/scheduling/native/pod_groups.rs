@@ -1,4 +1,4 @@
-//! One PodGroup: created, and kept up to date in what may change (NAT-40, NAT-41, NAT-43, NAT-45).
+//! Creates a PodGroup and updates its labels, owners and `minCount`.
 
 use std::sync::Arc;
 
@@ -7,26 +7,22 @@ use serde_json::{Value, json};
 use super::drift::{Difference, compare, drifted};
 use crate::model::{Kind, Lws, Meta, ObjectKey, PodGroup, Target, Terms};
 use crate::plan::ownership::controller;
-use crate::plan::{Accept, Intent, Step, Subresource, Why};
+use crate::plan::{Accept, Intent, Step, Why};
 use crate::scheduling::native::resources::{
     PodGroupBody, pod_group, pod_group_policy_patch, workload_reference,
 };
 use crate::scheduling::{Fault, Reason};
 
-/// A PodGroup as it is wanted.
+/// A desired PodGroup.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct WantedGroup<'a> {
-    /// The set.
     pub lws: &'a Lws,
-    /// Its name.
     pub name: String,
-    /// Its labels.
     pub labels: Vec<(&'static str, String)>,
-    /// The set's own Workload; `None` if it is an ancestor's (NAT-56).
+    /// The Workload as an additional owner. `None` for a parent Workload.
     pub workload: Option<&'a Meta>,
-    /// Names of Workload and template.
+    /// The Workload name and template name in `spec.workloadRef`.
     pub made_from: (String, String),
-    /// The terms.
     pub terms: Terms,
 }
 
@@ -48,7 +44,7 @@ impl WantedGroup<'_> {
     }
 }
 
-/// The write that makes the PodGroup as wanted, if one is needed.
+/// Returns the step, if any, that creates or updates the PodGroup.
 pub(crate) fn ensure(
     wanted: &WantedGroup<'_>,
     stored: Option<&Arc<PodGroup>>,
@@ -59,16 +55,7 @@ pub(crate) fn ensure(
     let count_differs = judge(wanted, stored)?;
     let body = changes(wanted, stored, count_differs);
     let is_same = body == json!({});
-    let intent = Intent::Patch {
-        target: Target {
-            kind: Kind::PodGroup,
-            key: stored.key().clone(),
-        },
-        uid: stored.meta.uid.clone(),
-        resource_version: Some(stored.meta.resource_version.clone()),
-        subresource: Subresource::None,
-        body,
-    };
+    let intent = Intent::patch_unchanged(Kind::PodGroup, &stored.meta, body);
     Ok((!is_same).then(|| Step::new(Why::PodGroupDiffers, intent)))
 }
 
@@ -97,7 +84,8 @@ fn create(wanted: &WantedGroup<'_>) -> Step {
     Step::new(Why::PodGroupMissing, intent)
 }
 
-/// What keeps a stored PodGroup from being used; else whether its count is another.
+/// Returns whether `minCount` needs an update. Fails if the PodGroup is terminating, has another
+/// owner, or differs in an immutable field.
 pub(crate) fn judge(wanted: &WantedGroup<'_>, stored: &PodGroup) -> Result<bool, Fault> {
     if stored.meta.is_terminating() {
         return Err(Fault::new(

@@ -1,4 +1,4 @@
-//! What `spec.scheduling` means: the templates of the set's Workload with the defaults of C.3.
+//! Translates `spec.scheduling` into the PodGroup templates of a Workload.
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::scheduling::{
@@ -6,36 +6,38 @@ use lws_api::scheduling::{
     SharedResourceClaim,
 };
 
+use super::min_count::least_of_set;
 use crate::model::{Claim, Disruption, Level, Policy, Terms};
 use crate::resources::group_size;
-use crate::scheduling::{Fault, least_of_set};
+use crate::scheduling::Fault;
 
-/// A template of PodGroups as it is wanted.
+/// A desired PodGroup template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {
-    /// Name in the Workload.
+    /// The name within the Workload: `lws`, `replica`, `leader` or `worker`.
     pub name: &'static str,
-    /// The terms.
+    /// The scheduling settings.
     pub terms: Terms,
 }
 
-/// How many pods the gangs of a set have.
+/// Gang sizes, in pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sizes {
-    /// NAT-42: of the whole set.
+    /// The size of a gang that spans the LeaderWorkerSet.
     pub set: u32,
-    /// Of a group.
+    /// The size of one group.
     pub group: u32,
 }
 
 impl Sizes {
-    /// Those of a group of this size; the whole set plays no part.
+    /// Returns sizes for building the templates of a single group.
     pub fn of_group(group: u32) -> Self {
         Self { set: 0, group }
     }
 }
 
-/// NAT-33: the level and the templates of the Workload.
+/// Returns the scheduling level and its templates. The policy defaults to `gang` at the replica
+/// level and to `basic` at the others. Fails if several levels are configured.
 pub(crate) fn templates(
     spec: &LeaderWorkerSetSpec,
     scheduling: &Scheduling,
@@ -90,10 +92,10 @@ pub(crate) fn templates(
     Ok((level, templates))
 }
 
-/// The size of the groups of a spec, and that of the set as it is now.
+/// Computes the gang sizes from the spec and the sizes of the `existing` groups.
 ///
-/// `exhausted` groups are not recreated. If the gang waited for their pods, no other group could
-/// be scheduled again.
+/// `exhausted` groups are not recreated. If the gang waited for their pods, no other group could be
+/// scheduled again.
 pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usize) -> Sizes {
     let replicas = u32::try_from(spec.replicas()).unwrap_or_default();
     let replicas = replicas.saturating_sub(u32::try_from(exhausted).unwrap_or(u32::MAX));
@@ -118,7 +120,8 @@ fn composite(policy: Option<&CompositePolicy>, by_default: bool, count: u32) -> 
     gang(policy.map_or(by_default, |of| of.gang.is_some()), count)
 }
 
-/// NAT-9: a count of the user's can only be that of all the pods.
+/// Returns the policy of a role. An explicit `minCount` is ignored, because validation requires it
+/// to equal the role's pod count.
 fn leaf(policy: Option<&LeafPolicy>, count: u32) -> Policy {
     gang(policy.is_some_and(|of| of.gang.is_some()), count)
 }

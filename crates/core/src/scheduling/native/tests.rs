@@ -5,9 +5,11 @@ use lws_api::names::{annotation, label};
 use lws_api::scheduling::Scheduling;
 use serde_json::{Value, json};
 
+use super::desired::of_group;
 use super::drift::{Difference, compare};
 use super::min_count::least_of_set;
-use super::templates::Sizes;
+use super::templates::{Sizes, templates};
+use super::{pod_groups, workload};
 use crate::model::fixture::leader;
 use crate::model::{Lws, Pod, PodGroup, Policy, Terms, Uid, Workload};
 use crate::plan::Intent;
@@ -27,7 +29,7 @@ fn scheduling(value: Value) -> Scheduling {
     serde_json::from_value(value).unwrap()
 }
 
-/// Templates of groups of three in a set of six pods.
+/// Builds the templates for 2 groups of 3 pods.
 fn of(value: Value) -> Vec<Template> {
     let sizes = Sizes { set: 6, group: 3 };
     templates(&vllm(json!({})).spec, &scheduling(value), sizes)
@@ -35,7 +37,7 @@ fn of(value: Value) -> Vec<Template> {
         .1
 }
 
-/// As the API server would show it.
+/// Adds the fields that the API server sets.
 fn stored_workload(mut object: Value) -> Workload {
     object["metadata"]["uid"] = json!("workload-uid");
     object["metadata"]["resourceVersion"] = json!("70");
@@ -52,7 +54,7 @@ fn stored_group(mut object: Value) -> PodGroup {
         .into()
 }
 
-/// An admitted leader of group 0 in revision `7c9d4f5b8`.
+/// Builds the leader of group 0 as the webhook would mutate it.
 fn admitted(workload: &str, group: &str) -> Pod {
     let labels = json!({label::NAME: "vllm", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0", label::REVISION: "7c9d4f5b8"});
     let mut pod = leader("vllm-0", labels, true);
@@ -64,14 +66,14 @@ fn admitted(workload: &str, group: &str) -> Pod {
 }
 
 #[test]
-fn gang_nat_34_the_workload_is_named_after_set_and_uid() {
+fn workload_name_includes_a_hash_of_the_uid() {
     assert_eq!(workload_name(&vllm(json!({}))), "vllm-68d7549f75");
     let long = demo_with(json!({"metadata": {"name": "x".repeat(253)}}));
     assert_eq!(workload_name(&long).len(), 253);
 }
 
 #[test]
-fn gang_nat_35_pod_group_names() {
+fn pod_group_names_depend_on_their_scope() {
     let hash = "c6da7bccdf722954dd7b0470ffb1e81e301267bc";
     let (plain, fresh) = ("vllm-68d7549f75", "vllm-68d7549f75.x7k2p");
     for (workload, part, group, name) in [
@@ -105,7 +107,7 @@ fn gang_nat_35_pod_group_names() {
 }
 
 #[test]
-fn gang_nat_35_workers_carry_the_leaders_value_only_if_it_is_well_formed() {
+fn workers_inherit_only_a_well_formed_workload_annotation() {
     let plain = "vllm-68d7549f75";
     for (value, expected) in [
         (plain, plain),
@@ -121,7 +123,7 @@ fn gang_nat_35_workers_carry_the_leaders_value_only_if_it_is_well_formed() {
 }
 
 #[test]
-fn gang_nat_42_least_number_while_sizes_are_mixed() {
+fn min_count_is_reachable_with_mixed_group_sizes() {
     for (replicas, size, existing, expected) in [
         (2, 3, vec![], 6),
         (2, 3, vec![3], 6),
@@ -143,7 +145,7 @@ fn gang_nat_42_least_number_while_sizes_are_mixed() {
 }
 
 #[test]
-fn lws_api_5_lws_api_6_gang_nat_33_templates_and_their_defaults() {
+fn each_level_has_its_templates_and_default_policy() {
     let gang = |min_count| Policy::Gang { min_count };
     for (asked, expected) in [
         (json!({}), vec![("replica", gang(3))]),
@@ -181,7 +183,7 @@ fn lws_api_5_lws_api_6_gang_nat_33_templates_and_their_defaults() {
 }
 
 #[test]
-fn gang_nat_33_a_workload_as_it_is_created() {
+fn builds_workload() {
     let high = json!({"spec": {"priorityClassName": "high"}});
     let lws =
         vllm(json!({"leaderWorkerTemplate": {"leaderTemplate": high, "workerTemplate": high}}));
@@ -189,12 +191,12 @@ fn gang_nat_33_a_workload_as_it_is_created() {
         "schedulingConstraints": {"topology": [{"key": "rack"}]}, "disruptionMode": {"all": {}},
     }});
     let (_, templates) = templates(&lws.spec, &scheduling(asked), Sizes::of_group(3)).unwrap();
-    let Ok(Some(step)) = ensure_workload(&lws, &find_workload(&lws, &[]).unwrap(), &templates)
+    let Ok(Some(step)) = workload::ensure(&lws, &workload::find(&lws, &[]).unwrap(), &templates)
     else {
-        panic!("a write")
+        panic!("expected a write")
     };
     let Intent::Create { body, .. } = &step.intent else {
-        panic!("a create")
+        panic!("expected a create")
     };
     assert_eq!(
         **body,
@@ -216,7 +218,7 @@ fn gang_nat_33_a_workload_as_it_is_created() {
     );
 }
 
-/// The PodGroups of group 0 of a set with its Workload.
+/// Returns the desired PodGroups of group 0.
 fn groups<'a>(
     lws: &'a Lws,
     workload: &'a Workload,
@@ -234,17 +236,17 @@ fn workload_for(lws: &Lws, asked: &Value) -> Workload {
 }
 
 fn created(wanted: &WantedGroup<'_>) -> Value {
-    let Ok(Some(step)) = ensure_pod_group(wanted, None) else {
-        panic!("a write")
+    let Ok(Some(step)) = pod_groups::ensure(wanted, None) else {
+        panic!("expected a write")
     };
     let Intent::Create { body, .. } = step.intent else {
-        panic!("a create")
+        panic!("expected a create")
     };
     (*body).clone()
 }
 
 #[test]
-fn gang_nat_47_a_pod_group_has_the_terms_of_the_template_and_the_size_of_its_group() {
+fn pod_group_uses_the_size_of_its_own_group() {
     let (lws, asked) = (vllm(json!({})), json!({}));
     let workload = workload_for(&lws, &asked);
     let wanted = groups(&lws, &workload, &asked, 2);
@@ -270,7 +272,7 @@ fn gang_nat_47_a_pod_group_has_the_terms_of_the_template_and_the_size_of_its_gro
 }
 
 #[test]
-fn gang_nat_47_leader_and_workers_have_a_pod_group_each_at_role_level() {
+fn role_level_has_one_pod_group_per_role() {
     let lws = vllm(json!({}));
     let gang = json!({"schedulingPolicy": {"gang": {}}});
     let claim = json!([{"name": "net", "resourceClaimTemplateName": "t"}]);
@@ -323,7 +325,7 @@ fn terms(value: Value) -> Terms {
 }
 
 #[test]
-fn gang_nat_39_nat_40_nat_41_what_counts_as_drift() {
+fn only_changes_to_immutable_fields_are_drift() {
     let topology = json!({"schedulingConstraints": {"topology": [{"key": "rack"}]}});
     let other = json!({"schedulingConstraints": {"topology": [{"key": "zone"}]}});
     let claims = json!({"resourceClaims": [{"name": "a", "resourceClaimName": "b"}]});
@@ -369,50 +371,51 @@ fn gang_nat_39_nat_40_nat_41_what_counts_as_drift() {
 }
 
 #[test]
-fn gang_nat_37_the_workload_is_found_by_its_owner_whatever_its_name() {
+fn workload_is_found_by_owner_regardless_of_name() {
     let (lws, asked) = (vllm(json!({})), json!({}));
     let mut workload = workload_for(&lws, &asked);
     workload.meta.key = lws.key().sibling("of-another-release");
     let one = [Arc::new(workload.clone())];
-    let found = find_workload(&lws, &one).unwrap();
+    let found = workload::find(&lws, &one).unwrap();
     assert_eq!(found.name(), "of-another-release");
     assert_eq!(
-        ensure_workload(&lws, &found, &of(asked)),
+        workload::ensure(&lws, &found, &of(asked)),
         Ok(None),
         "no write"
     );
-    assert_eq!(find_workload(&lws, &[]).unwrap().name(), "vllm-68d7549f75");
+    assert_eq!(workload::find(&lws, &[]).unwrap().name(), "vllm-68d7549f75");
     let two = [one[0].clone(), one[0].clone()];
     assert_eq!(
-        find_workload(&lws, &two).unwrap_err().reason,
+        workload::find(&lws, &two).unwrap_err().reason,
         Reason::Invalid
     );
     workload.of.as_mut().unwrap().name = "other".into();
     let of_another = [Arc::new(workload)];
     assert_eq!(
-        find_workload(&lws, &of_another).unwrap_err().reason,
+        workload::find(&lws, &of_another).unwrap_err().reason,
         Reason::Invalid
     );
 }
 
-/// Body of the patch that brings a stored Workload to what is asked for groups of three.
+/// Returns the patch that updates the Workload for groups of 3 pods.
 fn patched(lws: &Lws, stored: &Workload, asked: Value) -> Option<Value> {
     let stored = [Arc::new(stored.clone())];
-    let step = ensure_workload(lws, &find_workload(lws, &stored).unwrap(), &of(asked)).unwrap()?;
+    let step =
+        workload::ensure(lws, &workload::find(lws, &stored).unwrap(), &of(asked)).unwrap()?;
     let Intent::Patch {
         body,
         resource_version,
         ..
     } = step.intent
     else {
-        panic!("a patch")
+        panic!("expected a patch")
     };
     assert_eq!(resource_version.as_deref(), Some("70"));
     Some(body)
 }
 
 #[test]
-fn gang_nat_39_nat_43_only_labels_and_counts_of_a_workload_are_written() {
+fn only_workload_labels_and_counts_are_patched() {
     let lws = vllm(json!({}));
     let key = lws.key().sibling("w");
     let (_, of_two) = templates(&lws.spec, &scheduling(json!({})), Sizes::of_group(2)).unwrap();
@@ -431,25 +434,25 @@ fn gang_nat_39_nat_43_only_labels_and_counts_of_a_workload_are_written() {
         }))
     );
     let foreign = [Arc::new(stored)];
-    let found = find_workload(&lws, &foreign).unwrap();
+    let found = workload::find(&lws, &foreign).unwrap();
     let role = of(json!({"replica": {"leader": {}}}));
     assert_eq!(
-        ensure_workload(&lws, &found, &role).unwrap_err().reason,
+        workload::ensure(&lws, &found, &role).unwrap_err().reason,
         Reason::Invalid
     );
 }
 
 #[test]
-fn gang_nat_40_nat_45_vol_16_what_a_stored_pod_group_allows() {
+fn existing_pod_group_is_patched_or_rejected() {
     let (lws, asked) = (vllm(json!({})), json!({}));
     let workload = workload_for(&lws, &asked);
     let [wanted] = &*groups(&lws, &workload, &asked, 3) else {
-        panic!("one")
+        panic!("expected one PodGroup")
     };
     let ensured = |patch: Value| {
         let mut object = created(wanted);
         json_patch::merge(&mut object, &patch);
-        let step = ensure_pod_group(wanted, Some(&Arc::new(stored_group(object))));
+        let step = pod_groups::ensure(wanted, Some(&Arc::new(stored_group(object))));
         step.map(|step| {
             step.map(|step| match step.intent {
                 Intent::Patch { body, .. } => body,
@@ -475,7 +478,7 @@ fn gang_nat_40_nat_45_vol_16_what_a_stored_pod_group_allows() {
     let mut of_old = owners.clone();
     of_old[1]["uid"] = json!("old");
     let Ok(Some(body)) = ensured(json!({"metadata": {"ownerReferences": of_old}})) else {
-        panic!("a write")
+        panic!("expected a write")
     };
     let written = &body["metadata"]["ownerReferences"];
     assert_eq!(
@@ -491,14 +494,14 @@ fn gang_nat_40_nat_45_vol_16_what_a_stored_pod_group_allows() {
 }
 
 #[test]
-fn gang_nat_38_what_a_create_finds_is_ours_only_by_uid() {
+fn create_accepts_an_existing_workload_by_owner_uid() {
     let lws = vllm(json!({}));
-    let step = ensure_workload(&lws, &find_workload(&lws, &[]).unwrap(), &of(json!({})));
+    let step = workload::ensure(&lws, &workload::find(&lws, &[]).unwrap(), &of(json!({})));
     let Intent::Create { accept, .. } = step.unwrap().unwrap().intent else {
-        panic!("a create")
+        panic!("expected a create")
     };
     let crate::plan::Accept::Controlled { by, foreign } = accept else {
-        panic!("by controller")
+        panic!("expected an owner check")
     };
     assert_eq!(by.uid, Uid::from("11111111-2222-3333-4444-555555555555"));
     assert!(foreign.contains("not controlled by LeaderWorkerSet vllm"));

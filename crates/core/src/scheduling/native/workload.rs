@@ -1,4 +1,4 @@
-//! The Workload of a set: found by its owner, created, and kept up to date in its counts (NAT-37 … NAT-39, NAT-43).
+//! Finds, creates and updates the Workload of a LeaderWorkerSet.
 
 use std::sync::Arc;
 
@@ -8,21 +8,21 @@ use serde_json::json;
 use super::drift::{Difference, compare, drifted};
 use crate::model::{Kind, Lws, ObjectKey, Target, Workload};
 use crate::plan::ownership::controller;
-use crate::plan::{Accept, Intent, Step, Subresource, Why};
+use crate::plan::{Accept, Intent, Step, Why};
 use crate::scheduling::native::resources as build;
 use crate::scheduling::{Fault, Reason, Template, workload_name};
 
-/// Where the set's Workload is.
+/// The result of looking up the Workload.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Found<'a> {
-    /// It is to be created under this name.
+    /// The Workload must be created with this key.
     Missing(ObjectKey),
-    /// It is there, under whatever name.
+    /// The Workload exists. It is found by owner, so it can have any name.
     Existing(&'a Arc<Workload>),
 }
 
 impl Found<'_> {
-    /// Its name, which that of the PodGroups begins with.
+    /// Returns the Workload name, which is also the prefix of its PodGroup names.
     pub fn name(&self) -> &str {
         match self {
             Self::Missing(key) => &key.name,
@@ -31,7 +31,8 @@ impl Found<'_> {
     }
 }
 
-/// NAT-37: `controlled` are the Workloads that the set controls.
+/// Selects the Workload among those that `lws` controls. Fails if there are several, or if
+/// `spec.controllerRef` points elsewhere.
 pub(crate) fn find<'a>(lws: &Lws, controlled: &'a [Arc<Workload>]) -> Result<Found<'a>, Fault> {
     match controlled {
         [] => Ok(Found::Missing(lws.key().sibling(&workload_name(lws)))),
@@ -41,13 +42,16 @@ pub(crate) fn find<'a>(lws: &Lws, controlled: &'a [Arc<Workload>]) -> Result<Fou
             let names: Vec<&str> = controlled.iter().map(|one| &*one.key().name).collect();
             Err(Fault::new(
                 Reason::Invalid,
-                format!("several Workloads belong to the set: {}", names.join(", ")),
+                format!(
+                    "the LeaderWorkerSet controls multiple Workloads: {}",
+                    names.join(", ")
+                ),
             ))
         }
     }
 }
 
-/// Returns whether `spec.controllerRef` names the set.
+/// Returns whether `spec.controllerRef` points to `lws`.
 pub(crate) fn is_of(workload: &Workload, lws: &Lws) -> bool {
     workload.of.as_ref().is_some_and(|of| {
         *of.group == *GROUP
@@ -60,7 +64,8 @@ fn told(key: &ObjectKey) -> String {
     format!("Workload {}", key.name)
 }
 
-/// The write that makes the Workload as wanted, if one is needed.
+/// Returns the step, if any, that creates the Workload or updates its label and `minCount`s. Fails
+/// if it is terminating or an immutable field differs.
 pub(crate) fn ensure(
     lws: &Lws,
     found: &Found<'_>,
@@ -124,15 +129,6 @@ fn update(lws: &Lws, stored: &Workload, wanted: &[Template]) -> Result<Option<St
         json_patch::merge(&mut body, &patch);
     }
     let is_same = body == json!({});
-    let intent = Intent::Patch {
-        target: Target {
-            kind: Kind::Workload,
-            key: stored.key().clone(),
-        },
-        uid: stored.meta.uid.clone(),
-        resource_version: Some(stored.meta.resource_version.clone()),
-        subresource: Subresource::None,
-        body,
-    };
+    let intent = Intent::patch_unchanged(Kind::Workload, &stored.meta, body);
     Ok((!is_same).then(|| Step::new(Why::WorkloadDiffers, intent)))
 }

@@ -1,4 +1,4 @@
-//! FAIL-100: the cause in events and in the data for the log.
+//! The cause of a failure in events and logs.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::fixture::{World, restarted, time};
 use crate::model::Kind;
 use crate::plan::{Cause, CauseEvent};
 
-/// The text and the cause that follow when worker `x-0-1` fails with this status.
+/// Fails worker `x-0-1` with this status, and returns the cause as event text and as data.
 fn cause(status: Value, deleted: bool) -> (String, Cause) {
     let mut world = World::new(json!({}));
     world.group(0);
@@ -15,20 +15,17 @@ fn cause(status: Value, deleted: bool) -> (String, Cause) {
         world.delete(Kind::Pod, "x-0-1");
     }
     let done = world.run("x-0");
-    let text = done.events().first().expect("an event").clone();
+    let text = done.events().first().unwrap().clone();
     let text = text
         .rsplit_once(" to recreate group 0: ")
-        .expect("a cause")
+        .unwrap()
         .1
         .to_owned();
-    (
-        text,
-        done.plan.plan.steps[0].cause.clone().expect("a cause"),
-    )
+    (text, done.plan.plan.steps[0].cause.clone().unwrap())
 }
 
 #[test]
-fn fail_100_cause_text() {
+fn event_describes_the_cause() {
     let ended = |name: &str, second: i64, code: i32, reason: &str| {
         json!({"name": name, "restartCount": 2, "image": "i", "imageID": "i", "ready": true,
             "lastState": {"terminated": {"exitCode": code, "reason": reason, "finishedAt": time(second).to_string()}}})
@@ -81,7 +78,7 @@ fn fail_100_cause_text() {
 }
 
 #[test]
-fn fail_100_without_node() {
+fn cause_omits_the_node_of_an_unscheduled_pod() {
     let mut world = World::new(json!({}));
     world.group(0);
     world.edit_pod("x-0-1", json!({"spec": {"nodeName": null}}));
@@ -90,7 +87,7 @@ fn fail_100_without_node() {
 }
 
 #[test]
-fn fail_100_a_vanished_pod_is_named_as_last_seen() {
+fn deleted_pod_is_described_by_its_last_state() {
     let mut world = World::new(json!({}));
     world.group(0);
     world.edit_pod("x-0-2", json!({"status": {"reason": "NodeLost"}}));
@@ -101,13 +98,13 @@ fn fail_100_a_vanished_pod_is_named_as_last_seen() {
 }
 
 #[test]
-fn fail_100_log_fields() {
+fn cause_has_structured_log_fields() {
     let (_, cause) = cause(json!({"containerStatuses": [restarted("c", 1)]}), false);
     assert_eq!(
         (&*cause.pod, &*cause.node, cause.reason(), &cause.event),
         ("x-0-1", "n", "OOMKilled", &CauseEvent::Restarted)
     );
-    let container = cause.container.expect("a container");
+    let container = cause.container.unwrap();
     assert_eq!(
         (&*container.container, container.exit_code, container.count),
         ("c", Some(137), 1)

@@ -1,26 +1,18 @@
-//! ORD-80 steps 9–21, ORD-84, ORD-135, EX-6: the Service and the worker set of a group.
+//! Creation of a group's Service and worker StatefulSet.
 
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Done, World, key, owner, texts, time};
+use super::fixture::{Done, World, assert_nothing, key, owner, time};
 use crate::cache::Change;
 use crate::model::{Kind, Node};
 use crate::plan::{Accept, Intent};
 
-/// A set without groups, and a leader for group 0.
+/// Builds a LeaderWorkerSet whose only pod is the leader of group 0.
 fn with_leader(spec: Value) -> World {
     let mut world = World::new(spec);
     world.leader(0, "r", 3);
     world
-}
-
-#[track_caller]
-fn assert_nothing(done: &Done) {
-    assert_eq!(
-        (done.writes(), done.events(), done.errors()),
-        (vec![], vec![], vec![])
-    );
 }
 
 #[track_caller]
@@ -46,13 +38,13 @@ fn node(world: &mut World, labels: Value) {
 fn created(done: &Done) -> &Value {
     let Some(Intent::Create { body, .. }) = done.plan.plan.steps.last().map(|step| &step.intent)
     else {
-        panic!("a create")
+        panic!("expected a create")
     };
     body
 }
 
 #[test]
-fn ord_80_lws_api_9_worker_set_is_created_once() {
+fn worker_sts_is_created_once() {
     let mut world = with_leader(json!({}));
     world.edit_pod(
         "x-0",
@@ -76,25 +68,25 @@ fn ord_80_lws_api_9_worker_set_is_created_once() {
 }
 
 #[test]
-fn ord_2_lws_api_8_size_1_has_no_worker_set() {
+fn single_pod_group_has_no_worker_sts() {
     let mut world = World::new(json!({"leaderWorkerTemplate": {"size": 1}}));
     world.leader(0, "r", 1);
     assert_nothing(&world.run("x-0"));
 }
 
 #[test]
-fn ord_80_lws_api_9_step_16_leader_ready() {
+fn leader_ready_policy_waits_for_the_ready_condition() {
     let mut world = with_leader(json!({"startupPolicy": "LeaderReady"}));
     let not_ready = json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}});
     world.edit_pod("x-0", not_ready);
     assert_nothing(&world.run("x-0"));
-    // The phase is not looked at.
+    // The phase is ignored.
     world.edit_pod("x-0", json!({"status": {"phase": "Pending", "conditions": [{"type": "Ready", "status": "True"}]}}));
     assert_created(&world.run("x-0"));
 }
 
 #[test]
-fn ord_126_the_live_startup_policy_counts() {
+fn startup_policy_comes_from_the_live_spec() {
     let mut world = with_leader(json!({"startupPolicy": "LeaderReady"}));
     world.edit_pod("x-0", json!({"status": {"conditions": null}}));
     world.edit_spec(json!({"startupPolicy": "LeaderCreated"}));
@@ -102,7 +94,7 @@ fn ord_126_the_live_startup_policy_counts() {
 }
 
 #[test]
-fn pod_ex_6_exclusive_topology() {
+fn exclusive_placement_pins_workers_to_the_leader_domain() {
     let mut world = with_leader(json!({}));
     let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
     world.edit(Kind::LeaderWorkerSet, "x", placed.clone());
@@ -131,7 +123,7 @@ fn pod_ex_6_exclusive_topology() {
 }
 
 #[test]
-fn pod_ex_6_empty_annotation_counts_as_absent() {
+fn empty_topology_annotation_is_ignored() {
     let mut world = with_leader(json!({}));
     let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: ""}}});
     world.edit(Kind::LeaderWorkerSet, "x", placed.clone());
@@ -141,7 +133,7 @@ fn pod_ex_6_empty_annotation_counts_as_absent() {
 }
 
 #[test]
-fn pod_ex_8_leader_ready_and_topology_both_hold() {
+fn leader_ready_policy_also_applies_with_exclusive_placement() {
     let mut world = with_leader(json!({"startupPolicy": "LeaderReady"}));
     let placed = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
     world.edit(Kind::LeaderWorkerSet, "x", placed.clone());
@@ -152,14 +144,14 @@ fn pod_ex_8_leader_ready_and_topology_both_hold() {
 }
 
 #[test]
-fn ord_80_step_11_nothing_for_a_terminating_leader() {
+fn nothing_is_created_for_a_terminating_leader() {
     let mut world = with_leader(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     world.delete(Kind::Pod, "x-0");
     assert_nothing(&world.run("x-0"));
 }
 
 #[test]
-fn ord_80_step_17_unknown_revision() {
+fn waits_for_an_unknown_revision() {
     let mut world = with_leader(json!({}));
     for revision in ["unknown", ""] {
         world.edit_pod(
@@ -173,7 +165,7 @@ fn ord_80_step_17_unknown_revision() {
 }
 
 #[test]
-fn ord_34_a_foreign_revision_is_unknown_and_of_several_the_newest_counts() {
+fn newest_revision_without_a_foreign_owner_is_used() {
     let mut world = with_leader(json!({}));
     world.edit(
         Kind::ControllerRevision,
@@ -193,7 +185,7 @@ fn ord_34_a_foreign_revision_is_unknown_and_of_several_the_newest_counts() {
 }
 
 #[test]
-fn ord_80_old_revision_leader_gets_the_old_group() {
+fn workers_use_the_revision_of_their_leader() {
     let mut world = World::new(json!({"leaderWorkerTemplate": {"size": 4}}));
     world.edit_spec(json!({"leaderWorkerTemplate": {"size": 2, "workerTemplate": {"spec": {"containers": [{"name": "c", "image": "new"}]}}},
         "networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
@@ -214,7 +206,7 @@ fn ord_80_old_revision_leader_gets_the_old_group() {
 }
 
 #[test]
-fn pod_pt_17_ord_80_step_18_no_address() {
+fn leader_without_a_dns_name_is_an_error() {
     for missing in ["hostname", "subdomain"] {
         let mut world = with_leader(json!({}));
         world.edit_pod("x-0", json!({"spec": {missing: null}}));
@@ -231,12 +223,9 @@ fn pod_pt_17_ord_80_step_18_no_address() {
 }
 
 #[test]
-fn c35_rst_3_a_leader_that_names_a_leader_starts_no_chain() {
+fn worker_with_index_zero_gets_no_workers() {
     let mut world = with_leader(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::LEADER_NAME: "x-0"}}}),
-    );
+    world.annotate("x-0", annotation::LEADER_NAME, "x-0");
     let done = world.run("x-0");
     assert_eq!((done.writes(), done.errors()), (vec![], vec![]));
     assert_eq!(
@@ -249,7 +238,7 @@ fn c35_rst_3_a_leader_that_names_a_leader_starts_no_chain() {
 }
 
 #[test]
-fn ord_80_step_13_scheduling_without_a_provider() {
+fn scheduling_without_a_provider_is_an_error() {
     let mut world = with_leader(json!({"scheduling": {}}));
     let done = world.run("x-0");
     assert_eq!(
@@ -262,7 +251,7 @@ fn ord_80_step_13_scheduling_without_a_provider() {
 }
 
 #[test]
-fn ord_82_a_deleted_worker_set_is_created_again() {
+fn deleted_worker_sts_is_recreated() {
     let mut world = World::new(json!({}));
     world.leader(0, "r", 3);
     world.worker_set(0);
@@ -274,7 +263,7 @@ fn ord_82_a_deleted_worker_set_is_created_again() {
 }
 
 #[test]
-fn ord_83_135_worker_set_of_somebody_else() {
+fn leftover_sts_is_awaited_and_foreign_sts_is_reported() {
     let leftover = owner("Pod", "x-0", "older");
     let foreign = [
         Value::Null,
@@ -307,7 +296,7 @@ fn ord_83_135_worker_set_of_somebody_else() {
                 "FailedCreate: Failed to create worker statefulset for leader pod x-0: {message}"
             )]
         );
-        assert_eq!(texts(&done.plan.plan.errors), [message]);
+        assert_eq!(done.errors(), [message]);
         assert_eq!(
             done.plan.plan.errors[0]
                 .retry_after
@@ -321,29 +310,28 @@ fn ord_83_135_worker_set_of_somebody_else() {
     assert_eq!(
         done.wake_seconds(),
         Some(1),
-        "a terminating one is a leftover, whose ever it was"
+        "a terminating StatefulSet is a leftover regardless of its owner"
     );
 }
 
 #[test]
-fn ord_135_a_stale_create_accepts_what_is_ours() {
-    let mut world = with_leader(json!({}));
-    let snapshot = world.snapshot("x-0");
-    world.worker_set(0);
-    let done = world.run_from(&snapshot, "x-0");
-    assert!(done.outcome.is_complete() && done.events().is_empty());
-    world.edit(
-        Kind::StatefulSet,
-        "x-0",
-        json!({"metadata": {"ownerReferences": null}}),
-    );
-    let done = world.run_from(&snapshot, "x-0");
-    let message = "FailedCreate: Failed to create worker statefulset for leader pod x-0: statefulset ns/x-0 is not controlled by Pod x-0";
-    assert_eq!(done.events(), [message]);
+fn create_accepts_an_existing_sts_only_from_this_leader() {
+    let done = with_leader(json!({})).run("x-0");
+    let step = &done.plan.plan.steps[0];
+    let Intent::Create {
+        accept: Accept::Controlled { by, foreign },
+        ..
+    } = &step.intent
+    else {
+        panic!("expected a create")
+    };
+    assert_eq!(by.uid.as_str(), "x-0#1");
+    assert_eq!(foreign, "statefulset ns/x-0 is not controlled by Pod x-0");
+    assert_eq!(step.on_failure.as_ref().unwrap().reason, "FailedCreate");
 }
 
 #[test]
-fn ord_84_fail_93_old_workers_hold_their_names() {
+fn waits_until_old_workers_release_their_names() {
     for policy in ["Default", "Parallel"] {
         old_workers_hold_their_names(World::new(json!({"podTerminationPolicy": policy})));
     }
@@ -361,7 +349,7 @@ fn old_workers_hold_their_names(mut world: World) {
     assert_eq!(
         done.wake_seconds(),
         None,
-        "the end of the last one wakes the group"
+        "the deletion of the last worker triggers a reconcile"
     );
     world.gone(Kind::Pod, "x-0-1");
     assert_nothing(&world.run("x-0"));
@@ -370,7 +358,7 @@ fn old_workers_hold_their_names(mut world: World) {
 }
 
 #[test]
-fn ord_84_who_holds_a_name() {
+fn name_conflicts_depend_on_ordinal_and_owner() {
     let held = "held";
     let foreign = "foreign";
     for (name, pod_owner, terminating, expected) in [
@@ -428,14 +416,14 @@ fn ord_84_who_holds_a_name() {
 }
 
 #[test]
-fn ord_84_an_absurd_size_costs_nothing() {
+fn name_check_does_not_iterate_over_a_huge_size() {
     let mut world = World::new(json!({"leaderWorkerTemplate": {"size": i32::MAX}}));
     world.leader(0, "r", 3);
     assert_created(&world.run("x-0"));
 }
 
 #[test]
-fn ord_133_a_leader_of_another_set_holds_a_worker_name() {
+fn leader_of_another_lws_can_hold_a_worker_name() {
     let mut world = with_leader(json!({}));
     world.put(Kind::Pod, json!({"metadata": {"name": "x-0-1", "uid": "other leader", "labels": {label::NAME: "x-0", label::WORKER_INDEX: "0"},
         "ownerReferences": owner("StatefulSet", "x", "leaders")}, "spec": {"containers": []}}));
@@ -453,14 +441,14 @@ fn unique() -> World {
 }
 
 #[test]
-fn ord_71_service_of_the_group_before_its_workers() {
+fn service_is_created_before_the_workers() {
     let mut world = unique();
     let done = world.run("x-0");
     assert_eq!(
         done.writes(),
         ["create Service x-0", "create StatefulSet x-0"]
     );
-    let service = world.object(Kind::Service, "x-0").expect("the service");
+    let service = world.object(Kind::Service, "x-0").unwrap();
     assert_eq!(
         service["spec"]["selector"],
         json!({label::NAME: "x", label::GROUP_INDEX: "0"})
@@ -474,7 +462,7 @@ fn ord_71_service_of_the_group_before_its_workers() {
         ..
     } = &done.plan.plan.steps[0].intent
     else {
-        panic!("a create")
+        panic!("expected a create")
     };
     assert_eq!(foreign, "service ns/x-0 is not controlled by Pod x-0");
     assert_nothing(&world.run("x-0"));
@@ -483,14 +471,14 @@ fn ord_71_service_of_the_group_before_its_workers() {
 }
 
 #[test]
-fn ord_71_policy_of_the_group_s_revision() {
+fn subdomain_policy_comes_from_the_group_revision() {
     let mut world = unique();
     world.edit_spec(json!({"networkConfig": {"subdomainPolicy": "Shared"}}));
     assert_eq!(world.run("x-0").writes().len(), 2);
 }
 
 #[test]
-fn ord_71_also_for_groups_of_one() {
+fn single_pod_group_gets_a_service() {
     let mut world = World::new(
         json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}, "leaderWorkerTemplate": {"size": 1}}),
     );
@@ -500,20 +488,14 @@ fn ord_71_also_for_groups_of_one() {
 }
 
 #[test]
-fn ord_73_what_peers_rely_on_is_repaired() {
+fn service_fields_needed_for_dns_are_repaired() {
     let mut world = unique();
     world.run("x-0");
     world.edit(Kind::Service, "x-0", json!({"spec": {"selector": {"app": "y", label::GROUP_INDEX: null}, "publishNotReadyAddresses": false, "ports": []}}));
     let done = world.run("x-0");
     assert_eq!(done.writes(), ["patch Service x-0"]);
-    let Intent::Patch {
-        resource_version, ..
-    } = &done.plan.plan.steps[0].intent
-    else {
-        panic!("a patch")
-    };
-    assert!(resource_version.is_some());
-    let spec = &world.object(Kind::Service, "x-0").expect("the service")["spec"];
+    assert!(done.version_checks()[0]);
+    let spec = &world.object(Kind::Service, "x-0").unwrap()["spec"];
     assert_eq!(
         (
             &spec["selector"],
@@ -529,7 +511,7 @@ fn ord_73_what_peers_rely_on_is_repaired() {
 }
 
 #[test]
-fn ord_74_135_a_service_that_is_not_good_stops_its_group() {
+fn unusable_service_blocks_the_workers() {
     let service = |owner: Value| {
         json!({"metadata": {"name": "x-0", "uid": "theirs", "ownerReferences": owner},
             "spec": {"clusterIP": "None", "selector": {label::NAME: "x", label::GROUP_INDEX: "0"}, "publishNotReadyAddresses": true}})
@@ -561,7 +543,7 @@ fn ord_74_135_a_service_that_is_not_good_stops_its_group() {
 }
 
 #[test]
-fn existing_worker_set_is_found_by_the_hostname() {
+fn existing_worker_sts_is_found_by_the_hostname() {
     let mut world = with_leader(json!({}));
     world.worker_set(0);
     world.edit(Kind::StatefulSet, "x-0", json!({"metadata": {"name": "h"}}));
@@ -572,7 +554,7 @@ fn existing_worker_set_is_found_by_the_hostname() {
 }
 
 #[test]
-fn ord_80_step_1_no_pods_no_group() {
+fn group_without_pods_has_no_snapshot() {
     assert_eq!(
         crate::controllers::group::observe(&key("x-0"), &World::new(json!({})).cache),
         None
@@ -580,7 +562,7 @@ fn ord_80_step_1_no_pods_no_group() {
 }
 
 #[test]
-fn ord_80_a_broken_revision_is_reported() {
+fn malformed_revision_is_reported() {
     let mut world = with_leader(json!({}));
     world.edit(
         Kind::ControllerRevision,
@@ -597,7 +579,7 @@ fn ord_80_a_broken_revision_is_reported() {
 }
 
 #[test]
-fn ord_81_a_worker_set_is_never_changed() {
+fn worker_sts_is_never_updated() {
     let mut world = World::new(json!({}));
     world.group(0);
     world.edit(
@@ -614,7 +596,7 @@ fn ord_81_a_worker_set_is_never_changed() {
 }
 
 #[test]
-fn pod_ex_7_placement_of_subgroups_waits_for_nothing() {
+fn subgroup_placement_does_not_wait_for_a_node() {
     let mut world = with_leader(json!({}));
     let placed =
         json!({"metadata": {"annotations": {annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY: "rack"}}});
@@ -634,7 +616,7 @@ fn pod_ex_7_placement_of_subgroups_waits_for_nothing() {
 }
 
 #[test]
-fn ord_82_what_keeps_vanishing_is_made_ever_more_rarely() {
+fn repeatedly_deleted_sts_is_recreated_with_backoff() {
     let mut world = with_leader(json!({}));
     for pause in [2, 4, 8] {
         assert_created(&world.run("x-0"));
@@ -651,9 +633,9 @@ fn ord_82_what_keeps_vanishing_is_made_ever_more_rarely() {
     }
 }
 
-/// FM-12: the API server's clock says when an object was created, and ours when that was long enough ago.
+/// Creation timestamps come from the API server's clock, which can differ from the manager's.
 #[test]
-fn ord_82_clocks_that_differ_do_not_end_the_pauses() {
+fn sts_backoff_survives_clock_skew() {
     for hour in [-3600, 3600] {
         let mut world = with_leader(json!({}));
         let create_and_lose = |world: &mut World| {
@@ -671,7 +653,7 @@ fn ord_82_clocks_that_differ_do_not_end_the_pauses() {
 }
 
 #[test]
-fn ord_82_a_new_leader_waits_for_nothing_and_nor_does_a_set_that_lived() {
+fn no_backoff_for_a_new_leader_or_an_old_sts() {
     let mut world = with_leader(json!({}));
     assert_created(&world.run("x-0"));
     world.gone(Kind::StatefulSet, "x-0");

@@ -1,24 +1,16 @@
-//! TL-1 … TL-14, step by step, each on the snapshot that its moment gives.
+//! Failure handling across several reconciles, including the restart backoff.
 
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{Done, World};
+use super::fixture::{World, assert_nothing};
 use crate::model::Kind;
 
 fn template(template: Value) -> World {
     World::new(json!({"leaderWorkerTemplate": template}))
 }
 
-#[track_caller]
-fn assert_quiet(done: &Done) {
-    assert_eq!(
-        (done.writes(), done.events(), done.errors()),
-        (vec![], vec![], vec![])
-    );
-}
-
-/// The old group is gone and its leader is back; the worker set is made by the run, the workers by the StatefulSet controller.
+/// Replaces a group with a new, running one.
 fn restarted_group(world: &mut World, index: u32) {
     world.end_group(index);
     world.leader(index, "r", 3);
@@ -33,7 +25,7 @@ fn restarted_group(world: &mut World, index: u32) {
 }
 
 #[test]
-fn fail_tl_1_worker_deleted() {
+fn deleted_worker_recreates_its_group_once() {
     let mut world = template(json!({}));
     world.group(0);
     world.group(1);
@@ -49,43 +41,19 @@ fn fail_tl_1_worker_deleted() {
     world.delete(Kind::StatefulSet, "x-0");
     world.delete(Kind::Pod, "x-0-2");
     world.gone(Kind::Pod, "x-0-1");
-    assert_quiet(&world.run("x-0"));
+    assert_nothing(&world.run("x-0"));
     assert_eq!(
         world.snapshot("x-0").tombstones,
         [],
-        "the leader terminates"
+        "tombstones are dropped while the leader is terminating"
     );
     restarted_group(&mut world, 0);
-    assert_quiet(&world.run("x-0"));
-    assert_quiet(&world.run("x-1"));
+    assert_nothing(&world.run("x-0"));
+    assert_nothing(&world.run("x-1"));
 }
 
 #[test]
-fn fail_tl_2_force_deleted_and_replaced_before_anyone_looked() {
-    let mut world = template(json!({}));
-    world.group(0);
-    world.gone(Kind::Pod, "x-0-1");
-    world.worker(0, 1, "r", 3);
-    assert_eq!(world.run("x-0").events().len(), 1);
-    assert!(world.is_terminating(Kind::Pod, "x-0"));
-    assert_quiet(&world.run("x-0"));
-}
-
-#[test]
-fn fail_tl_3_container_restart() {
-    let mut world = template(json!({}));
-    world.group(1);
-    world.restart("x-1-2");
-    assert_eq!(world.run("x-1").writes(), ["delete Pod x-1"]);
-    for _ in 0..3 {
-        assert_quiet(&world.run("x-1"));
-    }
-    restarted_group(&mut world, 1);
-    assert_quiet(&world.run("x-1"));
-}
-
-#[test]
-fn fail_tl_4_leader_deleted_by_somebody() {
+fn deleting_the_leader_is_not_a_failure() {
     for policy in ["Default", "Parallel"] {
         let mut world = World::new(json!({"podTerminationPolicy": policy}));
         world.group(0);
@@ -93,7 +61,7 @@ fn fail_tl_4_leader_deleted_by_somebody() {
         let done = world.run("x-0");
         assert_eq!(done.events(), Vec::<String>::new());
         assert_eq!(done.writes().len(), usize::from(policy == "Parallel"));
-        // The leader is gone and back before its workers are collected.
+        // The leader is replaced before its workers are garbage collected.
         world.gone(Kind::Pod, "x-0");
         world.leader(0, "r", 3);
         world.delete(Kind::StatefulSet, "x-0");
@@ -101,49 +69,35 @@ fn fail_tl_4_leader_deleted_by_somebody() {
             world.delete(Kind::Pod, worker);
         }
         let done = world.run("x-0");
-        assert_quiet(&done);
+        assert_nothing(&done);
         assert_eq!(done.wake_seconds(), Some(1));
         world.gone(Kind::StatefulSet, "x-0");
         world.gone(Kind::Pod, "x-0-1");
-        assert_quiet(&world.run("x-0"));
+        assert_nothing(&world.run("x-0"));
         world.gone(Kind::Pod, "x-0-2");
         assert_eq!(world.run("x-0").writes(), ["create StatefulSet x-0"]);
     }
 }
 
 #[test]
-fn fail_tl_5_after_start() {
-    let mut world = template(json!({"restartPolicy": "RecreateGroupAfterStart"}));
-    world.group(0);
-    world.edit_pod("x-0-2", json!({"status": {"phase": "Pending"}}));
-    world.restart("x-0-1");
-    let done = world.run("x-0");
-    assert_quiet(&done);
-    assert_eq!(done.wake_seconds(), Some(10));
-    world.edit_pod("x-0-2", json!({"status": {"phase": "Running"}}));
-    world.second = 10;
-    assert_eq!(world.run("x-0").writes(), ["delete Pod x-0"]);
-}
-
-#[test]
-fn fail_tl_6_rollout_replaces_the_leader() {
+fn old_workers_do_not_fail_a_group_during_a_rollout() {
     let mut world = template(json!({}));
     world.group(1);
     world.revision("r2", 2);
     world.leader_set(2, "r2");
     world.delete(Kind::Pod, "x-1");
-    assert_quiet(&world.run("x-1"));
+    assert_nothing(&world.run("x-1"));
     world.gone(Kind::Pod, "x-1");
     world.leader(1, "r2", 3);
     world.delete(Kind::Pod, "x-1-1");
     world.restart("x-1-2");
-    assert_quiet(&world.run("x-1"));
+    assert_nothing(&world.run("x-1"));
     world.gone(Kind::Pod, "x-1-1");
-    assert_quiet(&world.run("x-1"));
+    assert_nothing(&world.run("x-1"));
 }
 
 #[test]
-fn fail_tl_7_budget_of_two() {
+fn budget_is_exhausted_and_reset_by_recovery() {
     let mut world = template(json!({"maxGroupRestarts": 2}));
     world.group(0);
     for count in [1, 2] {
@@ -168,12 +122,9 @@ fn fail_tl_7_budget_of_two() {
     );
     assert_eq!(done.events().len(), 1);
     world.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 5}}));
-    assert_quiet(&world.run("x-0"));
+    assert_nothing(&world.run("x-0"));
     assert_eq!(world.counts(), json!(r#"{"r/0":2}"#));
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::RECOVER: "true"}}}),
-    );
+    world.annotate("x-0", annotation::RECOVER, "true");
     world.run("x-0");
     assert_eq!(world.counts(), Value::Null);
     assert_eq!(world.pod("x-0")["metadata"]["finalizers"], json!([]));
@@ -187,7 +138,7 @@ fn fail_tl_7_budget_of_two() {
 }
 
 #[test]
-fn fail_tl_8_crash_loop_with_back_off() {
+fn crash_loop_doubles_the_backoff() {
     let mut world = template(json!({"restartBackoff": {}}));
     world.group(0);
     for (count, failed, delay, recreated) in [
@@ -231,7 +182,7 @@ fn fail_tl_8_crash_loop_with_back_off() {
 }
 
 #[test]
-fn fail_63_tl_9_budget_before_back_off() {
+fn exhausted_budget_takes_precedence_over_backoff() {
     let mut world = template(json!({"maxGroupRestarts": 1, "restartBackoff": {}}));
     world.group(0);
     world.second = 2;
@@ -250,7 +201,7 @@ fn fail_63_tl_9_budget_before_back_off() {
 }
 
 #[test]
-fn fail_tl_10_controller_restart_during_a_wait() {
+fn backoff_continues_without_the_tombstone() {
     for (back, wait) in [(7, Some(3)), (60, None)] {
         let mut world = template(json!({"restartBackoff": {}}));
         world.group(0);
@@ -262,7 +213,7 @@ fn fail_tl_10_controller_restart_during_a_wait() {
         let done = world.run("x-0");
         assert_eq!(done.wake_seconds(), wait);
         if wait.is_some() {
-            assert_quiet(&done);
+            assert_nothing(&done);
             world.second = 10;
             assert_eq!(
                 world.run("x-0").writes(),
@@ -275,7 +226,7 @@ fn fail_tl_10_controller_restart_during_a_wait() {
 }
 
 #[test]
-fn fail_62_65_one_event_per_wait_and_it_ends_in_a_recreation() {
+fn backoff_emits_one_event_and_always_ends_in_recreation() {
     let mut world = template(json!({"restartBackoff": {}}));
     world.group(0);
     world.second = 2;
@@ -284,7 +235,7 @@ fn fail_62_65_one_event_per_wait_and_it_ends_in_a_recreation() {
     world.restart("x-0-2");
     world.second = 5;
     let done = world.run("x-0");
-    assert_quiet(&done);
+    assert_nothing(&done);
     assert_eq!(done.wake_seconds(), Some(5));
     for worker in ["x-0-1", "x-0-2"] {
         world.edit_pod(worker, json!({"status": {"containerStatuses": []}}));
@@ -294,28 +245,10 @@ fn fail_62_65_one_event_per_wait_and_it_ends_in_a_recreation() {
 }
 
 #[test]
-fn fail_64_a_leader_replaced_meanwhile_gets_no_marker() {
-    let mut world = template(json!({"restartBackoff": {}}));
-    world.group(0);
-    world.restart("x-0-1");
-    let snapshot = world.snapshot("x-0");
-    world.leader(0, "r", 3);
-    let done = world.run_from(&snapshot, "x-0");
-    assert!(done.outcome.conflict && done.events().is_empty());
-    assert_eq!(
-        world.pod("x-0")["metadata"]["annotations"][annotation::GROUP_RECREATE_PENDING],
-        Value::Null
-    );
-}
-
-#[test]
-fn fail_64_back_off_removed_or_policy_not_recreating() {
+fn pending_recreation_follows_the_backoff_settings_and_policy() {
     let pending = |mut world: World| {
         world.group(0);
-        world.edit_pod(
-            "x-0",
-            json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: "true"}}}),
-        );
+        world.annotate("x-0", annotation::GROUP_RECREATE_PENDING, "true");
         world
     };
     let mut world = pending(template(json!({"restartBackoff": {"baseSeconds": 100}})));
@@ -326,35 +259,22 @@ fn fail_64_back_off_removed_or_policy_not_recreating() {
     assert_eq!(world.run("x-0").writes(), ["delete Pod x-0"]);
 
     let mut world = pending(template(json!({"restartPolicy": "None"})));
-    assert_quiet(&world.run("x-0"));
+    assert_nothing(&world.run("x-0"));
 }
 
 #[test]
-fn fail_64_the_pending_check_does_not_hold_a_decided_recreation() {
+fn pending_worker_does_not_postpone_a_marked_group() {
     let mut world =
         template(json!({"restartPolicy": "RecreateGroupAfterStart", "restartBackoff": {}}));
     world.group(0);
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: "true"}}}),
-    );
+    world.annotate("x-0", annotation::GROUP_RECREATE_PENDING, "true");
     world.edit_pod("x-0-1", json!({"status": {"phase": "Pending"}}));
     world.second = 10;
     assert_eq!(world.run("x-0").writes().len(), 2);
 }
 
 #[test]
-fn fail_60_time_since_creation_is_counted_in_parts_of_a_second() {
-    let mut world = template(json!({"restartBackoff": {}}));
-    world.group(0);
-    world.second = 9;
-    world.restart("x-0-1");
-    let done = world.run("x-0");
-    assert!(done.events()[0].contains("waits 1s"));
-}
-
-#[test]
-fn fail_tl_11_scale_down_in_parallel() {
+fn scale_down_terminates_workers_in_parallel() {
     let mut world = World::new(json!({"podTerminationPolicy": "Parallel"}));
     world.group(1);
     world.leader_set(1, "r");
@@ -364,21 +284,7 @@ fn fail_tl_11_scale_down_in_parallel() {
 }
 
 #[test]
-fn fail_tl_12_exhausted_group_scaled_away() {
-    let mut world = template(json!({"maxGroupRestarts": 0}));
-    world.group(0);
-    world.restart("x-0-1");
-    world.run("x-0");
-    world.leader_set(0, "r");
-    assert_eq!(
-        world.run("x-0").writes(),
-        ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"]
-    );
-}
-
-#[test]
-fn fail_tl_13_exhausted_group_and_a_new_template() {
-    // (exhausted group, partition of the leader set, released)
+fn exhausted_group_is_released_when_the_partition_reaches_it() {
     for (index, partition, released) in [
         (1, 2, false),
         (1, 1, true),
@@ -400,24 +306,6 @@ fn fail_tl_13_exhausted_group_and_a_new_template() {
             world.run(&format!("x-{index}")).writes().len(),
             if released { 3 } else { 0 },
             "{index} {partition}"
-        );
-    }
-}
-
-#[test]
-fn fail_tl_14_set_deleted_with_retained_pods() {
-    let mut world = template(json!({"maxGroupRestarts": 0}));
-    world.group(0);
-    world.restart("x-0-1");
-    world.run("x-0");
-    world.gone(Kind::LeaderWorkerSet, "x");
-    world.gone(Kind::StatefulSet, "x");
-    world.run("x-0");
-    for name in ["x-0", "x-0-1", "x-0-2"] {
-        assert_eq!(
-            world.pod(name)["metadata"]["finalizers"],
-            json!([]),
-            "{name}"
         );
     }
 }

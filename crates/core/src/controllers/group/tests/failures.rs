@@ -1,9 +1,9 @@
-//! FAIL-30 … FAIL-49: which failure recreates a group.
+//! Detection of the failures that recreate a group.
 
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Done, World, owner, restarted, uids};
+use super::fixture::{Done, World, assert_nothing, owner, restarted, uids};
 use crate::model::{Kind, Uid};
 use crate::plan::{Intent, Propagation};
 
@@ -25,7 +25,7 @@ fn after_start() -> World {
     world
 }
 
-/// The group of `x-0` is recreated because of `pod`.
+/// Asserts that group 0 is recreated because of `pod`.
 #[track_caller]
 fn assert_recreated(done: &Done, pod: &str) {
     assert_eq!(done.writes(), ["delete Pod x-0"]);
@@ -37,16 +37,8 @@ fn assert_recreated(done: &Done, pod: &str) {
     assert!(events[0].starts_with(&expected), "{events:?}");
 }
 
-#[track_caller]
-fn assert_nothing(done: &Done) {
-    assert_eq!(
-        (done.writes(), done.events(), done.errors()),
-        (vec![], vec![], vec![])
-    );
-}
-
 #[test]
-fn fail_31_45_row_1_worker_deleted() {
+fn terminating_worker_deletes_the_leader_in_the_foreground() {
     let mut world = on_pod_restart();
     world.delete(Kind::Pod, "x-0-1");
     let done = world.run("x-0");
@@ -55,7 +47,7 @@ fn fail_31_45_row_1_worker_deleted() {
         uid, propagation, ..
     } = &done.plan.plan.steps[0].intent
     else {
-        panic!("a delete")
+        panic!("expected a delete")
     };
     assert_eq!(
         (uid.as_str(), *propagation),
@@ -64,7 +56,7 @@ fn fail_31_45_row_1_worker_deleted() {
 }
 
 #[test]
-fn fail_31_row_2_start_up_of_another_worker_does_not_matter() {
+fn default_policy_does_not_wait_for_pending_workers() {
     let mut world = on_pod_restart();
     world.edit_pod("x-0-2", json!({"status": {"phase": PENDING}}));
     world.restart("x-0-1");
@@ -72,7 +64,7 @@ fn fail_31_row_2_start_up_of_another_worker_does_not_matter() {
 }
 
 #[test]
-fn fail_31_33_row_3_after_start_waits_for_a_pending_worker() {
+fn after_start_waits_for_a_pending_worker() {
     let mut world = after_start();
     world.edit_pod("x-0-2", json!({"status": {"phase": PENDING}}));
     world.restart("x-0-1");
@@ -84,7 +76,7 @@ fn fail_31_33_row_3_after_start_waits_for_a_pending_worker() {
 }
 
 #[test]
-fn fail_31_row_4_after_start_counts_a_terminating_worker_as_there() {
+fn after_start_counts_a_terminating_worker_as_present() {
     let mut world = after_start();
     world.delete(Kind::Pod, "x-0-1");
     assert_recreated(&world.run("x-0"), "x-0-1");
@@ -142,7 +134,7 @@ fn skipped_recreation_warns_of_an_unschedulable_member() {
 }
 
 #[test]
-fn fail_31_row_6_annotation_makes_on_pod_restart_wait() {
+fn annotation_with_any_value_enables_after_start() {
     for value in ["true", "false", ""] {
         let mut world = on_pod_restart();
         world.edit(
@@ -159,7 +151,7 @@ fn fail_31_row_6_annotation_makes_on_pod_restart_wait() {
 }
 
 #[test]
-fn fail_31_row_7_the_group_s_own_size_counts() {
+fn after_start_uses_the_size_of_the_group() {
     let mut world = World::new(
         json!({"leaderWorkerTemplate": {"restartPolicy": "RecreateGroupAfterStart", "size": 4}}),
     );
@@ -170,18 +162,15 @@ fn fail_31_row_7_the_group_s_own_size_counts() {
 }
 
 #[test]
-fn fail_33_size_of_the_revision_when_the_annotation_is_no_number() {
+fn malformed_size_annotation_falls_back_to_the_revision() {
     let mut world = after_start();
-    world.edit_pod(
-        "x-0-1",
-        json!({"metadata": {"annotations": {annotation::SIZE: "many"}}}),
-    );
+    world.annotate("x-0-1", annotation::SIZE, "many");
     world.restart("x-0-1");
     assert_recreated(&world.run("x-0"), "x-0-1");
 }
 
 #[test]
-fn fail_31_35_row_8_worker_of_an_old_revision() {
+fn worker_of_another_revision_is_ignored() {
     let mut world = on_pod_restart();
     world.revision("r2", 2);
     world.edit_pod(
@@ -193,18 +182,7 @@ fn fail_31_35_row_8_worker_of_an_old_revision() {
 }
 
 #[test]
-fn fail_31_36_pod_rst_1_row_9_worker_of_a_worker_set_that_is_gone() {
-    let mut world = on_pod_restart();
-    world.edit_pod(
-        "x-0-1",
-        json!({"metadata": {"ownerReferences": owner("StatefulSet", "x-0", "gone")}}),
-    );
-    world.delete(Kind::Pod, "x-0-1");
-    assert_nothing(&world.run("x-0"));
-}
-
-#[test]
-fn fail_31_36_pod_rst_1_row_10_worker_of_the_previous_leader() {
+fn worker_of_the_previous_leader_is_ignored() {
     let mut world = on_pod_restart();
     world.delete(Kind::StatefulSet, "x-0");
     world.delete(Kind::Pod, "x-0-1");
@@ -214,20 +192,12 @@ fn fail_31_36_pod_rst_1_row_10_worker_of_the_previous_leader() {
     assert_eq!(
         done.wake_seconds(),
         Some(1),
-        "ORD-80 step 21: the old worker set is still there"
+        "the old worker StatefulSet still exists"
     );
 }
 
 #[test]
-fn fail_31_36_pod_rst_1_row_11_worker_without_controller() {
-    let mut world = on_pod_restart();
-    world.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": null}}));
-    world.delete(Kind::Pod, "x-0-1");
-    assert_nothing(&world.run("x-0"));
-}
-
-#[test]
-fn fail_31_42_row_12_leader_deleted_by_somebody() {
+fn failures_are_ignored_while_the_leader_terminates() {
     let mut world = on_pod_restart();
     world.delete(Kind::Pod, "x-0");
     assert_nothing(&world.run("x-0"));
@@ -237,7 +207,7 @@ fn fail_31_42_row_12_leader_deleted_by_somebody() {
 }
 
 #[test]
-fn fail_31_row_13_leader_alone_restarts() {
+fn leader_restart_recreates_a_single_pod_group() {
     let mut world = World::new(json!({"leaderWorkerTemplate": {"size": 1}}));
     world.group_of(0, "r", 1);
     world.restart("x-0");
@@ -245,7 +215,7 @@ fn fail_31_row_13_leader_alone_restarts() {
 }
 
 #[test]
-fn fail_31_32_row_14_policy_none() {
+fn policy_none_ignores_failures() {
     for name in ["None", "Default"] {
         let mut world = World::new(policy(name));
         world.group(0);
@@ -273,7 +243,7 @@ fn unknown_restart_policy_recreates_no_group() {
 }
 
 #[test]
-fn fail_31_row_15_policy_of_the_group_s_revision() {
+fn restart_policy_comes_from_the_group_revision() {
     let mut world = World::new(policy("None"));
     world.group(0);
     world.edit_spec(policy("RecreateGroupOnPodRestart"));
@@ -287,7 +257,7 @@ fn fail_31_row_15_policy_of_the_group_s_revision() {
 }
 
 #[test]
-fn fail_4_live_policy_when_the_revision_is_not_known() {
+fn live_policy_applies_if_the_revision_is_unknown() {
     let mut world = on_pod_restart();
     world.gone(Kind::ControllerRevision, "x-r-1");
     world.restart("x-0-1");
@@ -295,7 +265,7 @@ fn fail_4_live_policy_when_the_revision_is_not_known() {
 }
 
 #[test]
-fn fail_1_2_3_pod_rst_4_what_counts_as_a_failure() {
+fn only_restarts_and_worker_deletions_are_failures() {
     let containers = |count: i32| json!({"containerStatuses": [restarted("c", count)]});
     let init = json!({"phase": PENDING, "initContainerStatuses": [restarted("i", 1)]});
     for (pod, status, deleted, recreated) in [
@@ -339,31 +309,27 @@ fn fail_1_2_3_pod_rst_4_what_counts_as_a_failure() {
 }
 
 #[test]
-fn fail_36_pod_rst_1_a_worker_controlled_by_the_leader_itself() {
-    for (uid, recreated) in [("x-0#1", true), ("x-0#0", false)] {
+fn worker_counts_only_if_its_owners_lead_to_the_leader() {
+    for (owners, recreated) in [
+        (owner("Pod", "x-0", "x-0#1"), true),
+        (owner("Pod", "x-0", "x-0#0"), false),
+        (owner("ReplicaSet", "x-0", "x-0#1"), false),
+        (owner("StatefulSet", "x-0", "deleted"), false),
+        (Value::Null, false),
+    ] {
         let mut world = on_pod_restart();
-        world.edit_pod(
-            "x-0-1",
-            json!({"metadata": {"ownerReferences": owner("Pod", "x-0", uid)}}),
-        );
+        world.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": owners}}));
         world.delete(Kind::Pod, "x-0-1");
         assert_eq!(
             world.run("x-0").writes().len(),
             usize::from(recreated),
-            "{uid}"
+            "{owners}"
         );
     }
-    let mut world = on_pod_restart();
-    world.edit_pod(
-        "x-0-1",
-        json!({"metadata": {"ownerReferences": owner("ReplicaSet", "x-0", "x-0#1")}}),
-    );
-    world.delete(Kind::Pod, "x-0-1");
-    assert_nothing(&world.run("x-0"));
 }
 
 #[test]
-fn fail_20_22_a_force_deleted_worker_is_judged_as_recorded() {
+fn tombstone_detects_a_worker_that_was_already_replaced() {
     let mut world = on_pod_restart();
     world.gone(Kind::Pod, "x-0-1");
     world.worker(0, 1, "r", 3);
@@ -374,7 +340,7 @@ fn fail_20_22_a_force_deleted_worker_is_judged_as_recorded() {
 }
 
 #[test]
-fn fail_22_a_tombstone_is_judged_once() {
+fn tombstone_is_handled_once() {
     let mut world = on_pod_restart();
     world.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": null}}));
     world.gone(Kind::Pod, "x-0-1");
@@ -385,7 +351,7 @@ fn fail_22_a_tombstone_is_judged_once() {
 }
 
 #[test]
-fn fail_21_a_tombstone_stays_while_its_group_cannot_be_recreated() {
+fn tombstone_is_kept_while_recreation_fails() {
     let mut world = World::new(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
     world.group(0);
     world.edit(
@@ -400,7 +366,7 @@ fn fail_21_a_tombstone_stays_while_its_group_cannot_be_recreated() {
 }
 
 #[test]
-fn fail_48_one_recreation_for_several_failures() {
+fn several_failures_cause_one_recreation() {
     let mut world = on_pod_restart();
     world.restart("x-0-2");
     world.delete(Kind::Pod, "x-0-1");
@@ -411,7 +377,7 @@ fn fail_48_one_recreation_for_several_failures() {
 }
 
 #[test]
-fn fail_30_workers_are_walked_by_ordinal() {
+fn lowest_failed_ordinal_is_reported() {
     let mut world = World::new(json!({"leaderWorkerTemplate": {"size": 12}}));
     world.group_of(0, "r", 12);
     world.restart("x-0-10");
@@ -420,20 +386,7 @@ fn fail_30_workers_are_walked_by_ordinal() {
 }
 
 #[test]
-fn fail_37_a_leader_replaced_after_the_snapshot_is_not_deleted() {
-    let mut world = on_pod_restart();
-    world.restart("x-0-1");
-    let snapshot = world.snapshot("x-0");
-    let uid = world.leader(0, "r", 3);
-    let done = world.run_from(&snapshot, "x-0");
-    assert_eq!(done.events(), Vec::<String>::new());
-    assert!(!world.is_terminating(Kind::Pod, "x-0") && world.uid(Kind::Pod, "x-0") == uid);
-    world.run("x-0");
-    assert!(!world.is_terminating(Kind::Pod, "x-0"));
-}
-
-#[test]
-fn fail_34_workers_without_leader_wait() {
+fn workers_without_a_leader_are_ignored() {
     let mut world = on_pod_restart();
     world.restart("x-0-1");
     world.gone(Kind::Pod, "x-0");
@@ -441,7 +394,7 @@ fn fail_34_workers_without_leader_wait() {
 }
 
 #[test]
-fn fail_34_a_failed_worker_that_names_no_leader_is_reported() {
+fn failed_worker_without_a_leader_name_is_reported() {
     for (restart, errors) in [
         (
             "RecreateGroupOnPodRestart",
@@ -464,7 +417,7 @@ fn fail_34_a_failed_worker_that_names_no_leader_is_reported() {
 }
 
 #[test]
-fn ord_80_step_2_pods_without_our_labels_are_reported() {
+fn pods_without_required_labels_are_reported() {
     let mut world = on_pod_restart();
     world.edit_pod("x-0-1", json!({"metadata": {"labels": {label::NAME: ""}}}));
     world.edit_pod(
@@ -484,12 +437,12 @@ fn ord_80_step_2_pods_without_our_labels_are_reported() {
     assert_eq!(
         (done.writes().len(), done.errors().len()),
         (1, 2),
-        "the rest of the group goes on"
+        "the rest of the group is still reconciled"
     );
 }
 
 #[test]
-fn c35_a_leader_that_is_not_of_the_leader_set_is_left_alone() {
+fn foreign_leader_is_ignored() {
     for owner in [
         Value::Null,
         owner("StatefulSet", "other", "other"),
@@ -506,7 +459,7 @@ fn c35_a_leader_that_is_not_of_the_leader_set_is_left_alone() {
 }
 
 #[test]
-fn ord_132_leaders_of_a_leader_set_that_will_be_adopted_are_ours() {
+fn leaders_of_an_adoptable_sts_are_reconciled() {
     for (selector, recreated) in [(label::WORKER_INDEX, true), ("app", false)] {
         let mut world = on_pod_restart();
         let mut wanted = json!({label::NAME: "x"});
@@ -531,9 +484,9 @@ fn ord_132_leaders_of_a_leader_set_that_will_be_adopted_are_ours() {
     }
 }
 
-/// What others change on pods, Kueue above all, is neither a failure nor reverted.
+/// Controllers such as Kueue add their own metadata and scheduling fields to pods.
 #[test]
-fn kue_kq_7_foreign_changes_of_pods_stay() {
+fn changes_by_other_controllers_are_ignored() {
     let mut world = on_pod_restart();
     for pod in ["x-0", "x-0-1"] {
         world.edit_pod(

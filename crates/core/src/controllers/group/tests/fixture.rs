@@ -1,4 +1,7 @@
-//! One set, its pods and a clock: plans are made from the cache and performed against stored objects, one request at a time.
+//! Builds cached objects and plans a group from them.
+//!
+//! Planned writes are copied back into the objects, so that a test can inspect them and plan again.
+//! They never fail: conflicts, stale caches and Kubernetes controllers belong to the simulator.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +15,22 @@ use serde_json::{Value, json};
 use crate::cache::{Cache, Change};
 use crate::controllers::group::{GroupPlan, GroupSnapshot, observe, plan};
 use crate::model::{Kind, ObjectKey, Uid, VolcanoGroup, wire};
-use crate::plan::executor::{Executor, Request};
-use crate::plan::outcome::{ErrorKind, Failure, Outcome};
-use crate::plan::{PlanError, Step, Why};
+use crate::plan::{Intent, Step, Why};
 
-/// Second zero of every test.
+/// The Unix time of second 0.
 const START: i64 = 1_800_000_000;
-/// Revision key of everything that a test does not say otherwise about.
+/// The default revision key.
 pub const REVISION: &str = "r";
 
 pub fn time(second: i64) -> Timestamp {
-    Timestamp::from_second(START + second).expect("a time")
+    Timestamp::from_second(START + second).unwrap()
 }
 
 pub fn key(name: &str) -> ObjectKey {
     ObjectKey::new("ns", name)
 }
 
-/// Set `x` in namespace `ns`, its leader set, and groups of leader `x-<i>` and workers `x-<i>-<j>`.
+/// The LeaderWorkerSet `ns/x`, with leaders `x-<i>` and workers `x-<i>-<j>`.
 #[derive(Clone, Default)]
 pub struct World {
     objects: BTreeMap<(Kind, String), Value>,
@@ -39,20 +40,25 @@ pub struct World {
     incarnations: u64,
 }
 
-/// What a run did.
+/// The plan of one reconcile.
 pub struct Done {
     pub plan: GroupPlan,
-    pub outcome: Outcome,
 }
 
 impl Done {
-    /// Notes of the events, `<reason>: <note>`.
+    /// Returns the events as `<reason>: <note>`, assuming that all steps succeed.
     pub fn events(&self) -> Vec<String> {
         self.plan
             .plan
             .notices
             .iter()
-            .chain(&self.outcome.notices)
+            .chain(
+                self.plan
+                    .plan
+                    .steps
+                    .iter()
+                    .flat_map(|step| &step.on_success),
+            )
             .map(|n| format!("{}: {}", n.reason, n.note))
             .collect()
     }
@@ -66,7 +72,7 @@ impl Done {
             .collect()
     }
 
-    /// The writes as `<verb> <kind> <name>`, except for the one-time record of the worker UIDs.
+    /// Returns the writes as `<verb> <kind> <name>`, except for the record of the worker UIDs.
     pub fn writes(&self) -> Vec<String> {
         let steps = self.plan.plan.steps.iter();
         steps
@@ -75,13 +81,23 @@ impl Done {
             .collect()
     }
 
+    /// Returns, for each step, whether it is a patch with a resourceVersion precondition.
+    pub fn version_checks(&self) -> Vec<bool> {
+        let is_checked = |step: &Step| match &step.intent {
+            Intent::Patch {
+                resource_version, ..
+            } => resource_version.is_some(),
+            _ => false,
+        };
+        self.plan.plan.steps.iter().map(is_checked).collect()
+    }
+
     pub fn wake_seconds(&self) -> Option<u64> {
         self.plan.plan.wake_after.map(|wait| wait.as_secs())
     }
 }
 
 fn write(step: &Step) -> String {
-    use crate::plan::Intent;
     let verb = match &step.intent {
         Intent::Create { .. } => "create",
         Intent::Apply { .. } => "apply",
@@ -95,7 +111,7 @@ fn write(step: &Step) -> String {
 }
 
 impl World {
-    /// A set whose spec is the default one with `spec` merged over it, and no group.
+    /// Builds a LeaderWorkerSet without groups. `spec` is merged over 2 replicas of size 3.
     pub fn new(spec: Value) -> Self {
         let mut world = Self {
             second: -100,
@@ -121,8 +137,8 @@ impl World {
 
     /// Stores the live template as the revision `revision`.
     pub fn revision(&mut self, revision: &str, number: i64) {
-        let spec = self.object(Kind::LeaderWorkerSet, "x").expect("the set")["spec"].clone();
-        let spec = serde_json::from_value(spec).expect("a spec");
+        let spec = self.object(Kind::LeaderWorkerSet, "x").unwrap()["spec"].clone();
+        let spec = serde_json::from_value(spec).unwrap();
         let data = crate::resources::revision::revision_data(&spec);
         self.put(Kind::ControllerRevision, json!({
             "metadata": {"name": format!("x-{revision}-{number}"), "uid": format!("revision-{revision}"),
@@ -139,7 +155,7 @@ impl World {
         }));
     }
 
-    /// A new incarnation of the leader of group `index`, running, created now; returns its UID.
+    /// Adds or replaces a running leader and returns its new UID.
     pub fn leader(&mut self, index: u32, revision: &str, size: u32) -> String {
         self.incarnations += 1;
         let (name, uid) = (
@@ -154,7 +170,7 @@ impl World {
         uid
     }
 
-    /// The worker set of group `index`, controlled by its present leader; returns its UID.
+    /// Adds the worker StatefulSet of the current leader and returns its UID.
     pub fn worker_set(&mut self, index: u32) -> String {
         let (name, leader) = (
             format!("x-{index}"),
@@ -169,7 +185,7 @@ impl World {
         uid
     }
 
-    /// Worker `ordinal` of group `index`, controlled by its present worker set.
+    /// Adds a running worker to the group's current StatefulSet.
     pub fn worker(&mut self, index: u32, ordinal: u32, revision: &str, size: u32) {
         self.incarnations += 1;
         let (leader, name) = (format!("x-{index}"), format!("x-{index}-{ordinal}"));
@@ -182,7 +198,7 @@ impl World {
         }));
     }
 
-    /// A whole group of three that runs.
+    /// Adds a running group of 3 pods.
     pub fn group(&mut self, index: u32) {
         self.group_of(index, REVISION, 3);
     }
@@ -197,7 +213,7 @@ impl World {
         }
     }
 
-    /// Everything of a group is gone, workers first, as foreground deletion has it.
+    /// Removes a group in the order of a foreground deletion.
     pub fn end_group(&mut self, index: u32) {
         let leader = format!("x-{index}");
         let workers: Vec<_> = self
@@ -225,27 +241,27 @@ impl World {
     }
 
     pub fn pod(&self, name: &str) -> &Value {
-        self.object(Kind::Pod, name).expect("a pod")
+        self.object(Kind::Pod, name).unwrap()
     }
 
     pub fn uid(&self, kind: Kind, name: &str) -> String {
-        self.object(kind, name).expect("an object")["metadata"]["uid"]
+        self.object(kind, name).unwrap()["metadata"]["uid"]
             .as_str()
-            .expect("a uid")
+            .unwrap()
             .to_owned()
     }
 
     pub fn counts(&self) -> Value {
-        self.object(Kind::LeaderWorkerSet, "x").expect("the set")["metadata"]["annotations"]
+        self.object(Kind::LeaderWorkerSet, "x").unwrap()["metadata"]["annotations"]
             [annotation::GROUP_RESTART_COUNTS]
             .clone()
     }
 
     pub fn is_terminating(&self, kind: Kind, name: &str) -> bool {
-        !self.object(kind, name).expect("an object")["metadata"]["deletionTimestamp"].is_null()
+        !self.object(kind, name).unwrap()["metadata"]["deletionTimestamp"].is_null()
     }
 
-    /// Stores an object as it is now, and shows it to the cache.
+    /// Adds or replaces an object.
     pub fn put(&mut self, kind: Kind, mut object: Value) {
         self.versions += 1;
         object["metadata"]["namespace"] = json!("ns");
@@ -253,17 +269,14 @@ impl World {
         if object["metadata"]["creationTimestamp"].is_null() {
             object["metadata"]["creationTimestamp"] = json!(time(self.second).to_string());
         }
-        let name = object["metadata"]["name"]
-            .as_str()
-            .expect("a name")
-            .to_owned();
+        let name = object["metadata"]["name"].as_str().unwrap().to_owned();
         self.objects.insert((kind, name), object.clone());
         self.show(kind, object, false);
     }
 
     /// Merges `patch` into an object.
     pub fn edit(&mut self, kind: Kind, name: &str, patch: Value) {
-        let mut object = self.object(kind, name).expect("an object").clone();
+        let mut object = self.object(kind, name).unwrap().clone();
         json_patch::merge(&mut object, &patch);
         self.put(kind, object);
     }
@@ -272,12 +285,12 @@ impl World {
         self.edit(Kind::Pod, name, patch);
     }
 
-    /// Changes the live spec; members that a pass counts as a spec change move the generation.
+    /// Merges `patch` into the live spec without creating a revision.
     pub fn edit_spec(&mut self, patch: Value) {
         self.edit(Kind::LeaderWorkerSet, "x", json!({"spec": patch}));
     }
 
-    /// Somebody deletes the object; it stays until it is gone.
+    /// Marks an object as terminating.
     pub fn delete(&mut self, kind: Kind, name: &str) {
         let at = time(self.second + 30).to_string();
         self.edit(kind, name, json!({"metadata": {"deletionTimestamp": at}}));
@@ -289,7 +302,7 @@ impl World {
         }
     }
 
-    /// Container `c` of the pod restarted.
+    /// Records a restart of the pod's container.
     pub fn restart(&mut self, name: &str) {
         self.edit_pod(
             name,
@@ -301,37 +314,34 @@ impl World {
         match kind {
             Kind::LeaderWorkerSet => {
                 let lws: lws_api::leaderworkerset::LeaderWorkerSet =
-                    serde_json::from_value(object).expect("a set");
+                    serde_json::from_value(object).unwrap();
                 self.cache.apply_sets(change(lws.into(), gone));
             }
             Kind::StatefulSet => {
                 let mut set = object;
                 set["spec"]["serviceName"] = json!("x");
-                let set: wire::StatefulSet = serde_json::from_value(set).expect("a statefulset");
+                let set: wire::StatefulSet = serde_json::from_value(set).unwrap();
                 self.cache.apply_stateful_sets(change(set.into(), gone));
             }
             Kind::Deployment => {
-                let deployment: wire::Deployment =
-                    serde_json::from_value(object).expect("a deployment");
+                let deployment: wire::Deployment = serde_json::from_value(object).unwrap();
                 self.cache
                     .apply_deployments(change(deployment.into(), gone));
             }
             Kind::ControllerRevision => {
-                let revision: apps::ControllerRevision =
-                    serde_json::from_value(object).expect("a revision");
+                let revision: apps::ControllerRevision = serde_json::from_value(object).unwrap();
                 self.cache.apply_revisions(change(revision.into(), gone));
             }
             Kind::Service => {
-                let service: core::Service = serde_json::from_value(object).expect("a service");
+                let service: core::Service = serde_json::from_value(object).unwrap();
                 self.cache.apply_services(change(service.into(), gone));
             }
             Kind::Pod => {
-                let pod: wire::Pod = serde_json::from_value(object).expect("a pod");
+                let pod: wire::Pod = serde_json::from_value(object).unwrap();
                 self.cache.apply_pods(change(pod.into(), gone));
             }
             Kind::Workload => {
-                let workload: scheduling::Workload =
-                    serde_json::from_value(object).expect("a workload");
+                let workload: scheduling::Workload = serde_json::from_value(object).unwrap();
                 self.cache.apply_workloads(change(workload.into(), gone));
             }
             Kind::PodGroup => {
@@ -351,94 +361,55 @@ impl World {
     }
 
     pub fn snapshot(&self, leader: &str) -> GroupSnapshot {
-        observe(&key(leader), &self.cache).expect("a group")
+        observe(&key(leader), &self.cache).unwrap()
     }
 
-    /// One run of the group of `leader`.
+    /// Plans the group of `leader` and records the planned writes.
     pub fn run(&mut self, leader: &str) -> Done {
-        let snapshot = self.snapshot(leader);
-        self.run_from(&snapshot, leader)
-    }
-
-    /// One run of the group of `leader` on a snapshot that may be old.
-    pub fn run_from(&mut self, snapshot: &GroupSnapshot, leader: &str) -> Done {
-        let plan = plan(snapshot, time(self.second));
-        let mut run = Executor::new(plan.plan.steps.clone());
-        while let Some(request) = run.next_request() {
-            let answer = self.perform(&request);
-            run.handle_response(answer);
-        }
-        let outcome = run.finish();
         let now = time(self.second);
-        plan.remember(&mut self.cache, &key(leader), outcome.is_complete(), now);
-        Done { plan, outcome }
-    }
-
-    fn perform(&mut self, request: &Request) -> Result<Value, Failure> {
-        let target = request.target();
-        let name = target.key.name.to_string();
-        let stored = self.object(target.kind, &name).cloned();
-        match (request, stored) {
-            (Request::Create { .. }, Some(_)) => Err(failure(ErrorKind::AlreadyExists)),
-            (Request::Create { body, .. }, None) => {
-                let mut object = body.as_ref().clone();
-                self.incarnations += 1;
-                object["metadata"]["uid"] = json!(format!("created#{}", self.incarnations));
-                self.put(target.kind, object.clone());
-                Ok(object)
-            }
-            (_, None) => Err(failure(ErrorKind::NotFound)),
-            (Request::Read { .. } | Request::DryRun { .. }, Some(object)) => Ok(object),
-            (Request::Delete { uid, .. }, Some(object)) => {
-                if object["metadata"]["uid"] != uid.as_str() {
-                    return Err(failure(ErrorKind::Conflict));
-                }
-                self.delete(target.kind, &name);
-                Ok(object)
-            }
-            (Request::Patch { body, .. } | Request::Apply { body, .. }, Some(mut object)) => {
-                for member in ["uid", "resourceVersion"] {
-                    let sent = &body["metadata"][member];
-                    if !sent.is_null() && *sent != object["metadata"][member] {
-                        return Err(failure(ErrorKind::Conflict));
-                    }
-                }
-                json_patch::merge(&mut object, body);
-                self.put(target.kind, object.clone());
-                Ok(object)
-            }
-            (Request::MergeStatus { body, .. }, Some(mut object)) => {
-                if body["metadata"]["uid"] != object["metadata"]["uid"] {
-                    return Err(failure(ErrorKind::Conflict));
-                }
-                merge_conditions(&mut object, body);
-                self.put(target.kind, object.clone());
-                Ok(object)
-            }
+        let plan = plan(&self.snapshot(leader), now);
+        for step in &plan.plan.steps {
+            self.record(&step.intent);
         }
+        plan.remember(&mut self.cache, &key(leader), true, now);
+        Done { plan }
+    }
+
+    fn record(&mut self, intent: &Intent) {
+        let (kind, name) = (intent.target().kind, &*intent.target().key.name);
+        let (uid, patch) = match intent {
+            Intent::Create { body, .. } => {
+                assert_eq!(self.object(kind, name), None, "{name} already exists");
+                let mut object = (**body).clone();
+                object["metadata"]["uid"] = json!(format!("created#{}", self.versions));
+                return self.put(kind, object);
+            }
+            Intent::Patch { uid, body, .. } => (uid, body.clone()),
+            Intent::SetCondition { uid, condition, .. } => {
+                (uid, json!({"status": {"conditions": [condition]}}))
+            }
+            Intent::Delete { uid, .. } => {
+                let now = time(self.second).to_string();
+                (uid, json!({"metadata": {"deletionTimestamp": now}}))
+            }
+            other => panic!("unexpected write: {other:?}"),
+        };
+        assert_eq!(uid.as_str(), self.uid(kind, name), "UID precondition");
+        self.edit(kind, name, patch);
+    }
+
+    pub fn annotate(&mut self, pod: &str, key: &str, value: &str) {
+        self.edit_pod(pod, json!({"metadata": {"annotations": {key: value}}}));
     }
 }
 
-/// As a strategic merge patch does: by type.
-fn merge_conditions(object: &mut Value, body: &Value) {
-    let stored = object["status"]["conditions"]
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
-    let sent = body["status"]["conditions"].as_array().expect("conditions");
-    let is_sent = |kind: &Value| sent.iter().any(|condition| condition["type"] == *kind);
-    let kept = stored
-        .into_iter()
-        .filter(|condition| !is_sent(&condition["type"]));
-    object["status"]["conditions"] = kept.chain(sent.iter().cloned()).collect();
-}
-
-fn failure(class: ErrorKind) -> Failure {
-    Failure {
-        class,
-        message: "words".to_owned(),
-        retry_after: None,
-    }
+/// Asserts that a reconcile has no writes, events or errors.
+#[track_caller]
+pub fn assert_nothing(done: &Done) {
+    assert_eq!(
+        (done.writes(), done.events(), done.errors()),
+        (vec![], vec![], vec![])
+    );
 }
 
 fn change<T>(object: T, gone: bool) -> Change<T> {
@@ -467,14 +438,10 @@ fn running() -> Value {
     json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}], "containerStatuses": []})
 }
 
-/// Status of a container that restarted `count` times, the last time with exit code 137.
+/// Builds the status of a container that restarted `count` times, last with exit code 137.
 pub fn restarted(name: &str, count: i32) -> Value {
     json!({"name": name, "restartCount": count, "image": "i", "imageID": "i", "ready": true,
         "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled", "finishedAt": time(0).to_string()}}})
-}
-
-pub fn texts(errors: &[PlanError]) -> Vec<&str> {
-    errors.iter().map(|error| error.message.as_str()).collect()
 }
 
 pub fn uids(uids: &[Uid]) -> Vec<&str> {

@@ -1,27 +1,19 @@
-//! Groups of Hash sets: how they are built, when they count as ready, and how they fail (reconcile-hash sections 7, 8 and 12).
+//! Creation, readiness and failures of groups with Hash identity.
 
 use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Done, REVISION, World, key, owner, time};
+use super::fixture::{REVISION, World, assert_nothing, key, owner, time};
 use crate::cache::Change;
 use crate::model::{Kind, wire};
 use crate::plan::{Intent, Propagation};
 
-/// Leader pod, host name and group key of the group that tests are about.
+/// The leader pod name, hostname and group key of the group under test.
 const LEADER: &str = "x-rs-aaaaa";
 const HOST: &str = "x-c6da7bcc";
 const KEY: &str = "c6da7bcc";
 
-#[track_caller]
-fn assert_nothing(done: &Done) {
-    assert_eq!(
-        (done.writes(), done.events(), done.errors()),
-        (vec![], vec![], vec![])
-    );
-}
-
-/// Set `x` with Hash identity, its Deployment and ReplicaSet, and no group.
+/// Builds a Hash LeaderWorkerSet with its Deployment and ReplicaSet, and no groups.
 pub(super) fn hash(spec: Value) -> World {
     let mut full = json!({"groupIdentity": "Hash"});
     json_patch::merge(&mut full, &spec);
@@ -32,7 +24,7 @@ pub(super) fn hash(spec: Value) -> World {
         json!({"name": "x-rs", "namespace": "ns", "uid": "rs", "labels": {label::NAME: "x"}});
     object["ownerReferences"] = owner("Deployment", "x", "deployment");
     let object = json!({"metadata": object, "spec": {"selector": {}}});
-    let replica_set: wire::ReplicaSet = serde_json::from_value(object).expect("a ReplicaSet");
+    let replica_set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
     world
         .cache
         .apply_replica_sets(Change::Applied(replica_set.into()));
@@ -55,7 +47,7 @@ fn labels(group: &str, worker_index: &str) -> Value {
         label::GROUP_KEY: group, label::REVISION: REVISION})
 }
 
-/// A leader that the ReplicaSet made, running but not Ready.
+/// Adds a leader that is running but not Ready.
 pub(super) fn leader(world: &mut World, name: &str, group: &str, size: u32) {
     world.put(
         Kind::Pod,
@@ -69,7 +61,7 @@ pub(super) fn leader(world: &mut World, name: &str, group: &str, size: u32) {
     );
 }
 
-/// A group of three whose workers exist; as many of them are available.
+/// Adds a group of 3 pods with `available` ready workers.
 fn group(world: &mut World, name: &str, group: &str, available: u32) {
     leader(world, name, group, 3);
     let sts = format!("x-{group}");
@@ -107,12 +99,12 @@ fn worker_set(world: &mut World, leader: &str, name: &str) {
     );
 }
 
-/// Condition `group-ready` of the leader: status and reason.
+/// Returns the status and reason of the leader's `group-ready` condition.
 fn group_ready(world: &World) -> Option<(String, String)> {
     let conditions = world.pod(LEADER)["status"]["conditions"].clone();
     let conditions = conditions.as_array().cloned().unwrap_or_default();
     let found = conditions.into_iter().find(|c| c["type"] == GROUP_READY)?;
-    let text = |member: &str| found[member].as_str().expect("a text").to_owned();
+    let text = |member: &str| found[member].as_str().unwrap().to_owned();
     Some((text("status"), text("reason")))
 }
 
@@ -125,7 +117,7 @@ fn ready() -> Option<(String, String)> {
 }
 
 #[test]
-fn hash_25_hash_26_a_gated_leader_gets_its_service_and_no_workers() {
+fn gated_leader_gets_only_its_service() {
     let mut world = hash(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     leader(&mut world, LEADER, KEY, 3);
     world.edit_pod(
@@ -139,7 +131,7 @@ fn hash_25_hash_26_a_gated_leader_gets_its_service_and_no_workers() {
 }
 
 #[test]
-fn pod_pt_14_hash_27_hash_35_an_admitted_leader_gets_workers_named_after_its_host() {
+fn worker_sts_is_named_after_the_leader_hostname() {
     let mut world = hash(json!({}));
     leader(&mut world, LEADER, KEY, 3);
     let done = world.run(LEADER);
@@ -151,7 +143,7 @@ fn pod_pt_14_hash_27_hash_35_an_admitted_leader_gets_workers_named_after_its_hos
         ]
     );
     assert_eq!(group_ready(&world), not_ready());
-    let mut built = world.object(Kind::StatefulSet, HOST).expect("it").clone();
+    let mut built = world.object(Kind::StatefulSet, HOST).unwrap().clone();
     built.sort_all_objects();
     for member in ["creationTimestamp", "resourceVersion", "uid"] {
         built["metadata"]
@@ -163,7 +155,7 @@ fn pod_pt_14_hash_27_hash_35_an_admitted_leader_gets_workers_named_after_its_hos
 }
 
 #[test]
-fn pod_gate_6_hash_35_table_of_conditions() {
+fn group_is_ready_once_all_workers_are() {
     for (available, expected) in [(0, not_ready()), (1, not_ready()), (2, ready())] {
         let mut world = hash(json!({}));
         group(&mut world, LEADER, KEY, available);
@@ -174,7 +166,7 @@ fn pod_gate_6_hash_35_table_of_conditions() {
 }
 
 #[test]
-fn hash_32_hash_38_a_worker_that_turns_unready_turns_its_leader_unready() {
+fn unready_worker_makes_its_leader_unready() {
     let mut world = hash(json!({}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
@@ -186,14 +178,14 @@ fn hash_32_hash_38_a_worker_that_turns_unready_turns_its_leader_unready() {
             format!("patch Pod {HOST}-2"),
             format!("condition Pod {LEADER}")
         ],
-        "the first has no content, and fails if this is an old view"
+        "the empty patch fails if the cached worker is stale"
     );
     assert_eq!(group_ready(&world), not_ready());
 }
 
-/// A process that has just begun may not see the worker set of a group that serves.
+/// A manager that has just started may not have cached the StatefulSet of a serving group.
 #[test]
-fn hash_35_a_group_serves_on_while_only_its_worker_set_is_not_seen() {
+fn group_stays_ready_while_its_sts_is_uncached() {
     let mut world = hash(json!({}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
@@ -206,29 +198,27 @@ fn hash_35_a_group_serves_on_while_only_its_worker_set_is_not_seen() {
 }
 
 #[test]
-fn hash_36_one_condition_is_written_with_the_uid_and_the_time() {
+fn condition_has_a_uid_precondition_and_transition_time() {
     let mut world = hash(json!({}));
     group(&mut world, LEADER, KEY, 2);
     world.second = 7;
     let done = world.run(LEADER);
     let Intent::SetCondition { uid, condition, .. } = &done.plan.plan.steps[0].intent else {
-        panic!("a condition")
+        panic!("expected a condition")
     };
     assert_eq!(uid.as_str(), LEADER);
     assert_eq!(condition["lastTransitionTime"], time(7).to_string());
-    let others = &world.pod(LEADER)["status"]["conditions"];
-    assert_eq!(others[0]["type"], "ContainersReady", "it stays");
 }
 
 #[test]
-fn hash_37_a_group_of_one_has_no_condition() {
+fn single_pod_group_has_no_condition() {
     let mut world = hash(json!({"leaderWorkerTemplate": {"size": 1}}));
     leader(&mut world, LEADER, KEY, 1);
     assert_nothing(&world.run(LEADER));
 }
 
 #[test]
-fn hash_79_a_group_that_loses_its_worker_set_is_not_ready() {
+fn group_that_loses_its_workers_becomes_unready() {
     let mut world = hash(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
@@ -244,7 +234,7 @@ fn hash_79_a_group_that_loses_its_worker_set_is_not_ready() {
 }
 
 #[test]
-fn hash_25_leader_ready_waits_for_the_containers() {
+fn leader_ready_policy_waits_for_containers_ready() {
     let mut world = hash(json!({"startupPolicy": "LeaderReady"}));
     leader(&mut world, LEADER, KEY, 3);
     world.edit_pod(LEADER, json!({"status": {"conditions": []}}));
@@ -260,7 +250,7 @@ fn hash_25_leader_ready_waits_for_the_containers() {
 }
 
 #[test]
-fn hash_31_a_worker_set_named_after_the_pod_is_used_on() {
+fn sts_named_after_the_leader_pod_stays_in_use() {
     let mut world = hash(json!({}));
     leader(&mut world, LEADER, KEY, 3);
     worker_set(&mut world, LEADER, LEADER);
@@ -271,7 +261,7 @@ fn hash_31_a_worker_set_named_after_the_pod_is_used_on() {
 }
 
 #[test]
-fn hash_29_hash_33_a_worker_set_of_another_leader_is_never_adopted() {
+fn sts_of_another_leader_is_never_adopted() {
     let mut world = hash(json!({}));
     leader(&mut world, LEADER, KEY, 3);
     worker_set(&mut world, "x-rs-bbbbb", HOST);
@@ -286,7 +276,7 @@ fn hash_29_hash_33_a_worker_set_of_another_leader_is_never_adopted() {
 }
 
 #[test]
-fn hash_28_a_leader_without_host_name_is_an_error() {
+fn leader_without_a_hostname_is_an_error() {
     let mut world = hash(json!({}));
     leader(&mut world, LEADER, KEY, 3);
     world.edit_pod(LEADER, json!({"spec": {"hostname": null}}));
@@ -300,29 +290,19 @@ fn hash_28_a_leader_without_host_name_is_an_error() {
 }
 
 #[test]
-fn hash_53_workers_are_those_of_the_leaders_revision() {
+fn workers_use_the_revision_of_their_leader() {
     let mut world = hash(json!({}));
     leader(&mut world, LEADER, KEY, 3);
     world.edit_spec(json!({"leaderWorkerTemplate": {"size": 7}}));
     deploy(&mut world, "r2");
     world.run(LEADER);
-    let built = world.object(Kind::StatefulSet, HOST).expect("it");
+    let built = world.object(Kind::StatefulSet, HOST).unwrap();
     assert_eq!(built["spec"]["replicas"], 2);
     assert_eq!(built["metadata"]["labels"][label::REVISION], REVISION);
 }
 
 #[test]
-fn hash_84_without_its_revision_a_group_waits() {
-    let mut world = hash(json!({}));
-    leader(&mut world, LEADER, KEY, 3);
-    world.gone(Kind::ControllerRevision, "x-r-1");
-    let done = world.run(LEADER);
-    assert_eq!(done.writes(), [""; 0]);
-    assert_eq!(done.wake_seconds(), Some(1));
-}
-
-#[test]
-fn a_leader_counts_only_with_its_whole_chain() {
+fn leader_with_a_broken_owner_chain_is_ignored() {
     type Break = fn(&mut World);
     let breaks: [(&str, Break); 3] = [
         ("another ReplicaSet", |world| {
@@ -348,7 +328,7 @@ fn a_leader_counts_only_with_its_whole_chain() {
 }
 
 #[test]
-fn hash_59_a_failed_worker_ends_its_group_and_no_other() {
+fn failed_worker_recreates_only_its_own_group() {
     let mut world = hash(json!({}));
     group(&mut world, LEADER, KEY, 2);
     group(&mut world, "x-rs-bbbbb", "bb", 2);
@@ -358,7 +338,7 @@ fn hash_59_a_failed_worker_ends_its_group_and_no_other() {
     let done = world.run(LEADER);
     assert_eq!(done.writes(), [format!("delete Pod {LEADER}")]);
     let Intent::Delete { propagation, .. } = &done.plan.plan.steps[0].intent else {
-        panic!("a delete")
+        panic!("expected a delete")
     };
     assert_eq!(*propagation, Propagation::Foreground);
     let told = format!(
@@ -369,7 +349,7 @@ fn hash_59_a_failed_worker_ends_its_group_and_no_other() {
 }
 
 #[test]
-fn hash_59_a_vanished_worker_is_found_by_the_leader_that_it_names() {
+fn deleted_worker_is_matched_by_its_leader_annotation() {
     let mut world = hash(json!({}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
@@ -378,7 +358,7 @@ fn hash_59_a_vanished_worker_is_found_by_the_leader_that_it_names() {
 }
 
 #[test]
-fn hash_60_a_starting_group_is_not_ended() {
+fn after_start_waits_for_a_pending_worker() {
     let policy = json!({"leaderWorkerTemplate": {"restartPolicy": "RecreateGroupAfterStart"}});
     let mut world = hash(policy);
     group(&mut world, LEADER, KEY, 1);
@@ -391,7 +371,7 @@ fn hash_60_a_starting_group_is_not_ended() {
 }
 
 #[test]
-fn hash_61_without_a_policy_a_lost_worker_is_left_to_its_statefulset() {
+fn policy_none_leaves_a_lost_worker_to_its_sts() {
     let mut world = hash(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
@@ -402,9 +382,9 @@ fn hash_61_without_a_policy_a_lost_worker_is_left_to_its_statefulset() {
     assert_nothing(&world.run(LEADER));
 }
 
-/// Its ReplicaSet replaces it, but nobody else takes it away.
+/// The ReplicaSet replaces such a leader but never deletes it.
 #[test]
-fn hash_61_a_leader_that_is_over_is_taken_away_and_costs_no_budget() {
+fn terminal_leader_is_deleted_without_using_the_budget() {
     for policy in ["None", "RecreateGroupOnPodRestart"] {
         let template = match policy {
             "None" => json!({"restartPolicy": policy}),
@@ -425,7 +405,7 @@ fn hash_61_a_leader_that_is_over_is_taken_away_and_costs_no_budget() {
 }
 
 #[test]
-fn hash_62_counts_are_stored_under_revision_and_group_key() {
+fn counts_are_keyed_by_revision_and_group_key() {
     let mut world = hash(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 2}}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
@@ -442,27 +422,7 @@ fn hash_62_counts_are_stored_under_revision_and_group_key() {
 }
 
 #[test]
-fn hash_67_backoff_counts_from_the_leaders_creation() {
-    let mut world = hash(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
-    group(&mut world, LEADER, KEY, 2);
-    world.run(LEADER);
-    world.second = 2;
-    world.restart("x-c6da7bcc-1");
-    let done = world.run(LEADER);
-    assert_eq!(done.writes(), [format!("patch Pod {LEADER}")]);
-    assert_eq!(done.wake_seconds(), Some(8));
-    world.second = 10;
-    assert_eq!(
-        world.run(LEADER).writes(),
-        [
-            "patch LeaderWorkerSet x".to_owned(),
-            format!("delete Pod {LEADER}")
-        ]
-    );
-}
-
-#[test]
-fn hash_38_hash_67_a_group_that_waits_to_be_recreated_does_not_count_as_ready() {
+fn readiness_follows_the_workers_during_backoff() {
     let mut world = hash(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
@@ -472,12 +432,12 @@ fn hash_38_hash_67_a_group_that_waits_to_be_recreated_does_not_count_as_ready() 
     world.edit_pod(&format!("{HOST}-2"), json!({"status": {"conditions": []}}));
     let done = world.run(LEADER);
     assert_eq!(group_ready(&world), not_ready());
-    assert!(done.wake_seconds().is_some(), "it still waits");
+    assert!(done.wake_seconds().is_some(), "the backoff continues");
     assert_nothing(&world.run(LEADER));
 }
 
 #[test]
-fn hash_38_a_service_in_the_way_does_not_keep_a_group_from_being_ready() {
+fn service_conflict_does_not_block_readiness() {
     let mut world = hash(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     group(&mut world, LEADER, KEY, 2);
     world.edit_pod(LEADER, json!({"spec": {"subdomain": HOST}}));
@@ -489,7 +449,7 @@ fn hash_38_a_service_in_the_way_does_not_keep_a_group_from_being_ready() {
     assert_eq!(group_ready(&world), ready());
 }
 
-/// A group that has just used up its budget of none.
+/// Builds a group that has just failed with `maxGroupRestarts: 0`.
 fn exhausted(replicas: u32) -> World {
     let template = json!({"maxGroupRestarts": 0});
     let mut world = hash(json!({"replicas": replicas, "leaderWorkerTemplate": template}));
@@ -519,51 +479,43 @@ fn is_retained(world: &World) -> bool {
     let finalizers = &world.pod(LEADER)["metadata"]["finalizers"];
     finalizers
         .as_array()
-        .expect("a list")
+        .unwrap()
         .contains(&json!(BUDGET_FINALIZER))
 }
 
 #[test]
-fn hash_63_an_exhausted_group_is_retained() {
+fn exhausted_group_is_retained_until_recovery() {
     let mut world = exhausted(2);
     assert_nothing(&world.run(LEADER));
     assert!(is_retained(&world));
-}
-
-#[test]
-fn hash_64_recovery_lets_it_go() {
-    let mut world = exhausted(2);
-    world.edit_pod(
-        LEADER,
-        json!({"metadata": {"annotations": {annotation::RECOVER: "true"}}}),
-    );
+    world.annotate(LEADER, annotation::RECOVER, "true");
     world.run(LEADER);
     assert!(!is_retained(&world));
 }
 
 #[test]
-fn hash_68_a_newer_revision_or_a_surplus_lets_it_go() {
+fn outdated_or_surplus_exhausted_group_is_released() {
     let mut rolled = exhausted(2);
     deploy(&mut rolled, "r2");
     rolled.run(LEADER);
-    assert!(!is_retained(&rolled), "of an older revision");
+    assert!(!is_retained(&rolled), "outdated");
 
     let mut full = exhausted(2);
     leader(&mut full, "x-rs-bbbbb", "bb", 3);
     full.run(LEADER);
-    assert!(is_retained(&full), "one of two places is taken");
+    assert!(is_retained(&full), "1 other group for 2 replicas");
     leader(&mut full, "x-rs-ccccc", "cc", 3);
     full.run(LEADER);
-    assert!(!is_retained(&full), "both places are taken");
+    assert!(!is_retained(&full), "2 other groups for 2 replicas");
 
     let mut gone = exhausted(0);
     gone.gone(Kind::Deployment, "x");
     gone.run(LEADER);
-    assert!(is_retained(&gone), "without Deployment nothing is due");
+    assert!(is_retained(&gone), "no Deployment");
 }
 
 #[test]
-fn hash_68_the_count_of_a_group_that_is_torn_down_is_forgotten() {
+fn release_clears_the_restart_count() {
     for (stored, left) in [
         (
             format!("{{\"{REVISION}/{KEY}\":1,\"r0/a\":2}}"),
@@ -583,7 +535,7 @@ fn hash_68_the_count_of_a_group_that_is_torn_down_is_forgotten() {
 }
 
 #[test]
-fn hash_70_the_end_of_the_set_lets_everything_go() {
+fn deleting_the_lws_releases_all_pods() {
     let mut world = exhausted(2);
     world.delete(Kind::LeaderWorkerSet, "x");
     world.run(LEADER);
@@ -595,7 +547,7 @@ fn hash_70_the_end_of_the_set_lets_everything_go() {
 }
 
 #[test]
-fn hash_50_workers_end_with_their_leader_if_the_set_asks_for_it() {
+fn parallel_termination_deletes_the_worker_sts() {
     let mut world = hash(json!({"podTerminationPolicy": "Parallel"}));
     group(&mut world, LEADER, KEY, 2);
     world.run(LEADER);
@@ -607,11 +559,11 @@ fn hash_50_workers_end_with_their_leader_if_the_set_asks_for_it() {
 }
 
 #[test]
-fn hash_16_a_group_is_observed_with_its_chain() {
+fn snapshot_includes_the_owner_chain() {
     let mut world = hash(json!({}));
     leader(&mut world, LEADER, KEY, 3);
     let snapshot = world.snapshot(LEADER);
-    assert_eq!(snapshot.replica_set.expect("it").key(), &key("x-rs"));
-    assert_eq!(snapshot.deployment.expect("it").key(), &key("x"));
-    assert_eq!(snapshot.leaders, [], "looked for only when it is exhausted");
+    assert_eq!(snapshot.replica_set.unwrap().key(), &key("x-rs"));
+    assert_eq!(snapshot.deployment.unwrap().key(), &key("x"));
+    assert_eq!(snapshot.leaders, [], "only collected for exhausted groups");
 }

@@ -1,4 +1,4 @@
-//! Stored objects are hostile input: whatever they say, a plan is made, and it touches nothing that is not ours.
+//! Planning with arbitrary stored objects never panics and never deletes a foreign pod.
 
 use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use proptest::prelude::*;
@@ -9,7 +9,7 @@ use crate::controllers::group::{observe, plan};
 use crate::model::Kind;
 use crate::plan::Intent;
 
-/// Values that mean something somewhere, and some that mean nothing anywhere.
+/// Generates both meaningful and arbitrary label and annotation values.
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
         prop::sample::select(vec![
@@ -52,7 +52,7 @@ fn uid() -> impl Strategy<Value = String> {
     prop::sample::select(vec!["a", "b", "c", "leaders", "set"]).prop_map(str::to_owned)
 }
 
-/// Each of `keys` with some value, or absent.
+/// Generates a map with a random subset of `keys`.
 fn pairs(keys: &'static [&'static str]) -> impl Strategy<Value = Value> {
     prop::collection::vec(prop::option::of(text()), keys.len()).prop_map(|values| {
         keys.iter()
@@ -118,7 +118,7 @@ fn stateful_set() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Spec and annotations of the set.
+/// Generates the spec and annotations of a LeaderWorkerSet.
 fn set() -> impl Strategy<Value = (Value, Value)> {
     let number = || prop::option::of(any::<i32>());
     let policy = prop::sample::select(vec![
@@ -143,7 +143,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
-    fn fail_and_ord_80_any_objects(
+    fn only_owned_leaders_are_deleted(
         (spec, annotations) in set(),
         pods in prop::collection::vec((pod(), any::<bool>()), 1..8),
         sets in prop::collection::vec(stateful_set(), 0..4),
@@ -156,7 +156,7 @@ proptest! {
             world.put(Kind::StatefulSet, set);
         }
         for (pod, vanishes) in pods {
-            let name = pod["metadata"]["name"].as_str().expect("a name").to_owned();
+            let name = pod["metadata"]["name"].as_str().unwrap().to_owned();
             world.put(Kind::Pod, pod);
             if vanishes {
                 world.gone(Kind::Pod, &name);
@@ -169,7 +169,7 @@ proptest! {
                 if let Intent::Delete { target, .. } = &step.intent && target.kind == Kind::Pod {
                     let owner = &world.pod(&target.key.name)["metadata"]["ownerReferences"][0]["uid"];
                     let leader_set = world.object(Kind::StatefulSet, "x").map(|set| &set["metadata"]["uid"]);
-                    prop_assert_eq!(Some(owner), leader_set, "only leaders of the leader set are deleted");
+                    prop_assert_eq!(Some(owner), leader_set, "deleted a foreign pod");
                 }
             }
         }

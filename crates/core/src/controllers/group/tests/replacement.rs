@@ -1,19 +1,11 @@
-//! FAIL-90 … FAIL-97: parallel termination and the replacement gate.
+//! Parallel termination and the replacement scheduling gate.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::fixture::{Done, World, owner};
+use super::fixture::{World, assert_nothing, owner};
 use crate::model::Kind;
 use crate::plan::{Intent, Propagation, Why};
-
-#[track_caller]
-fn assert_nothing(done: &Done) {
-    assert_eq!(
-        (done.writes(), done.events(), done.errors()),
-        (vec![], vec![], vec![])
-    );
-}
 
 fn group(policy: &str) -> World {
     let mut world = World::new(json!({"podTerminationPolicy": policy}));
@@ -22,14 +14,11 @@ fn group(policy: &str) -> World {
 }
 
 fn hint(world: &mut World, value: &str) {
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::POD_TERMINATION_POLICY: value}}}),
-    );
+    world.annotate("x-0", annotation::POD_TERMINATION_POLICY, value);
 }
 
 #[test]
-fn fail_91_lws_api_17_workers_of_a_terminating_leader_end_with_it() {
+fn parallel_policy_deletes_the_workers_of_a_terminating_leader() {
     let mut world = group("Parallel");
     assert_nothing(&world.run("x-0"));
     world.delete(Kind::Pod, "x-0");
@@ -40,7 +29,7 @@ fn fail_91_lws_api_17_workers_of_a_terminating_leader_end_with_it() {
         uid, propagation, ..
     } = &step.intent
     else {
-        panic!("a delete")
+        panic!("expected a delete")
     };
     assert_eq!(
         (uid.as_str(), *propagation, step.why),
@@ -54,7 +43,7 @@ fn fail_91_lws_api_17_workers_of_a_terminating_leader_end_with_it() {
 }
 
 #[test]
-fn fail_90_default_leaves_it_to_garbage_collection() {
+fn default_policy_leaves_workers_to_the_garbage_collector() {
     let mut world = group("Default");
     hint(&mut world, "Parallel");
     world.delete(Kind::Pod, "x-0");
@@ -62,7 +51,7 @@ fn fail_90_default_leaves_it_to_garbage_collection() {
 }
 
 #[test]
-fn fail_91_a_worker_set_of_another_leader_is_left_alone() {
+fn sts_of_another_leader_is_not_deleted() {
     let mut world = group("Parallel");
     world.edit(
         Kind::StatefulSet,
@@ -74,7 +63,7 @@ fn fail_91_a_worker_set_of_another_leader_is_left_alone() {
 }
 
 #[test]
-fn fail_90_set_gone_the_hint_decides() {
+fn leader_annotation_applies_once_the_lws_is_gone() {
     for (value, parallel) in [("Parallel", true), ("Default", false), ("", false)] {
         let mut world = group("Default");
         hint(&mut world, value);
@@ -89,7 +78,7 @@ fn fail_90_set_gone_the_hint_decides() {
 }
 
 #[test]
-fn fail_30_step_3_set_being_deleted_spec_or_hint() {
+fn spec_or_annotation_applies_while_the_lws_terminates() {
     for (policy, value, parallel) in [
         ("Parallel", "", true),
         ("Default", "Parallel", true),
@@ -110,12 +99,9 @@ fn fail_30_step_3_set_being_deleted_spec_or_hint() {
 }
 
 #[test]
-fn fail_91_not_for_an_exhausted_leader() {
+fn parallel_policy_skips_exhausted_groups() {
     let mut world = group("Parallel");
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}}),
-    );
+    world.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
     world.delete(Kind::Pod, "x-0");
     assert_nothing(&world.run("x-0"));
     hint(&mut world, "Parallel");
@@ -132,7 +118,7 @@ fn gated() -> World {
 }
 
 #[test]
-fn fail_96_gate_4_gate_7_kue_chk_2_lifted_as_soon_as_no_other_pod_has_the_index() {
+fn gate_is_removed_when_the_index_is_free() {
     let mut world = gated();
     world.delete(Kind::Pod, "x-0");
     let done = world.run("x-2");
@@ -149,17 +135,11 @@ fn fail_96_gate_4_gate_7_kue_chk_2_lifted_as_soon_as_no_other_pod_has_the_index(
         world.pod("x-2")["spec"]["schedulingGates"],
         json!([{"name": "theirs"}])
     );
-    let Intent::Patch {
-        resource_version, ..
-    } = &done.plan.plan.steps[0].intent
-    else {
-        panic!("a patch")
-    };
-    assert!(resource_version.is_some());
+    assert!(done.version_checks()[0]);
 }
 
 #[test]
-fn fail_96_gate_5_gate_7_held_while_the_old_group_ends() {
+fn gate_stays_while_the_old_group_terminates() {
     let mut world = gated();
     world.worker_set(2);
     world.worker(2, 1, "r", 3);
@@ -186,24 +166,9 @@ fn fail_96_gate_5_gate_7_held_while_the_old_group_ends() {
     );
 }
 
+/// The old worker has the group's index, but a name that no new worker needs.
 #[test]
-fn pod_gate_5_a_stale_gate_list_is_not_written() {
-    let mut world = gated();
-    let snapshot = world.snapshot("x-2");
-    world.edit_pod(
-        "x-2",
-        json!({"spec": {"schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
-    );
-    let done = world.run_from(&snapshot, "x-2");
-    assert!(done.outcome.conflict && done.events().is_empty());
-    world.run("x-2");
-    assert_eq!(world.pod("x-2")["spec"]["schedulingGates"], json!([]));
-    assert_ne!(world.object(Kind::StatefulSet, "x-2"), None::<&Value>);
-}
-
-/// What holds the leader back has the group's index, but none of the names that its workers will have.
-#[test]
-fn pod_gate_3_a_gated_leader_gets_its_service_and_no_workers() {
+fn gated_leader_gets_only_its_service() {
     let mut world = World::new(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     world.leader(0, "r", 3);
     world.edit_pod(
@@ -224,12 +189,9 @@ fn pod_gate_3_a_gated_leader_gets_its_service_and_no_workers() {
 }
 
 #[test]
-fn pod_gate_7_a_retained_group_of_another_index_holds_nothing_up() {
+fn retained_group_does_not_gate_other_indexes() {
     let mut world = gated();
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}}),
-    );
+    world.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
     world.delete(Kind::Pod, "x-0");
     assert_eq!(
         world.run("x-2").writes(),

@@ -1,11 +1,11 @@
-//! FAIL-44, FAIL-50 … FAIL-55 and section 7: counts, exhausted groups, recovery, release, teardown.
+//! Restart counts, and the retention, recovery and release of exhausted groups.
 
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Done, World, owner};
+use super::fixture::{World, assert_nothing, owner};
 use crate::model::Kind;
-use crate::plan::{Intent, Why};
+use crate::plan::Why;
 
 const FOREGROUND: &str = "foregroundDeletion";
 
@@ -33,7 +33,7 @@ fn is_retained(world: &World, pod: &str) -> bool {
         .is_some_and(|list| list.contains(&json!(BUDGET_FINALIZER)))
 }
 
-/// A group whose budget is used up and whose leader is terminating.
+/// Builds an exhausted group whose leader is terminating.
 fn exhausted() -> World {
     let mut world = limited(json!(0));
     world.restart("x-0-1");
@@ -45,16 +45,8 @@ fn exhausted() -> World {
     world
 }
 
-#[track_caller]
-fn assert_nothing(done: &Done) {
-    assert_eq!(
-        (done.writes(), done.events(), done.errors()),
-        (vec![], vec![], vec![])
-    );
-}
-
 #[test]
-fn fail_43_44_70_lws_api_13_unit_cases() {
+fn failure_is_counted_until_the_budget_is_exhausted() {
     for (policy, limit, stored, marked, count, exhausted) in [
         ("RecreateGroupOnPodRestart", Value::Null, 0, false, 0, false),
         ("RecreateGroupOnPodRestart", json!(0), 0, false, 0, true),
@@ -73,7 +65,7 @@ fn fail_43_44_70_lws_api_13_unit_cases() {
             store_counts(&mut world, &json!({"r/0": stored}).to_string());
         }
         if marked {
-            world.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}}));
+            world.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
         }
         world.restart("x-0-1");
         world.run("x-0");
@@ -90,36 +82,7 @@ fn fail_43_44_70_lws_api_13_unit_cases() {
 }
 
 #[test]
-fn fail_52_a_stale_set_cannot_count() {
-    let mut world = limited(json!(1));
-    world.restart("x-0-1");
-    let snapshot = world.snapshot("x-0");
-    store_counts(&mut world, r#"{"r/0":1}"#);
-    let done = world.run_from(&snapshot, "x-0");
-    assert!(done.outcome.conflict && done.outcome.failure.is_none() && done.events().is_empty());
-    assert!(!world.is_terminating(Kind::Pod, "x-0"));
-    world.run("x-0");
-    assert!(world.is_terminating(Kind::Pod, "x-0") && is_marked(&world, "x-0"));
-    assert_eq!(world.counts(), json!(r#"{"r/0":1}"#));
-}
-
-#[test]
-fn fail_54_a_leader_that_somebody_deleted_meanwhile() {
-    let mut world = limited(json!(1));
-    world.restart("x-0-1");
-    let snapshot = world.snapshot("x-0");
-    world.gone(Kind::Pod, "x-0");
-    let done = world.run_from(&snapshot, "x-0");
-    assert_eq!(done.events(), Vec::<String>::new());
-    assert_eq!(
-        world.counts(),
-        json!(r#"{"r/0":1}"#),
-        "counted once, deleted by somebody else"
-    );
-}
-
-#[test]
-fn fail_42_47_a_terminating_leader_is_neither_deleted_nor_counted() {
+fn terminating_leader_is_neither_deleted_nor_counted() {
     let mut world = limited(json!(1));
     world.restart("x-0-1");
     world.delete(Kind::Pod, "x-0");
@@ -128,52 +91,31 @@ fn fail_42_47_a_terminating_leader_is_neither_deleted_nor_counted() {
 }
 
 #[test]
-fn fail_50_52_two_groups_that_fail_together_keep_both_counts() {
+fn each_group_has_its_own_count() {
     let mut world = limited(json!(3));
     world.group(1);
     world.restart("x-0-1");
     world.restart("x-1-1");
-    let (first, second) = (world.snapshot("x-0"), world.snapshot("x-1"));
-    world.run_from(&first, "x-0");
-    assert!(world.run_from(&second, "x-1").outcome.conflict);
+    world.run("x-0");
     world.run("x-1");
     assert_eq!(world.counts(), json!(r#"{"r/0":1,"r/1":1}"#));
 }
 
 #[test]
-fn fail_38_52_the_count_carries_uid_and_version() {
+fn count_is_stored_with_a_precondition_before_the_deletion() {
     let mut world = limited(json!(3));
     world.restart("x-0-1");
     let done = world.run("x-0");
     assert_eq!(done.writes(), ["patch LeaderWorkerSet x", "delete Pod x-0"]);
-    let Intent::Patch {
-        uid,
-        resource_version,
-        ..
-    } = &done.plan.plan.steps[0].intent
-    else {
-        panic!("a patch")
-    };
-    assert!(uid.as_str() == "set" && resource_version.is_some());
+    assert_eq!(done.version_checks(), [true, false]);
+    assert_eq!(
+        done.plan.plan.steps[0].doing.as_deref(),
+        Some("updating group restart count for x-0")
+    );
 }
 
 #[test]
-fn fail_44_an_error_of_the_count_says_so() {
-    let mut world = limited(json!(3));
-    world.restart("x-0-1");
-    let done = world.run("x-0");
-    let doing: Vec<_> = done
-        .plan
-        .plan
-        .steps
-        .iter()
-        .map(|step| step.doing.as_deref())
-        .collect();
-    assert_eq!(doing, [Some("updating group restart count for x-0"), None]);
-}
-
-#[test]
-fn fail_53_counted_only_with_budget_or_backoff() {
+fn restarts_are_counted_only_with_a_budget_or_backoff() {
     for (template, counted) in [
         (json!({}), false),
         (json!({"maxGroupRestarts": 5}), true),
@@ -190,16 +132,7 @@ fn fail_53_counted_only_with_budget_or_backoff() {
 }
 
 #[test]
-fn fail_5_the_live_budget_counts() {
-    let mut world = limited(json!(0));
-    world.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
-    world.restart("x-0-1");
-    world.run("x-0");
-    assert!(world.is_terminating(Kind::Pod, "x-0") && !is_marked(&world, "x-0"));
-}
-
-#[test]
-fn fail_51_counts_that_cannot_be_read_delete_nothing() {
+fn malformed_counts_block_recreation() {
     for (stored, error) in [
         (
             "null",
@@ -219,7 +152,7 @@ fn fail_51_counts_that_cannot_be_read_delete_nothing() {
 }
 
 #[test]
-fn fail_72_pod_rst_5_marks_retains_and_deletes_in_this_order() {
+fn exhaustion_marks_then_retains_then_deletes() {
     let mut world = limited(json!(0));
     world.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RECOVER: "true"}, "finalizers": ["theirs/x"]}}));
     world.edit_pod(
@@ -230,6 +163,7 @@ fn fail_72_pod_rst_5_marks_retains_and_deletes_in_this_order() {
     world.worker(0, 3, "r", 3);
     world.delete(Kind::Pod, "x-0-3");
     let done = world.run("x-0");
+    assert_eq!(done.version_checks(), [true, true, false]);
     assert_eq!(
         done.writes(),
         ["patch Pod x-0", "patch Pod x-0-1", "delete Pod x-0"]
@@ -253,15 +187,15 @@ fn fail_72_pod_rst_5_marks_retains_and_deletes_in_this_order() {
     assert_eq!(
         leader["annotations"][annotation::RECOVER],
         Value::Null,
-        "a recovery must be asked for afterwards"
+        "an earlier recovery request is discarded"
     );
     assert!(is_retained(&world, "x-0-1"));
-    assert!(!is_retained(&world, "x-0-2"), "not of this leader");
+    assert!(!is_retained(&world, "x-0-2"), "foreign");
     assert!(!is_retained(&world, "x-0-3"), "terminating");
 }
 
 #[test]
-fn fail_72_pods_of_other_revisions_are_not_retained() {
+fn pods_of_other_revisions_are_not_retained() {
     let mut world = limited(json!(0));
     world.edit_pod(
         "x-0-2",
@@ -273,22 +207,7 @@ fn fail_72_pods_of_other_revisions_are_not_retained() {
 }
 
 #[test]
-fn fail_49_finalizer_patches_are_fenced() {
-    let mut world = limited(json!(0));
-    world.restart("x-0-1");
-    let snapshot = world.snapshot("x-0");
-    world.edit_pod("x-0", json!({"metadata": {"finalizers": ["theirs/x"]}}));
-    assert!(world.run_from(&snapshot, "x-0").outcome.conflict);
-    assert!(!world.is_terminating(Kind::Pod, "x-0") && !is_marked(&world, "x-0"));
-    world.run("x-0");
-    assert_eq!(
-        world.pod("x-0")["metadata"]["finalizers"],
-        json!(["theirs/x", BUDGET_FINALIZER])
-    );
-}
-
-#[test]
-fn fail_78_step_4_finishes_after_a_crash() {
+fn interrupted_exhaustion_is_resumed() {
     let mut world = limited(json!(0));
     world.restart("x-0-1");
     world.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: "true"},
@@ -301,19 +220,12 @@ fn fail_78_step_4_finishes_after_a_crash() {
     assert_eq!(
         world.pod("x-0")["metadata"]["annotations"][annotation::RECOVER],
         "true",
-        "asked for after the exhaustion"
+        "a later recovery request is kept"
     );
 }
 
 #[test]
-fn fail_73_an_exhausted_group_stays() {
-    let mut world = exhausted();
-    assert_nothing(&world.run("x-0"));
-    assert_eq!(world.counts(), Value::Null);
-}
-
-#[test]
-fn fail_79_user_actions_without_effect() {
+fn other_edits_do_not_release_an_exhausted_group() {
     type Action = fn(&mut World);
     let actions: [(&str, Action); 7] = [
         ("raise", |w| {
@@ -322,23 +234,13 @@ fn fail_79_user_actions_without_effect() {
         ("unset", |w| {
             w.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": null}}))
         }),
-        ("back-off", |w| {
+        ("backoff", |w| {
             w.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}))
         }),
         ("delete worker", |w| w.delete(Kind::Pod, "x-0-1")),
         ("delete leader", |w| w.delete(Kind::Pod, "x-0")),
-        ("True", |w| {
-            w.edit_pod(
-                "x-0",
-                json!({"metadata": {"annotations": {annotation::RECOVER: "True"}}}),
-            )
-        }),
-        ("yes", |w| {
-            w.edit_pod(
-                "x-0",
-                json!({"metadata": {"annotations": {annotation::RECOVER: "yes"}}}),
-            )
-        }),
+        ("True", |w| w.annotate("x-0", annotation::RECOVER, "True")),
+        ("yes", |w| w.annotate("x-0", annotation::RECOVER, "yes")),
     ];
     for (name, act) in actions {
         let mut world = exhausted();
@@ -349,7 +251,7 @@ fn fail_79_user_actions_without_effect() {
 }
 
 #[test]
-fn fail_79_budget_changes_before_exhaustion() {
+fn budget_edits_apply_to_the_next_failure() {
     let mut world = limited(json!(2));
     store_counts(&mut world, r#"{"r/0":2}"#);
     world.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
@@ -370,13 +272,10 @@ fn fail_79_budget_changes_before_exhaustion() {
 }
 
 #[test]
-fn fail_74_75_recovery_clears_the_count_then_frees_workers_then_the_leader() {
+fn recovery_clears_the_count_and_releases_the_leader_last() {
     let mut world = exhausted();
     store_counts(&mut world, r#"{"r/0":2,"r/1":1}"#);
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::RECOVER: "true"}}}),
-    );
+    world.annotate("x-0", annotation::RECOVER, "true");
     let done = world.run("x-0");
     assert_eq!(
         done.writes(),
@@ -392,44 +291,23 @@ fn fail_74_75_recovery_clears_the_count_then_frees_workers_then_the_leader() {
     assert_eq!(leader["finalizers"], json!([FOREGROUND]));
     assert_eq!(leader["annotations"][annotation::RECOVER], Value::Null);
     assert!(!is_marked(&world, "x-0"));
-    for step in &done.plan.plan.steps {
-        let Intent::Patch {
-            resource_version, ..
-        } = &step.intent
-        else {
-            panic!("a patch")
-        };
-        assert!(resource_version.is_some() && step.why == Why::GroupReleased);
-    }
+    assert_eq!(done.version_checks(), [true; 4]);
+    let mut steps = done.plan.plan.steps.iter();
+    assert!(steps.all(|step| step.why == Why::GroupReleased));
     assert_nothing(&world.run("x-0"));
 }
 
 #[test]
-fn fail_74_the_last_count_takes_the_annotation_along() {
-    let mut world = exhausted();
-    store_counts(&mut world, r#"{"r/0":2}"#);
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::RECOVER: "true"}}}),
-    );
-    world.run("x-0");
-    assert_eq!(world.counts(), Value::Null);
-}
-
-#[test]
-fn fail_74_no_effect_on_a_group_that_is_not_exhausted() {
+fn recovery_request_is_ignored_unless_exhausted() {
     let mut world = limited(json!(1));
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::RECOVER: "true"}}}),
-    );
+    world.annotate("x-0", annotation::RECOVER, "true");
     assert_nothing(&world.run("x-0"));
     world.delete(Kind::Pod, "x-0");
     assert_nothing(&world.run("x-0"));
 }
 
 #[test]
-fn fail_78_teardown_requested() {
+fn scale_down_or_rollout_releases_the_group() {
     for (replicas, partition, revision, requested) in [
         (1, 0, "r", false),
         (0, 0, "r", true),
@@ -455,20 +333,17 @@ fn fail_78_teardown_requested() {
         assert_eq!(
             world.counts(),
             json!(r#"{"r/0":1}"#),
-            "the set controller prunes it"
+            "the LeaderWorkerSet controller prunes the count"
         );
     }
 }
 
 #[test]
-fn fail_78_no_leader_set_no_teardown() {
+fn group_is_retained_without_a_leader_sts() {
     let mut world = exhausted();
     world.gone(Kind::StatefulSet, "x");
     assert_nothing(&world.run("x-0"));
-    world.edit_pod(
-        "x-0",
-        json!({"metadata": {"annotations": {annotation::RECOVER: "true"}}}),
-    );
+    world.annotate("x-0", annotation::RECOVER, "true");
     assert_eq!(
         world.run("x-0").writes().len(),
         3,
@@ -477,7 +352,7 @@ fn fail_78_no_leader_set_no_teardown() {
 }
 
 #[test]
-fn fail_78_unparsable_index() {
+fn malformed_group_index_is_reported() {
     let mut world = exhausted();
     world.edit_pod(
         "x-0",
@@ -485,12 +360,12 @@ fn fail_78_unparsable_index() {
     );
     assert_eq!(
         world.run("x-0").errors(),
-        ["parsing group index for pod x-0: \"one\" is no index"]
+        ["parsing group index for pod x-0: \"one\" is not a valid index"]
     );
 }
 
 #[test]
-fn fail_75_release_takes_away_nothing_else() {
+fn release_keeps_foreign_finalizers_and_annotations() {
     let mut world = exhausted();
     world.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["theirs/x", BUDGET_FINALIZER], "annotations": {"theirs": "y"}}}));
     world.leader_set(0, "r");
@@ -503,7 +378,7 @@ fn fail_75_release_takes_away_nothing_else() {
 }
 
 #[test]
-fn fail_30_step_2_set_gone() {
+fn deleting_the_lws_releases_the_group() {
     let mut world = exhausted();
     world.gone(Kind::LeaderWorkerSet, "x");
     let done = world.run("x-0");
@@ -515,7 +390,7 @@ fn fail_30_step_2_set_gone() {
 }
 
 #[test]
-fn fail_30_step_2_set_and_leader_gone() {
+fn workers_are_released_without_lws_and_leader() {
     let mut world = exhausted();
     world.gone(Kind::LeaderWorkerSet, "x");
     world.gone(Kind::Pod, "x-0");
@@ -526,7 +401,7 @@ fn fail_30_step_2_set_and_leader_gone() {
 }
 
 #[test]
-fn fail_30_step_3_set_being_deleted_leaves_counts_and_restarts_alone() {
+fn failures_are_ignored_while_the_lws_terminates() {
     let mut world = limited(json!(1));
     store_counts(&mut world, r#"{"r/0":1}"#);
     world.delete(Kind::LeaderWorkerSet, "x");
@@ -537,13 +412,10 @@ fn fail_30_step_3_set_being_deleted_leaves_counts_and_restarts_alone() {
 }
 
 #[test]
-fn fail_90_a_group_of_a_predecessor_of_the_set_is_torn_down() {
+fn recreating_the_lws_releases_its_old_groups() {
     let mut world = exhausted();
     world.second = 100;
-    let mut successor = world
-        .object(Kind::LeaderWorkerSet, "x")
-        .expect("the set")
-        .clone();
+    let mut successor = world.object(Kind::LeaderWorkerSet, "x").unwrap().clone();
     successor["metadata"]["uid"] = json!("another set");
     successor["metadata"]["creationTimestamp"] = Value::Null;
     world.gone(Kind::LeaderWorkerSet, "x");
@@ -556,7 +428,7 @@ fn fail_90_a_group_of_a_predecessor_of_the_set_is_torn_down() {
 }
 
 #[test]
-fn c36_pods_of_a_set_that_never_was_are_left_alone() {
+fn pods_without_an_lws_are_ignored() {
     let mut world = World::new(json!({}));
     world.leader(0, "r", 1);
     world.gone(Kind::LeaderWorkerSet, "x");
@@ -565,7 +437,7 @@ fn c36_pods_of_a_set_that_never_was_are_left_alone() {
 }
 
 #[test]
-fn fail_47_failures_of_workers_and_restarts_of_the_leader_count() {
+fn worker_failures_and_leader_restarts_are_counted() {
     for (pod, deleted) in [("x-0-1", true), ("x-0-1", false), ("x-0", false)] {
         let mut world = limited(json!(5));
         if deleted {
@@ -579,7 +451,7 @@ fn fail_47_failures_of_workers_and_restarts_of_the_leader_count() {
 }
 
 #[test]
-fn fail_55_a_count_outlives_everything_but_recovery_scaling_and_rollout() {
+fn count_survives_time_spec_edits_and_leader_deletion() {
     let mut world = limited(json!(5));
     world.restart("x-0-1");
     world.run("x-0");

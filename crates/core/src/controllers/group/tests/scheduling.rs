@@ -1,4 +1,4 @@
-//! NAT-47 … NAT-51: PodGroups of a group, its gate, and workers that do not join.
+//! Groups with the native gang scheduling provider.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use crate::model::{Environment, Kind, ServedKinds};
 const WORKLOAD: &str = "w";
 const GROUP: &str = "w.x7k2p-0-r";
 
-/// A set that asks for `scheduling`, its Workload, and a gated leader of group 0 as admission leaves it.
+/// Builds a LeaderWorkerSet, its Workload and a gated leader.
 fn asked(scheduling: Value, template: Value) -> World {
     let mut world = World::new(json!({"scheduling": scheduling}));
     world.cache.set_environment(native());
@@ -49,7 +49,7 @@ fn replica() -> World {
 }
 
 #[test]
-fn pod_pt_16_gang_nat_47_nat_48_nat_49_pod_group_then_gate_then_workers() {
+fn pod_group_precedes_gate_removal_and_workers() {
     let mut world = replica();
     let done = world.run("x-0");
     assert_eq!(
@@ -60,7 +60,7 @@ fn pod_pt_16_gang_nat_47_nat_48_nat_49_pod_group_then_gate_then_workers() {
             "create StatefulSet x-0"
         ]
     );
-    let group = world.object(Kind::PodGroup, GROUP).expect("a group");
+    let group = world.object(Kind::PodGroup, GROUP).unwrap();
     assert_eq!(
         group["spec"]["schedulingPolicy"],
         json!({"gang": {"minCount": 3}})
@@ -77,7 +77,7 @@ fn pod_pt_16_gang_nat_47_nat_48_nat_49_pod_group_then_gate_then_workers() {
 }
 
 #[test]
-fn gang_nat_48_pod_gate_4_the_pod_group_comes_while_the_gate_is_held() {
+fn pod_group_is_created_while_the_leader_is_gated() {
     let mut world = replica();
     world.put(
         Kind::Pod,
@@ -98,7 +98,7 @@ fn gang_nat_48_pod_gate_4_the_pod_group_comes_while_the_gate_is_held() {
 }
 
 #[test]
-fn gang_nat_47_a_group_of_an_older_size_keeps_its_own_count() {
+fn outdated_group_keeps_its_min_count() {
     let mut world = replica();
     world.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
     world.edit(
@@ -107,7 +107,7 @@ fn gang_nat_47_a_group_of_an_older_size_keeps_its_own_count() {
         json!({"spec": {"podGroupTemplates": [{"name": "replica", "schedulingPolicy": {"gang": {"minCount": 5}}}]}}),
     );
     world.run("x-0");
-    let group = world.object(Kind::PodGroup, GROUP).expect("a group");
+    let group = world.object(Kind::PodGroup, GROUP).unwrap();
     assert_eq!(
         group["spec"]["schedulingPolicy"],
         json!({"gang": {"minCount": 3}})
@@ -115,12 +115,12 @@ fn gang_nat_47_a_group_of_an_older_size_keeps_its_own_count() {
 }
 
 #[test]
-fn gang_nat_47_the_count_of_a_group_whose_revision_is_not_seen_is_that_of_its_leader() {
+fn min_count_comes_from_the_leader_without_a_revision() {
     let mut world = replica();
     world.gone(Kind::ControllerRevision, "x-r-1");
     world.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
     world.run("x-0");
-    let group = world.object(Kind::PodGroup, GROUP).expect("a group");
+    let group = world.object(Kind::PodGroup, GROUP).unwrap();
     assert_eq!(
         group["spec"]["schedulingPolicy"],
         json!({"gang": {"minCount": 3}})
@@ -128,20 +128,20 @@ fn gang_nat_47_the_count_of_a_group_whose_revision_is_not_seen_is_that_of_its_le
 }
 
 #[test]
-fn gang_nat_51_a_missing_workload_is_waited_for() {
+fn waits_for_a_missing_workload() {
     let mut world = replica();
     world.gone(Kind::Workload, WORKLOAD);
     let done = world.run("x-0");
     assert_eq!(done.writes(), [""; 0]);
     assert_eq!(
         done.errors(),
-        ["the Workload of the set does not exist yet"]
+        ["the Workload of the LeaderWorkerSet does not exist yet"]
     );
     assert_eq!(done.events(), [""; 0]);
 }
 
 #[test]
-fn gang_nat_30_nat_41_nat_59_nat_60_a_group_that_cannot_be_a_gang_gets_no_place() {
+fn scheduling_errors_keep_the_leader_gated() {
     let unserved = Environment {
         served: ServedKinds::default(),
         ..native()
@@ -179,7 +179,7 @@ fn gang_nat_30_nat_41_nat_59_nat_60_a_group_that_cannot_be_a_gang_gets_no_place(
 }
 
 #[test]
-fn gang_nat_45_nat_47_workers_get_their_pod_group_while_that_of_their_leader_ends() {
+fn terminating_leader_pod_group_does_not_block_the_other() {
     let mut world = asked(
         json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}}}}),
         json!([
@@ -203,7 +203,7 @@ fn gang_nat_45_nat_47_workers_get_their_pod_group_while_that_of_their_leader_end
     );
 }
 
-/// A group whose worker set was made for the plain name of the Workload.
+/// Builds a group whose workers reference the Workload without the leader's incarnation suffix.
 fn split(node: &str) -> World {
     let mut world = replica();
     world.run("x-0");
@@ -221,7 +221,7 @@ fn split(node: &str) -> World {
 }
 
 #[test]
-fn fail_98_gang_nat_50_a_group_whose_workers_do_not_join_starts_over() {
+fn group_split_across_gangs_is_recreated() {
     let mut world = split("");
     let done = world.run("x-0");
     assert_eq!(done.writes(), ["delete Pod x-0"]);
@@ -233,7 +233,7 @@ fn fail_98_gang_nat_50_a_group_whose_workers_do_not_join_starts_over() {
     );
     assert!(
         split("n").run("x-0").writes().is_empty(),
-        "a worker has a place"
+        "a worker is already scheduled"
     );
     let mut whole = replica();
     whole.run("x-0");
@@ -241,7 +241,7 @@ fn fail_98_gang_nat_50_a_group_whose_workers_do_not_join_starts_over() {
 }
 
 #[test]
-fn gang_nat_55_nat_56_the_pod_group_of_a_group_comes_from_an_ancestors_template() {
+fn pod_group_uses_the_parent_template() {
     let mut world = replica();
     world.gone(Kind::Workload, WORKLOAD);
     let job = |uid| json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "train", "uid": uid, "controller": true}]);
@@ -270,7 +270,7 @@ fn gang_nat_55_nat_56_the_pod_group_of_a_group_comes_from_an_ancestors_template(
             "create StatefulSet x-0"
         ]
     );
-    let group = world.object(Kind::PodGroup, GROUP).expect("a group");
+    let group = world.object(Kind::PodGroup, GROUP).unwrap();
     assert_eq!(
         group["spec"],
         json!({
@@ -280,7 +280,7 @@ fn gang_nat_55_nat_56_the_pod_group_of_a_group_comes_from_an_ancestors_template(
     );
     let workers = world.object(Kind::StatefulSet, "x-0").expect("workers");
     let annotations = &workers["spec"]["template"]["metadata"]["annotations"];
-    let lws = world.snapshot("x-0").lws.expect("the set");
+    let lws = world.snapshot("x-0").lws.unwrap();
     assert_eq!(
         annotations[annotation::WORKLOAD_NAME],
         json!(crate::scheduling::workload_name(&lws))

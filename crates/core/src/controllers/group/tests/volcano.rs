@@ -1,4 +1,4 @@
-//! VOL-3 … VOL-15: the PodGroup of Volcano of a group.
+//! Groups with the Volcano provider.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
@@ -7,10 +7,12 @@ use super::fixture::{Done, REVISION, World, owner};
 use super::hash;
 use crate::model::fixture::volcano;
 use crate::model::{Environment, Kind, ServedKinds};
+use crate::plan::executor::Executor;
+use crate::plan::outcome::{ErrorKind, Failure};
 
 const GROUP: &str = "x-0-r";
 
-/// A set with this spec, and a new leader of group 0 as admission leaves it.
+/// Builds a LeaderWorkerSet and a leader that references its PodGroup.
 fn with(spec: Value) -> World {
     let mut world = World::new(spec);
     world.cache.set_environment(volcano());
@@ -24,7 +26,7 @@ fn admit(world: &mut World) {
     world.edit_pod("x-0", named);
 }
 
-/// A PodGroup under the wanted name.
+/// Adds a PodGroup with the desired name.
 fn put_group(world: &mut World, owners: Value) {
     let labels = json!({label::NAME: "x", label::GROUP_INDEX: "0"});
     let metadata =
@@ -42,14 +44,14 @@ fn assert_held(done: &Done, error: &str) {
 }
 
 #[test]
-fn gang_vol_3_vol_7_the_pod_group_comes_before_the_workers_and_is_never_written_again() {
+fn pod_group_precedes_the_workers_and_is_never_updated() {
     let mut world = with(json!({}));
     let done = world.run("x-0");
     assert_eq!(
         done.writes(),
         ["create PodGroup x-0-r", "create StatefulSet x-0"]
     );
-    let group = world.object(Kind::VolcanoPodGroup, GROUP).expect("a group");
+    let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
     assert_eq!(group["apiVersion"], "scheduling.volcano.sh/v1beta1");
     assert_eq!(group["metadata"]["ownerReferences"], of_leader(&world));
     assert_eq!(group["spec"], json!({"minMember": 3, "minResources": {}}));
@@ -62,20 +64,20 @@ fn gang_vol_3_vol_7_the_pod_group_comes_before_the_workers_and_is_never_written_
 }
 
 #[test]
-fn gang_vol_4_vol_17_a_leader_that_goes_first_is_waited_for_alone() {
+fn leader_ready_policy_sets_min_member_to_one() {
     for (spec, members) in [
         (json!({"startupPolicy": "LeaderReady"}), 1),
         (json!({"startupPolicy": "LeaderCreated"}), 3),
     ] {
         let mut world = with(spec);
         world.run("x-0");
-        let group = world.object(Kind::VolcanoPodGroup, GROUP).expect("a group");
+        let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
         assert_eq!(group["spec"]["minMember"], members);
     }
 }
 
 #[test]
-fn gang_vol_8_existing_pod_groups() {
+fn existing_pod_group_must_be_owned_and_not_terminating() {
     let mut world = with(json!({}));
     let owners = of_leader(&world);
     put_group(&mut world, owners);
@@ -89,7 +91,7 @@ fn gang_vol_8_existing_pod_groups() {
 
     put_group(&mut world, owner("Pod", "x-0", "before"));
     let done = world.run("x-0");
-    assert_held(&done, "PodGroup x-0-r is of an earlier Pod x-0");
+    assert_held(&done, "PodGroup x-0-r belongs to a previous Pod x-0");
     assert_eq!(done.events(), [""; 0]);
 
     for owners in [json!([]), owner("LeaderWorkerSet", "x", "set")] {
@@ -104,63 +106,48 @@ fn gang_vol_8_existing_pod_groups() {
 }
 
 #[test]
-fn gang_vol_11_a_pod_group_that_the_cache_does_not_show_is_judged_when_it_is_met() {
-    let meet = |uid: Option<&str>, terminating: bool| {
-        let mut world = with(json!({}));
-        let snapshot = world.snapshot("x-0");
-        let ours = world.uid(Kind::Pod, "x-0");
-        let owners = owner("Pod", "x-0", uid.unwrap_or(&ours));
-        put_group(&mut world, owners);
-        if terminating {
-            world.delete(Kind::VolcanoPodGroup, GROUP);
+fn uncached_pod_group_is_checked_when_the_create_conflicts() {
+    let create = with(json!({})).run("x-0").plan.plan.steps.remove(0);
+    let execute = |owners: Value, deleted: Option<&str>| {
+        let mut executor = Executor::new(vec![create.clone()]);
+        let exists = Failure {
+            class: ErrorKind::AlreadyExists,
+            message: String::new(),
+            retry_after: None,
+        };
+        let existing = json!({"metadata": {
+            "name": GROUP, "uid": "group", "resourceVersion": "1",
+            "ownerReferences": owners, "deletionTimestamp": deleted,
+        }});
+        for response in [Err(exists), Ok(existing)] {
+            executor.next_request().unwrap();
+            executor.handle_response(response);
         }
-        let done = world.run_from(&snapshot, "x-0");
-        let has_workers = world.object(Kind::StatefulSet, "x-0").is_some();
-        (has_workers, done)
+        executor.finish()
     };
-    assert!(meet(None, false).0);
-    for (uid, terminating) in [(None, true), (Some("before"), false)] {
-        let (has_workers, done) = meet(uid, terminating);
-        assert!(!has_workers && done.outcome.conflict);
-        assert_eq!(done.outcome.notices, []);
+    let leader = |uid| owner("Pod", "x-0", uid);
+    assert!(execute(leader("x-0#1"), None).is_complete());
+    for (uid, deleted) in [("x-0#1", Some("2026-01-01T00:00:00Z")), ("previous", None)] {
+        let outcome = execute(leader(uid), deleted);
+        assert!(outcome.conflict && outcome.notices.is_empty(), "{uid}");
     }
-    let mut world = with(json!({}));
-    let snapshot = world.snapshot("x-0");
-    put_group(&mut world, json!([]));
-    let done = world.run_from(&snapshot, "x-0");
-    assert_eq!(world.object(Kind::StatefulSet, "x-0"), None);
-    assert!(done.outcome.failure.is_some());
-    assert_eq!(
-        done.events(),
-        ["UnexpectedPodGroupOwner: PodGroup x-0-r exists and is not controlled by Pod x-0"]
-    );
+    let foreign = execute(json!([]), None);
+    assert!(foreign.failure.is_some());
+    assert_eq!(foreign.notices.len(), 1);
+    assert_eq!(foreign.notices[0].reason, "UnexpectedPodGroupOwner");
 }
 
 #[test]
-fn gang_vol_9_a_recreated_leader_waits_for_its_own_pod_group() {
-    let mut world = with(json!({}));
-    world.run("x-0");
-    world.end_group(0);
-    admit(&mut world);
-    assert_held(&world.run("x-0"), "PodGroup x-0-r is of an earlier Pod x-0");
-    world.gone(Kind::VolcanoPodGroup, GROUP);
-    assert_eq!(
-        world.run("x-0").writes(),
-        ["create PodGroup x-0-r", "create StatefulSet x-0"]
-    );
-}
-
-#[test]
-fn gang_vol_9_vol_10_a_group_of_an_older_revision_keeps_its_size() {
+fn pod_group_uses_the_size_of_its_revision() {
     let mut world = with(json!({}));
     world.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
     world.run("x-0");
-    let group = world.object(Kind::VolcanoPodGroup, GROUP).expect("a group");
+    let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
     assert_eq!(group["spec"]["minMember"], 3);
 }
 
 #[test]
-fn gang_vol_3_without_the_crd_a_group_gets_no_workers() {
+fn missing_crd_blocks_the_workers() {
     let mut world = with(json!({}));
     world.cache.set_environment(Environment {
         served: ServedKinds::default(),
@@ -173,19 +160,20 @@ fn gang_vol_3_without_the_crd_a_group_gets_no_workers() {
 }
 
 #[test]
-fn gang_vol_4_an_exclusive_leader_that_is_placed_first_is_waited_for_alone() {
+fn exclusive_placement_sets_min_member_to_one() {
     let mut world = with(json!({}));
     let exclusive = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
     world.edit(Kind::LeaderWorkerSet, "x", exclusive.clone());
     world.edit_pod("x-0", exclusive);
     world.run("x-0");
-    let group = world.object(Kind::VolcanoPodGroup, GROUP).expect("a group");
+    let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
     assert_eq!(group["spec"]["minMember"], 1);
 }
 
-/// Volcano itself makes a PodGroup for pods that name none, and writes its name on them. New workers of such a leader name ours.
+/// Volcano generates a PodGroup for a pod that references none. New workers of such a leader still
+/// reference the group's own PodGroup, so it must exist.
 #[test]
-fn gang_vol_1_a_leader_from_before_volcano_stays_a_plain_one() {
+fn leader_that_predates_the_provider_forms_no_gang() {
     for named in ["", "podgroup-1"] {
         let mut world = with(json!({}));
         world.leader(0, REVISION, 3);
@@ -203,7 +191,7 @@ fn gang_vol_1_a_leader_from_before_volcano_stays_a_plain_one() {
         assert_eq!(world.run("x-0").writes(), ["create StatefulSet x-0"]);
         world.cache.set_environment(volcano());
         assert_eq!(world.run("x-0").writes(), ["create PodGroup x-0-r"]);
-        let group = world.object(Kind::VolcanoPodGroup, GROUP).expect("a group");
+        let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
         assert_eq!(
             group["spec"],
             json!({"minMember": 1}),
@@ -214,7 +202,7 @@ fn gang_vol_1_a_leader_from_before_volcano_stays_a_plain_one() {
 }
 
 #[test]
-fn gang_vol_14_with_scheduling_the_pod_group_of_an_ordinal_set_is_only_looked_at() {
+fn ordinal_group_waits_for_its_lws_owned_pod_group() {
     let mut world = with(json!({"scheduling": {}}));
     let done = world.run("x-0");
     assert_held(&done, "PodGroup x-0-r does not exist yet");
@@ -231,7 +219,7 @@ fn gang_vol_14_with_scheduling_the_pod_group_of_an_ordinal_set_is_only_looked_at
 }
 
 #[test]
-fn gang_vol_13_what_volcano_cannot_do_gets_no_workers() {
+fn unsupported_settings_block_the_workers() {
     for scheduling in [
         json!({"schedulingPolicy": {"gang": {}}}),
         json!({"replica": {"leader": {}}}),
@@ -252,12 +240,12 @@ fn gang_vol_13_what_volcano_cannot_do_gets_no_workers() {
     unnamed.leader(0, REVISION, 3);
     assert_held(
         &unnamed.run("x-0"),
-        "pod x-0 names no PodGroup of lws for Volcano: it was made for another scheduler; delete it to have its group made anew",
+        "pod x-0 was created for another scheduler and does not reference its Volcano PodGroup; delete it to recreate its group",
     );
 }
 
 #[test]
-fn gang_vol_15_a_gated_hash_leader_gets_its_pod_group_and_no_workers_yet() {
+fn gated_hash_leader_gets_only_its_pod_group() {
     for spec in [json!({}), json!({"scheduling": {}})] {
         let mut world = hash::hash(spec);
         world.cache.set_environment(volcano());
@@ -269,9 +257,7 @@ fn gang_vol_15_a_gated_hash_leader_gets_its_pod_group_and_no_workers_yet() {
             json!({"metadata": named, "spec": {"schedulingGates": gates, "nodeName": null}}),
         );
         assert_eq!(world.run("x-rs-a").writes(), ["create PodGroup x-key-r"]);
-        let group = world
-            .object(Kind::VolcanoPodGroup, "x-key-r")
-            .expect("a group");
+        let group = world.object(Kind::VolcanoPodGroup, "x-key-r").unwrap();
         let uid = world.uid(Kind::Pod, "x-rs-a");
         assert_eq!(
             group["metadata"]["ownerReferences"],

@@ -1,3 +1,5 @@
+mod volcano;
+
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
@@ -16,6 +18,7 @@ use crate::plan::executor::Request;
 use crate::plan::outcome::{ErrorKind, Failure};
 use crate::scheduling;
 use crate::scheduling::native::resources::{PodGroupBody, pod_group, workload};
+use crate::scheduling::native::templates;
 use crate::scheduling::{Part, pod_group_name, workload_name};
 
 const SET_GANG: &str = r#"{"schedulingPolicy": {"gang": {}}}"#;
@@ -24,7 +27,7 @@ fn asked(scheduling: &str) -> Value {
     json!({"spec": {"scheduling": serde_json::from_str::<Value>(scheduling).unwrap()}})
 }
 
-/// A new set that asks for `scheduling`, with the native scheduler.
+/// Builds a new LeaderWorkerSet with this `spec.scheduling` and the native provider.
 fn new(scheduling: &str) -> Snapshot {
     let mut snapshot = bare(demo_with(asked(scheduling)));
     snapshot.gangs.environment = native();
@@ -33,7 +36,7 @@ fn new(scheduling: &str) -> Snapshot {
 
 fn templates(lws: &Lws) -> Vec<scheduling::Template> {
     let scheduling = lws.spec.scheduling.as_ref().unwrap();
-    scheduling::templates(&lws.spec, scheduling, scheduling::sizes(&lws.spec, &[], 0))
+    templates::templates(&lws.spec, scheduling, templates::sizes(&lws.spec, &[], 0))
         .unwrap()
         .1
 }
@@ -72,7 +75,7 @@ fn add_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
     snapshot.gangs.pod_groups.insert(name, Arc::new(group));
 }
 
-/// Every leader names a PodGroup `<pod>-group`.
+/// Makes every leader reference the PodGroup `<pod>-group`.
 fn admit(snapshot: &mut Snapshot) {
     for leader in &mut snapshot.leaders {
         let mut pod: Pod = (**leader).clone();
@@ -93,7 +96,7 @@ fn admit(snapshot: &mut Snapshot) {
     }
 }
 
-/// Two running groups of a set with replica gangs and everything that this takes.
+/// Builds 2 running groups with their Workload and replica-level PodGroups.
 fn two_groups() -> Snapshot {
     let mut snapshot = running(demo_with(asked("{}")), (2, 0), "NN");
     snapshot.gangs.environment = native();
@@ -124,7 +127,7 @@ fn reason(pass: &Pass) -> String {
 }
 
 #[test]
-fn gang_nat_36_nat_53_the_workload_comes_before_the_leaders() {
+fn workload_is_created_before_the_leaders() {
     let pass = pass(&new("{}"));
     assert_eq!(
         pass.writes(),
@@ -147,7 +150,7 @@ fn gang_nat_36_nat_53_the_workload_comes_before_the_leaders() {
 }
 
 #[test]
-fn pod_pt_9_gang_nat_28_leaders_are_told_level_and_workload() {
+fn leader_template_is_annotated_with_level_and_workload() {
     let pass = pass(&new("{}"));
     let annotations =
         pass.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].clone();
@@ -165,7 +168,7 @@ fn pod_pt_9_gang_nat_28_leaders_are_told_level_and_workload() {
 }
 
 #[test]
-fn gang_nat_36_a_whole_set_gets_its_pod_group_before_its_leaders() {
+fn lws_level_pod_group_is_created_before_the_leaders() {
     let mut snapshot = new(SET_GANG);
     let first = pass(&snapshot);
     assert_eq!(
@@ -178,7 +181,7 @@ fn gang_nat_36_a_whole_set_gets_its_pod_group_before_its_leaders() {
     assert_eq!(
         condition(&first),
         Default::default(),
-        "nothing is wrong, and not all is there"
+        "the condition is unset until the PodGroup is created"
     );
     add_workload(&mut snapshot, json!({}));
     let second = pass(&snapshot);
@@ -207,7 +210,7 @@ fn gang_nat_36_a_whole_set_gets_its_pod_group_before_its_leaders() {
 }
 
 #[test]
-fn gang_nat_42_scale_up_raises_the_count_before_there_are_leaders() {
+fn scale_up_raises_min_count_before_adding_leaders() {
     let mut snapshot = new(SET_GANG);
     add_workload(&mut snapshot, json!({}));
     let name = pod_group_name(&workload_name(&snapshot.lws), Part::Set, "", "");
@@ -231,7 +234,7 @@ fn gang_nat_42_scale_up_raises_the_count_before_there_are_leaders() {
 }
 
 #[test]
-fn gang_nat_43_what_is_as_wanted_costs_no_write() {
+fn up_to_date_objects_cause_no_writes() {
     let writes = pass(&two_groups()).writes();
     let of_gangs: Vec<_> = writes
         .iter()
@@ -241,7 +244,7 @@ fn gang_nat_43_what_is_as_wanted_costs_no_write() {
 }
 
 #[test]
-fn gang_nat_53_cfg_1_what_keeps_leaders_from_being_applied() {
+fn scheduling_errors_block_the_leader_workload() {
     let served = |workload, pod_group| Environment {
         served: ServedKinds {
             workload,
@@ -275,7 +278,7 @@ fn gang_nat_53_cfg_1_what_keeps_leaders_from_being_applied() {
         ),
         ("no Workload", with(served(false, true)), "APINotAvailable"),
         ("no PodGroup", with(served(true, false)), "APINotAvailable"),
-        ("NAT-59", dropped, "APINotAvailable"),
+        ("schedulingGroup dropped", dropped, "APINotAvailable"),
         (
             "two levels",
             new(two_levels),
@@ -307,7 +310,7 @@ fn gang_nat_53_cfg_1_what_keeps_leaders_from_being_applied() {
 }
 
 #[test]
-fn gang_nat_36_a_failed_write_keeps_leaders_back_and_is_told() {
+fn failed_write_blocks_the_leaders_and_is_reported() {
     let failure = Failure {
         class: ErrorKind::Rejected,
         message: "no such class".to_owned(),
@@ -332,7 +335,7 @@ fn gang_nat_36_a_failed_write_keeps_leaders_back_and_is_told() {
 }
 
 #[test]
-fn gang_nat_60_findings_about_single_groups_are_told_and_hold_nothing_up() {
+fn errors_of_single_groups_are_reported_without_blocking() {
     let mut snapshot = two_groups();
     let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     add_group(&mut snapshot, "demo-0-group", gone);
@@ -361,7 +364,7 @@ fn gang_nat_60_findings_about_single_groups_are_told_and_hold_nothing_up() {
     );
 }
 
-/// Writes of the plan about PodGroups, and when to look again.
+/// Returns the number of PodGroup deletions and the requeue delay in seconds.
 fn cleaned(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
     let planned = plan(snapshot, now);
     let deletes = planned.plan.steps.iter().filter(|step| {
@@ -379,7 +382,7 @@ fn cleaned(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
 }
 
 #[test]
-fn gang_nat_44_a_pod_group_goes_after_30_s_in_which_nothing_needed_it() {
+fn unused_pod_group_is_deleted_after_the_grace_period() {
     let mut snapshot = two_groups();
     add_group(&mut snapshot, "old", json!({}));
     assert_eq!(cleaned(&snapshot, NOW), (0, Some(30)));
@@ -397,16 +400,20 @@ fn gang_nat_44_a_pod_group_goes_after_30_s_in_which_nothing_needed_it() {
         assert_eq!(
             cleaned(&snapshot, later(60)),
             (0, None),
-            "foreign, or ending"
+            "foreign or terminating"
         );
     }
     add_group(&mut snapshot, "old", json!({}));
     snapshot.gangs.named.insert("old".into());
-    assert_eq!(cleaned(&snapshot, later(60)), (0, None), "a pod names it");
+    assert_eq!(
+        cleaned(&snapshot, later(60)),
+        (0, None),
+        "referenced by a pod"
+    );
 }
 
 #[test]
-fn gang_nat_44_the_group_of_a_whole_set_goes_with_its_last_pod() {
+fn lws_level_pod_group_is_kept_while_pods_exist() {
     let mut snapshot = new(SET_GANG);
     add_workload(&mut snapshot, json!({}));
     let name = pod_group_name(&workload_name(&snapshot.lws), Part::Set, "", "");
@@ -421,7 +428,7 @@ fn gang_nat_44_the_group_of_a_whole_set_goes_with_its_last_pod() {
 }
 
 #[test]
-fn gang_nat_46_a_terminating_set_gets_no_scheduling_work() {
+fn terminating_lws_gets_no_scheduling_objects() {
     let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let mut patch = asked("{}");
     json_patch::merge(&mut patch, &terminating);
@@ -430,7 +437,7 @@ fn gang_nat_46_a_terminating_set_gets_no_scheduling_work() {
     assert!(pass(&snapshot).writes().is_empty());
 }
 
-/// A new set that uses a template of the Workload of a Job.
+/// Builds a new LeaderWorkerSet that uses a template of a parent Workload.
 fn delegated(scheduling: &str) -> Snapshot {
     let mut patch = asked(scheduling);
     let annotations = json!({"annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"}});
@@ -449,7 +456,7 @@ fn delegated(scheduling: &str) -> Snapshot {
 }
 
 #[test]
-fn gang_nat_55_nat_56_a_set_with_an_ancestors_workload_makes_none() {
+fn lws_with_a_parent_workload_creates_only_pod_groups() {
     let replica = pass(&delegated("{}"));
     assert_eq!(
         replica.writes()[1],
@@ -486,7 +493,7 @@ fn gang_nat_55_nat_56_a_set_with_an_ancestors_workload_makes_none() {
 }
 
 #[test]
-fn gang_nat_55_an_ancestor_that_is_not_ready_keeps_leaders_from_being_applied() {
+fn unusable_parent_workload_blocks_the_leaders() {
     let mut unknown = delegated("{}");
     let fault = scheduling::Fault::new(scheduling::Reason::ParentNotReady, "no Workload");
     unknown.gangs.parent = Some(Err(fault));

@@ -8,13 +8,13 @@ use crate::cache::Change;
 use crate::model::fixture::leader;
 use crate::model::{Ds, Policy};
 use crate::resources::tests::demo_with;
-use crate::scheduling::{of_group, of_set};
+use crate::scheduling::native::desired::{of_group, of_set};
 
 fn owner(api_version: &str, kind: &str, name: &str, uid: &str) -> Value {
     json!([{"apiVersion": api_version, "kind": kind, "name": name, "uid": uid, "controller": true}])
 }
 
-/// A set that uses the template `decode`, and that this is the owner of.
+/// Builds a LeaderWorkerSet with this owner that selects the template `decode`.
 fn set(owner: Value) -> Lws {
     demo_with(json!({
         "metadata": {"ownerReferences": owner, "annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"}},
@@ -65,10 +65,10 @@ fn cache(workloads: Vec<Workload>, sets: Vec<Ds>) -> Cache {
 }
 
 #[test]
-fn gang_nat_55_the_nearest_owner_with_a_workload_counts() {
+fn nearest_ancestor_with_a_workload_is_used() {
     let job = owner("batch/v1", "Job", "train", "job");
     let name = |lws: &Lws, cache: &Cache| {
-        let found = find(lws, cache).expect("it uses one");
+        let found = find(lws, cache).expect("a parent template is selected");
         found
             .map(|workload| workload.key().name.to_string())
             .map_err(|fault| {
@@ -94,40 +94,40 @@ fn gang_nat_55_the_nearest_owner_with_a_workload_counts() {
             vec![workload("w", &of_roles(), other)],
             vec![roles(json!([]))]
         ),
-        Err("no owner of the set has a Workload".into())
+        Err("no owner of the LeaderWorkerSet has a Workload".into())
     );
     assert_eq!(
         here(vec![], vec![]),
-        Err("DisaggregatedSet pd is not there".into())
+        Err("DisaggregatedSet pd does not exist".into())
     );
     let mut successor = roles(job.clone());
     successor.meta.uid = "another".into();
     assert_eq!(
         here(vec![of_job], vec![successor]),
-        Err("DisaggregatedSet pd is not there".into())
+        Err("DisaggregatedSet pd does not exist".into())
     );
     assert_eq!(
         here(vec![], above()),
-        Err("Job train has no Workload, and whose it is cannot be looked up".into())
+        Err("Job train has no Workload, and its owner cannot be looked up".into())
     );
     let circle = vec![roles(of_roles())];
     assert_eq!(
         here(vec![], circle),
-        Err("no owner of the set has a Workload".into())
+        Err("no owner of the LeaderWorkerSet has a Workload".into())
     );
     assert_eq!(
         name(&set(json!([])), &cache(vec![of_set], vec![])),
-        Err("no owner of the set has a Workload".into())
+        Err("no owner of the LeaderWorkerSet has a Workload".into())
     );
     assert_eq!(find(&demo_with(json!({})), &Cache::default()), None);
 }
 
 #[test]
-fn gang_nat_56_pod_groups_of_a_parent_template_are_copies_of_it() {
+fn pod_groups_copy_the_parent_template() {
     let (lws, of) = (set(of_roles()), workload("w", &of_roles(), json!({})));
     let parent = Ok(Arc::new(of));
     let source = Source::of(&lws, &[], Some(&parent)).unwrap().unwrap();
-    let group = |level: &str| of_set(&lws, source, level_of(level), &[]).expect("a group");
+    let group = |level: &str| of_set(&lws, source, level_of(level), &[]).unwrap();
     let own = workload_name(&lws);
     let whole = group("lws");
     assert_eq!(whole.name, format!("{own}-lws"));
@@ -141,7 +141,7 @@ fn gang_nat_56_pod_groups_of_a_parent_template_are_copies_of_it() {
     let scheduling = |value| serde_json::from_value::<Scheduling>(value).unwrap();
     let of_one = |value| of_group(&lws, &scheduling(value), source, &pod, 3);
     let [one] = &*of_one(json!({})).unwrap() else {
-        panic!("one")
+        panic!("expected one PodGroup")
     };
     assert_eq!(one.name, &*pod.scheduling_group);
     assert_eq!(one.terms.policy, Policy::Gang { min_count: 7 });
@@ -161,7 +161,7 @@ fn level_of(level: &str) -> crate::model::Level {
 }
 
 #[test]
-fn gang_nat_56_a_template_that_is_not_there_is_waited_for() {
+fn missing_parent_template_is_reported() {
     let lws = set(of_roles());
     let none = json!({"spec": {"podGroupTemplates": []}});
     let parent = Ok(Arc::new(workload("w", &of_roles(), none)));

@@ -4,15 +4,16 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::*;
+use super::condition;
 use crate::controllers::leaderworkerset::leader_workload::{Found, Workload};
-use crate::controllers::leaderworkerset::tests::fixture;
+use crate::controllers::leaderworkerset::plan_builder::Pass;
+use crate::controllers::leaderworkerset::rollout::Parameters;
 use crate::controllers::leaderworkerset::tests::fixture::{
     NOW, bare, demo_with, key_of, leader_set, pass, revision, running,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::volcano;
-use crate::model::{Environment, ServedKinds, VolcanoGroup, wire};
+use crate::model::{Environment, Kind, Lws, Pod, ServedKinds, VolcanoGroup, wire};
 
 fn asked(scheduling: Value) -> Lws {
     demo_with(json!({"spec": {"scheduling": scheduling}}))
@@ -36,16 +37,7 @@ fn put(snapshot: &mut Snapshot, name: &str, patch: Value) {
         .insert(name.into(), Arc::new(group));
 }
 
-fn condition(pass: &fixture::Pass) -> Value {
-    let conditions = pass.status()["conditions"].clone();
-    let list = conditions.as_array().cloned().unwrap_or_default();
-    let mut found = list
-        .into_iter()
-        .filter(|of| of["type"] == "WorkloadSchedulingCreated");
-    found.next().unwrap_or_default()
-}
-
-/// A set of two groups with their PodGroups, at rest.
+/// Builds 2 running groups with their PodGroups.
 fn two_groups() -> Snapshot {
     let mut snapshot = with_volcano(running(asked(json!({})), (2, 0), "NN"));
     let key = key_of(&snapshot.lws);
@@ -56,7 +48,7 @@ fn two_groups() -> Snapshot {
 }
 
 #[test]
-fn gang_vol_14_pod_groups_come_before_the_leaders() {
+fn pod_groups_are_created_before_the_leaders() {
     let snapshot = with_volcano(bare(asked(json!({}))));
     let pass = pass(&snapshot);
     assert_eq!(
@@ -81,8 +73,8 @@ fn gang_vol_14_pod_groups_come_before_the_leaders() {
         "LeaderWorkerSet"
     );
     assert_eq!(group["spec"]["minMember"], 3);
-    assert_eq!(condition(&pass)["reason"], "SchedulingPrerequisitesCreated");
-    // NAT-28: pods are told nothing besides.
+    assert_eq!(condition(&pass).1, "SchedulingPrerequisitesCreated");
+    // These annotations are specific to the native provider.
     let template = pass.body("StatefulSet")["spec"]["template"].clone();
     let annotations = &template["metadata"]["annotations"];
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
@@ -90,7 +82,7 @@ fn gang_vol_14_pod_groups_come_before_the_leaders() {
 }
 
 #[test]
-fn gang_vol_14_without_scheduling_or_index_the_set_makes_none() {
+fn leader_owned_pod_groups_are_left_to_the_group_controller() {
     let hash = json!({"spec": {"groupIdentity": "Hash", "scheduling": {}}});
     for lws in [demo_with(json!({})), demo_with(hash)] {
         let writes = pass(&with_volcano(bare(lws))).writes();
@@ -100,7 +92,7 @@ fn gang_vol_14_without_scheduling_or_index_the_set_makes_none() {
 }
 
 #[test]
-fn gang_vol_14_revision_of_each_leader() {
+fn pod_groups_below_the_partition_keep_their_revision() {
     let mut snapshot = with_volcano(running(asked(json!({})), (3, 0), "oN"));
     let current = key_of(&snapshot.lws);
     let older: Vec<_> = [("first", 1), ("second", 2)]
@@ -110,30 +102,31 @@ fn gang_vol_14_revision_of_each_leader() {
     snapshot
         .revisions
         .push(revision(&snapshot.lws, &current, 3));
-    let set = snapshot.leader_set.clone().unwrap();
-    let found = Found::judge(&snapshot.lws, Some(Workload::from(&*set))).unwrap();
-    let of = Pass::new(&snapshot, Kind::StatefulSet, found);
-    for (index, partition, key) in [
-        (0, 0, &*current),
-        (0, 1, "old"),
-        (1, 2, &*current),
-        (2, 2, &*current),
-        (2, 3, "second"),
-    ] {
-        assert_eq!(
-            of.slots(3, partition)[index].revision,
-            key,
-            "{index} {partition}"
-        );
-    }
+    let assert_revisions = |snapshot: &Snapshot, partition, expected: [&str; 3]| {
+        let workload = snapshot.leader_set.as_deref().map(Workload::from);
+        let found = Found::judge(&snapshot.lws, workload).unwrap();
+        let mut builder = Pass::new(snapshot, Kind::StatefulSet, found);
+        let rollout = Parameters {
+            partition,
+            replicas: 3,
+            baseline: None,
+            on_delete: false,
+        };
+        builder.prepare_gangs(Some(rollout), NOW);
+        for (index, key) in expected.iter().enumerate() {
+            let name = &*builder.plan.steps[index].intent.target().key.name;
+            assert_eq!(name, format!("demo-{index}-{key}"), "partition {partition}");
+        }
+    };
+    assert_revisions(&snapshot, 0, [&current, &current, &current]);
+    assert_revisions(&snapshot, 2, ["old", &current, &current]);
+    assert_revisions(&snapshot, 3, ["old", &current, "second"]);
     snapshot.revisions = vec![revision(&snapshot.lws, &current, 3)];
-    let found = Found::judge(&snapshot.lws, Some(Workload::from(&*set))).unwrap();
-    let of = Pass::new(&snapshot, Kind::StatefulSet, found);
-    assert_eq!(of.slots(3, 3)[2].revision, current, "no older one is left");
+    assert_revisions(&snapshot, 3, ["old", &current, &current]);
 }
 
 #[test]
-fn gang_vol_14_a_leader_of_an_older_revision_gets_the_size_of_that() {
+fn pod_group_uses_the_size_of_its_revision() {
     let old = demo_with(json!({"spec": {"scheduling": {}, "leaderWorkerTemplate": {"size": 2}}}));
     let mut snapshot = with_volcano(running(asked(json!({})), (2, 0), "oo"));
     snapshot.leader_set = Some(Arc::new(leader_set(&old, "old", (2, 0))));
@@ -144,7 +137,7 @@ fn gang_vol_14_a_leader_of_an_older_revision_gets_the_size_of_that() {
 }
 
 #[test]
-fn gang_vol_16_existing_pod_groups() {
+fn unusable_pod_group_blocks_the_leaders() {
     let key = key_of(&two_groups().lws);
     let name = format!("demo-1-{key}");
     let owner = |kind: &str, name: &str, uid: &str| json!({"ownerReferences": [{"apiVersion": "v", "kind": kind, "name": name, "uid": uid, "controller": true}]});
@@ -154,7 +147,7 @@ fn gang_vol_16_existing_pod_groups() {
         (
             owner("LeaderWorkerSet", "demo", "before"),
             "PodGroupCreateFailed",
-            format!("PodGroup {name} is of an earlier LeaderWorkerSet demo"),
+            format!("PodGroup {name} belongs to a previous LeaderWorkerSet demo"),
             0,
         ),
         (
@@ -184,10 +177,9 @@ fn gang_vol_16_existing_pod_groups() {
             "{message}: {:?}",
             pass.writes()
         );
-        let told = condition(&pass);
         assert_eq!(
-            (&told["status"], &told["reason"], &told["message"]),
-            (&json!("False"), &json!(reason), &json!(message))
+            condition(&pass),
+            ("False".into(), reason.into(), message.clone())
         );
         let about: Vec<_> = pass
             .plan
@@ -202,7 +194,7 @@ fn gang_vol_16_existing_pod_groups() {
 }
 
 #[test]
-fn gang_vol_13_what_keeps_leaders_from_being_applied() {
+fn unsupported_settings_or_missing_crd_block_the_leaders() {
     let unserved = Environment {
         served: ServedKinds::default(),
         ..volcano()
@@ -227,12 +219,12 @@ fn gang_vol_13_what_keeps_leaders_from_being_applied() {
             pass.writes(),
             ["create ControllerRevision revision_missing"]
         );
-        assert_eq!(condition(&pass)["reason"], reason);
+        assert_eq!(condition(&pass).1, reason);
     }
 }
 
 #[test]
-fn gang_vol_14_a_pod_group_of_no_leader_goes_once_no_pod_names_it() {
+fn obsolete_pod_group_is_deleted_once_unreferenced() {
     let mut snapshot = two_groups();
     let deletes = |snapshot: &Snapshot, now: Timestamp| {
         let steps = plan(snapshot, now).plan.steps;
@@ -254,7 +246,7 @@ fn gang_vol_14_a_pod_group_of_no_leader_goes_once_no_pod_names_it() {
 }
 
 #[test]
-fn pod_gate_4_gang_vol_15_a_hash_leader_goes_once_its_pod_group_is_its_own() {
+fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
     let lws = asked(json!({}));
     let leader = |group: &str| -> Pod {
         serde_json::from_value::<wire::Pod>(json!({
@@ -287,7 +279,7 @@ fn pod_gate_4_gang_vol_15_a_hash_leader_goes_once_its_pod_group_is_its_own() {
 }
 
 #[test]
-fn pod_groups_of_a_huge_set_follow_its_leaders_in_batches() {
+fn pod_groups_of_a_huge_lws_are_created_in_batches() {
     for (leaders, batches) in [(0, vec![16, 0]), (150, vec![100, 66, 0])] {
         let lws = demo_with(json!({"spec": {"replicas": 1_000_000, "scheduling": {}}}));
         let mut snapshot = with_volcano(running(lws, (1_000_000, 0), &"N".repeat(leaders)));

@@ -1,0 +1,93 @@
+//! Adopts or deletes the Workloads and PodGroups that a restore or an orphaning deletion left
+//! without an owner.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{annotation, label};
+
+use super::native::workload;
+use super::{Gangs, incarnation, volcano};
+use crate::model::{Kind, Lws, Meta, Pairs, Pod, PodGroup, Workload};
+use crate::plan::Step;
+use crate::plan::ownership::{
+    adopt, adopt_by_lws, adopt_or_delete, controller_reference, delete_orphan, is_named_after,
+};
+
+/// Leader pods by group index.
+type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
+
+impl Gangs {
+    /// Returns the writes for orphaned PodGroups and duplicate Workloads. A needed Workload is
+    /// adopted where it would otherwise be created.
+    pub(crate) fn resolve_orphans(&self, lws: &Lws, leaders: &Leaders<'_>) -> Vec<Step> {
+        let native = self.pod_groups.values();
+        let duplicates = self
+            .adoptable_workloads(lws)
+            .filter(|_| !self.workloads.is_empty());
+        self.orphaned_volcano_groups
+            .iter()
+            .filter_map(|group| volcano_group(lws, leaders, &group.meta))
+            .chain(native.filter_map(|group| pod_group(lws, group)))
+            .chain(duplicates.map(|orphan| delete_orphan(Kind::Workload, &orphan.meta)))
+            .collect()
+    }
+
+    pub(super) fn adoptable_workloads(&self, lws: &Lws) -> impl Iterator<Item = &Arc<Workload>> {
+        self.orphaned_workloads.iter().filter(|orphan| {
+            orphan.meta.is_adoptable()
+                && workload::is_of(orphan, lws)
+                && is_named_after(lws, &orphan.key().name)
+        })
+    }
+
+    /// Returns the Workload name that existing leaders use, unless an orphan has it.
+    ///
+    /// A new name derives from the LeaderWorkerSet's UID, which a restore changes. The name is
+    /// part of the pod template, so keeping it avoids replacing all groups.
+    pub(super) fn inherited_workload_name<'a>(
+        &self,
+        lws: &Lws,
+        leader_annotations: Option<&'a Pairs>,
+    ) -> Option<&'a str> {
+        let (name, _) = incarnation(leader_annotations?.text(annotation::WORKLOAD_NAME));
+        let mut orphans = self.orphaned_workloads.iter();
+        let is_free = orphans.all(|orphan| &*orphan.key().name != name);
+        (is_free && is_named_after(lws, name)).then_some(name)
+    }
+}
+
+/// Adopts a native PodGroup. If no pod uses it, the regular cleanup deletes it later.
+fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
+    let meta = &group.meta;
+    let is_ours = meta.owner.is_none()
+        && !meta.is_terminating()
+        && group
+            .owners
+            .iter()
+            .all(|owner| owner.kind == Kind::Workload.name())
+        && meta.label(label::NAME) == &*lws.key().name
+        && !meta.label(label::SCHEDULING_LEVEL).is_empty()
+        && is_named_after(lws, &meta.key.name);
+    is_ours.then(|| {
+        let mut owners = group.owners.clone();
+        owners.push(controller_reference(Kind::LeaderWorkerSet, &lws.meta));
+        adopt(Kind::PodGroup, meta, owners)
+    })
+}
+
+fn volcano_group(lws: &Lws, leaders: &Leaders<'_>, meta: &Meta) -> Option<Step> {
+    let index = meta.label(label::GROUP_INDEX);
+    if *meta.key.name != volcano::name(&lws.key().name, index, meta.label(label::REVISION)) {
+        return None;
+    }
+    if lws.spec.scheduling.is_some() && lws.spec.group_identity() == GroupIdentity::Ordinal {
+        return Some(adopt_by_lws(Kind::VolcanoPodGroup, meta, lws));
+    }
+    let leader = leaders
+        .get(index)
+        .copied()
+        .filter(|leader| *meta.key.name == volcano::name_for(leader));
+    adopt_or_delete(Kind::VolcanoPodGroup, meta, leader)
+}

@@ -1,0 +1,77 @@
+//! Deletes unused PodGroups.
+//!
+//! A PodGroup can reach the cache before the pods that reference it, so it is deleted only after it
+//! has been continuously unused for a grace period.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use lws_api::names::label;
+
+use super::plan::{LwsGangPlan, LwsInput};
+use crate::model::{Kind, Meta};
+use crate::plan::{IfFailed, Intent, Step, Why};
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+impl LwsGangPlan {
+    /// Plans the deletion of owned PodGroups that are neither in `desired` nor referenced by a pod.
+    pub(super) fn clean_up<'m>(
+        &mut self,
+        input: &LwsInput<'_>,
+        kind: Kind,
+        stored: impl Iterator<Item = &'m Meta>,
+        desired: &BTreeSet<String>,
+    ) {
+        let (gangs, lws) = (input.gangs, input.lws);
+        let unneeded = stored.filter(|group| {
+            group.is_controlled_by(&lws.meta.uid)
+                && !group.is_terminating()
+                && !desired.contains(&*group.key.name)
+                && !gangs.named.contains(&group.key.name)
+        });
+        let has_unseen_leader = unseen_leader_check(input);
+        for group in unneeded {
+            self.status.unneeded.push(group.uid.clone());
+            let since = gangs.unneeded.get(&group.key.name);
+            match left(since.copied(), input.now) {
+                Some(left) => self.requeue(left),
+                None if has_unseen_leader(group) => {}
+                None => {
+                    let intent = Intent::delete_unchanged(kind, group);
+                    let step = Step::new(Why::PodGroupObsolete, intent);
+                    self.plan.steps.push(step.if_failed(IfFailed::Continue));
+                }
+            }
+        }
+    }
+}
+
+/// Returns a check of whether the StatefulSets point to an uncached leader that may use a PodGroup.
+///
+/// A manager that takes over with a stalled pod watch would otherwise delete the PodGroups that
+/// its predecessor created. The event that resolves the difference triggers a reconcile.
+fn unseen_leader_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
+    let leaders: BTreeSet<_> = input.leaders.iter().map(|pod| &pod.meta.uid).collect();
+    let reported = input.leader_sts.map_or(0, |sts| sts.status.replicas);
+    let is_behind = usize::try_from(reported).is_ok_and(|count| count > input.leaders.len());
+    let leaderless: BTreeSet<&str> = input
+        .stateful_sets
+        .values()
+        .filter(|sts| {
+            let owner = sts.meta.owner.as_ref();
+            owner.is_some_and(|owner| owner.kind == "Pod" && !leaders.contains(&owner.uid))
+        })
+        .map(|sts| sts.meta.label(label::GROUP_INDEX))
+        .collect();
+    move |group| is_behind || leaderless.contains(group.label(label::GROUP_INDEX))
+}
+
+/// Returns the rest of the grace period, or `None` if it has expired.
+fn left(since: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
+    let waited = since.map_or(Duration::ZERO, |since| {
+        Duration::try_from(now.duration_since(since)).unwrap_or_default()
+    });
+    PATIENCE.checked_sub(waited).filter(|left| !left.is_zero())
+}

@@ -1,0 +1,249 @@
+//! Plans the objects of the native provider.
+//!
+//! The reconcile of a LeaderWorkerSet writes the Workload and the PodGroup that spans all groups.
+//! The reconcile of a group writes the PodGroups of that group.
+
+use std::collections::BTreeSet;
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::annotation;
+use lws_api::scheduling::Scheduling;
+
+use super::desired::{of_group, of_set};
+use super::names::{Part, carried, pod_group_name};
+use super::templates::{Template, sizes, templates};
+use super::workload::Found;
+use super::{pod_groups, workload};
+use crate::model::{Kind, Level, Lws, Membership, Pod, StatefulSet};
+use crate::plan::ownership::{adopt_by_lws, check_owner};
+use crate::resources::group_size;
+use crate::scheduling::plan::{Clearance, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
+use crate::scheduling::{Fault, Gangs, Reason, Source};
+
+/// Plans the Workload, the PodGroup that spans all groups, and the cleanup of unused PodGroups.
+pub(crate) fn plan_lws(
+    input: &LwsInput<'_>,
+    scheduling: &Scheduling,
+    out: &mut LwsGangPlan,
+) -> Result<(), Fault> {
+    check_served(input.gangs)?;
+    // The webhook sets the field on every annotated pod, so the API server must have dropped it.
+    let ungrouped = input
+        .live_leaders()
+        .find(|leader| is_annotated(leader) && leader.scheduling_group.is_empty());
+    if let Some(leader) = ungrouped {
+        return Err(Fault::field_dropped(&leader.key().name));
+    }
+    let membership = match input.gangs.parent {
+        Some(_) => use_parent_workload(input, scheduling, out)?,
+        None => use_own_workload(input, scheduling, out)?,
+    };
+    if let Some(membership) = membership {
+        let stored = input.gangs.pod_groups.values().map(|group| &group.meta);
+        out.clean_up(
+            input,
+            Kind::PodGroup,
+            stored,
+            &reserved_names(input, &membership),
+        );
+        out.readiness = Clearance::Given(Some(membership));
+    }
+    check_groups(input, scheduling)
+}
+
+/// Creates, adopts or updates the Workload. Returns `None` if the leaders must wait.
+fn use_own_workload(
+    input: &LwsInput<'_>,
+    scheduling: &Scheduling,
+    out: &mut LwsGangPlan,
+) -> Result<Option<Membership>, Fault> {
+    let (lws, gangs) = (input.lws, input.gangs);
+    let exhausted = input.leaders.iter().filter(|pod| pod.is_exhausted());
+    let existing: Vec<_> = input
+        .live_leaders()
+        .filter_map(|leader| leader.group_size())
+        .collect();
+    let sizes = sizes(&lws.spec, &existing, exhausted.count());
+    let (level, templates) = templates(&lws.spec, scheduling, sizes)?;
+    let mut found = workload::find(lws, &gangs.workloads)?;
+    if let Found::Missing(key) = &mut found {
+        // An orphan is only usable if its immutable fields match.
+        let orphan = gangs
+            .adoptable_workloads(lws)
+            .find(|orphan| workload::ensure(lws, &Found::Existing(orphan), &templates).is_ok());
+        if let Some(orphan) = orphan {
+            out.plan
+                .steps
+                .push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
+            let step = adopt_by_lws(Kind::Workload, &orphan.meta, lws);
+            out.require(Some(step), Reason::WorkloadCreateFailed);
+            out.status.is_unfinished = true;
+            return Ok(None);
+        }
+        if let Some(name) = gangs.inherited_workload_name(lws, input.leader_annotations) {
+            *key = key.sibling(name);
+        }
+    }
+    let step = workload::ensure(lws, &found, &templates)?;
+    out.require(step, Reason::WorkloadCreateFailed);
+    match gangs.source(lws)? {
+        Some(source) => ensure_lws_pod_group(input, source, level, &templates, out)?,
+        None if level == Level::Set => {
+            // The PodGroup's owner reference needs the UID of the new Workload.
+            out.status.is_unfinished = true;
+            return Ok(None);
+        }
+        None => {}
+    }
+    let workload = found.name().to_owned();
+    Ok(Some(Membership { level, workload }))
+}
+
+fn use_parent_workload(
+    input: &LwsInput<'_>,
+    scheduling: &Scheduling,
+    out: &mut LwsGangPlan,
+) -> Result<Option<Membership>, Fault> {
+    let level = Level::of(scheduling).ok_or_else(Fault::no_level)?;
+    if level == Level::Role {
+        return Err(Fault::no_roles_of_parent());
+    }
+    let Some(source) = input.gangs.source(input.lws)? else {
+        return Ok(None);
+    };
+    ensure_lws_pod_group(input, source, level, &[], out)?;
+    let workload = source.name(input.lws);
+    Ok(Some(Membership { level, workload }))
+}
+
+fn ensure_lws_pod_group(
+    input: &LwsInput<'_>,
+    source: Source<'_>,
+    level: Level,
+    templates: &[Template],
+    out: &mut LwsGangPlan,
+) -> Result<(), Fault> {
+    if let Some(desired) = of_set(input.lws, source, level, templates) {
+        let stored = input.gangs.pod_groups.get(desired.name.as_str());
+        let step = pod_groups::ensure(&desired, stored)?;
+        out.require(step, Reason::PodGroupCreateFailed);
+    }
+    Ok(())
+}
+
+/// Returns the PodGroups to keep even if no pod references them yet.
+fn reserved_names(input: &LwsInput<'_>, membership: &Membership) -> BTreeSet<String> {
+    let workload = &membership.workload;
+    match membership.level {
+        Level::Set if input.lws.spec.replicas() > 0 => {
+            BTreeSet::from([pod_group_name(workload, Part::Set, "", "")])
+        }
+        // A leader references its PodGroup before that is created.
+        Level::Set | Level::Replica => BTreeSet::new(),
+        Level::Role => input
+            .leaders
+            .iter()
+            .map(|leader| Part::Workers.of_group(carried(leader, workload), leader))
+            .collect(),
+    }
+}
+
+/// Collects the errors of the groups' existing PodGroups for the status condition.
+fn check_groups(input: &LwsInput<'_>, scheduling: &Scheduling) -> Result<(), Fault> {
+    let (lws, gangs) = (input.lws, input.gangs);
+    let Some(source) = gangs.source(lws)? else {
+        return Ok(());
+    };
+    let mut errors = Vec::new();
+    let leaders = input.live_leaders();
+    for leader in leaders.filter(|leader| !leader.scheduling_group.is_empty()) {
+        match of_group(lws, scheduling, source, leader, size(leader, &lws.spec)) {
+            Ok(desired) => errors.extend(desired.iter().filter_map(|group| {
+                pod_groups::judge(group, gangs.pod_groups.get(group.name.as_str())?).err()
+            })),
+            Err(error) => errors.push(error),
+        }
+    }
+    Fault::joined(errors).map_or(Ok(()), Err)
+}
+
+/// Creates or updates the PodGroups of one group.
+pub(crate) fn plan_group(
+    input: &GroupInput<'_>,
+    scheduling: &Scheduling,
+    out: &mut GroupGangPlan,
+) -> Result<(), Fault> {
+    let (lws, gangs, leader) = (input.lws, input.gangs, input.leader);
+    check_served(gangs)?;
+    if leader.scheduling_group.is_empty() {
+        return Err(Fault::field_dropped(&leader.key().name));
+    }
+    let Some(source) = gangs.source(lws)? else {
+        let message = "the Workload of the LeaderWorkerSet does not exist yet";
+        out.blocked = Some(Fault::new(Reason::WorkloadCreateFailed, message));
+        return Ok(());
+    };
+    // An error in one PodGroup must not block the other, which existing pods may be waiting for.
+    let mut errors = Vec::new();
+    for desired in of_group(lws, scheduling, source, leader, size(leader, input.spec))? {
+        let note = format!("Failed to write PodGroup {}", desired.name);
+        let event = input.warning(Reason::PodGroupCreateFailed, note);
+        match pod_groups::ensure(&desired, gangs.pod_groups.get(desired.name.as_str())) {
+            Ok(step) => out.steps.extend(step.map(|step| step.or_else(event))),
+            Err(error) => errors.push(error),
+        }
+    }
+    Fault::joined(errors).map_or(Ok(()), Err)
+}
+
+pub(crate) fn has_pod_groups(
+    gangs: &Gangs,
+    lws: &Lws,
+    scheduling: &Scheduling,
+    leader: &Pod,
+) -> bool {
+    let Ok(Some(source)) = gangs.source(lws) else {
+        return false;
+    };
+    of_group(lws, scheduling, source, leader, size(leader, &lws.spec)).is_ok_and(|desired| {
+        desired.iter().all(|group| {
+            let stored = gangs.pod_groups.get(group.name.as_str());
+            stored.is_some_and(|stored| pod_groups::judge(group, stored).is_ok())
+        })
+    })
+}
+
+pub(crate) fn worker_membership(input: &GroupInput<'_>) -> Option<Membership> {
+    let level = Level::of(input.lws.spec.scheduling.as_ref()?)?;
+    let name = input.gangs.source(input.lws).ok()??.name(input.lws);
+    let workload = carried(input.leader, &name).to_owned();
+    Some(Membership { level, workload })
+}
+
+/// Detects a worker StatefulSet that an earlier release created without the leader's incarnation
+/// suffix. Hash leaders have no suffix.
+pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
+    let current = workers.template_annotations.text(annotation::WORKLOAD_NAME);
+    is_annotated(input.leader)
+        && !input.leader.is_hash()
+        && worker_membership(input).is_some_and(|desired| desired.workload != current)
+}
+
+fn check_served(gangs: &Gangs) -> Result<(), Fault> {
+    let served = gangs.environment.served;
+    if served.workload && served.pod_group {
+        Ok(())
+    } else {
+        Err(Fault::not_served())
+    }
+}
+
+fn is_annotated(pod: &Pod) -> bool {
+    let level = pod.meta.annotation(annotation::WORKLOAD_AWARE_SCHEDULING);
+    !level.is_empty()
+}
+
+/// Returns the group size. The leader's annotation is correct even if its revision is not cached.
+fn size(leader: &Pod, spec: &LeaderWorkerSetSpec) -> u32 {
+    leader.group_size().unwrap_or_else(|| group_size(spec))
+}

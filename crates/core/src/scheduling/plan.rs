@@ -1,0 +1,120 @@
+//! The inputs and outputs that all providers share.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+
+use super::condition::Prepared;
+use super::error::{Fault, Reason};
+use super::snapshot::Gangs;
+use crate::model::{Lws, Membership, Pairs, Pod, StatefulSet};
+use crate::plan::events::{Action, Notice};
+use crate::plan::{IfFailed, Plan, PlanError, Step};
+
+/// A LeaderWorkerSet whose leader workload is about to be written.
+pub(crate) struct LwsInput<'a> {
+    pub lws: &'a Lws,
+    pub gangs: &'a Gangs,
+    pub leaders: &'a [Arc<Pod>],
+    pub leader_sts: Option<&'a StatefulSet>,
+    /// The StatefulSets with the LeaderWorkerSet's name label, by name.
+    pub stateful_sets: &'a BTreeMap<Arc<str>, Arc<StatefulSet>>,
+    /// The annotations of the existing leader template, or of a restored leader.
+    pub leader_annotations: Option<&'a Pairs>,
+    /// `None` with Hash identity.
+    pub ordinals: Option<Ordinals<'a>>,
+    pub now: Timestamp,
+}
+
+/// The desired state of the leader StatefulSet, which predicts the leaders that will exist.
+pub(crate) struct Ordinals<'a> {
+    pub replicas: u32,
+    pub partition: u32,
+    /// The revision key of leaders at or above the partition.
+    pub revision: &'a str,
+    /// The revision key of missing leaders below the partition.
+    pub previous_revision: &'a str,
+    /// Returns the spec at a revision key, or `None` if the live spec applies.
+    pub spec_at: &'a dyn Fn(&str) -> Result<Option<LeaderWorkerSetSpec>, Fault>,
+}
+
+impl LwsInput<'_> {
+    /// Returns the leaders that are not terminating, ordered by group index.
+    pub(super) fn live_leaders(&self) -> impl Iterator<Item = &Arc<Pod>> {
+        let mut leaders: Vec<_> = self.leaders.iter().collect();
+        leaders.retain(|leader| !leader.meta.is_terminating());
+        leaders.sort_by_cached_key(|leader| leader.meta.group_index());
+        leaders.into_iter()
+    }
+}
+
+/// The decision whether the leader workload may be written.
+#[derive(Default)]
+pub(crate) enum Clearance {
+    /// It may be written, with this gang reference in its pod template.
+    Given(Option<Membership>),
+    /// It must wait, because its pods would not be scheduled as a gang.
+    #[default]
+    Refused,
+}
+
+/// A provider's result for a LeaderWorkerSet.
+#[derive(Default)]
+pub(crate) struct LwsGangPlan {
+    pub plan: Plan,
+    pub readiness: Clearance,
+    /// The input of the status condition. Its step indexes refer to `plan`.
+    pub status: Prepared,
+}
+
+impl LwsGangPlan {
+    /// Adds a step whose failure skips the leader workload and is reported with `reason`.
+    pub(super) fn require(&mut self, step: Option<Step>, reason: Reason) {
+        if let Some(step) = step {
+            self.status.steps.push((self.plan.steps.len(), reason));
+            self.plan.steps.push(step.if_failed(IfFailed::Report));
+        }
+    }
+
+    pub(super) fn requeue(&mut self, delay: Duration) {
+        self.plan.wake_after = Some(delay.min(self.plan.wake_after.unwrap_or(delay)));
+    }
+}
+
+/// A group whose leader exists.
+pub(crate) struct GroupInput<'a> {
+    pub lws: &'a Lws,
+    pub gangs: &'a Gangs,
+    pub leader: &'a Pod,
+    /// The spec at the leader's revision.
+    pub spec: &'a LeaderWorkerSetSpec,
+}
+
+impl GroupInput<'_> {
+    /// Builds a warning event. Only the LeaderWorkerSet controller writes the status condition.
+    pub(super) fn warning(&self, reason: Reason, note: String) -> Notice {
+        Notice::warning(self.lws, reason.as_str(), Action::Create, note).related(self.leader)
+    }
+}
+
+/// A provider's result for a group.
+#[derive(Default)]
+pub(crate) struct GroupGangPlan {
+    /// The writes, which apply even if the group is blocked.
+    pub steps: Vec<Step>,
+    pub event: Option<Notice>,
+    /// The reason why the leader must stay gated and get no workers, if any.
+    pub blocked: Option<Fault>,
+}
+
+impl From<Fault> for PlanError {
+    fn from(error: Fault) -> Self {
+        Self {
+            message: error.message,
+            retry_after: None,
+        }
+    }
+}

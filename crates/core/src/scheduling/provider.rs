@@ -1,0 +1,95 @@
+//! Dispatches to the configured gang scheduling provider.
+
+use lws_api::scheduling::Scheduling;
+
+use super::error::Fault;
+use super::native::plan as native;
+use super::plan::{GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
+use super::snapshot::Gangs;
+use super::volcano::plan as volcano;
+use crate::model::{Lws, Membership, Pod, SchedulerProvider, StatefulSet};
+
+/// A gang scheduling implementation.
+#[derive(Clone, Copy)]
+pub(crate) enum Provider {
+    /// No provider is configured, so `spec.scheduling` is an error.
+    Disabled,
+    /// Workloads and PodGroups of `scheduling.k8s.io`. Applies only with `spec.scheduling`.
+    Native,
+    /// Volcano PodGroups. Applies to every LeaderWorkerSet.
+    Volcano,
+}
+
+impl Provider {
+    /// Plans the objects that must exist before the leader workload is written.
+    ///
+    /// Errors that affect only single groups are reported but do not block the leader workload.
+    pub fn plan_lws(self, input: &LwsInput<'_>, scheduling: &Scheduling) -> LwsGangPlan {
+        let mut out = LwsGangPlan::default();
+        let result = match self {
+            Self::Disabled => Err(Fault::no_provider()),
+            Self::Native => native::plan_lws(input, scheduling, &mut out),
+            Self::Volcano => volcano::plan_lws(input, scheduling, &mut out),
+        };
+        if let Err(error) = result {
+            out.plan.errors.push(error.clone().into());
+            out.status.fault = Some(error);
+        }
+        out
+    }
+
+    /// Plans the PodGroups that must exist before a group is scheduled.
+    pub fn plan_group(self, input: &GroupInput<'_>) -> GroupGangPlan {
+        let mut out = GroupGangPlan::default();
+        let result = match (self, &input.lws.spec.scheduling) {
+            (Self::Disabled | Self::Native, None) => Ok(()),
+            (Self::Disabled, Some(_)) => Err(Fault::no_provider()),
+            (Self::Native, Some(scheduling)) => native::plan_group(input, scheduling, &mut out),
+            (Self::Volcano, _) => volcano::plan_group(input, &mut out),
+        };
+        // For a routine wait, which needs no warning, providers set `blocked` and return `Ok`.
+        if let Err(error) = result {
+            out.event = Some(input.warning(error.reason, error.message.clone()));
+            out.blocked = Some(error);
+        }
+        out
+    }
+
+    /// Returns the gang reference for the worker pod template, if the provider needs one.
+    pub fn worker_membership(self, input: &GroupInput<'_>) -> Option<Membership> {
+        match self {
+            Self::Native => native::worker_membership(input),
+            Self::Disabled | Self::Volcano => None,
+        }
+    }
+
+    /// Returns whether the pods of `workers` join a different gang than their leader.
+    pub fn is_split(self, input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
+        match self {
+            Self::Native => native::is_split(input, workers),
+            Self::Disabled | Self::Volcano => false,
+        }
+    }
+}
+
+impl Gangs {
+    pub(crate) fn provider(&self) -> Provider {
+        match self.environment.scheduler_provider {
+            None => Provider::Disabled,
+            Some(SchedulerProvider::Kubernetes) => Provider::Native,
+            Some(SchedulerProvider::Volcano) => Provider::Volcano,
+        }
+    }
+
+    /// Returns whether the PodGroups of a Hash leader are usable, so that it can be ungated.
+    pub(crate) fn has_groups_of(&self, leader: &Pod, lws: &Lws) -> bool {
+        match (self.provider(), &lws.spec.scheduling) {
+            (Provider::Disabled | Provider::Native, None) => true,
+            (Provider::Disabled, Some(_)) => false,
+            (Provider::Native, Some(scheduling)) => {
+                native::has_pod_groups(self, lws, scheduling, leader)
+            }
+            (Provider::Volcano, _) => volcano::has_pod_group(self, lws, leader),
+        }
+    }
+}

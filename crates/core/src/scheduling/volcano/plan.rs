@@ -1,0 +1,196 @@
+//! Plans the PodGroups of the Volcano provider.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lws_api::names::label;
+use lws_api::scheduling::Scheduling;
+
+use super::{Owner, Wanted, check, create, is_member, judge, name, name_for};
+use crate::model::{Kind, Lws, Pod};
+use crate::plan::batch::{CreateBatch, NEXT_BATCH_DELAY};
+use crate::plan::events::Reference;
+use crate::resources::group_size;
+use crate::scheduling::plan::{
+    Clearance, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput, Ordinals,
+};
+use crate::scheduling::{Fault, Gangs, Reason};
+
+/// The number of missing leaders whose PodGroups are created in advance.
+///
+/// The others get a PodGroup once they exist, and Volcano keeps them pending until then. A pod
+/// quota therefore also limits PodGroups.
+const LOOKAHEAD: usize = 16;
+
+/// A group index that needs a PodGroup.
+struct Slot<'a> {
+    index: u32,
+    /// The revision that the leader has, or will be created from.
+    revision: &'a str,
+    leader: Option<&'a Pod>,
+}
+
+/// Plans the PodGroups that the LeaderWorkerSet owns, and collects the errors of single groups.
+pub(crate) fn plan_lws(
+    input: &LwsInput<'_>,
+    scheduling: &Scheduling,
+    out: &mut LwsGangPlan,
+) -> Result<(), Fault> {
+    if !input.gangs.environment.served.pod_group {
+        return Err(Fault::volcano_not_served());
+    }
+    check(scheduling)?;
+    if let Some(ordinals) = &input.ordinals {
+        ensure_pod_groups(input, ordinals, out)?;
+    }
+    out.readiness = Clearance::Given(None);
+
+    let errors = input.live_leaders().filter_map(|leader| {
+        if !is_member(leader) {
+            return Some(Fault::names_no_group(&leader.key().name));
+        }
+        let stored = input.gangs.volcano_groups.get(leader.volcano_group())?;
+        let blocked = judge(stored, owner(input.lws, leader)).err()?;
+        Some(blocked.into_error())
+    });
+    Fault::joined(errors.collect()).map_or(Ok(()), Err)
+}
+
+fn ensure_pod_groups(
+    input: &LwsInput<'_>,
+    ordinals: &Ordinals<'_>,
+    out: &mut LwsGangPlan,
+) -> Result<(), Fault> {
+    let (lws, owner) = (input.lws, Owner::Set(input.lws));
+    let (mut desired, mut errors) = (BTreeSet::new(), Vec::new());
+    let mut batch = CreateBatch::default();
+    for slot in slots(input, ordinals) {
+        let group = &slot.index.to_string();
+        let name = name(&lws.key().name, group, slot.revision);
+        let regarding: Reference = slot.leader.map_or_else(|| lws.into(), Into::into);
+        let stored = input.gangs.volcano_groups.get(name.as_str());
+        match stored.map(|stored| judge(stored, owner)) {
+            Some(Ok(())) => {}
+            Some(Err(blocked)) => {
+                out.plan.notices.extend(blocked.event(regarding));
+                errors.push(blocked.into_error());
+            }
+            None if batch.is_full() => {
+                out.status.is_unfinished = true;
+                out.requeue(NEXT_BATCH_DELAY);
+            }
+            None => match (ordinals.spec_at)(slot.revision) {
+                Ok(spec) => {
+                    let step = create(&Wanted {
+                        lws,
+                        spec: spec.as_ref().unwrap_or(&lws.spec),
+                        name: &name,
+                        group,
+                        revision: slot.revision,
+                        owner,
+                        regarding,
+                    });
+                    batch.record(&step);
+                    out.require(Some(step), Reason::PodGroupCreateFailed);
+                }
+                Err(error) => errors.push(error),
+            },
+        }
+        desired.insert(name);
+    }
+    let stored = input.gangs.volcano_groups.values().map(|group| &group.meta);
+    out.clean_up(input, Kind::VolcanoPodGroup, stored, &desired);
+    Fault::joined(errors).map_or(Ok(()), Err)
+}
+
+/// Lists the desired indexes that have a leader or a PodGroup, or get a leader next.
+fn slots<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Slot<'a>> {
+    let leaders: BTreeMap<u32, &Pod> = input
+        .leaders
+        .iter()
+        .rev()
+        .filter_map(|leader| Some((leader.meta.group_index()?, &**leader)))
+        .collect();
+    let stored = input.gangs.volcano_groups.values();
+    let indexes: BTreeSet<u32> = (0..ordinals.replicas)
+        .filter(|index| !leaders.contains_key(index))
+        .take(LOOKAHEAD)
+        .chain(leaders.keys().copied())
+        .chain(stored.filter_map(|group| group.meta.group_index()))
+        .collect();
+    let slot = |&index: &u32| {
+        let leader = leaders.get(&index).copied();
+        let revision = match leader.map(|leader| leader.meta.label(label::REVISION)) {
+            _ if index >= ordinals.partition => ordinals.revision,
+            None | Some("") => ordinals.previous_revision,
+            Some(own) => own,
+        };
+        Slot {
+            index,
+            revision,
+            leader,
+        }
+    };
+    indexes.range(..ordinals.replicas).map(slot).collect()
+}
+
+/// Checks the PodGroup of one group, and creates it if the leader is to own it.
+pub(crate) fn plan_group(input: &GroupInput<'_>, out: &mut GroupGangPlan) -> Result<(), Fault> {
+    let (lws, leader, spec) = (input.lws, input.leader, input.spec);
+    let is_served = input.gangs.environment.served.pod_group;
+    // A group that predates the provider must keep running. Only new workers need its PodGroup.
+    let predates_provider = lws.spec.scheduling.is_none() && !is_member(leader);
+    if predates_provider && (group_size(spec) < 2 || !is_served) {
+        return Ok(());
+    }
+    if !is_served {
+        return Err(Fault::volcano_not_served());
+    }
+    if let Some(scheduling) = &lws.spec.scheduling {
+        check(scheduling)?;
+        if !is_member(leader) {
+            return Err(Fault::names_no_group(&leader.key().name));
+        }
+    }
+    let (name, owner) = (&name_for(leader), owner(lws, leader));
+    let stored = input.gangs.volcano_groups.get(name.as_str());
+    match stored.map(|stored| judge(stored, owner)) {
+        Some(Ok(())) => {}
+        Some(Err(blocked)) => {
+            out.event = blocked.event(leader.into());
+            out.blocked = Some(blocked.into_error());
+        }
+        None if matches!(owner, Owner::Set(_)) => out.blocked = Some(Fault::no_group_yet(name)),
+        None => {
+            let step = create(&Wanted {
+                lws,
+                spec,
+                name,
+                group: leader.meta.label(label::GROUP_INDEX),
+                revision: leader.meta.label(label::REVISION),
+                owner,
+                regarding: leader.into(),
+            });
+            let note = format!("Failed to create PodGroup {name}");
+            let event = input.warning(Reason::PodGroupCreateFailed, note);
+            out.steps.push(step.or_else(event));
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn has_pod_group(gangs: &Gangs, lws: &Lws, leader: &Pod) -> bool {
+    // A leader that predates the provider may run without a gang, unless one is requested.
+    if !is_member(leader) {
+        return lws.spec.scheduling.is_none();
+    }
+    let stored = gangs.volcano_groups.get(leader.volcano_group());
+    stored.is_some_and(|stored| judge(stored, Owner::Leader(leader)).is_ok())
+}
+
+fn owner<'a>(lws: &'a Lws, leader: &'a Pod) -> Owner<'a> {
+    if lws.spec.scheduling.is_some() && !leader.is_hash() {
+        Owner::Set(lws)
+    } else {
+        Owner::Leader(leader)
+    }
+}
