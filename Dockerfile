@@ -1,8 +1,8 @@
-# The manager as an image: a static binary, nothing else, no root.
+# Builds the manager image: a static binary that runs as a non-root user.
 #
 #   docker buildx build --platform linux/amd64,linux/arm64 --tag IMAGE .
 #
-# Each platform builds for itself; on this base the compiler's own target is musl, so the binary is static.
+# Each platform compiles natively. Alpine's Rust targets musl, so the binary is statically linked.
 FROM docker.io/library/rust:1-alpine AS build
 ARG LWS_GIT_VERSION=v0.0.0-main
 ARG LWS_GIT_COMMIT

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: lws
-description: Groups of pods as one unit (LeaderWorkerSet), and several of them as one service (DisaggregatedSet)
+description: A controller for the LeaderWorkerSet and DisaggregatedSet APIs
 type: application
 version: 0.1.0
 appVersion: v0.1.0

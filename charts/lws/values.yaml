@@ -1,23 +1,24 @@
-# Names of the objects: <release>-lws, or only <release> when that contains "lws". Webhook configurations, their Service and the
-# certificates have fixed names: one installation per cluster.
+# Objects are named <release>-lws, or <release> if that contains "lws". The webhook configurations,
+# their Service and the certificates have fixed names, so a cluster can have only one installation.
 nameOverride: ""
 fullnameOverride: ""
 
-# Metrics Service and port, a ServiceMonitor (needs the Prometheus operator) and a Role for Prometheus.
+# Creates the metrics Service, a ServiceMonitor and a Role. Requires the Prometheus Operator.
 enablePrometheus: false
 serviceMonitor:
   extraLabels: {}
 
-# Certificates by cert-manager instead of by the manager itself.
+# Uses cert-manager instead of the manager's built-in certificate rotation.
 enableCertManager: false
 
-# Validation of DisaggregatedSets, and the roles for people. CRDs, controller and the manager's own rights are always there.
+# Installs the DisaggregatedSet validating webhook and user roles. The CRDs, the controller and its
+# RBAC permissions are always installed.
 enableDisaggregatedSet: true
 
-# With more than one, one leads and the others stand by; all of them serve webhooks.
+# All replicas serve webhooks. Only the elected leader reconciles.
 replicaCount: 2
 podDisruptionBudget:
-  # Only with more than one replica.
+  # Applies only if replicaCount is greater than 1.
   enabled: true
 
 imagePullSecrets: []
@@ -25,7 +26,7 @@ image:
   manager:
     # No image is published. Build one as docs/getting-started/install.md describes.
     repository: localhost/lws
-    # Empty: the version of the chart's application.
+    # Defaults to the chart's appVersion.
     tag: ""
     pullPolicy: IfNotPresent
 
@@ -46,7 +47,7 @@ serviceAccount:
 service:
   # Type of the metrics Service.
   type: ClusterIP
-  # Port of the webhooks as the container declares it. The manager listens on config.webhook.port.
+  # Container port of the webhooks. It must match config.webhook.port.
   port: 9443
 webhook:
   timeoutSeconds: 10
@@ -73,17 +74,17 @@ resources:
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
-# Empty: replicas prefer different nodes.
+# Defaults to a preferred anti-affinity that spreads the replicas over nodes.
 affinity: {}
 
-# Detail of the log; 2 shows what reconciling does.
+# Log verbosity. Level 2 logs the actions of each reconcile.
 logLevel: 2
-# More arguments of the manager.
+# Additional command-line arguments for the manager.
 extraArgs: []
 
-# schedulerProvider: volcano, or kubernetes.
+# Set schedulerProvider to volcano or kubernetes to enable gang scheduling.
 gangSchedulingManagement: {}
-# Such as WorkloadAwareScheduling: true.
+# For example, WorkloadAwareScheduling: true.
 featureGates: {}
-# Put over the configuration file that the values above lead to, member by member.
+# Merged into the generated configuration file. Fields set here take precedence.
 config: {}

@@ -1,4 +1,5 @@
-# Teaches Argo CD the health of both kinds: kubectl patch configmap argocd-cm -n argocd --patch-file config/argo-cd/health.yaml
+# Argo CD health checks for LeaderWorkerSets and DisaggregatedSets. Install them with:
+# kubectl patch configmap argocd-cm -n argocd --patch-file config/argo-cd/health.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:

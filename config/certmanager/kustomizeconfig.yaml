@@ -1,4 +1,4 @@
-# The issuer of a certificate is renamed with it.
+# Updates a Certificate's issuerRef when kustomize renames the Issuer.
 nameReference:
 - kind: Issuer
   group: cert-manager.io

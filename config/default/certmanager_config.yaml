@@ -1,4 +1,4 @@
-# CRT-9: the manager serves what cert-manager made.
+# Disables the built-in certificate rotation, so the manager serves cert-manager's certificate.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# CRT-9: /metrics has a certificate of cert-manager's, too.
+# Mounts the metrics certificate that cert-manager issues.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# Writes the names that prefix and namespace lead to into the certificates and the webhook configurations.
+# Copies the final names and namespace into the Certificates and webhook configurations.
 - source: {kind: Certificate, name: serving-cert, fieldPath: metadata.namespace}
   targets:
   - select: {kind: MutatingWebhookConfiguration}

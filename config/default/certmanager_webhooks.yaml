@@ -1,4 +1,4 @@
-# CRT-10: without it the API server trusts no webhook of ours. certmanager_names.yaml fills in the two names.
+# Has cert-manager inject its CA into caBundle. certmanager_names.yaml replaces the placeholders.
 apiVersion: admissionregistration.k8s.io/v1
 kind: AnyWebhookConfiguration
 metadata:

@@ -1,8 +1,8 @@
-# What `kubectl apply -k config/default` installs, and what manifests.yaml is rendered from.
+# The default installation. manifests.yaml is rendered from this file.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 
-# Change this to install elsewhere. One installation per cluster: the webhook configurations have fixed names.
+# The webhook configurations have fixed names, so a cluster can have only one installation.
 namespace: lws-system
 namePrefix: lws-
 
@@ -17,8 +17,8 @@ resources:
 - ../rbac
 - ../manager
 - ../webhook
-# The manager makes its certificates itself. To leave them to cert-manager, replace this line by ../certmanager and enable the
-# blocks [CERTMANAGER] below.
+# The manager generates its own certificates. To use cert-manager, replace the next line with
+# ../certmanager and uncomment the CERTMANAGER block below.
 - ../internalcert
 # ServiceMonitor, alerts and dashboard; needs the Prometheus operator.
 # - ../prometheus

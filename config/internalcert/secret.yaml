@@ -1,4 +1,4 @@
-# CRT-1: empty; the manager fills it.
+# The manager stores its CA and serving certificate in this Secret.
 apiVersion: v1
 kind: Secret
 metadata:

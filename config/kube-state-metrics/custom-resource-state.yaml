@@ -1,6 +1,6 @@
-# For kube-state-metrics: --custom-resource-state-config-file=<this file>. Its account needs list and watch of the two kinds, as the
-# roles lws-leaderworkerset-viewer-role and lws-disaggregatedset-viewer-role have them, and of customresourcedefinitions
-# (apiextensions.k8s.io), in which it looks for kinds.
+# Pass this file to kube-state-metrics with --custom-resource-state-config-file. Its ServiceAccount
+# needs list and watch on CustomResourceDefinitions, and the ClusterRoles
+# lws-leaderworkerset-viewer-role and lws-disaggregatedset-viewer-role.
 kind: CustomResourceStateMetrics
 spec:
   resources:

@@ -1,4 +1,4 @@
-# DEP-4
+# The webhooks fail closed, so a node drain must leave one replica running.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

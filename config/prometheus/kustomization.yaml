@@ -1,4 +1,4 @@
-# KUS-1: for config/default, which adds the prefix of the names.
+# Wraps the Prometheus component so that config/default can list it as a resource.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: lws-system

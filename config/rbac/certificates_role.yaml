@@ -1,11 +1,11 @@
-# RBAC-8: the only Secret that the manager may read.
+# Grants access to the webhook certificate Secret, the only Secret that the manager can read.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: certificates-role
   namespace: system
 rules:
-# The name is that of the configuration (internalCertManagement.webhookSecretName).
+# The name must match internalCertManagement.webhookSecretName in the configuration.
 - apiGroups: [""]
   resources: [secrets]
   resourceNames: [webhook-server-cert]

@@ -13,7 +13,7 @@ resources:
 - certificates_role_binding.yaml
 - metrics_reader.yaml
 - metrics_reader_binding.yaml
-# People, by way of the roles admin, edit and view.
+# User roles, aggregated into the built-in ClusterRoles admin, edit and view.
 - leaderworkerset_admin_role.yaml
 - leaderworkerset_editor_role.yaml
 - leaderworkerset_viewer_role.yaml

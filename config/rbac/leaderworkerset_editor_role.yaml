@@ -1,4 +1,4 @@
-# RBAC-6: part of the built-in role edit.
+# Aggregated into the built-in ClusterRole edit.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,4 +1,4 @@
-# RBAC-6: part of the built-in role view.
+# Aggregated into the built-in ClusterRole view.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,4 +1,4 @@
-# RBAC-3: bind this to whoever scrapes /metrics.
+# Bind this to the ServiceAccount that scrapes /metrics.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

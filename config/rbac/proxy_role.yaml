@@ -1,4 +1,4 @@
-# RBAC-2: who may read /metrics is asked of the API server.
+# Lets the manager authenticate and authorize requests to /metrics.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

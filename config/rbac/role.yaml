@@ -1,4 +1,4 @@
-# RBAC-1: what the manager may do in the whole cluster. It reads no Secret by way of this role (RBAC-8).
+# Cluster-wide permissions of the manager. They include no access to Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -8,15 +8,15 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
-# Topology of the node of a leader.
+# Exclusive placement reads the topology label of the leader's node.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# Groups. Pods are created only as dry runs, to check a new template.
+# Pods are created only as dry runs, to check a new template.
 - apiGroups: [""]
   resources: [pods]
   verbs: [create, delete, get, list, patch, update, watch]
-# Hash: the readiness of a group is a condition of its leader.
+# With Hash identity, group readiness is a condition of the leader pod.
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [get, patch, update]
@@ -46,7 +46,7 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets, controllerrevisions]
   verbs: [create, delete, get, list, patch, update, watch]
-# Hash: leaders, and what became of them.
+# With Hash identity, a Deployment runs the leaders.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [create, delete, get, list, patch, update, watch]
@@ -56,7 +56,7 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets/finalizers, controllerrevisions/finalizers]
   verbs: [update]
-# The children of DisaggregatedSets are created and deleted, too.
+# DisaggregatedSets create and delete LeaderWorkerSets.
 - apiGroups: [leaderworkerset.x-k8s.io]
   resources: [leaderworkersets]
   verbs: [create, delete, get, list, patch, update, watch]
@@ -75,7 +75,7 @@ rules:
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsets/finalizers]
   verbs: [update]
-# Gang scheduling by Kubernetes; without effect where the API is absent.
+# Native gang scheduling. The rule has no effect if the API is not served.
 - apiGroups: [scheduling.k8s.io]
   resources: [workloads, podgroups]
   verbs: [create, delete, get, list, patch, update, watch]

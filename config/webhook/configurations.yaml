@@ -1,4 +1,5 @@
-# WHK-2. The scope is the default; spelled out, since the API server stores it, and server-side apply compares lists of rules as a whole.
+# The default scope is set explicitly because the API server stores it and server-side apply
+# compares lists of rules atomically.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -29,7 +30,8 @@ webhooks:
   rules:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
-# Optional: without it, the controller paces an edit of the leaders' template only once it sees it.
+# Applies the rollout budget to `kubectl rollout restart` of a leader StatefulSet. It fails open, in
+# which case the budget applies once the controller observes the change.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:

@@ -1,4 +1,4 @@
-# The Service is renamed and moved in the webhook configurations, too.
+# Updates the Service's name and namespace in the webhook configurations.
 nameReference:
 - kind: Service
   version: v1

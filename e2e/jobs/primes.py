@@ -18,7 +18,7 @@ SIZE = int(os.environ["LWS_GROUP_SIZE"])
 
 @ray.remote
 def count(limit):
-    """The primes below `limit` among the numbers that are the share of the node that runs this."""
+    """Counts the primes in this node's share of the numbers below `limit`."""
     index = int(os.environ["LWS_WORKER_INDEX"])
     share = range(2 + index, limit, SIZE)
     primes = sum(all(number % divisor for divisor in range(2, int(number**0.5) + 1)) for number in share)

@@ -1,5 +1,5 @@
-# A Ray cluster whose members find each other by the environment that every member of a group has, as vLLM starts one (see
-# examples/vllm/ray.yaml), with as few processes and as little memory as Ray can do with.
+# A minimal Ray cluster whose pods find each other through the LWS_* environment variables, as in
+# examples/vllm/ray.yaml.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -40,7 +40,8 @@ spec:
         - name: job
           image: lws.example/ray:local
           command: [/bin/sh, -c]
-          # Tries until the head takes this node; from then on, which the socket shows, ends with any of Ray's processes.
+          # Retry until the node has joined, which creates the socket. After that, exit when any Ray
+          # process exits.
           args:
           - |
             trap exit TERM

@@ -1,4 +1,4 @@
-# PodGroup of Volcano, as far as a controller writes it: made from the rules in gang-scheduling.md, not from Volcano's own CRD.
+# A minimal hand-written CRD for Volcano's PodGroup, with the fields that the controller writes.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

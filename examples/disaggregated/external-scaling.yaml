@@ -1,5 +1,6 @@
-# The size of `decode` comes from outside: from the DisaggregatedSetRoleScaler `autoscaled-decode`, which the controller makes.
-# By hand: kubectl scale disaggregatedsetrolescaler autoscaled-decode --replicas=3
+# The controller creates the DisaggregatedSetRoleScaler `autoscaled-decode`, which sets the size of
+# `decode`. To scale it manually:
+# kubectl scale disaggregatedsetrolescaler autoscaled-decode --replicas=3
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:
@@ -7,7 +8,7 @@ metadata:
 spec:
   roles:
   - name: prefill
-    metadata: {labels: {component: prefill}}      # for the LeaderWorkerSet of the role, e.g. a queue name
+    metadata: {labels: {component: prefill}}      # copied to the child LeaderWorkerSet
     spec:
       replicas: 1
       rolloutStrategy:
@@ -22,7 +23,7 @@ spec:
               image: registry.k8s.io/pause:3.10
               resources: {requests: {cpu: 50m, memory: 64Mi}}
   - name: decode
-    metadata: {labels: {component: decode}}      # for the LeaderWorkerSet of the role, e.g. a queue name
+    metadata: {labels: {component: decode}}      # copied to the child LeaderWorkerSet
     scaling: {mode: External}
     spec:
       rolloutStrategy:
@@ -44,7 +45,7 @@ metadata:
 spec:
   scaleTargetRef:
     apiVersion: disaggregatedset.x-k8s.io/v1
-    kind: DisaggregatedSetRoleScaler       # never the LeaderWorkerSet of the role: its size is the controller's
+    kind: DisaggregatedSetRoleScaler       # do not target the child LeaderWorkerSet
     name: autoscaled-decode
   minReplicas: 1
   maxReplicas: 5

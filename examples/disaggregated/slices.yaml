@@ -1,4 +1,4 @@
-# Two copies of the whole service. All pods of a slice run in one domain (here: one node), and no two slices share one.
+# Two copies of the service. Each slice has exclusive use of one topology domain, here a node.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:
@@ -10,7 +10,7 @@ spec:
     topology: kubernetes.io/hostname
   roles:
   - name: prefill
-    metadata: {labels: {component: prefill}}      # for the LeaderWorkerSet of the role, e.g. a queue name
+    metadata: {labels: {component: prefill}}      # copied to the child LeaderWorkerSet
     spec:
       replicas: 1
       rolloutStrategy:
@@ -25,7 +25,7 @@ spec:
               image: registry.k8s.io/pause:3.10
               resources: {requests: {cpu: 50m, memory: 64Mi}}
   - name: decode
-    metadata: {labels: {component: decode}}      # for the LeaderWorkerSet of the role, e.g. a queue name
+    metadata: {labels: {component: decode}}      # copied to the child LeaderWorkerSet
     spec:
       replicas: 2
       rolloutStrategy:

@@ -1,5 +1,5 @@
-# The groups of `decode` are divided among two sub-roles for a router: every pod of a group carries the label
-# disaggregatedset.x-k8s.io/subrole with the name of its sub-role. Moving a group to another sub-role restarts nothing.
+# Divides the groups of `decode` into two sub-roles. A router selects them by the pod label
+# disaggregatedset.x-k8s.io/subrole. Moving a group to another sub-role restarts no pod.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:

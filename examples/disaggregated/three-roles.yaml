@@ -1,4 +1,4 @@
-# Three roles, one of them with two pods a group. With maxSurge 1 and maxUnavailable 0 no role loses a ready group in a rollout.
+# Three roles. With maxSurge 1 and maxUnavailable 0, no role loses capacity during a rollout.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   roles:
   - name: encode
-    metadata: {labels: {component: encode}}      # for the LeaderWorkerSet of the role, e.g. a queue name
+    metadata: {labels: {component: encode}}      # copied to the child LeaderWorkerSet
     spec:
       replicas: 2
       rolloutStrategy:
@@ -21,7 +21,7 @@ spec:
               image: registry.k8s.io/pause:3.10
               resources: {requests: {cpu: 50m, memory: 64Mi}}
   - name: prefill
-    metadata: {labels: {component: prefill}}      # for the LeaderWorkerSet of the role, e.g. a queue name
+    metadata: {labels: {component: prefill}}      # copied to the child LeaderWorkerSet
     spec:
       replicas: 4
       rolloutStrategy:
@@ -36,7 +36,7 @@ spec:
               image: registry.k8s.io/pause:3.10
               resources: {requests: {cpu: 50m, memory: 64Mi}}
   - name: decode
-    metadata: {labels: {component: decode}}      # for the LeaderWorkerSet of the role, e.g. a queue name
+    metadata: {labels: {component: decode}}      # copied to the child LeaderWorkerSet
     spec:
       replicas: 2
       rolloutStrategy:

@@ -1,4 +1,4 @@
-# One service in two roles: prompts are read by `prefill`, answers are written by `decode`. Both are rolled out in step.
+# `prefill` processes prompts and `decode` generates tokens. Both roles roll out together.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:
@@ -7,7 +7,7 @@ spec:
   roles:
   - name: prefill
     spec:
-      replicas: 1                  # groups of this role, each one pod here
+      replicas: 1                  # number of groups, here of one pod each
       leaderWorkerTemplate:
         size: 1
         workerTemplate:

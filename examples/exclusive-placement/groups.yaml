@@ -1,4 +1,4 @@
-# Each group in a rack of its own: all of its pods on nodes with the same value of the label, and no other group there.
+# Places all pods of a group in one rack, which no other group can use.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# A leader on a node without accelerators, and its four workers in two subgroups, each in a rack of its own.
+# Places four workers in two subgroups, each in its own rack. The leader belongs to neither.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# Each group runs whole or not at all.
+# Schedules either all pods of a group or none.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# Each group runs whole, on nodes of one rack. Needs TopologyAwareWorkloadScheduling on the cluster.
+# Schedules each group as a gang in one rack. Requires TopologyAwareWorkloadScheduling.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

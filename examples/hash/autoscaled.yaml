@@ -1,4 +1,5 @@
-# Groups without numbers, scaled by the CPU of their leaders. spec.replicas is left out, so that applying this again does not undo that.
+# Scales Hash groups by the CPU usage of their leaders. spec.replicas is omitted so that reapplying
+# the manifest does not override the autoscaler.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# Groups that an autoscaler adds and removes. spec.replicas is left out, so that applying this again does not undo its work.
+# spec.replicas is omitted so that reapplying the manifest does not override the autoscaler.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -12,7 +12,7 @@ spec:
         - name: leader
           image: nginx:1.27
           resources:
-            requests: {cpu: 100m, memory: 128Mi}     # what utilization is measured against
+            requests: {cpu: 100m, memory: 128Mi}     # utilization is relative to these requests
     workerTemplate:
       spec:
         containers:

@@ -1,4 +1,4 @@
-# Groups that Kueue admits one by one, each as a whole, when its queue has room.
+# Kueue admits a group when the queue has quota for all of its pods.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -17,7 +17,7 @@ spec:
           resources:
             requests: {cpu: 100m, memory: 64Mi}
     workerTemplate:
-      # If the queue knows a topology, all workers of a group on one host:
+      # With topology-aware scheduling, this places all workers of a group on one host:
       # metadata:
       #   annotations: {kueue.x-k8s.io/podset-required-topology: kubernetes.io/hostname}
       spec:

@@ -1,4 +1,4 @@
-# One group of five hosts without GPUs. The leader derives the names of its workers from its own address.
+# One group of five CPU-only pods. The leader derives the workers' addresses from its own.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

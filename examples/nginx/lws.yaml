@@ -1,5 +1,4 @@
-# Two groups of one leader and two workers. `kubectl get pods` shows leaderworkerset-sample-0 and -1 with their workers
-# leaderworkerset-sample-0-1, -0-2, -1-1 and -1-2.
+# Two groups, each with one leader and two workers.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# A distributed job that runs on any cluster, without accelerators: every member brings a number, and learns the sum.
+# A distributed job without accelerators: each pod contributes a number and receives the sum.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -29,7 +29,7 @@ spec:
                 while True:
                     try:
                         return Client((given.master_addr, 29500))
-                    except OSError:  # The leader does not listen yet.
+                    except OSError:  # The leader is not listening yet.
                         time.sleep(0.5)
 
             own = 10 ** given.node_rank
@@ -46,7 +46,7 @@ spec:
 
             print(f"rank {given.node_rank} of {given.nnodes}: sum {total}")
             open("/ready", "w").close()
-            wait(peers)  # Nobody has more to say, so this is the end of one of them.
+            wait(peers)  # No more data is sent, so this returns when a peer exits.
             sys.exit("a member is gone")
           - --master-addr=$(LWS_LEADER_ADDRESS)
           - --nnodes=$(LWS_GROUP_SIZE)

@@ -1,4 +1,5 @@
-# A group that crashes is made anew three times, with growing pauses; then it is stopped, and its pods are kept to be looked at.
+# A failing group is recreated up to three times with exponential backoff. It is then stopped, and
+# its pods are retained for debugging.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# Only groups 3 and up are updated. Lower the partition to go on.
+# Updates only groups with an index of 3 or higher. Lower the partition to continue.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# A quarter of the groups at a time, without any more hosts than usual.
+# Updates a quarter of the groups at a time and needs no spare capacity.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

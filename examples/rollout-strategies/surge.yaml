@@ -1,4 +1,4 @@
-# No group goes before its replacement is ready: one more group than usual runs during an update.
+# Runs one extra group during an update, so the number of ready groups never drops.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

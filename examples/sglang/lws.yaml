@@ -1,4 +1,4 @@
-# Two groups of two hosts. All ranks meet at port 20000 of the leader; HTTP is served by the leader alone.
+# Two groups of two hosts. All ranks connect to port 20000 of the leader, which also serves HTTP.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# One group of two hosts. The leader lists the pods of its group by their common label, and starts MPI in them by `pods/exec`.
+# One group of two hosts. The leader finds its pods by label and starts MPI through `pods/exec`.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -41,7 +41,7 @@ spec:
           - --group-size=$(LWS_GROUP_SIZE)
           - --group-key=$(GROUP_KEY)
           env:
-          - name: GROUP_KEY        # what all pods of a group have in common
+          - name: GROUP_KEY        # identifies the pods of this group
             valueFrom: {fieldRef: {fieldPath: "metadata.labels['leaderworkerset.sigs.k8s.io/group-key']"}}
           ports:
           - containerPort: 8000

@@ -1,4 +1,4 @@
-# Two groups of two hosts with eight GPUs each. vLLM's own launcher joins the hosts of a group: no Ray.
+# Two groups of two hosts with eight GPUs each, using vLLM's built-in launcher instead of Ray.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
@@ -10,7 +10,7 @@ spec:
     rollingUpdateConfiguration: {maxUnavailable: 1, maxSurge: 1}
   leaderWorkerTemplate:
     size: 2
-    restartPolicy: RecreateGroupOnPodRestart     # the ranks of a group cannot go on without each other
+    restartPolicy: RecreateGroupOnPodRestart     # a failed rank blocks all others
     leaderTemplate:
       metadata:
         labels: {role: leader}

@@ -1,4 +1,4 @@
-# The same with Ray between the hosts: the leader is its head, and waits until all workers have joined.
+# vLLM on Ray. The leader is the head node and waits until all workers have joined.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

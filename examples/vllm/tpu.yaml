@@ -1,4 +1,4 @@
-# Two groups of four hosts that make one TPU slice of 4x4 chips each. Hosts and identity of the slice come in TPU_* variables.
+# Two groups of four hosts. Each group is a 4x4 TPU slice, described by the TPU_* variables.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# A disk for every pod, kept when a group is made anew and deleted with the set.
+# Gives each pod a volume that survives group recreation and is deleted with the LeaderWorkerSet.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

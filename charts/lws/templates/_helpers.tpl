@@ -13,7 +13,7 @@
 {{- end }}
 {{- end }}
 
-{{- /* Names of Services end at 63 characters, suffix included. */}}
+{{- /* Service names are limited to 63 characters, including the suffix. */}}
 {{- define "lws.metricsService" -}}
 {{- include "lws.fullname" . | trunc 28 | trimSuffix "-" }}-controller-manager-metrics-service
 {{- end }}

@@ -1,4 +1,4 @@
-{{- /* Empty: the manager or cert-manager fills it. It is the release's in both cases, so that one can follow the other. */}}
+{{- /* Filled by the manager or cert-manager. The release owns it, so users can switch. */}}
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,4 +1,4 @@
-{{- /* The rights of config/rbac. */}}
+{{- /* Keep in sync with config/rbac. */}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -26,15 +26,15 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
-# Topology of the node of a leader.
+# Exclusive placement reads the topology label of the leader's node.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# Groups.
+# Pods are created only as dry runs, to check a new template.
 - apiGroups: [""]
   resources: [pods]
   verbs: [create, delete, get, list, patch, update, watch]
-# Hash: the readiness of a group is a condition of its leader.
+# With Hash identity, group readiness is a condition of the leader pod.
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [get, patch, update]
@@ -64,7 +64,7 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets, controllerrevisions]
   verbs: [create, delete, get, list, patch, update, watch]
-# Hash: leaders, and what became of them.
+# With Hash identity, a Deployment runs the leaders.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [create, delete, get, list, patch, update, watch]
@@ -74,7 +74,7 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets/finalizers, controllerrevisions/finalizers]
   verbs: [update]
-# The children of DisaggregatedSets are created and deleted, too.
+# DisaggregatedSets create and delete LeaderWorkerSets.
 - apiGroups: [leaderworkerset.x-k8s.io]
   resources: [leaderworkersets]
   verbs: [create, delete, get, list, patch, update, watch]
@@ -93,7 +93,7 @@ rules:
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsets/finalizers]
   verbs: [update]
-# Gang scheduling by Kubernetes; without effect where the API is absent.
+# Native gang scheduling. The rule has no effect if the API is not served.
 - apiGroups: [scheduling.k8s.io]
   resources: [workloads, podgroups]
   verbs: [create, delete, get, list, patch, update, watch]
@@ -102,7 +102,7 @@ rules:
   verbs: [get, list, watch]
 {{- $gang := (include "lws.config" . | fromYaml).gangSchedulingManagement | default dict }}
 {{- if eq ($gang.schedulerProvider | default "") "volcano" }}
-# Gang scheduling by Volcano.
+# Gang scheduling with Volcano.
 - apiGroups: [scheduling.volcano.sh]
   resources: [podgroups]
   verbs: [create, delete, get, list, patch, watch]
@@ -214,7 +214,7 @@ metadata:
   labels:
     {{- include "lws.labels" . | nindent 4 }}
 rules:
-# The name is that of the configuration (internalCertManagement.webhookSecretName).
+# The name must match internalCertManagement.webhookSecretName in the configuration.
 - apiGroups: [""]
   resources: [secrets]
   resourceNames: [lws-webhook-server-cert]

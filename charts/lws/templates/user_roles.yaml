@@ -1,4 +1,4 @@
-{{- /* For people, as parts of the roles admin, edit and view. */}}
+{{- /* User roles, aggregated into the built-in ClusterRoles admin, edit and view. */}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -36,7 +36,8 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-# Optional: without it, the controller paces an edit of the leaders' template only once it sees it.
+# Applies the rollout budget to `kubectl rollout restart` of a leader StatefulSet. It fails open, in
+# which case the budget applies once the controller observes the change.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:

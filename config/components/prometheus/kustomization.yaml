@@ -1,4 +1,4 @@
-# KUS-4: for the Prometheus operator.
+# Requires the Prometheus Operator.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
@@ -6,7 +6,7 @@ resources:
 - role.yaml
 - rules.yaml
 configMapGenerator:
-# Grafana's sidecar takes up ConfigMaps with this label.
+# Grafana's sidecar loads dashboards from ConfigMaps with this label.
 - name: dashboard
   namespace: system
   files:
@@ -15,7 +15,7 @@ configMapGenerator:
     disableNameSuffixHash: true
     labels:
       grafana_dashboard: "1"
-# Verifies the certificate of /metrics; for cert-manager.
+# With cert-manager, uncomment this to verify the metrics certificate.
 # patches:
 # - path: monitor_tls_patch.yaml
 #   target: {kind: ServiceMonitor}

@@ -10,7 +10,7 @@ spec:
   - path: /metrics
     port: https
     scheme: https
-    # The namespaces of sets, not that of the manager.
+    # Keep the workload's namespace label instead of replacing it with the manager's.
     honorLabels: true
     bearerTokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token
     tlsConfig:

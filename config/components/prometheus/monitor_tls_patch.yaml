@@ -1,4 +1,4 @@
-# The names are those of an installation in lws-system.
+# Assumes that the manager is installed in lws-system.
 - op: replace
   path: /spec/endpoints/0/tlsConfig
   value:

@@ -14,29 +14,29 @@ spec:
       for: 10m
       labels: {severity: critical}
       annotations:
-        summary: No manager of LeaderWorkerSets is scraped.
-        description: Sets cannot be written, their pods cannot be created, and failed groups are not recreated.
+        summary: Prometheus cannot scrape any lws manager.
+        description: Without a manager, admission fails and failed groups are not recreated.
     - alert: LwsNoLeader
       expr: max(leader_election_master_status{name="b8b2488c.x-k8s.io"}) < 1
       for: 2m
       labels: {severity: critical}
       annotations:
-        summary: No manager leads.
-        description: A standby takes over within 20 seconds; look at the Lease b8b2488c.x-k8s.io and at the logs.
+        summary: No lws manager holds the leader election Lease.
+        description: Failover normally takes up to 20 seconds. Check the Lease b8b2488c.x-k8s.io and the logs.
     - alert: LwsTwoLeaders
       expr: sum(leader_election_master_status{name="b8b2488c.x-k8s.io"}) > 1
       for: 2m
       labels: {severity: critical}
       annotations:
-        summary: More than one manager says that it leads.
-        description: Are there two installations in this cluster?
+        summary: Several lws managers report that they are the leader.
+        description: Check for a second installation in this cluster.
     - alert: LwsCacheNotSynced
       expr: min by (pod, kind) (lws_cache_synced) < 1
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: "{{ $labels.pod }} has not listed {{ $labels.kind }}."
-        description: It decides nothing before. Are its roles those of this version?
+        summary: "{{ $labels.pod }} has not synced its {{ $labels.kind }} cache."
+        description: Reconciliation waits for the cache. Check that the RBAC roles match the manager's version.
     - alert: LwsWatchFailing
       expr: max by (pod, kind) (avg_over_time(lws_watch_failing[3m])) > 0.5
       for: 3m
@@ -49,8 +49,8 @@ spec:
       for: 1h
       labels: {severity: warning}
       annotations:
-        summary: "The certificate ({{ $labels.kind }}) of {{ $labels.pod }} ends within 30 days."
-        description: Certificates are renewed 90 days ahead, so renewing has failed for long.
+        summary: "The {{ $labels.kind }} certificate of {{ $labels.pod }} expires within 30 days."
+        description: Renewal starts 90 days before expiry, so it is failing. Check the logs.
   - name: lws.reconciling
     rules:
     - alert: LwsReconcileErrors
@@ -58,27 +58,27 @@ spec:
       for: 15m
       labels: {severity: warning}
       annotations:
-        summary: "{{ $labels.controller }} fails again and again."
-        description: "{{ $value | humanize }} errors a second; events of the objects and the log say which."
+        summary: "The {{ $labels.controller }} controller is failing to reconcile."
+        description: "{{ $value | humanize }} errors per second. Check the events and logs."
     - alert: LwsReconcilePanics
       expr: sum by (controller) (increase(controller_runtime_reconcile_panics_total{job=~".*lws.*"}[15m])) > 0
       labels: {severity: warning}
       annotations:
-        summary: "{{ $labels.controller }} has a bug."
-        description: The log has the panic; the object is tried again.
+        summary: "The {{ $labels.controller }} controller panicked."
+        description: This is a bug. The panic is logged and the reconcile is retried.
     - alert: LwsQueueStuck
       expr: max by (controller) (workqueue_longest_running_processor_seconds{controller=~"leaderworkerset|pod|disaggregatedset", job=~".*lws.*"}) > 300
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: "{{ $labels.controller }} works at one object for minutes."
-        description: Is the API server slow, or clientConnection.qps too low?
+        summary: "A {{ $labels.controller }} reconcile has run for over 5 minutes."
+        description: Check the API server's latency and clientConnection.qps.
     - alert: LwsQueueGrows
       expr: min_over_time(sum by (controller) (workqueue_depth{controller=~"leaderworkerset|pod|disaggregatedset", job=~".*lws.*"})[15m:1m]) > 100
       labels: {severity: warning}
       annotations:
-        summary: "{{ $labels.controller }} does not keep up."
-        description: "At least {{ $value | humanize }} objects have waited for 15 minutes."
+        summary: "The {{ $labels.controller }} work queue has a backlog."
+        description: "The queue depth has been at least {{ $value | humanize }} for 15 minutes."
   - name: lws.admission
     rules:
     - alert: LwsAdmissionFails
@@ -86,21 +86,21 @@ spec:
       for: 5m
       labels: {severity: critical}
       annotations:
-        summary: "The webhook {{ $labels.webhook }} does not answer in time."
-        description: The API server gives up on it and refuses what it asked about.
+        summary: "The webhook {{ $labels.webhook }} is returning errors."
+        description: The API server rejects the affected requests. Check the logs.
     - alert: LwsAdmissionPanics
       expr: sum(increase(controller_runtime_webhook_panics_total{job=~".*lws.*"}[10m])) > 0
       labels: {severity: critical}
       annotations:
-        summary: The admission server has a bug.
-        description: The log has the panic. What was asked about was refused.
+        summary: An admission handler panicked.
+        description: This is a bug. The panic is logged and the request was denied.
     - alert: LwsAdmissionSlow
       expr: histogram_quantile(0.99, sum by (webhook, le) (rate(controller_runtime_webhook_latency_seconds_bucket{job=~".*lws.*"}[10m]))) > 1
       for: 15m
       labels: {severity: warning}
       annotations:
         summary: "The webhook {{ $labels.webhook }} is slow."
-        description: The API server waits for 10 seconds at most, and refuses then.
+        description: The p99 latency exceeds 1 second. By default, the API server rejects a request after 10 seconds.
   - name: lws.sets
     rules:
     - alert: LeaderWorkerSetNotReady
@@ -108,31 +108,31 @@ spec:
       for: 30m
       labels: {severity: warning}
       annotations:
-        summary: "{{ $labels.namespace }}/{{ $labels.name }} has lacked ready groups for 30 minutes."
-        description: "{{ $value | humanize }} groups are ready. `kubectl describe lws` says why."
+        summary: "{{ $labels.namespace }}/{{ $labels.name }} has had unready groups for 30 minutes."
+        description: "{{ $value | humanize }} groups are ready. Run `kubectl lws status` for the cause."
     - alert: LeaderWorkerSetGroupsRecreated
       expr: sum by (namespace, name) (increase(lws_group_recreations_total[30m])) > 5
       labels: {severity: warning}
       annotations:
-        summary: "Groups of {{ $labels.namespace }}/{{ $labels.name }} fail again and again."
+        summary: "Groups of {{ $labels.namespace }}/{{ $labels.name }} are failing repeatedly."
         description: "{{ $value | humanize }} recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff."
     - alert: LeaderWorkerSetRestartBudgetExhausted
       expr: max by (namespace, name) (lws_group_restart_budget_exhausted) > 0
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: "{{ $value | humanize }} groups of {{ $labels.namespace }}/{{ $labels.name }} are not recreated any more."
-        description: They have used up maxGroupRestarts. `kubectl lws recover` brings them back.
+        summary: "{{ $value | humanize }} groups of {{ $labels.namespace }}/{{ $labels.name }} exhausted their restart budget."
+        description: Inspect the retained pods, then run `kubectl lws recover`.
     - alert: DisaggregatedSetRolloutBlocked
       expr: disaggregatedset_rollout_blocked > 0
       for: 15m
       labels: {severity: warning}
       annotations:
-        summary: "The rollout of {{ $labels.namespace }}/{{ $labels.name }}, slice {{ $labels.slice }}, does not advance."
-        description: New groups of a role do not get ready. `kubectl describe disaggregatedset` says which.
+        summary: "The rollout of {{ $labels.namespace }}/{{ $labels.name }}, slice {{ $labels.slice }}, is blocked."
+        description: New groups are not becoming ready. Run `kubectl describe disaggregatedset` to find the role.
     - alert: LwsEventsDropped
       expr: sum by (controller) (increase(lws_events_dropped_total[1h])) > 0
       labels: {severity: info}
       annotations:
         summary: "Events of {{ $labels.controller }} were dropped."
-        description: Objects may lack events; what was done is in the log.
+        description: The event queue was full. The logs record the controller's actions.

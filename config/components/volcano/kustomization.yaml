@@ -1,4 +1,4 @@
-# Adds to manager-role what gang scheduling by Volcano needs (gangSchedulingManagement.schedulerProvider: volcano).
+# Grants the permissions needed for gangSchedulingManagement.schedulerProvider: volcano.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
