@@ -1,7 +1,10 @@
 //! `cargo xtask check`: the checks that need no cluster.
 
+use std::process::Command;
+
 use anyhow::Result;
 use clap::Args;
+use lws_testenv::{Progress, Tool, Tools};
 
 use crate::crds;
 use crate::docs;
@@ -13,17 +16,31 @@ use crate::repository::{self, cargo};
 #[command(after_help = "Example:\n  cargo xtask check")]
 pub struct Arguments {}
 
-/// A check: its heading and what it runs.
+/// A check: its name and its function.
 pub type Check = (&'static str, fn() -> Result<()>);
 
-/// All checks, quickest first.
-pub const CHECKS: [Check; 6] = [
+/// The checks of the `lint` suite, quickest first.
+pub const CHECKS: [Check; 7] = [
     ("format", format),
     ("documentation", docs::check),
     ("crds", crds::check_committed),
     ("manifests", manifests::check_committed),
     ("generated documentation", docs::check_committed),
     ("clippy", clippy),
+    ("rustdoc", rustdoc),
+];
+
+/// The checks of the `repository` suite, which need additional tools.
+pub const REPOSITORY_CHECKS: [Check; 3] = [
+    ("book", || run_tool(Tool::Mdbook, &["build", "docs"])),
+    ("workflows", || run_tool(Tool::Actionlint, &[])),
+    // Advisories are excluded because their result changes without a commit.
+    ("dependencies", || {
+        run_tool(
+            Tool::CargoDeny,
+            &["--locked", "check", "bans", "licenses", "sources"],
+        )
+    }),
 ];
 
 /// Runs the command.
@@ -36,7 +53,7 @@ pub fn run(_: &Arguments) -> Result<()> {
 }
 
 fn format() -> Result<()> {
-    repository::run(&mut cargo(&["fmt", "--all", "--check"]))
+    repository::run(lws_testenv::cargo().args(["fmt", "--all", "--check"]))
 }
 
 fn clippy() -> Result<()> {
@@ -50,4 +67,14 @@ fn clippy() -> Result<()> {
         "warnings",
     ];
     repository::run(&mut cargo(&arguments))
+}
+
+fn rustdoc() -> Result<()> {
+    let mut command = cargo(&["doc", "--workspace", "--no-deps", "--keep-going"]);
+    repository::run(command.env("RUSTDOCFLAGS", "--deny warnings"))
+}
+
+fn run_tool(tool: Tool, arguments: &[&str]) -> Result<()> {
+    let mut command = Command::new(Tools::ensure_one(tool, Progress::stderr())?);
+    repository::run(command.args(arguments).current_dir(repository::root()))
 }

@@ -18,10 +18,13 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// A cargo command at the top of the checkout.
+/// Returns a cargo command that fails instead of changing `Cargo.lock`. The first argument is the
+/// subcommand.
 pub fn cargo<S: AsRef<OsStr>>(arguments: &[S]) -> Command {
     let mut command = lws_testenv::cargo();
-    command.args(arguments).current_dir(root());
+    if let Some((subcommand, rest)) = arguments.split_first() {
+        command.arg(subcommand).arg("--locked").args(rest);
+    }
     command
 }
 

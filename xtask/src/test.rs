@@ -12,7 +12,7 @@ use lws_testenv::{
 };
 
 use self::report::Report;
-use crate::check::CHECKS;
+use crate::check::{CHECKS, REPOSITORY_CHECKS};
 use crate::repository::{self, cargo};
 use crate::{fuzz, simulate};
 
@@ -61,6 +61,8 @@ enum Suite {
     Unit,
     /// Packaging, and every feature on a real control plane with fake nodes (default).
     E2e,
+    /// The mdBook build, the GitHub workflows, and the licenses and sources of dependencies.
+    Repository,
     /// The release binary and groups in real containers. Needs root on Linux.
     RealNode,
     /// Leader election while managers and the API server are killed or paused.
@@ -101,6 +103,11 @@ impl Suite {
         match self {
             Self::Lint => {
                 for (name, check) in CHECKS {
+                    report.step(name, |_| check());
+                }
+            }
+            Self::Repository => {
+                for (name, check) in REPOSITORY_CHECKS {
                     report.step(name, |_| check());
                 }
             }

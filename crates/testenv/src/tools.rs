@@ -16,7 +16,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 
 use self::conda::Package;
 use self::go::Module;
@@ -56,6 +56,12 @@ pub enum Tool {
     NodeNetwork,
     /// Kueue's controller manager.
     Kueue,
+    /// mdBook, which builds the documentation.
+    Mdbook,
+    /// The linter for GitHub workflows.
+    Actionlint,
+    /// The linter for dependencies.
+    CargoDeny,
 }
 
 impl Tool {
@@ -86,12 +92,16 @@ impl Tool {
             Self::Kubelet => "kubelet",
             Self::NodeNetwork => "node-network",
             Self::Kueue => "kueue",
+            Self::Mdbook => "mdbook",
+            Self::Actionlint => "actionlint",
+            Self::CargoDeny => "cargo-deny",
         }
     }
 
     fn package(self, version: Kubernetes) -> Option<Package> {
         Package::pinned(match (self, version) {
             (Self::Helm, _) => "kubernetes-helm",
+            (Self::Mdbook | Self::Actionlint | Self::CargoDeny, _) => self.name(),
             (Self::Etcd, PREBUILT) => "etcd",
             (Self::Kubectl, PREBUILT) => "kubernetes-client",
             (Self::ApiServer | Self::ControllerManager | Self::Scheduler, PREBUILT) => {
@@ -128,6 +138,10 @@ impl Tool {
             Self::Kueue => command("kueue", "sigs.k8s.io/kueue"),
             Self::Etcd => Module::new("etcd", "go.etcd.io/etcd/server/v3", "."),
             Self::NodeNetwork => Module::new("node-network", "github.com/coredns/coredns", "."),
+            Self::Mdbook | Self::Actionlint | Self::CargoDeny => bail!(
+                "{} is not prebuilt for this platform; add it to KUBEBUILDER_ASSETS",
+                self.name()
+            ),
         })
     }
 }
@@ -331,7 +345,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_tool_can_be_built_from_a_committed_module() {
+    fn every_go_tool_can_be_built_from_a_committed_module() {
         let cache = Cache::from_env().unwrap();
         let others = [Tool::Helm, Tool::Promtool, Tool::Glua, Tool::Kueue];
         for tool in Tool::CLUSTER.into_iter().chain(Tool::NODE).chain(others) {

@@ -29,7 +29,14 @@ pub fn cargo() -> Command {
 /// compiled a second time.
 pub fn build_binaries() -> Command {
     let mut command = cargo();
-    command.args(["build", "--bin", "lws-manager", "--bin", "kubectl-lws"]);
+    command.args([
+        "build",
+        "--locked",
+        "--bin",
+        "lws-manager",
+        "--bin",
+        "kubectl-lws",
+    ]);
     command
 }
 

@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use anyhow::{Context, Result, bail};
 
-use crate::repository::{self, cargo};
+use crate::repository;
 
 /// `MAJOR.MINOR.PATCH`, perhaps with `-PRERELEASE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,12 +57,7 @@ const PLACES: [Place; 4] = [
 /// Writes the version into every file that carries it.
 pub fn set_everywhere(root: &Path, version: &Version) -> Result<()> {
     set_in_files(root, version)?;
-    repository::run(&mut cargo(&[
-        "update",
-        "--quiet",
-        "--workspace",
-        "--offline",
-    ]))
+    repository::run(lws_testenv::cargo().args(["update", "--quiet", "--workspace", "--offline"]))
 }
 
 fn set_in_files(root: &Path, version: &Version) -> Result<()> {

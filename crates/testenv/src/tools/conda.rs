@@ -66,7 +66,7 @@ impl Package {
         cache.binaries(&self.id()).join("bin").join(name)
     }
 
-    /// Installs the package without its dependencies, which Go binaries do not need.
+    /// Installs the package without its dependencies. The binaries need only system libraries.
     ///
     /// The directory gets its final name only after verification, so that an interrupted or
     /// tampered download is never used.

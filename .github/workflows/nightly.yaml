@@ -1,0 +1,38 @@
+# The long suites, except real-node, which needs root.
+name: Nightly
+
+on:
+  schedule:
+  - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [failover, scale, older-kubernetes, kueue, monitoring, simulation, fuzz]
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - uses: ./.github/actions/setup
+      with:
+        suite: ${{ matrix.suite }}
+    - run: cargo xtask test --suite ${{ matrix.suite }}
+
+  advisories:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - uses: EmbarkStudios/cargo-deny-action@v2
+      with:
+        command: check advisories
