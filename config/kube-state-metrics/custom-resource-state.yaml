@@ -14,27 +14,27 @@ spec:
       namespace: [metadata, namespace]
     metrics:
     - name: spec_replicas
-      help: Groups that the set asks for.
+      help: Number of desired groups.
       each:
         type: Gauge
         gauge: {path: [spec, replicas]}
     - name: status_replicas
-      help: Groups that there are.
+      help: Number of existing groups.
       each:
         type: Gauge
         gauge: {path: [status, replicas], nilIsZero: true}
     - name: status_ready_replicas
-      help: Groups that are ready.
+      help: Number of ready groups.
       each:
         type: Gauge
         gauge: {path: [status, readyReplicas], nilIsZero: true}
     - name: status_updated_replicas
-      help: Groups of the current template.
+      help: Number of groups on the current revision.
       each:
         type: Gauge
         gauge: {path: [status, updatedReplicas], nilIsZero: true}
     - name: status_condition
-      help: 1 for the status that a condition has.
+      help: 1 for the current status of each condition.
       each:
         type: StateSet
         stateSet:
@@ -53,7 +53,7 @@ spec:
       namespace: [metadata, namespace]
     metrics:
     - name: status_condition
-      help: 1 for the status that a condition has.
+      help: 1 for the current status of each condition.
       each:
         type: StateSet
         stateSet:

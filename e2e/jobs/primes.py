@@ -1,7 +1,7 @@
 """Counts primes on a Ray cluster of all members of a group.
 
-The leader waits until LWS_GROUP_SIZE nodes are there and then serves GET /primes/N: every node counts its share, which it
-knows by its LWS_WORKER_INDEX, and the leader adds up.
+The leader waits for LWS_GROUP_SIZE nodes and then serves GET /primes/N. Each node selects its
+share of the numbers by LWS_WORKER_INDEX, and the leader sums the results.
 """
 
 import json
