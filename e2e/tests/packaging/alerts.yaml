@@ -1,8 +1,8 @@
-# When alerts fire, and when not: unit tests of promtool. Labels and texts are those of the rules.
+# promtool unit tests for the alerting rules.
 rule_files: [rules.json]
 evaluation_interval: 1m
 tests:
-- name: a manager that nobody scrapes
+- name: no manager is scraped
   interval: 1m
   input_series: []
   alert_rule_test:
@@ -12,8 +12,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: No manager of LeaderWorkerSets is scraped.
-        description: Sets cannot be written, their pods cannot be created, and failed groups are not recreated.
+        summary: Prometheus cannot scrape any lws manager.
+        description: Without a manager, admission fails and failed groups are not recreated.
 
 - name: a watch that keeps failing, and one that fails briefly
   interval: 1m
@@ -33,7 +33,7 @@ tests:
         description: Its cache is stale, so it misses changes and pod failures. Run `kubectl lws doctor`.
   - {eval_time: 25m, alertname: LwsWatchFailing, exp_alerts: []}
 
-- name: a leader, and a time without one
+- name: the leader is lost
   interval: 1m
   input_series:
   - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="a"}'
@@ -48,8 +48,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: No manager leads.
-        description: A standby takes over within 20 seconds; look at the Lease b8b2488c.x-k8s.io and at the logs.
+        summary: No lws manager holds the leader election Lease.
+        description: Failover normally takes up to 20 seconds. Check the Lease b8b2488c.x-k8s.io and the logs.
 
 - name: certificates that are renewed too late
   interval: 1m
@@ -64,10 +64,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, pod: a, kind: serving}
       exp_annotations:
-        summary: The certificate (serving) of a ends within 30 days.
-        description: Certificates are renewed 90 days ahead, so renewing has failed for long.
+        summary: The serving certificate of a expires within 30 days.
+        description: Renewal starts 90 days before expiry, so it is failing. Check the logs.
 
-- name: sets that lack groups, restart, or have given up
+- name: unready, restarting and exhausted groups
   interval: 1m
   input_series:
   - series: 'lws_leaderworkerset_desired_replicas{namespace="n", name="short", pod="a"}'
@@ -97,14 +97,14 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: n, name: short}
       exp_annotations:
-        summary: n/short has lacked ready groups for 30 minutes.
-        description: 2 groups are ready. `kubectl describe lws` says why.
+        summary: n/short has had unready groups for 30 minutes.
+        description: 2 groups are ready. Run `kubectl lws status` for the cause.
   - eval_time: 40m
     alertname: LeaderWorkerSetGroupsRecreated
     exp_alerts:
     - exp_labels: {severity: warning, namespace: n, name: short}
       exp_annotations:
-        summary: Groups of n/short fail again and again.
+        summary: Groups of n/short are failing repeatedly.
         description: 30 recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff.
   - {eval_time: 40m, alertname: LeaderWorkerSetRestartBudgetExhausted, exp_alerts: []}
   - eval_time: 50m
@@ -112,5 +112,5 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: n, name: short}
       exp_annotations:
-        summary: 2 groups of n/short are not recreated any more.
-        description: They have used up maxGroupRestarts. `kubectl lws recover` brings them back.
+        summary: 2 groups of n/short exhausted their restart budget.
+        description: Inspect the retained pods, then run `kubectl lws recover`.
