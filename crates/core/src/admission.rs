@@ -1,6 +1,6 @@
 //! The decisions of the admission webhooks: defaulting, validation and pod mutation.
 //!
-//! Each decision depends only on the objects in the request and on the [`Environment`]. Objects
+//! Each decision depends only on the objects in the request and on the capabilities. Objects
 //! arrive as untrusted JSON. Validation decodes them; mutation edits the JSON, so that fields of a
 //! newer API version are preserved.
 

@@ -1,8 +1,10 @@
-//! What a replica knows of the cluster: trimmed objects, the ways to find them, and tombstones of vanished workers.
+//! The watch cache: trimmed objects, secondary indexes, and tombstones of deleted worker pods.
 //!
-//! Informers write ([`Cache::apply_pods`] and so on) and get the work items that the change concerns; `observe` of each controller reads.
-//! Every replica keeps it, leading or not (FAIL-23). It never asks the API server and holds no clock; all lists are ordered by name, so
-//! that a plan depends on what is there and on nothing else.
+//! Watches call the `apply_*` methods, such as [`Cache::apply_pods`], which return the keys to
+//! enqueue. Controllers read the cache to take snapshots. Standby replicas maintain it too, so that
+//! a worker deletion is not missed during a failover.
+//!
+//! Iteration is ordered by name, so plans do not depend on the order of watch events.
 
 mod change;
 mod deleted_worker_sts;
@@ -30,7 +32,7 @@ pub use self::change::{Change, Object};
 use self::change::{Move, Objects, moves};
 pub use self::deleted_worker_sts::Lost;
 use self::deleted_worker_sts::LostSets;
-use self::index::{Edit, Index};
+use self::index::Index;
 use self::pods::Pods;
 pub(crate) use self::pods::leader_name;
 pub use self::pods::{Group, TOMBSTONE_LIFE, Tombstone};
@@ -46,7 +48,7 @@ use crate::plan::outcome::{Expectation, Written};
 /// Objects, indexes and tombstones. A clone shares the objects.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Cache {
-    sets: Objects<Lws>,
+    leader_worker_sets: Objects<Lws>,
     stateful_sets: Objects<StatefulSet>,
     stateful_set_keys: BTreeMap<Uid, ObjectKey>,
     stateful_sets_of: Index<ObjectKey>,
@@ -61,16 +63,16 @@ pub struct Cache {
     claims_of: Index<ObjectKey>,
     disaggregated_claims: Index<ObjectKey>,
     ready_workers: ready_workers::ReadyWorkers,
-    /// Controller UID → claims.
+    /// Claims by the UID of their controller.
     claims_by: Index<Uid>,
-    /// Set and kind → objects that have the set's name label and no controller.
+    /// Objects without a controller, by LeaderWorkerSet name label and kind.
     orphans: Index<(ObjectKey, Kind)>,
     namespaces: Objects<Meta>,
     disaggregated_sets: Objects<Ds>,
-    /// DisaggregatedSet → LeaderWorkerSets that carry its name.
+    /// LeaderWorkerSets by DisaggregatedSet name label.
     children_of: Index<ObjectKey>,
     scalers: Objects<RoleScaler>,
-    /// DisaggregatedSet → scalers that carry its name.
+    /// Role scalers by DisaggregatedSet name label.
     scalers_of: Index<ObjectKey>,
     pods: Pods,
     lost: LostSets,
@@ -79,45 +81,47 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// A LeaderWorkerSet.
+    /// Returns a LeaderWorkerSet.
     pub fn set(&self, key: &ObjectKey) -> Option<&Arc<Lws>> {
-        self.sets.get(key)
+        self.leader_worker_sets.get(key)
     }
 
     /// Returns the LeaderWorkerSets in the namespace of `prefix` whose names start with its name.
     pub fn lws_with_prefix(&self, prefix: &ObjectKey) -> impl Iterator<Item = &Arc<Lws>> {
-        self.sets.range(prefix.clone()..).map_while(|(key, lws)| {
-            (key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name))
-                .then_some(lws)
-        })
+        self.leader_worker_sets
+            .range(prefix.clone()..)
+            .map_while(|(key, lws)| {
+                (key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name))
+                    .then_some(lws)
+            })
     }
 
-    /// A StatefulSet.
+    /// Returns a StatefulSet.
     pub fn stateful_set(&self, key: &ObjectKey) -> Option<&Arc<StatefulSet>> {
         self.stateful_sets.get(key)
     }
 
-    /// The StatefulSet that an owner reference means.
+    /// Returns the StatefulSet with this UID.
     pub fn stateful_set_by_uid(&self, uid: &Uid) -> Option<&Arc<StatefulSet>> {
         self.stateful_sets.get(self.stateful_set_keys.get(uid)?)
     }
 
-    /// A Deployment.
+    /// Returns a Deployment.
     pub fn deployment(&self, key: &ObjectKey) -> Option<&Arc<Deployment>> {
         self.deployments.get(key)
     }
 
-    /// A ReplicaSet.
+    /// Returns a ReplicaSet.
     pub fn replica_set(&self, key: &ObjectKey) -> Option<&Arc<ReplicaSet>> {
         self.replica_sets.get(key)
     }
 
-    /// A Service.
+    /// Returns a Service.
     pub fn service(&self, key: &ObjectKey) -> Option<&Arc<Service>> {
         self.services.get(key)
     }
 
-    /// A Node.
+    /// Returns a Node.
     pub fn node(&self, name: &str) -> Option<&Arc<Node>> {
         self.nodes.get(&ObjectKey::new("", name))
     }
@@ -128,12 +132,12 @@ impl Cache {
         namespaces.any(|meta| *meta.key.name == *name && meta.is_terminating())
     }
 
-    /// A pod.
+    /// Returns a pod.
     pub fn pod(&self, key: &ObjectKey) -> Option<&Arc<Pod>> {
         self.pods.objects.get(key)
     }
 
-    /// ORD-84: pods named `<parent>-<ordinal>`, whatever they belong to, with that ordinal.
+    /// Returns the pods named `<parent>-<ordinal>` with their ordinals, regardless of their owner.
     pub fn pods_below(&self, parent: &ObjectKey) -> impl Iterator<Item = (u32, &Arc<Pod>)> {
         let prefix = format!("{}-", parent.name);
         let first = parent.sibling(&prefix);
@@ -149,7 +153,7 @@ impl Cache {
             .filter_map(|(ordinal, pod)| Some((ordinal?, pod)))
     }
 
-    /// Returns the leaders of `set`, without the pods that only have their labels.
+    /// Returns the leaders of a LeaderWorkerSet, excluding pods that only copy their labels.
     pub fn leaders_of<'a>(
         &'a self,
         set: &ObjectKey,
@@ -174,7 +178,7 @@ impl Cache {
             || replica_sets.any(|set| set.meta.label(label::POD_TEMPLATE_HASH) == hash)
     }
 
-    /// StatefulSets that carry the name of `set`, the leader set included.
+    /// Returns the leader and worker StatefulSets labeled with the name of a LeaderWorkerSet.
     pub fn stateful_sets_of<'a>(
         &'a self,
         set: &ObjectKey,
@@ -184,7 +188,7 @@ impl Cache {
             .filter_map(|key| self.stateful_set(key))
     }
 
-    /// ReplicaSets that carry the name of `set`.
+    /// Returns the ReplicaSets labeled with the name of a LeaderWorkerSet.
     pub fn replica_sets_of<'a>(
         &'a self,
         set: &ObjectKey,
@@ -194,7 +198,7 @@ impl Cache {
             .filter_map(|key| self.replica_set(key))
     }
 
-    /// ControllerRevisions that carry the name of `set`.
+    /// Returns the ControllerRevisions labeled with the name of a LeaderWorkerSet.
     pub fn revisions_of<'a>(
         &'a self,
         set: &ObjectKey,
@@ -204,12 +208,12 @@ impl Cache {
             .filter_map(|key| self.revisions.get(key))
     }
 
-    /// The group of the leader pod `leader`, as long as a pod or a tombstone of it is there.
+    /// Returns the group whose leader pod has this key, if any of its pods or tombstones exist.
     pub fn group(&self, leader: &ObjectKey) -> Option<&Group> {
         self.pods.groups.get(leader)
     }
 
-    /// Pods of `set` with this label `lws/group-index`.
+    /// Returns the pods of a LeaderWorkerSet that have this `group-index` label.
     pub fn pods_with_index<'a>(
         &'a self,
         set: &ObjectKey,
@@ -219,7 +223,7 @@ impl Cache {
         self.pods.with_index.at(&at).filter_map(|key| self.pod(key))
     }
 
-    /// Pods that carry the name of `set`, by group index, then by name.
+    /// Returns the pods labeled with the name of a LeaderWorkerSet, by group index and then name.
     pub fn pods_of<'a>(
         &'a self,
         set: &'a ObjectKey,
@@ -227,7 +231,7 @@ impl Cache {
         self.pods.of(set).filter_map(|key| self.pod(key))
     }
 
-    /// Groups that have a pod of `set`.
+    /// Returns the keys of the groups of a LeaderWorkerSet that have at least one pod.
     pub fn groups_of<'a>(
         &'a self,
         set: &ObjectKey,
@@ -235,12 +239,12 @@ impl Cache {
         self.pods.groups_of.at(set)
     }
 
-    /// A DisaggregatedSet.
+    /// Returns a DisaggregatedSet.
     pub fn disaggregated_set(&self, key: &ObjectKey) -> Option<&Arc<Ds>> {
         self.disaggregated_sets.get(key)
     }
 
-    /// LeaderWorkerSets that carry the name of the DisaggregatedSet `set`.
+    /// Returns the LeaderWorkerSets labeled with the name of a DisaggregatedSet.
     pub fn children_of<'a>(
         &'a self,
         set: &ObjectKey,
@@ -248,12 +252,12 @@ impl Cache {
         self.children_of.at(set).filter_map(|key| self.set(key))
     }
 
-    /// A scaler.
+    /// Returns a DisaggregatedSetRoleScaler.
     pub fn scaler(&self, key: &ObjectKey) -> Option<&Arc<RoleScaler>> {
         self.scalers.get(key)
     }
 
-    /// Scalers that carry the name of the DisaggregatedSet `set`.
+    /// Returns the role scalers labeled with the name of a DisaggregatedSet.
     pub fn scalers_of<'a>(
         &'a self,
         set: &ObjectKey,
@@ -261,23 +265,26 @@ impl Cache {
         self.scalers_of.at(set).filter_map(|key| self.scaler(key))
     }
 
-    /// All work items: what a replica that begins to lead has to look at (KRS-68).
+    /// Returns the keys of all LeaderWorkerSets, groups and DisaggregatedSets.
     pub fn all(&self) -> Wakes {
         Wakes {
-            sets: self.sets.keys().cloned().collect(),
+            sets: self.leader_worker_sets.keys().cloned().collect(),
             groups: self.pods.groups.keys().cloned().collect(),
             disaggregated_sets: self.disaggregated_sets.keys().cloned().collect(),
             ..Wakes::default()
         }
     }
 
-    /// Worker StatefulSets of the leader with this UID that vanished.
+    /// Returns the worker StatefulSet deletions observed for the leader pod with this UID.
     pub fn lost_worker_sets(&self, leader: &Uid) -> Option<&Lost> {
         self.lost.of(leader)
     }
 
-    /// KRS-36: the cache shows what `written` left behind. Versions that cannot be compared count as seen. A watch reports in the order
-    /// of versions, so a newer version of any object of the kind shows it too, for instance when the object is gone again.
+    /// Returns whether the cache has observed a write.
+    ///
+    /// A watch delivers events in resourceVersion order, so a newer version of any object of the
+    /// kind is sufficient. That covers objects that were deleted after the write. Versions that
+    /// cannot be compared count as observed, because waiting for them would never end.
     pub fn sees(&self, written: &Written) -> bool {
         let held = self.meta(&written.target);
         match &written.expectation {
@@ -297,8 +304,11 @@ impl Cache {
         }
     }
 
-    /// FAIL-22: the chain of the tombstone is known, or the StatefulSets are seen to be later than its pod, so that the one not seen is gone.
-    /// Until then nothing is said about it: the watch of the StatefulSets may stand still.
+    /// Returns whether enough is cached to attribute a deleted worker to a leader.
+    ///
+    /// If the worker's StatefulSet is unknown, it was either deleted or its watch is lagging. The
+    /// tombstone must wait until that watch has caught up with the pod, or a failure could be
+    /// missed.
     pub fn may_judge(&self, tombstone: &Tombstone) -> bool {
         let pod = &tombstone.pod.meta;
         let is_in_set = pod.owner.as_ref().is_some_and(|o| o.kind == "StatefulSet");
@@ -311,7 +321,7 @@ impl Cache {
 
     fn meta(&self, target: &Target) -> Option<&Meta> {
         match target.kind {
-            Kind::LeaderWorkerSet => meta_in(&self.sets, &target.key),
+            Kind::LeaderWorkerSet => meta_in(&self.leader_worker_sets, &target.key),
             Kind::StatefulSet => meta_in(&self.stateful_sets, &target.key),
             Kind::Deployment => meta_in(&self.deployments, &target.key),
             Kind::ControllerRevision => meta_in(&self.revisions, &target.key),
@@ -334,21 +344,20 @@ fn meta_in<'a, T: Object + 'a>(objects: &'a Objects<T>, key: &ObjectKey) -> Opti
     objects.get(key).map(|object| object.meta())
 }
 
-/// What the informers and the controllers write.
 impl Cache {
-    /// Takes a change of LeaderWorkerSets.
+    /// Applies a change of LeaderWorkerSets.
     pub fn apply_sets(&mut self, change: Change<Lws>) -> Wakes {
         self.note_newest(Kind::LeaderWorkerSet, &change);
         let mut wakes = Wakes::default();
-        for step in moves(&self.sets, change) {
-            replace(&mut self.sets, &step);
+        for step in moves(&self.leader_worker_sets, change) {
+            replace(&mut self.leader_worker_sets, &step);
             file(&mut self.children_of, &step, Meta::disaggregated_set_key);
             self.wake_by_set(&step, &mut wakes);
         }
         wakes
     }
 
-    /// Takes a change of StatefulSets.
+    /// Applies a change of StatefulSets.
     pub fn apply_stateful_sets(&mut self, change: Change<StatefulSet>) -> Wakes {
         self.note_newest(Kind::StatefulSet, &change);
         let mut wakes = Wakes::default();
@@ -371,7 +380,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of Deployments.
+    /// Applies a change of Deployments.
     pub fn apply_deployments(&mut self, change: Change<Deployment>) -> Wakes {
         self.note_newest(Kind::Deployment, &change);
         let mut wakes = Wakes::default();
@@ -382,7 +391,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of ReplicaSets.
+    /// Applies a change of ReplicaSets.
     pub fn apply_replica_sets(&mut self, change: Change<ReplicaSet>) -> Wakes {
         let mut wakes = Wakes::default();
         for step in moves(&self.replica_sets, change) {
@@ -393,7 +402,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of Services.
+    /// Applies a change of Services.
     pub fn apply_services(&mut self, change: Change<Service>) -> Wakes {
         self.note_newest(Kind::Service, &change);
         let mut wakes = Wakes::default();
@@ -405,7 +414,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of ControllerRevisions. Only an orphan triggers a reconcile.
+    /// Applies a change of ControllerRevisions. Only an orphan triggers a reconcile.
     pub fn apply_revisions(&mut self, change: Change<Revision>) -> Wakes {
         self.note_newest(Kind::ControllerRevision, &change);
         let mut wakes = Wakes::default();
@@ -417,7 +426,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of DisaggregatedSets.
+    /// Applies a change of DisaggregatedSets.
     pub fn apply_disaggregated_sets(&mut self, change: Change<Ds>) -> Wakes {
         self.note_newest(Kind::DisaggregatedSet, &change);
         let mut wakes = Wakes::default();
@@ -429,7 +438,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of scalers.
+    /// Applies a change of DisaggregatedSetRoleScalers.
     pub fn apply_scalers(&mut self, change: Change<RoleScaler>) -> Wakes {
         self.note_newest(Kind::RoleScaler, &change);
         let mut wakes = Wakes::default();
@@ -441,7 +450,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of Nodes.
+    /// Applies a change of Nodes.
     pub fn apply_nodes(&mut self, change: Change<Node>) -> Wakes {
         let mut wakes = Wakes::default();
         for step in moves(&self.nodes, change) {
@@ -468,7 +477,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of pods.
+    /// Applies a change of pods.
     pub fn apply_pods(&mut self, change: Change<Pod>) -> Wakes {
         self.note_newest(Kind::Pod, &change);
         let mut wakes = Wakes::default();
@@ -489,18 +498,18 @@ impl Cache {
         wakes
     }
 
-    /// FAIL-21: the vanished pod `uid` was judged in a run of `group`, and what followed from that succeeded.
+    /// Removes the tombstone of pod `uid` after a reconcile of `group` has handled it successfully.
     pub fn handled(&mut self, group: &ObjectKey, uid: &Uid) {
         self.pods.handled(group, uid);
     }
 
-    /// Remembers when a worker StatefulSet was created for the pod with the UID `leader`, if one has vanished before.
+    /// Records the time at which a deleted worker StatefulSet of `leader` was recreated.
     pub fn remember_worker_set(&mut self, leader: &Uid, at: Timestamp) {
         self.lost.created(leader, at);
     }
 
-    /// FAIL-23: drops tombstones that are older than [`TOMBSTONE_LIFE`]. Called from time to time while another replica leads; the
-    /// age of a tombstone counts from the first call that finds it.
+    /// Removes tombstones older than [`TOMBSTONE_LIFE`]. A standby replica calls this periodically.
+    /// The cache has no clock, so a tombstone's age starts at the first call that finds it.
     pub fn expire(&mut self, now: Duration) {
         self.pods.expire(now);
     }
@@ -523,7 +532,7 @@ impl Cache {
         }
     }
 
-    /// The controller of the pod's StatefulSet, as the cache knows it now.
+    /// Returns the controller of the pod's StatefulSet. For a worker, that is its leader pod.
     fn set_owner(&self, pod: &Pod) -> Option<Owner> {
         let set = self.stateful_set_by_uid(&pod.meta.owner.as_ref()?.uid)?;
         set.meta.owner.clone()
@@ -546,16 +555,15 @@ fn replace<T: Object>(objects: &mut Objects<T>, step: &Move<T>) {
     }
 }
 
-/// Files an object under the set that its label names.
+/// Updates an index of objects by the parent that their name label refers to.
 fn file<T: Object>(
     index: &mut Index<ObjectKey>,
     step: &Move<T>,
-    set: fn(&Meta) -> Option<ObjectKey>,
+    parent: fn(&Meta) -> Option<ObjectKey>,
 ) {
-    for (version, edit) in [(&step.old, Edit::Remove), (&step.new, Edit::Add)] {
-        let meta = version.as_ref().map(|object| object.meta());
-        if let Some((meta, set)) = meta.and_then(|meta| Some((meta, set(meta)?))) {
-            index.edit(edit, &set, &meta.key);
+    for (object, edit) in step.edits() {
+        if let Some(parent) = parent(object.meta()) {
+            index.edit(edit, &parent, &object.meta().key);
         }
     }
 }

@@ -1,6 +1,5 @@
-//! Trimmed objects: of what the API server sends, the caches hold what the controllers read (KRS-37), and nothing else.
+//! Cached objects, trimmed to the fields that the controllers read, and shared value types.
 
-mod apply_state;
 mod capabilities;
 pub mod decode;
 mod deployment;
@@ -28,6 +27,7 @@ pub mod unsupported;
 mod volcano;
 mod volume_claim;
 pub mod wire;
+mod workload_fields;
 
 pub use capabilities::{Environment, SchedulerProvider, ServedKinds};
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};

@@ -1,4 +1,7 @@
-//! What a plan wants done: writes as plain data, one API request each, in order.
+//! The output of a controller: an ordered list of writes and events, as data.
+//!
+//! Controllers perform no I/O. They return a [`Plan`], whose steps the [`executor`] turns into API
+//! requests. The manager can stop after any step, so every prefix of a plan must be safe.
 
 pub(crate) mod batch;
 mod cause;
@@ -21,16 +24,16 @@ use crate::model::{Kind, Meta, Target, Uid};
 use crate::plan::events::Notice;
 use crate::plan::ownership::Expected;
 
-/// What follows the object's own end to its dependents.
+/// The propagation policy of a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::IntoStaticStr)]
 pub enum Propagation {
     /// Dependents are collected after the object is gone.
     Background,
-    /// The object stays until its blocking dependents are gone (FAIL-46).
+    /// The object remains until its blocking dependents are deleted.
     Foreground,
 }
 
-/// Part of an object that a patch goes to.
+/// The part of an object that a patch addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Subresource {
     /// The object itself.
@@ -39,35 +42,37 @@ pub enum Subresource {
     Status,
 }
 
-/// What makes an object that already stands under the wanted name as good as created.
+/// The condition under which an existing object satisfies a create.
+///
+/// An earlier create may have succeeded without its response being received.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Accept {
-    /// ORD-135: it has this controller; `foreign` is the error text if it does not and is no leftover.
+    /// Accepts an object with the expected controller.
     Controlled {
-        /// The controller it must have.
+        /// The expected controller.
         by: Expected,
-        /// Error text otherwise, without the API's words.
+        /// The error message for a foreign object.
         foreign: String,
     },
-    /// ORD-74: as [`Accept::Controlled`], or a headless Service of nobody with this selector.
+    /// Also accepts a headless Service that has no controller and the same selector.
     Serving {
-        /// The controller it must have.
+        /// The expected controller.
         by: Expected,
-        /// The selector that makes a Service of nobody as good.
+        /// The desired selector.
         selector: BTreeMap<String, String>,
-        /// Error text otherwise, without the API's words.
+        /// The error message for a foreign object.
         foreign: String,
     },
-    /// VOL-8, VOL-11, VOL-16: it has this controller and is not about to go.
+    /// Accepts an object with the expected controller unless it is terminating.
     Staying {
-        /// The controller it must have.
+        /// The expected controller.
         by: Expected,
-        /// Says what is wrong if it has another one for good; posted instead of what follows a failure.
+        /// The event for a foreign object. It replaces [`Step::on_failure`].
         foreign: Box<Notice>,
     },
-    /// ORD-39: it has this controller and the same member `data`.
+    /// Accepts a ControllerRevision with the expected controller and the same `data`.
     SameData {
-        /// The controller it must have.
+        /// The expected controller.
         by: Expected,
     },
 }
@@ -75,15 +80,16 @@ pub enum Accept {
 /// One write.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Intent {
-    /// POST. An object that exists already is read once and judged.
+    /// POST. Unlike an apply, it cannot take over a foreign object of the same name.
     Create {
-        /// What is created.
+        /// The object to create.
         target: Target,
         /// The whole object.
         body: Arc<Value>,
-        /// What counts as created by us before.
+        /// The check for an existing object, which is fetched with a GET.
         accept: Accept,
-        /// Make the fields of the POST part of a later apply (KRS-54).
+        /// Whether to convert the resulting `managedFields` entry to `Apply`. Otherwise a later
+        /// apply could not remove the fields that the POST set.
         claim: bool,
     },
     /// POST with `dryRun=All`, which stores nothing.
@@ -93,58 +99,59 @@ pub enum Intent {
         /// Its whole body.
         body: Arc<Value>,
     },
-    /// Server-side apply, forced, with the UID in the body (ORD-60), and where it matters the resourceVersion (KRS-54).
+    /// Forced server-side apply. The UID keeps it from recreating a deleted object.
     Apply {
-        /// What is applied.
+        /// The object to update.
         target: Target,
-        /// UID of the object that was judged.
+        /// The UID precondition.
         uid: Uid,
-        /// Version that was judged; `None` where the cache is known to show our last apply.
+        /// The version precondition, or `None` if the cache is known to reflect the last apply.
         resource_version: Option<Arc<str>>,
         /// The full configuration, without UID and resourceVersion.
         body: Arc<Value>,
-        /// Fields of an earlier POST must be claimed first (KRS-54).
+        /// Whether the `managedFields` entry of the create must be converted to `Apply` first.
         claim: bool,
     },
-    /// Merge patch with UID and, where it matters, resourceVersion.
+    /// JSON merge patch.
     Patch {
-        /// What is patched.
+        /// The object to patch.
         target: Target,
-        /// UID of the object that was read.
+        /// The UID precondition.
         uid: Uid,
-        /// Version that was read; `None` where the change does not depend on the rest of the object.
+        /// The version precondition, or `None` if the patch does not depend on other fields.
         resource_version: Option<Arc<str>>,
-        /// Which part.
+        /// The subresource to patch.
         subresource: Subresource,
         /// The patch, without UID and resourceVersion.
         body: Value,
     },
-    /// One condition of a pod's status, with its UID; the other conditions are those of others and stay (HASH-36).
+    /// Strategic merge patch that sets one pod condition and preserves those of the kubelet.
     SetCondition {
         /// The pod.
         target: Target,
-        /// UID of the pod that was read.
+        /// The UID precondition.
         uid: Uid,
-        /// Version that it was decided on; `None` where the condition holds whatever else changed.
+        /// The version precondition, or `None` if the condition does not depend on other fields.
         resource_version: Option<Arc<str>>,
         /// The whole condition.
         condition: Value,
     },
-    /// Delete with a UID precondition. Gone, or another UID, is as good as done (KRS-58).
+    /// DELETE. It counts as successful if the object is already deleted.
     Delete {
-        /// What is deleted.
+        /// The object to delete.
         target: Target,
-        /// UID of the object that was decided on.
+        /// The UID precondition, which protects a replacement of the same name.
         uid: Uid,
-        /// Version that it was decided on; `None` where the deletion does not depend on the rest of the object.
+        /// The version precondition, or `None` if the deletion does not depend on the object's
+        /// state.
         resource_version: Option<Arc<str>>,
-        /// What follows for its dependents.
+        /// The propagation policy.
         propagation: Propagation,
     },
 }
 
 impl Intent {
-    /// Asks whether an object is still as it was read: a patch without content changes nothing, and fails on an old version.
+    /// Builds an empty patch, which changes nothing but fails if the cached object is stale.
     pub fn confirm(kind: Kind, meta: &Meta, subresource: Subresource) -> Self {
         Self::patch_subresource(kind, meta, subresource, Value::Object(Map::new()))
     }
@@ -180,7 +187,7 @@ impl Intent {
         }
     }
 
-    /// The object that the write goes to.
+    /// Returns the object that the write addresses.
     pub fn target(&self) -> &Target {
         match self {
             Self::Create { target, .. }
@@ -193,42 +200,42 @@ impl Intent {
     }
 }
 
-/// What a failed step means for the rest of the pass (ORD-23).
+/// The effect of a failed step on the rest of the reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfFailed {
-    /// The pass ends here, without a status.
+    /// Abort without writing the status.
     Stop,
-    /// The remaining steps are left out; the status is written.
+    /// Skip the remaining steps, but write the status.
     Report,
-    /// The next steps are done all the same.
+    /// Continue with the next step.
     Continue,
-    /// The other steps of the same part are left out; the next part is done all the same.
+    /// Skip the remaining steps of this batch and continue with the next batch.
     LeavePart,
 }
 
-/// One write, why it is made, and what is told about it.
+/// One write with its reason, events and error policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
     /// The write.
     pub intent: Intent,
-    /// Log field, metric label and answer to "who did this?".
+    /// The reason, for logs and metrics.
     pub why: Why,
-    /// The failure that the write answers, for the log (FAIL-100).
+    /// The pod failure that caused the write, for the log.
     pub cause: Option<Cause>,
-    /// Posted when the write was made by this pass.
+    /// The events to record if this reconcile performs the write.
     pub on_success: Vec<Notice>,
-    /// Posted when it failed; the API's words are appended after `: `.
+    /// The event to record on failure. The error message is appended to its note.
     pub on_failure: Option<Notice>,
-    /// What the error begins with when it failed; the API's words follow after `: `.
+    /// The prefix of the error message on failure.
     pub doing: Option<String>,
-    /// What a failure means for the rest.
+    /// The error policy.
     pub if_failed: IfFailed,
-    /// Steps of one number belong together, for [`IfFailed::LeavePart`].
+    /// The batch for [`IfFailed::LeavePart`]: consecutive steps with the same number.
     pub part: u32,
 }
 
 impl Step {
-    /// A step that ends the pass if it fails and tells nobody.
+    /// Creates a step that has no events and aborts the reconcile if it fails.
     pub fn new(why: Why, intent: Intent) -> Self {
         Self {
             intent,
@@ -242,35 +249,35 @@ impl Step {
         }
     }
 
-    /// The write answers a failure (FAIL-100).
+    /// Sets the pod failure that caused the write.
     #[must_use]
     pub fn caused_by(mut self, cause: impl Into<Option<Cause>>) -> Self {
         self.cause = cause.into();
         self
     }
 
-    /// Post `notice` when the write was made.
+    /// Adds an event to record if the write succeeds.
     #[must_use]
     pub fn then(mut self, notice: Notice) -> Self {
         self.on_success.push(notice);
         self
     }
 
-    /// Post `notice` when it failed.
+    /// Sets the event to record if the write fails.
     #[must_use]
     pub fn or_else(mut self, notice: Notice) -> Self {
         self.on_failure = Some(notice);
         self
     }
 
-    /// What the error says that the write was for.
+    /// Sets the prefix of the error message.
     #[must_use]
     pub fn doing(mut self, what: String) -> Self {
         self.doing = Some(what);
         self
     }
 
-    /// What a failure means for the rest.
+    /// Sets the error policy.
     #[must_use]
     pub fn if_failed(mut self, what: IfFailed) -> Self {
         self.if_failed = what;
@@ -278,25 +285,25 @@ impl Step {
     }
 }
 
-/// Why a write is made.
+/// The reason for a write. Its snake_case name appears in logs and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum Why {
-    /// The set has no revision yet, its revision is missing, or its template changed.
+    /// No ControllerRevision stores the template.
     RevisionMissing,
-    /// A rollout is over: older revisions go.
+    /// A rollout has completed, so older ControllerRevisions are deleted.
     RevisionObsolete,
     /// The leader workload does not exist.
     LeaderSetMissing,
-    /// The leader workload differs from what is wanted.
+    /// The leader workload differs from the desired state.
     LeaderSetDiffers,
     /// The leader workload has no controller and is to be adopted.
     LeaderSetOrphaned,
     /// The following writes are safe only if the cached owner is current.
     OwnerCheck,
-    /// An object of ours has no controller and is adopted.
+    /// An orphaned child is adopted.
     OrphanAdopted,
-    /// An object of ours has no controller and cannot be reused.
+    /// An orphaned child cannot be reused and is deleted.
     OrphanObsolete,
     /// A worker StatefulSet has a retention policy or metadata that must not be inherited.
     WorkerSetDiffers,
@@ -304,69 +311,70 @@ pub enum Why {
     ClaimDiffers,
     /// The group of a PersistentVolumeClaim was scaled down under `whenScaled: Delete`.
     ClaimScaledDown,
-    /// The leaders are to be made of an earlier template again.
+    /// The template matches an earlier revision. A check distinguishes a rollback from a stale
+    /// cache.
     TemplateReturned,
     /// A new template is checked before it is rolled out.
     TemplateChanged,
     /// A headless Service does not exist.
     ServiceMissing,
-    /// A headless Service was changed in what peers rely on.
+    /// The selector or `publishNotReadyAddresses` of a headless Service was edited.
     ServiceDiffers,
-    /// A group has no worker set.
+    /// A group has no worker StatefulSet.
     WorkerSetMissing,
     /// All workers of a group exist, and their UIDs are recorded on the leader.
     WorkersRecorded,
     /// A pod of the group failed.
     GroupFailed,
-    /// The leader is over, and nobody else takes it away.
+    /// A Hash leader is in a terminal phase, and its ReplicaSet does not delete such pods.
     LeaderOver,
-    /// The group failed too often.
+    /// The group has exhausted `maxGroupRestarts`.
     BudgetExhausted,
-    /// The group failed; it is recreated when the back-off ends.
+    /// The group failed and is recreated after the restart backoff.
     BackoffStarted,
-    /// The leader is terminating, or the set is, and pods end in parallel.
+    /// Pods are deleted concurrently under `podTerminationPolicy: Parallel`.
     ParallelTermination,
-    /// Retained pods are let go.
+    /// The pods that were retained after the restart budget was exhausted are released.
     GroupReleased,
-    /// Restart counts of groups or revisions that are gone.
+    /// The restart counts of deleted groups or revisions are removed.
     CountsObsolete,
-    /// A replacement takes over the restart count of a group that is gone.
+    /// A replacement Hash group inherits the restart count of a deleted group.
     CountHandedOver,
-    /// Nothing holds the leader back any more.
+    /// The scheduling gate of a leader is removed.
     GateLifted,
     /// The workers of a group became ready, or no longer are.
     GroupReadyDiffers,
-    /// The workers of a group that serves seem not to be ready any more.
+    /// The workers of a ready group appear unready, which is checked against the API server.
     WorkersUnready,
-    /// Status differs from what was seen.
+    /// The stored status is out of date.
     StatusDiffers,
-    /// A role has no child set in a slice and revision.
+    /// A role has no LeaderWorkerSet for a slice and revision.
     ChildMissing,
-    /// A child set differs from its role in what is kept up to date.
+    /// A child LeaderWorkerSet differs from its role in fields that are updated in place.
     ChildDiffers,
-    /// A rollout gives and takes groups.
+    /// A DisaggregatedSet rollout scales a child LeaderWorkerSet.
     ChildRolled,
-    /// The slice of a child set is not wanted any more.
+    /// The slice of a child LeaderWorkerSet was scaled down.
     SliceRemoved,
-    /// The revision of a child set has no groups any more.
+    /// An old revision of a DisaggregatedSet has no groups left.
     RevisionDrained,
-    /// A child set that was made otherwise stands for its role.
+    /// An existing child LeaderWorkerSet is adopted for its role.
     ChildAdopted,
-    /// The set does not say yet which revisions it has.
+    /// The DisaggregatedSet lacks the annotation with its revision hash version.
     SetUnmarked,
-    /// A role that is scaled from outside has no scaler.
+    /// An externally scaled role has no scaler.
     ScalerMissing,
-    /// The role of a scaler is not scaled from outside.
+    /// The role of a scaler is no longer scaled externally.
     ScalerObsolete,
-    /// A group is to belong to another sub-role.
+    /// A group is assigned to another sub-role.
     GroupReassigned,
-    /// A set that is scheduled in gangs has no Workload.
+    /// A gang-scheduled LeaderWorkerSet has no Workload.
     WorkloadMissing,
-    /// The counts of a Workload are others.
+    /// The `minCount` values of a Workload are out of date.
     WorkloadDiffers,
     /// Pods that are scheduled together have no PodGroup.
     PodGroupMissing,
-    /// A PodGroup differs in what may change.
+    /// The mutable fields of a PodGroup are out of date.
     PodGroupDiffers,
     /// Nothing needs the PodGroup any more.
     PodGroupObsolete,
@@ -377,29 +385,29 @@ pub enum Why {
 }
 
 impl Why {
-    /// Label value and log field.
+    /// Returns the value for logs and metric labels.
     pub fn as_str(self) -> &'static str {
         self.into()
     }
 }
 
-/// What a controller decided from one snapshot.
+/// The decisions that a controller derived from one snapshot.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// Writes, in order.
     pub steps: Vec<Step>,
     /// Events that depend on no write.
     pub notices: Vec<Notice>,
-    /// When to look again without being woken.
+    /// The delay until the next reconcile, unless a trigger arrives first.
     pub wake_after: Option<Duration>,
-    /// What is wrong although no request failed; the first one counts as the error of the pass.
+    /// Errors found during planning. The first one is reported as the reconcile error.
     pub errors: Vec<PlanError>,
-    /// What was passed over, for the log.
+    /// Log messages about input that was ignored.
     pub remarks: Vec<String>,
 }
 
 impl Plan {
-    /// There is nothing to do, and nothing to say.
+    /// Returns whether the plan has no steps, events, errors or warnings.
     pub fn is_idle(&self) -> bool {
         self.steps.is_empty()
             && self.notices.is_empty()
@@ -408,11 +416,11 @@ impl Plan {
     }
 }
 
-/// A finding of a plan that needs no request to fail: it is reported, and the key is tried again.
+/// An error found during planning. It is logged and the key is requeued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanError {
-    /// What is wrong, for the log.
+    /// The log message.
     pub message: String,
-    /// When to look again; `None`: the queue's back-off decides.
+    /// The retry delay, or `None` for exponential backoff.
     pub retry_after: Option<Duration>,
 }

@@ -1,21 +1,21 @@
 //! The name formats that the Kubernetes API server enforces.
 
-/// `[a-z]([-a-z0-9]*[a-z0-9])?`, at most 63 characters.
+/// Matches `[a-z]([-a-z0-9]*[a-z0-9])?`, at most 63 characters.
 pub(super) fn is_dns1035_label(text: &str) -> bool {
     is_dns1123_label(text) && text.starts_with(|c: char| c.is_ascii_lowercase())
 }
 
-/// `[a-z0-9]([-a-z0-9]*[a-z0-9])?`, at most 63 characters.
+/// Matches `[a-z0-9]([-a-z0-9]*[a-z0-9])?`, at most 63 characters.
 pub(super) fn is_dns1123_label(text: &str) -> bool {
     text.len() <= 63 && is_dns_part(text)
 }
 
-/// Parts like labels, of any length, joined by dots; at most 253 characters.
+/// Matches DNS labels of any length joined by dots, at most 253 characters.
 pub(super) fn is_dns1123_subdomain(text: &str) -> bool {
     text.len() <= 253 && text.split('.').all(is_dns_part)
 }
 
-/// Key of a label, an annotation or a finalizer: `[<subdomain>/]<name>`.
+/// Matches a label key, annotation key or finalizer: `[<subdomain>/]<name>`.
 pub(super) fn is_qualified_name(text: &str) -> bool {
     match text.split_once('/') {
         Some((prefix, name)) => is_dns1123_subdomain(prefix) && is_name_part(name),
@@ -23,7 +23,6 @@ pub(super) fn is_qualified_name(text: &str) -> bool {
     }
 }
 
-/// Value of a label: like a name, or empty.
 pub(super) fn is_label_value(text: &str) -> bool {
     text.is_empty() || is_name_part(text)
 }

@@ -1,7 +1,7 @@
 //! Holds back edits of a leader StatefulSet's template until the controller can pace them.
 //!
-//! At rest the partition is 0, so after `kubectl rollout restart` the StatefulSet controller would
-//! delete leaders at once, without regard to their workers or to `maxUnavailable: 0`.
+//! In steady state the partition is 0, so after `kubectl rollout restart` the StatefulSet
+//! controller would delete leaders immediately, ignoring their workers and `maxUnavailable: 0`.
 
 use json_patch::Patch;
 use lws_api::names::label;

@@ -19,6 +19,7 @@ use crate::model::Environment;
 use crate::model::identity::{
     group_key, hash_group_key, parse_ordinal, short_key, subgroup_index, subgroup_key,
 };
+use crate::plan::scheduling_gate::COST_WHILE_GATED;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
 const MAX_ADDED_BYTES: usize = 1 << 20;
@@ -51,7 +52,7 @@ pub enum Denial {
         pod: String,
     },
     /// A value is not an integer or is out of range.
-    #[error("{kind} {key} of pod {pod:?} must be a usable integer, is {value:?}")]
+    #[error("{kind} {key} of pod {pod:?} must be a valid integer, got {value:?}")]
     NotANumber {
         /// `label` or `annotation`.
         kind: &'static str,
@@ -85,7 +86,7 @@ pub enum Denial {
     SchedulingMode(String),
     /// The pod requests gang scheduling, but the manager has no provider.
     #[error(
-        "pod {0:?} asks for workload-aware scheduling, but no scheduler provider is configured"
+        "pod {0:?} requests workload-aware scheduling, but no scheduler provider is configured"
     )]
     NoSchedulerProvider(String),
 }
@@ -169,7 +170,7 @@ fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
         );
     }
     if can_be_gated(pod) && pod.annotation(annotation::POD_DELETION_COST).is_none() {
-        pod.set_annotation(annotation::POD_DELETION_COST, "-100".to_owned());
+        pod.set_annotation(annotation::POD_DELETION_COST, COST_WHILE_GATED.to_owned());
     }
     key
 }

@@ -1,4 +1,4 @@
-//! What an informer tells the cache, cut into single comings, goings and updates.
+//! Splits watch events and relists into additions, updates and deletions of single objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,19 +6,20 @@ use std::sync::Arc;
 use lws_api::names::label;
 
 use super::Cache;
+use super::index::Edit;
 use crate::model::{
     Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler,
     Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
 };
 
-/// What a watch of one kind reported.
+/// A watch event or a LIST response for one kind.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change<T> {
-    /// The object is there, in this version.
+    /// The object was added or modified.
     Applied(T),
-    /// The object is gone, or no longer selected (KRS-37); this is its last state.
+    /// The last state of an object that was deleted or no longer matches the watch's selector.
     Deleted(T),
-    /// A complete list: whatever it lacks is gone (KRS-41).
+    /// A complete list. Cached objects that are not in it were deleted.
     Relisted(Vec<Arc<T>>),
 }
 
@@ -57,67 +58,35 @@ pub trait Object: PartialEq + Sized {
     }
 }
 
-impl Object for Lws {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
+/// Implements [`Object`]. `in` names the field of the cache that a relist shares objects with.
+macro_rules! impl_object {
+    ($kind:ident $(in $($field:ident).+)?) => {
+        impl Object for $kind {
+            fn meta(&self) -> &Meta {
+                &self.meta
+            }
 
-    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
-        cache.sets.get(&self.meta.key)
-    }
+            $(fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
+                cache.$($field).+.get(&self.meta.key)
+            })?
+        }
+    };
 }
 
-impl Object for StatefulSet {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-
-    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
-        cache.stateful_sets.get(&self.meta.key)
-    }
-}
-
-impl Object for Deployment {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-}
-
-impl Object for ReplicaSet {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-}
-
-impl Object for Service {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-
-    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
-        cache.services.get(&self.meta.key)
-    }
-}
-
-impl Object for Revision {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-
-    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
-        cache.revisions.get(&self.meta.key)
-    }
-}
-
-impl Object for VolumeClaim {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-
-    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
-        cache.claims.get(&self.meta.key)
-    }
-}
+impl_object!(Lws in leader_worker_sets);
+impl_object!(StatefulSet in stateful_sets);
+impl_object!(Service in services);
+impl_object!(Revision in revisions);
+impl_object!(VolumeClaim in claims);
+impl_object!(Pod in pods.objects);
+impl_object!(Deployment);
+impl_object!(ReplicaSet);
+impl_object!(Node);
+impl_object!(Ds);
+impl_object!(RoleScaler);
+impl_object!(Workload);
+impl_object!(PodGroup);
+impl_object!(VolcanoGroup);
 
 impl Object for Meta {
     fn meta(&self) -> &Meta {
@@ -125,61 +94,15 @@ impl Object for Meta {
     }
 }
 
-impl Object for Node {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-}
-
-impl Object for Ds {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-}
-
-impl Object for RoleScaler {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-}
-
-impl Object for Workload {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-}
-
-impl Object for PodGroup {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-}
-
-impl Object for VolcanoGroup {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-}
-
-impl Object for Pod {
-    fn meta(&self) -> &Meta {
-        &self.meta
-    }
-
-    fn cached<'a>(&self, cache: &'a Cache) -> Option<&'a Arc<Self>> {
-        cache.pods.objects.get(&self.meta.key)
-    }
-}
-
 /// Objects of one kind.
 pub(super) type Objects<T> = BTreeMap<ObjectKey, Arc<T>>;
 
-/// One object before and after. If both are there, they are the same incarnation.
+/// One object before and after a change. If both versions exist, they have the same UID.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Move<T> {
-    /// As the cache has it.
+    /// `None` for an addition.
     pub(super) old: Option<Arc<T>>,
-    /// As the cache will have it.
+    /// `None` for a deletion.
     pub(super) new: Option<Arc<T>>,
 }
 
@@ -191,14 +114,20 @@ impl<T> Move<T> {
         }
     }
 
-    /// Both versions, the old one first.
+    /// Iterates over the index updates: removing the old version, then adding the new one.
+    pub(super) fn edits(&self) -> impl Iterator<Item = (&T, Edit)> {
+        let old = self.old.iter().map(|old| (&**old, Edit::Remove));
+        old.chain(self.new.iter().map(|new| (&**new, Edit::Add)))
+    }
+
+    /// Iterates over the existing versions, the old one first.
     pub(super) fn versions(&self) -> impl Iterator<Item = &Arc<T>> {
         self.old.iter().chain(&self.new)
     }
 }
 
-/// KRS-44: the moves that lead from `held` to what `change` reports. A name with another UID is a going and a coming, and
-/// what did not change is no move. In a relist all goings come first, so that no pod that went meets a leader that came (FAIL-21).
+/// Compares `change` with the cached objects. An unchanged object yields no delta, and a new UID
+/// under the same name yields a deletion and an addition.
 pub(super) fn moves<T: Object>(held: &Objects<T>, change: Change<T>) -> Vec<Move<T>> {
     match change {
         Change::Applied(object) => applied(held, Arc::new(object)),
@@ -230,8 +159,8 @@ fn applied<T: Object>(held: &Objects<T>, object: Arc<T>) -> Vec<Move<T>> {
     }
 }
 
-/// A delete reports the last state of the object, which may be news; it is read as an update before the end. A state
-/// without our name label says less than what is held (KRS-37).
+/// Yields an update before the deletion, because only the final state may show why a pod failed. If
+/// the name label was removed, the cached state is used instead: it still identifies the group.
 fn deleted<T: Object>(held: &Objects<T>, object: T) -> Vec<Move<T>> {
     let old = held.get(&object.meta().key);
     if let Some(old) = old.filter(|_| object.meta().labels.get(label::NAME).is_none()) {
@@ -258,6 +187,7 @@ fn relisted<T: Object>(held: &Objects<T>, objects: Vec<Arc<T>>) -> Vec<Move<T>> 
         .map(|(_, old)| Move::gone(old))
         .collect();
     moves.extend(objects.into_iter().flat_map(|object| applied(held, object)));
+    // Deletions come first, so that an old worker leaves no tombstone under a new leader.
     moves.sort_by_key(|step| step.new.is_some());
     moves
 }

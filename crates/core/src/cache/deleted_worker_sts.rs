@@ -1,7 +1,8 @@
-//! Worker StatefulSets that vanished while their leader is still held: whoever makes the next one asks how often that happened.
+//! Counts the worker StatefulSets that were deleted while their leader pod is still cached.
 //!
-//! The watches of pods and of StatefulSets do not run in step. If that of the pods stands still, a leader that is long gone looks alive, and the garbage
-//! collector takes every StatefulSet made for it. Nothing here decides what follows from that.
+//! If the pod watch stalls, a deleted leader still appears to exist, and the garbage collector
+//! deletes every StatefulSet that is created for it. The group controller uses this count to back
+//! off instead of recreating the StatefulSet in a tight loop.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +10,17 @@ use jiff::Timestamp;
 
 use crate::model::{Meta, StatefulSet, Uid};
 
-/// Worker StatefulSets of one leader that vanished.
+/// The deletions of one leader's worker StatefulSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lost {
-    /// How many.
+    /// The number of deletions.
     pub count: u32,
-    /// When the last one was created: the first by the clock of the API server, each further one by that of this process, which may be another.
+    /// The last creation time. The first comes from the API server's clock and later ones from the
+    /// manager's, so they may be skewed.
     pub created: Option<Timestamp>,
 }
 
-/// By UID of the leader, as long as that pod is held.
+/// Deletions by leader UID. An entry is removed together with its pod.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(super) struct LostSets(BTreeMap<Uid, Lost>);
 
@@ -27,7 +29,7 @@ impl LostSets {
         self.0.get(leader)
     }
 
-    /// `set` vanished, and `leader` is the pod that is held under the name of its owner.
+    /// Counts the deletion of a StatefulSet, unless it belonged to an earlier pod of the same name.
     pub(super) fn note(&mut self, set: &StatefulSet, leader: &Meta) {
         if !set.meta.is_controlled_by(&leader.uid) {
             return;
@@ -39,14 +41,12 @@ impl LostSets {
         lost.count = lost.count.saturating_add(1);
     }
 
-    /// Another one was created for `leader`.
     pub(super) fn created(&mut self, leader: &Uid, at: Timestamp) {
         if let Some(lost) = self.0.get_mut(leader) {
             lost.created = Some(at);
         }
     }
 
-    /// The pod with this UID is gone.
     pub(super) fn forget(&mut self, pod: &Uid) {
         self.0.remove(pod);
     }

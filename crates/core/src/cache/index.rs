@@ -1,23 +1,56 @@
-//! Secondary index: which objects are filed under a value.
+//! Secondary indexes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::model::ObjectKey;
 
-/// Whether an object comes to or leaves its places in the indexes.
+/// An operation on an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edit {
-    /// It comes.
     Add,
-    /// It leaves.
     Remove,
 }
 
-/// Keys filed under a value, each with the number of objects that put it there: the pods of a group all file the group.
+/// A sorted set of keys with reference counts, because several pods can add the same group key.
 ///
-/// Empty entries go, so that two caches that hold the same objects are equal however they came to hold them.
+/// There are sets for every group, and most hold only a few keys. A B-tree would allocate room for
+/// 11 in each. A relist adds and removes keys in name order, which a deque does without shifting.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct KeySet(VecDeque<(ObjectKey, usize)>);
+
+impl KeySet {
+    pub(super) fn edit(&mut self, edit: Edit, key: &ObjectKey) {
+        let position = self.0.partition_point(|(other, _)| other < key);
+        let entry = self.0.get_mut(position).filter(|(other, _)| other == key);
+        match (edit, entry) {
+            (Edit::Add, Some((_, count))) => *count += 1,
+            (Edit::Add, None) => {
+                // The default initial capacity is 4.
+                if self.0.is_empty() {
+                    self.0.reserve_exact(2);
+                }
+                self.0.insert(position, (key.clone(), 1));
+            }
+            (Edit::Remove, Some((_, 1))) => drop(self.0.remove(position)),
+            (Edit::Remove, Some((_, count))) => *count -= 1,
+            (Edit::Remove, None) => {}
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.0.iter().map(|(key, _)| key)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// A map from an indexed value to object keys.
+///
+/// Empty entries are removed, so caches with the same objects are equal whatever their history.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Index<V: Ord>(BTreeMap<V, BTreeMap<ObjectKey, usize>>);
+pub(super) struct Index<V: Ord>(BTreeMap<V, KeySet>);
 
 impl<V: Ord> Default for Index<V> {
     fn default() -> Self {
@@ -26,47 +59,30 @@ impl<V: Ord> Default for Index<V> {
 }
 
 impl<V: Ord + Clone> Index<V> {
-    /// Files `key` under `value` once more, or once less.
+    /// Adds or removes one reference to `key` under `value`.
     pub(super) fn edit(&mut self, edit: Edit, value: &V, key: &ObjectKey) {
-        match edit {
-            Edit::Add => {
-                let keys = self.0.entry(value.clone()).or_default();
-                *keys.entry(key.clone()).or_default() += 1;
-            }
-            Edit::Remove => self.remove(value, key),
-        }
-    }
-
-    fn remove(&mut self, value: &V, key: &ObjectKey) {
-        let Some(keys) = self.0.get_mut(value) else {
-            return;
-        };
-        if let Some(count) = keys.get_mut(key) {
-            *count -= 1;
-            if *count == 0 {
-                keys.remove(key);
-            }
-        }
+        let keys = self.0.entry(value.clone()).or_default();
+        keys.edit(edit, key);
         if keys.is_empty() {
             self.0.remove(value);
         }
     }
 
-    /// The keys filed under `value`, by name.
+    /// Iterates over the keys under `value`, ordered by name.
     pub(super) fn at<'a>(&'a self, value: &V) -> impl Iterator<Item = &'a ObjectKey> + use<'a, V> {
-        self.0.get(value).into_iter().flat_map(BTreeMap::keys)
+        self.0.get(value).into_iter().flat_map(KeySet::iter)
     }
 
-    /// The keys filed under `first` and the values after it that belong to it as well.
+    /// Iterates over the keys under all values from `first` on, while `in_range` accepts them.
     pub(super) fn from<'a>(
         &'a self,
         first: V,
-        belongs: impl Fn(&V) -> bool + 'a,
+        in_range: impl Fn(&V) -> bool + 'a,
     ) -> impl Iterator<Item = &'a ObjectKey> + 'a {
         self.0
             .range(first..)
-            .take_while(move |(value, _)| belongs(value))
-            .flat_map(|(_, keys)| keys.keys())
+            .take_while(move |(value, _)| in_range(value))
+            .flat_map(|(_, keys)| keys.iter())
     }
 }
 
@@ -75,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_stays_until_its_last_object_leaves() {
+    fn key_is_removed_with_its_last_reference() {
         let (mut index, key) = (Index::default(), ObjectKey::new("ns", "x-0"));
         index.edit(Edit::Add, &"x", &key);
         index.edit(Edit::Add, &"x", &key);

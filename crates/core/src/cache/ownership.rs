@@ -1,4 +1,4 @@
-//! Indexes the objects whose owners the set controller maintains: claims and orphans.
+//! Indexes the objects whose owner references the controllers maintain: claims and orphans.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::{Cache, Wakes, file, replace};
 use crate::model::{Kind, Meta, ObjectKey, StatefulSet, VolumeClaim};
 
 impl Cache {
-    /// Returns the claims that have the name label of `set`.
+    /// Returns the claims labeled with the name of a LeaderWorkerSet.
     pub fn claims_of<'a>(
         &'a self,
         set: &ObjectKey,
@@ -48,7 +48,7 @@ impl Cache {
             || owned.any(|claim| claim.origin().is_some() && !claim.meta.is_terminating())
     }
 
-    /// Returns the keys of the objects that have the name label of `set` and no controller.
+    /// Returns the keys of the objects that have a LeaderWorkerSet's name label and no controller.
     ///
     /// Pods, Services, ControllerRevisions and Workloads are indexed.
     pub fn orphans_of<'a>(
@@ -71,7 +71,8 @@ impl Cache {
                 &step,
                 Meta::disaggregated_set_key,
             );
-            for (meta, edit) in edits(&step) {
+            for (object, edit) in step.edits() {
+                let meta = object.meta();
                 if let Some(owner) = &meta.owner {
                     self.claims_by.edit(edit, &owner.uid, &meta.key);
                 }
@@ -101,20 +102,16 @@ impl Cache {
                 return;
             }
         }
-        for (meta, edit) in edits(step) {
+        for (object, edit) in step.edits() {
+            let meta = object.meta();
             if meta.owner.is_none()
                 && let Some(set) = meta.set_key()
             {
                 self.orphans.edit(edit, &(set.clone(), kind), &meta.key);
-                if edit == Edit::Add && self.sets.contains_key(&set) {
+                if edit == Edit::Add && self.leader_worker_sets.contains_key(&set) {
                     wakes.sets.insert(set);
                 }
             }
         }
     }
-}
-
-fn edits<T: Object>(step: &Move<T>) -> impl Iterator<Item = (&Meta, Edit)> {
-    let old = step.old.iter().map(|old| (old.meta(), Edit::Remove));
-    old.chain(step.new.iter().map(|new| (new.meta(), Edit::Add)))
 }

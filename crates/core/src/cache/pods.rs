@@ -1,6 +1,6 @@
-//! Pods, filed by set, by group and by what they wait for, and the tombstones of those that vanished (FAIL-20 … FAIL-23).
+//! Pod indexes, and the tombstones of deleted workers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,41 +8,44 @@ use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 
 use super::Cache;
 use super::change::{Move, Objects};
-use super::index::{Edit, Index};
+use super::index::{Edit, Index, KeySet};
 use crate::model::identity::parse_ordinal;
 use crate::model::membership::ordinal_below;
 use crate::model::{ObjectKey, Owner, Pod, Uid};
 
-/// FAIL-23: how long a standby keeps a tombstone while another replica leads.
+/// The time for which a standby replica keeps a tombstone. It must outlast a leader election.
 pub const TOMBSTONE_LIFE: Duration = Duration::from_secs(60);
 
-/// FAIL-20: what is kept of a worker pod that vanished, until it was handled or the leader incarnation changed.
+/// The record of a deleted worker pod.
+///
+/// A StatefulSet can replace a worker before its group is reconciled, which would hide the failure.
+/// The tombstone is kept until a reconcile handles it or the leader pod starts terminating.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
-    /// The pod as last seen.
+    /// The last observed state of the pod.
     pub pod: Arc<Pod>,
-    /// Controller of the pod's StatefulSet as last seen, that is a leader pod by name and UID.
+    /// The leader pod that controlled the worker's StatefulSet, if that StatefulSet was observed.
     pub set_owner: Option<Owner>,
-    /// When [`Cache::expire`] first saw it.
+    /// The time at which `Cache::expire_tombstones` first found the tombstone.
     aged_from: Option<Duration>,
 }
 
-/// What the cache holds of one group; its key is the namespace and name of its leader pod.
+/// The cached members of one group. Its key is that of its leader pod, which need not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Group {
     has_leader: bool,
-    workers: BTreeSet<ObjectKey>,
-    /// By pod name: only the newest of a name is kept.
+    workers: KeySet,
+    /// The latest tombstone for each pod name.
     tombstones: BTreeMap<ObjectKey, Tombstone>,
 }
 
 impl Group {
-    /// Pods of the group that are not its leader, by name.
+    /// Iterates over the worker pods, ordered by name.
     pub fn workers<'a>(&'a self, cache: &'a Cache) -> impl Iterator<Item = &'a Arc<Pod>> {
         self.workers.iter().filter_map(|key| cache.pod(key))
     }
 
-    /// Worker pods that vanished and were not handled yet, by name.
+    /// Iterates over the unhandled tombstones, ordered by pod name.
     pub fn tombstones(&self) -> impl Iterator<Item = &Tombstone> {
         self.tombstones.values()
     }
@@ -52,8 +55,8 @@ impl Group {
     }
 }
 
-/// FAIL-34: the group of a pod. A worker belongs to the leader that its annotation names, else to the one in its own name;
-/// a pod that names no leader is its own group, where it is reported.
+/// Returns the key of a pod's group. A worker without a leader name forms a group of its own, so
+/// that a reconcile reports it.
 pub(super) fn group_of(pod: &Pod) -> ObjectKey {
     if pod.is_leader() {
         return pod.key().clone();
@@ -61,7 +64,7 @@ pub(super) fn group_of(pod: &Pod) -> ObjectKey {
     leader_name(pod).map_or_else(|| pod.key().clone(), |leader| pod.key().sibling(leader))
 }
 
-/// RST-2: the leader that a worker names, in its annotation or else by its own name.
+/// Returns a worker's `leader-name` annotation, or else its name without the ordinal.
 pub(crate) fn leader_name(pod: &Pod) -> Option<&str> {
     let named = pod.meta.annotation(annotation::LEADER_NAME);
     if named.is_empty() {
@@ -71,12 +74,12 @@ pub(crate) fn leader_name(pod: &Pod) -> Option<&str> {
     }
 }
 
-/// Whether a leader carries the replacement gate (ORD-19).
+/// Returns whether the pod is a leader with the replacement scheduling gate.
 pub(super) fn is_gated(pod: &Pod) -> bool {
     pod.is_leader() && pod.is_gated()
 }
 
-/// Whether two versions of a pod are filed alike: all that [`Pods::file`] goes by is equal.
+/// Returns whether all fields that [`Pods::file`] reads are equal.
 fn has_same_places(old: &Pod, new: &Pod) -> bool {
     let (a, b) = (&old.meta, &new.meta);
     a.labels == b.labels
@@ -86,32 +89,33 @@ fn has_same_places(old: &Pod, new: &Pod) -> bool {
         && (old.node == new.node || !old.is_leader())
 }
 
-/// All pods and the ways to find them.
+/// All pods and their indexes.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(super) struct Pods {
     pub(super) objects: Objects<Pod>,
     pub(super) groups: BTreeMap<ObjectKey, Group>,
-    /// Set → leader pods.
+    /// Leader pods by LeaderWorkerSet.
     pub(super) leaders: Index<ObjectKey>,
-    /// Set and label `lws/group-index` → pods.
+    /// Pods by LeaderWorkerSet and `group-index` label.
     pub(super) with_index: Index<(ObjectKey, Box<str>)>,
-    /// Set → groups that have a pod of it.
+    /// Groups with at least one pod, by LeaderWorkerSet.
     pub(super) groups_of: Index<ObjectKey>,
-    /// Set → groups whose leader is gated.
+    /// Groups with a gated leader, by LeaderWorkerSet.
     pub(super) gated: Index<ObjectKey>,
-    /// Set → groups whose leader waits for its back-off (FAIL-64).
+    /// Groups in restart backoff, by LeaderWorkerSet.
     pub(super) pending: Index<ObjectKey>,
-    /// Set → groups that have a pod with the budget finalizer.
+    /// Groups with a pod that the restart budget finalizer retains, by LeaderWorkerSet.
     pub(super) retained: Index<ObjectKey>,
-    /// Node name → groups whose leader is bound to it.
+    /// Groups by the node name of their leader.
     pub(super) bound: Index<Box<str>>,
 }
 
 impl Pods {
-    /// Takes a pod from its old places to its new ones. `set_owner` is the controller of the StatefulSet of a pod that vanished.
+    /// Updates the pod, its indexes and its group's tombstones. For a deleted pod, `sts_owner` is
+    /// the controller of its StatefulSet.
     pub(super) fn apply(&mut self, step: &Move<Pod>, set_owner: Option<Owner>) {
         match (&step.old, &step.new) {
-            // Most news of pods is that they come up, which moves none of them.
+            // Most updates change only the status, which is not indexed.
             (Some(old), Some(new)) if has_same_places(old, new) => {
                 self.objects.insert(new.key().clone(), new.clone());
             }
@@ -137,7 +141,6 @@ impl Pods {
         }
     }
 
-    /// Pods of a set, whatever their group index.
     pub(super) fn of<'a>(
         &'a self,
         set: &'a ObjectKey,
@@ -174,20 +177,16 @@ impl Pods {
 
     fn file_in_group(&mut self, key: &ObjectKey, pod: &Pod, edit: Edit) {
         let group = self.groups.entry(key.clone()).or_default();
-        match (edit, pod.is_leader()) {
-            (Edit::Add, true) => group.has_leader = true,
-            (Edit::Remove, true) => group.has_leader = false,
-            (Edit::Add, false) => {
-                group.workers.insert(pod.key().clone());
-            }
-            (Edit::Remove, false) => {
-                group.workers.remove(pod.key());
-            }
+        if pod.is_leader() {
+            group.has_leader = edit == Edit::Add;
+        } else {
+            group.workers.edit(edit, pod.key());
         }
         self.drop_if_empty(key);
     }
 
-    /// FAIL-20, FAIL-21: a worker leaves a tombstone if its group has a leader that is not on its way out.
+    /// Records a deleted worker. If its leader is missing or terminating, the group is already
+    /// being removed and the deletion is not a failure.
     fn bury(&mut self, pod: &Arc<Pod>, set_owner: Option<Owner>) {
         let key = group_of(pod);
         if !self
@@ -209,8 +208,9 @@ impl Pods {
             .insert(pod.key().clone(), tombstone);
     }
 
-    /// Pods and StatefulSets are watched apart: a set may come to light after a pod of it vanished. The chain of the tombstone is
-    /// completed then; it is not looked up again once it is known (FAIL-22).
+    /// Fills in the leader of tombstones whose StatefulSet is observed only after the pod's
+    /// deletion. A known leader is never overwritten, so a failure is not attributed to a later
+    /// one.
     pub(super) fn complete_chains(&mut self, set: &Uid, leader: &Owner, group: &ObjectKey) {
         let group = self.groups.get_mut(group);
         for tombstone in group
@@ -230,7 +230,6 @@ impl Pods {
         self.drop_if_empty(key);
     }
 
-    /// FAIL-21: the tombstone of this pod was judged, and what followed from that succeeded.
     pub(super) fn handled(&mut self, key: &ObjectKey, pod: &Uid) {
         if let Some(group) = self.groups.get_mut(key) {
             group
@@ -240,7 +239,6 @@ impl Pods {
         self.drop_if_empty(key);
     }
 
-    /// FAIL-23: ages the tombstones and drops those that are old.
     pub(super) fn expire(&mut self, now: Duration) {
         for group in self.groups.values_mut() {
             group.tombstones.retain(|_, tombstone| {

@@ -1,5 +1,6 @@
-//! Mere progress: the many small changes by which pods and worker sets come up as they should. They are of no consequence to any plan, so
-//! nothing is woken by them; a group of eight pods makes thirty on its way.
+//! Filters out the updates that cannot change a plan.
+//!
+//! A healthy group of 8 pods causes about 30 pod and StatefulSet updates while it starts.
 
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 
@@ -10,8 +11,10 @@ use crate::model::membership::has_worker_name;
 use crate::model::{Phase, Pod, StatefulSet};
 
 impl Cache {
-    /// A worker was made, found a place or got ready, and all is well in its group. While something is wrong there, every change counts: whether
-    /// the group starts anew may depend on the others having started (FAIL-33).
+    /// Returns whether a worker was created, scheduled or became ready in a healthy group.
+    ///
+    /// In an unhealthy group every update matters, because recreating it can depend on whether the
+    /// other workers have started.
     pub(super) fn is_mere_progress(&self, step: &Move<Pod>) -> bool {
         let Some(new) = &step.new else {
             return false;
@@ -58,7 +61,7 @@ impl Cache {
     }
 }
 
-/// Nothing is to be done about the pod, now or later.
+/// Returns whether the pod requires no action from the group controller.
 fn is_well(pod: &Pod) -> bool {
     let has_label = |key| pod.meta.labels.get(key).is_some();
     let is_marked = |key| pod.meta.annotations.get(key).is_some();
@@ -73,7 +76,7 @@ fn is_well(pod: &Pod) -> bool {
         && has_label(label::WORKER_INDEX)
 }
 
-/// The status of a worker set changed, but not whether the set is ready, which is all that is read of it (ORD-46).
+/// Returns whether a worker StatefulSet changed only in status fields that no controller reads.
 pub(super) fn is_mere_count(step: &Move<StatefulSet>) -> bool {
     let (Some(old), Some(new)) = (&step.old, &step.new) else {
         return false;

@@ -1,6 +1,7 @@
-//! What gang scheduling goes by: who schedules, Workloads, PodGroups, and which of these the pods name.
+//! Cached gang scheduling state: Workloads, PodGroups, and the pods that reference them.
 //!
-//! Nothing here decides whether an object is needed; a PodGroup that was found not to be is remembered as such until it is, or a pod names it.
+//! A PodGroup can be observed before its pods, so it is deleted only after it has been unneeded for
+//! a grace period. The controller decides what is needed, and the cache keeps the start times.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::change::{Change, Move, Object, Objects, moves};
-use super::index::{Edit, Index};
+use super::index::Index;
 use super::triggers::Wakes;
 use super::{Cache, file, replace};
 use crate::model::{
@@ -19,7 +20,7 @@ use crate::model::{
 pub(super) struct Gangs {
     environment: Environment,
     workloads: Objects<Workload>,
-    /// Controller → Workloads that it controls.
+    /// Workloads by the UID of their controller.
     workloads_by: Index<Uid>,
     native: PodGroups<PodGroup>,
     volcano: PodGroups<VolcanoGroup>,
@@ -29,11 +30,11 @@ pub(super) struct Gangs {
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodGroups<T> {
     objects: Objects<T>,
-    /// Set → PodGroups that carry its name.
+    /// PodGroups by LeaderWorkerSet name label.
     of_set: Index<ObjectKey>,
-    /// PodGroup → pods that name it.
+    /// Pods by the PodGroup that they reference.
     members: Index<ObjectKey>,
-    /// Since when PodGroups have not been needed.
+    /// The UID of each unneeded PodGroup, and the time at which it became unneeded.
     unneeded: BTreeMap<ObjectKey, (Uid, Timestamp)>,
 }
 
@@ -49,31 +50,29 @@ impl<T> Default for PodGroups<T> {
 }
 
 impl<T> PodGroups<T> {
-    /// A PodGroup.
+    /// Returns a PodGroup.
     pub fn get(&self, key: &ObjectKey) -> Option<&Arc<T>> {
         self.objects.get(key)
     }
 
-    /// PodGroups that carry the name of `set`.
+    /// Returns the PodGroups labeled with the name of a LeaderWorkerSet.
     pub fn of<'a>(&'a self, set: &ObjectKey) -> impl Iterator<Item = &'a Arc<T>> + use<'a, T> {
         self.of_set.at(set).filter_map(|key| self.get(key))
     }
 
-    /// NAT-44: a pod names the PodGroup.
+    /// Returns whether any pod references the PodGroup.
     pub fn is_named(&self, pod_group: &ObjectKey) -> bool {
         self.members.at(pod_group).next().is_some()
     }
 
-    /// NAT-44: since when the PodGroup with this UID has not been needed, if that is known.
+    /// Returns the time since which the PodGroup has been continuously unneeded.
     pub fn unneeded_since(&self, pod_group: &ObjectKey, uid: &Uid) -> Option<Timestamp> {
         let (of, since) = self.unneeded.get(pod_group)?;
         (of == uid).then_some(*since)
     }
 
-    /// A pod that names one came, went or changed.
     fn note_member(&mut self, step: &Move<Pod>, named: fn(&Pod) -> &str) {
-        for (version, edit) in [(&step.old, Edit::Remove), (&step.new, Edit::Add)] {
-            let Some(pod) = version else { continue };
+        for (pod, edit) in step.edits() {
             let name = named(pod);
             if name.is_empty() {
                 continue;
@@ -86,7 +85,6 @@ impl<T> PodGroups<T> {
 }
 
 impl Gangs {
-    /// A pod came, went or changed.
     pub(super) fn note_member(&mut self, step: &Move<Pod>) {
         self.native.note_member(step, |pod| &pod.scheduling_group);
         self.volcano.note_member(step, Pod::volcano_group);
@@ -94,22 +92,22 @@ impl Gangs {
 }
 
 impl Cache {
-    /// Who schedules, and what the API server serves of it.
+    /// Returns the gang scheduling configuration and the kinds that the API server serves.
     pub fn environment(&self) -> Environment {
         self.gangs.environment
     }
 
-    /// The scheduler and the served kinds are these from now on; what that changes for sets is for them to find out.
+    /// Replaces the capabilities. This enqueues nothing.
     pub fn set_environment(&mut self, environment: Environment) {
         self.gangs.environment = environment;
     }
 
-    /// A Workload.
+    /// Returns a Workload.
     pub fn workload(&self, key: &ObjectKey) -> Option<&Arc<Workload>> {
         self.gangs.workloads.get(key)
     }
 
-    /// NAT-37: Workloads that the object with this UID controls.
+    /// Returns the Workloads whose controller has this UID.
     pub fn workloads_by<'a>(
         &'a self,
         controller: &Uid,
@@ -118,34 +116,32 @@ impl Cache {
         keys.filter_map(|key| self.workload(key))
     }
 
-    /// PodGroups of Kubernetes itself.
+    /// Returns the `scheduling.k8s.io` PodGroups.
     pub fn pod_groups(&self) -> &PodGroups<PodGroup> {
         &self.gangs.native
     }
 
-    /// PodGroups of Volcano.
+    /// Returns the Volcano PodGroups.
     pub fn volcano_groups(&self) -> &PodGroups<VolcanoGroup> {
         &self.gangs.volcano
     }
 
-    /// NAT-44: of the PodGroups that carry the name of `set`, those with these UIDs are not needed at `now`. What was noted by a clock that has
-    /// gone back since is noted anew, or it would count for nothing as long as that clock was ahead.
+    /// Marks these PodGroups of a LeaderWorkerSet as unneeded, and its other PodGroups as needed.
+    ///
+    /// A start time in the future is reset, so that setting the clock back does not delay cleanup.
     pub fn note_unneeded(&mut self, set: &ObjectKey, unneeded: &[Uid], now: Timestamp) {
         note_unneeded(&mut self.gangs.native, set, unneeded, now);
         note_unneeded(&mut self.gangs.volcano, set, unneeded, now);
     }
 
-    /// Takes a change of Workloads.
+    /// Applies a change of Workloads.
     pub fn apply_workloads(&mut self, change: Change<Workload>) -> Wakes {
         self.note_newest(Kind::Workload, &change);
         let mut wakes = Wakes::default();
         for step in moves(&self.gangs.workloads, change) {
             replace(&mut self.gangs.workloads, &step);
-            for (version, edit) in [(&step.old, Edit::Remove), (&step.new, Edit::Add)] {
-                let meta = version.as_ref().map(|workload| &workload.meta);
-                if let Some((meta, owner)) =
-                    meta.and_then(|meta| Some((meta, meta.owner.as_ref()?)))
-                {
+            for (Workload { meta, .. }, edit) in step.edits() {
+                if let Some(owner) = &meta.owner {
                     self.gangs.workloads_by.edit(edit, &owner.uid, &meta.key);
                 }
             }
@@ -155,7 +151,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of PodGroups of Kubernetes itself.
+    /// Applies a change of `scheduling.k8s.io` PodGroups.
     pub fn apply_pod_groups(&mut self, change: Change<PodGroup>) -> Wakes {
         self.note_newest(Kind::PodGroup, &change);
         let mut wakes = Wakes::default();
@@ -166,7 +162,7 @@ impl Cache {
         wakes
     }
 
-    /// Takes a change of PodGroups of Volcano.
+    /// Applies a change of Volcano PodGroups.
     pub fn apply_volcano_groups(&mut self, change: Change<VolcanoGroup>) -> Wakes {
         self.note_newest(Kind::VolcanoPodGroup, &change);
         let mut wakes = Wakes::default();

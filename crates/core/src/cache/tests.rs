@@ -1,4 +1,4 @@
-//! Objects for the tests of the cache, as small as the rules allow.
+//! Minimal objects for cache tests. The LeaderWorkerSet is named `x`.
 
 mod hash;
 mod predicates;
@@ -18,13 +18,13 @@ fn key(name: &str) -> ObjectKey {
     ObjectKey::new("ns", name)
 }
 
-/// A change to the JSON of an object.
+/// A JSON pointer and the value to set.
 type Edit<'a> = (&'a str, Value);
 
 fn edited(mut object: Value, edits: &[Edit<'_>]) -> Value {
     for (pointer, value) in edits {
-        let parent = pointer.rsplit_once('/').expect("a pointer");
-        let place = object.pointer_mut(parent.0).expect("a place");
+        let parent = pointer.rsplit_once('/').unwrap();
+        let place = object.pointer_mut(parent.0).unwrap();
         place[parent.1.replace("~1", "/")] = value.clone();
     }
     object
@@ -50,7 +50,7 @@ fn set(edits: &[Edit<'_>]) -> Lws {
         "metadata": metadata("x", "x-uid"), "spec": spec});
     let object = edited(object, edits);
     serde_json::from_value::<lws_api::leaderworkerset::LeaderWorkerSet>(object)
-        .expect("a set")
+        .unwrap()
         .into()
 }
 
@@ -60,17 +60,15 @@ fn pod(name: &str, uid: &str, worker_index: &str, group_index: &str, edits: &[Ed
     object["metadata"]["labels"][label::WORKER_INDEX] = worker_index.into();
     object["metadata"]["labels"][label::GROUP_INDEX] = group_index.into();
     let object = edited(object, edits);
-    serde_json::from_value::<wire::Pod>(object)
-        .expect("a pod")
-        .into()
+    serde_json::from_value::<wire::Pod>(object).unwrap().into()
 }
 
-/// Leader of group `index` of `x`, of UID `uid`.
+/// Builds the leader of group `index`.
 fn leader(index: &str, uid: &str, edits: &[Edit<'_>]) -> Pod {
     pod(&format!("x-{index}"), uid, "0", index, edits)
 }
 
-/// Worker 1 of group `index` of `x`, controlled by the StatefulSet of UID `set`.
+/// Builds worker 1 of group `index`, controlled by the StatefulSet with the given UID.
 fn worker(index: &str, uid: &str, set: &str, edits: &[Edit<'_>]) -> Pod {
     let owner = owner("StatefulSet", &format!("x-{index}"), set);
     let mut all = vec![("/metadata/ownerReferences", owner)];
@@ -85,11 +83,11 @@ fn stateful_set(name: &str, uid: &str, owners: Value, edits: &[Edit<'_>]) -> Sta
         edits,
     );
     serde_json::from_value::<wire::StatefulSet>(object)
-        .expect("a statefulset")
+        .unwrap()
         .into()
 }
 
-/// Worker set of group `index`, controlled by the leader of UID `leader`.
+/// Builds the worker StatefulSet of group `index`, controlled by the pod with UID `leader`.
 fn worker_set(index: &str, uid: &str, leader: &str) -> StatefulSet {
     let name = format!("x-{index}");
     stateful_set(&name, uid, owner("Pod", &name, leader), &[])
@@ -108,20 +106,20 @@ fn service(name: &str, owners: Value) -> Service {
     let object = json!({"metadata": metadata(name, "service")});
     let object = edited(object, &[("/metadata/ownerReferences", owners)]);
     serde_json::from_value::<k8s_openapi::api::core::v1::Service>(object)
-        .expect("a service")
+        .unwrap()
         .into()
 }
 
 fn revision(name: &str) -> Revision {
     let object = json!({"metadata": metadata(name, name), "revision": 1});
     serde_json::from_value::<k8s_openapi::api::apps::v1::ControllerRevision>(object)
-        .expect("a revision")
+        .unwrap()
         .into()
 }
 
 fn node(labels: Value, version: &str) -> Node {
     let object = json!({"name": "n1", "uid": "n1", "resourceVersion": version, "labels": labels});
-    Node::new(&serde_json::from_value(object).expect("metadata"))
+    Node::new(&serde_json::from_value(object).unwrap())
 }
 
 fn version(version: &str) -> Edit<'static> {
@@ -154,7 +152,7 @@ fn labelled(key: &'static str, value: &str) -> Edit<'static> {
     )
 }
 
-/// Leader and worker of group 0 with their StatefulSets.
+/// Builds a cache with the leader and one worker of group 0, and their StatefulSets.
 fn one_group() -> Cache {
     let mut cache = Cache::default();
     cache.apply_sets(Change::Applied(set(&[])));

@@ -1,8 +1,14 @@
-//! Which work items a change concerns (ORD-10 … ORD-19).
+//! Maps a change of an object to the keys that must be reconciled.
 //!
-//! Decided from the old and the new version of the object and from the indexes after the change (KRS-44). Some rows wake more than the
-//! rule's table: each kind is watched on its own, so whatever a plan reads must wake its key when it comes late. Mere
-//! progress (`super::predicates`) wakes less.
+//! Triggers are computed from both versions of the object, after the indexes are updated. Each kind
+//! has its own watch, so events can arrive in any order: every input of a plan must trigger that
+//! plan's key, in case it arrives last.
+//!
+//! Three classes of groups wait for changes outside of the group:
+//!
+//! - *gated* groups, whose leader has the replacement scheduling gate
+//! - *pending* groups, which are in restart backoff
+//! - *retained* groups, whose pods a finalizer keeps after the restart budget is exhausted
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,18 +24,18 @@ use crate::model::{
     StatefulSet, Workload,
 };
 
-/// Work items to plan again.
+/// The keys to enqueue.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Wakes {
     /// LeaderWorkerSets.
     pub sets: BTreeSet<ObjectKey>,
     /// Groups, by leader pod.
     pub groups: BTreeSet<ObjectKey>,
-    /// Those of `sets` whose spec is another: their back-off starts anew (KRS-50).
+    /// The LeaderWorkerSets whose generation changed, which resets their retry backoff.
     pub renewed: BTreeSet<ObjectKey>,
     /// DisaggregatedSets.
     pub disaggregated_sets: BTreeSet<ObjectKey>,
-    /// Those of `disaggregated_sets` whose spec is another (KRS-50).
+    /// The DisaggregatedSets whose generation changed, which resets their retry backoff.
     pub renewed_disaggregated_sets: BTreeSet<ObjectKey>,
 }
 
@@ -42,7 +48,7 @@ pub(super) struct WaitingGroups {
 }
 
 impl Wakes {
-    /// Nothing is to be done.
+    /// Returns whether there is no key to enqueue.
     pub fn is_empty(&self) -> bool {
         self.sets.is_empty() && self.groups.is_empty() && self.disaggregated_sets.is_empty()
     }
@@ -51,20 +57,19 @@ impl Wakes {
         self.groups.extend(groups.cloned());
     }
 
-    /// WCH-1: the DisaggregatedSet itself.
     pub(super) fn by_disaggregated_set(&mut self, step: &Move<Ds>) {
-        let Some(set) = step.versions().next().map(|set| set.key().clone()) else {
+        let Some(set) = step.versions().next().map(|object| object.key().clone()) else {
             return;
         };
-        let generation = |set: &Option<Arc<Ds>>| set.as_ref().map(|set| set.meta.generation);
+        let generation = |ds: &Option<Arc<Ds>>| ds.as_ref().map(|ds| ds.meta.generation);
         if generation(&step.old) != generation(&step.new) {
             self.renewed_disaggregated_sets.insert(set.clone());
         }
         self.disaggregated_sets.insert(set);
     }
 
-    /// WCH-1: the DisaggregatedSet that controls a child set or a scaler, and the one whose name it carries: what is not that
-    /// set's own may stand in its way.
+    /// Triggers the DisaggregatedSet that controls a LeaderWorkerSet or scaler, and the one in its
+    /// name label, which may be waiting for a foreign object to release a name.
     pub(super) fn by_part<T: Object>(&mut self, step: &Move<T>) {
         for version in step.versions() {
             let meta = version.meta();
@@ -75,7 +80,7 @@ impl Wakes {
         }
     }
 
-    /// WCH-2: what the readiness of a child set and the assignment of its groups are judged by.
+    /// Triggers a DisaggregatedSet if the readiness, schedulability or sub-role of a pod changed.
     fn by_disaggregated_pod(&mut self, step: &Move<Pod>) {
         let view = |pod: &Option<Arc<Pod>>| {
             pod.as_ref().map(|pod| {
@@ -99,10 +104,10 @@ impl Wakes {
 }
 
 impl Cache {
-    /// ORD-10, ORD-18, ORD-19: the set itself; its retained, pending and gated groups when it came, went, or its spec changed. A
-    /// set that came wakes all its groups: they may have found none before.
+    /// Triggers the LeaderWorkerSet, and its waiting groups if its spec or deletion state changed.
+    /// A new one triggers all of its groups, which may have been reconciled before it was cached.
     pub(super) fn wake_by_set(&self, step: &Move<Lws>, wakes: &mut Wakes) {
-        let Some(set) = step.versions().next().map(|set| set.key().clone()) else {
+        let Some(set) = step.versions().next().map(|object| object.key().clone()) else {
             return;
         };
         let concerns_groups = match (&step.old, &step.new) {
@@ -121,7 +126,7 @@ impl Cache {
             wakes.groups(self.pods.pending.at(&set));
             wakes.groups(self.pods.gated.at(&set));
         }
-        let generation = |set: &Option<Arc<Lws>>| set.as_ref().map(|set| set.meta.generation);
+        let generation = |lws: &Option<Arc<Lws>>| lws.as_ref().map(|lws| lws.meta.generation);
         if generation(&step.old) != generation(&step.new) {
             wakes.renewed.insert(set.clone());
         }
@@ -129,7 +134,6 @@ impl Cache {
         wakes.sets.insert(set);
     }
 
-    /// ORD-10, ORD-11, ORD-17, ORD-19.
     pub(super) fn wake_by_stateful_set(&self, step: &Move<StatefulSet>, wakes: &mut Wakes) {
         if is_mere_count(step) {
             return;
@@ -138,7 +142,7 @@ impl Cache {
             let meta = &version.meta;
             wakes.sets.extend(meta.set_key());
             wakes.sets.extend(controlling_set(meta));
-            // ORD-15: a group is none of ours without the label.
+            // Without the name label, the StatefulSet does not belong to a group.
             if meta.labels.get(label::NAME).is_none() {
                 continue;
             }
@@ -148,14 +152,16 @@ impl Cache {
                 wakes.groups(self.pods.gated.at(&set));
             }
         }
-        // A leader counts only with its whole chain: when the link between set and leader set comes to light, all leaders are looked at.
-        let linked = linked(step.old.as_deref(), step.new.as_deref(), |set| &set.meta);
+        // A leader is managed only once its owner references lead to the LeaderWorkerSet.
+        let linked = linked(step.old.as_deref(), step.new.as_deref(), |object| {
+            &object.meta
+        });
         if let Some(set) = linked.and_then(|new| controlling_set(&new.meta)) {
             wakes.groups(self.pods.groups_of.at(&set));
         }
     }
 
-    /// HASH-16: as for the leader set of an Ordinal set. Gated leaders are decided on by their set (HASH-44).
+    /// Skips gated groups, because the LeaderWorkerSet controller ungates Hash leaders.
     pub(super) fn wake_by_deployment(&self, step: &Move<Deployment>, wakes: &mut Wakes) {
         for version in step.versions() {
             let meta = &version.meta;
@@ -171,13 +177,15 @@ impl Cache {
         }
     }
 
-    /// A leader counts only with its whole chain, of which this is the link in the middle.
+    /// Triggers the Hash leaders whose chain of owner references the ReplicaSet completes.
     pub(super) fn wake_by_replica_set(&self, step: &Move<ReplicaSet>, wakes: &mut Wakes) {
         let terminating = step.new.as_ref().filter(|new| new.meta.is_terminating());
         if let Some(set) = terminating.and_then(|new| new.meta.set_key()) {
             wakes.groups(self.pods.retained.at(&set));
         }
-        let linked = linked(step.old.as_deref(), step.new.as_deref(), |set| &set.meta);
+        let linked = linked(step.old.as_deref(), step.new.as_deref(), |object| {
+            &object.meta
+        });
         let Some((new, set)) = linked.and_then(|new| Some((new, new.meta.set_key()?))) else {
             return;
         };
@@ -191,7 +199,8 @@ impl Cache {
         wakes.sets.insert(set);
     }
 
-    /// ORD-10, ORD-73: the controller of the Service, be it a set or the leader of a group. A gated Hash leader waits for it (GATE-4).
+    /// Triggers the controller of the Service. A Hash leader stays gated until its Service exists,
+    /// so the LeaderWorkerSet that ungates it is triggered too.
     pub(super) fn wake_by_service(&self, step: &Move<Service>, wakes: &mut Wakes) {
         for version in step.versions() {
             wakes.sets.extend(controlling_set(&version.meta));
@@ -205,7 +214,6 @@ impl Cache {
         }
     }
 
-    /// ORD-12, ORD-16, ORD-19.
     pub(super) fn wake_by_pod(
         &self,
         step: &Move<Pod>,
@@ -228,7 +236,7 @@ impl Cache {
                 .extend(step.versions().filter_map(|pod| pod.meta.set_key()));
         }
         wakes.by_disaggregated_pod(step);
-        // HASH-68: whether a retained group is surplus depends on the other leaders.
+        // Whether a retained Hash group is surplus depends on the other leaders.
         for pod in step.versions().filter(|pod| is_news && pod.is_hash()) {
             waiting.retained.extend(pod.meta.set_key());
         }
@@ -252,7 +260,8 @@ impl Cache {
         }
     }
 
-    /// ORD-12, NAT-52, VOL-14: the end of a pod in a gang concerns its set. Only admission for the native scheduler writes what it goes by.
+    /// Returns whether the pod uses a PodGroup, which its deletion may leave unneeded. Users can
+    /// set Volcano's annotation themselves, so it counts only if Volcano is the provider.
     fn is_in_gang(&self, pod: &Pod) -> bool {
         let mode = pod.meta.annotation(annotation::WORKLOAD_AWARE_SCHEDULING);
         let is_native = !pod.scheduling_group.is_empty() || !mode.is_empty();
@@ -261,7 +270,7 @@ impl Cache {
             || (provider == Some(SchedulerProvider::Volcano) && !pod.volcano_group().is_empty())
     }
 
-    /// ORD-19: the gated groups of a set, and with Hash identity the set, which decides on them (HASH-44).
+    /// Triggers the gated groups, and the LeaderWorkerSet if it has Hash leaders to ungate.
     fn wake_gated(&self, set: ObjectKey, wakes: &mut Wakes) {
         wakes.groups(self.pods.gated.at(&set));
         let mut gated = self.pods.gated.at(&set).filter_map(|key| self.pod(key));
@@ -270,7 +279,7 @@ impl Cache {
         }
     }
 
-    /// E.3: the set that controls it, and its groups, whose PodGroups are made from it.
+    /// Triggers the LeaderWorkerSets and groups whose PodGroups may be built from the Workload.
     pub(super) fn wake_by_workload(&self, step: &Move<Workload>, wakes: &mut Wakes) {
         for version in step.versions() {
             let set = controlling_set(&version.meta);
@@ -281,10 +290,10 @@ impl Cache {
         }
     }
 
-    /// NAT-55: the sets in the namespace of `key` that use the Workload of an ancestor, whichever that is.
+    /// Returns the LeaderWorkerSets in the namespace of `key` that use the Workload of an owner.
     fn delegated(&self, key: &ObjectKey) -> impl Iterator<Item = &ObjectKey> {
         let namespace = key.namespace.clone();
-        self.sets
+        self.leader_worker_sets
             .range(key.sibling("")..)
             .take_while(move |(key, _)| key.namespace == namespace)
             .filter(|(_, set)| {
@@ -294,7 +303,6 @@ impl Cache {
             .map(|(key, _)| key)
     }
 
-    /// E.3: the set, and the group that the PodGroup is of.
     pub(super) fn wake_by_pod_group<T: Object>(&self, step: &Move<T>, wakes: &mut Wakes) {
         for version in step.versions() {
             let meta = version.meta();
@@ -311,7 +319,7 @@ impl Cache {
         }
     }
 
-    /// ORD-19: the groups that wait for a label of their leader's node.
+    /// Triggers the groups that wait for a topology label on their leader's node.
     pub(super) fn wake_by_node(&self, step: &Move<Node>, wakes: &mut Wakes) {
         let Some(new) = &step.new else {
             return;
@@ -327,31 +335,34 @@ impl Cache {
         wakes.groups(bound.filter(|group| self.waits_for_topology(group)));
     }
 
-    /// ORD-80 step 20: the set wants exclusive placement, and the leader has no worker set yet.
+    /// Returns whether the group uses exclusive placement and has no worker StatefulSet yet.
     fn waits_for_topology(&self, group: &ObjectKey) -> bool {
         let Some(leader) = self.pod(group) else {
             return false;
         };
-        let set = leader.meta.set_key().and_then(|set| self.set(&set));
-        // The leader may be of an older revision than the set.
-        let is_exclusive = set.is_some_and(|set| set.spec.group_topology().is_some())
+        let lws = leader.meta.set_key().and_then(|set| self.set(&set));
+        // The leader may be of an older revision than the LeaderWorkerSet.
+        let is_exclusive = lws.is_some_and(|lws| lws.spec.group_topology().is_some())
             || !leader
                 .meta
                 .annotation(annotation::EXCLUSIVE_TOPOLOGY)
                 .is_empty();
-        // ORD-4: the worker set is named after the leader's hostname.
+        // The worker StatefulSet is named after the leader's hostname.
         let name = if leader.hostname.is_empty() {
             &group.name
         } else {
             leader.hostname.as_ref()
         };
         let workers = self.stateful_set(&group.sibling(name));
-        is_exclusive && !workers.is_some_and(|set| set.meta.is_controlled_by(&leader.meta.uid))
+        is_exclusive
+            && !workers.is_some_and(|object| object.meta.is_controlled_by(&leader.meta.uid))
     }
 }
 
-/// What the set controller reads of a leader (ORD-45, ORD-103). ORD-12 names coming, going and exhaustion; readiness mostly shows
-/// in the leader workload too, but that is another watch, which may be ahead of this one.
+/// The fields of a leader pod that the LeaderWorkerSet controller reads.
+///
+/// Readiness also changes the status of the leader workload, but that event may arrive before the
+/// pod is updated in the cache.
 #[derive(PartialEq, Eq)]
 struct SetView<'a> {
     set: Option<ObjectKey>,
@@ -385,7 +396,7 @@ fn set_view(pod: &Pod) -> Option<SetView<'_>> {
     })
 }
 
-/// The new version, if its controller is news.
+/// Returns the new version if the object was added or its controller changed.
 fn linked<'a, T>(old: Option<&T>, new: Option<&'a T>, meta: impl Fn(&T) -> &Meta) -> Option<&'a T> {
     new.filter(|new| old.is_none_or(|old| meta(old).owner != meta(new).owner))
 }

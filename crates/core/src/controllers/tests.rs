@@ -43,7 +43,7 @@ fn reports_once_and_clears_the_condition() {
 }
 
 #[test]
-fn set_scales_but_rolls_only_if_its_template_is_understood() {
+fn lws_scales_but_rolls_only_if_its_template_is_supported() {
     for (spec, rolls) in [
         (json!({"future": 1}), true),
         (json!({"podTerminationPolicy": "Future"}), true),

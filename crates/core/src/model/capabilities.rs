@@ -1,26 +1,26 @@
-//! What admission knows besides the request (ADM-6).
+//! The gang scheduling support of the manager and the cluster.
 
-/// Configuration of this process and capabilities of the cluster that admission depends on.
+/// The manager settings and served APIs that admission and the controllers depend on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Environment {
     /// Feature gate `WorkloadAwareScheduling`.
     pub workload_aware_scheduling: bool,
-    /// Configured gang scheduler, if any (CFG-1).
+    /// The configured gang scheduler, if any.
     pub scheduler_provider: Option<SchedulerProvider>,
     /// Kinds of the configured scheduler that the API server serves.
     pub served: ServedKinds,
 }
 
-/// Who schedules the pods of a group together (CFG-1).
+/// A gang scheduling implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SchedulerProvider {
-    /// Workload and PodGroup of Kubernetes itself.
+    /// The Workload and PodGroup APIs of `scheduling.k8s.io`.
     Kubernetes,
-    /// PodGroup of Volcano.
+    /// Volcano's PodGroup API.
     Volcano,
 }
 
-/// Served kinds of the configured scheduler: of `scheduling.k8s.io/v1beta1` (S-4), or of `scheduling.volcano.sh/v1beta1`.
+/// The kinds that the API server serves in the API group of the configured provider.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ServedKinds {
     /// Kind `Workload`, which Volcano does not have.

@@ -1,28 +1,29 @@
-//! Deployments that run the leaders of Hash sets, and the ReplicaSets between them and the leaders.
+//! The Deployments and ReplicaSets that run leaders with Hash identity.
 
 use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::apply_state::{leader_template, match_labels, template_annotations};
+use super::workload_fields::{leader_template, match_labels, template_annotations};
 use super::{Meta, ObjectKey, Pairs, wire};
 
-/// What the controllers read of a Deployment.
+/// The cached fields of a Deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deployment {
-    /// Metadata; labels and annotations of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// Hash of labels, annotations and owner references, but not of what the Deployment controller writes (KRS-57).
+    /// A hash of labels, annotations and owner references, whose changes leave the generation as
+    /// is.
     pub metadata_hash: u64,
-    /// Fields that our POST wrote are not yet part of our apply (KRS-54).
+    /// Whether `managedFields` still records the controller's create as an `Update` operation.
     pub is_unclaimed: bool,
-    /// Wanted leaders (RDY-5).
+    /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
-    /// `spec.selector.matchLabels`, or nothing when the selector has expressions.
+    /// `spec.selector.matchLabels`, or `None` if the selector has expressions.
     pub selector: Option<Pairs>,
-    /// Annotations of ours in the pod template.
+    /// The pod template annotations that the controllers read.
     pub template_annotations: Pairs,
-    /// The pod template, if these are the leaders of a set (ORD-33).
+    /// The pod template, if this is a leader workload.
     pub leader_template: Option<Arc<Value>>,
     /// `spec.strategy`.
     pub strategy: Value,
@@ -30,21 +31,21 @@ pub struct Deployment {
     pub status: DeploymentStatus,
 }
 
-/// What the controllers read of a Deployment's status (HASH-71).
+/// The cached fields of a Deployment's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct DeploymentStatus {
     /// Leaders that exist and are not terminating.
     pub replicas: i32,
-    /// Leaders that are Ready, that is, whose whole group is (HASH-38).
+    /// Ready leaders. A readiness gate keeps a leader unready until its workers are ready.
     pub ready: i32,
     /// Leaders of the current pod template.
     pub updated: i32,
-    /// Generation that these numbers are about.
+    /// `status.observedGeneration`.
     pub observed_generation: i64,
 }
 
 impl Deployment {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }
@@ -80,19 +81,19 @@ impl From<wire::Deployment> for Deployment {
     }
 }
 
-/// What the controllers read of a ReplicaSet.
+/// The cached fields of a ReplicaSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaSet {
-    /// Metadata; labels and annotations of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// Wanted leaders (RDY-5).
+    /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
-    /// Generation that its status is about.
+    /// `status.observedGeneration`.
     pub observed_generation: i64,
 }
 
 impl ReplicaSet {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }
@@ -119,12 +120,12 @@ mod tests {
         let mut object = json!({"spec": {"selector": {}, "template": {}}});
         json_patch::merge(&mut object, &value);
         serde_json::from_value::<wire::Deployment>(object)
-            .expect("a deployment")
+            .unwrap()
             .into()
     }
 
     #[test]
-    fn hash_71_absent_numbers_read_as_zero() {
+    fn absent_status_fields_are_zero() {
         assert_eq!(deployment(json!({})).status, DeploymentStatus::default());
         let status = json!({"replicas": 4, "readyReplicas": 3, "updatedReplicas": 2, "observedGeneration": 9});
         assert_eq!(

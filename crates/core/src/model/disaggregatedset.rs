@@ -7,12 +7,12 @@ use lws_api::rolescaler::{DisaggregatedSetRoleScaler, DisaggregatedSetRoleScaler
 use super::{Meta, ObjectKey};
 use crate::model::unsupported::Unsupported;
 
-/// A DisaggregatedSet as its controller sees it.
+/// A cached DisaggregatedSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ds {
-    /// Metadata; labels and annotations of ours only, as nothing of it is copied to children (LBL-4).
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// Spec; hostile input as every stored object, read through its accessors.
+    /// The spec. It may have bypassed defaulting and validation, so use its accessors.
     pub spec: DisaggregatedSetSpec,
     /// Status as last written.
     pub status: DisaggregatedSetStatus,
@@ -21,7 +21,7 @@ pub struct Ds {
 }
 
 impl Ds {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }
@@ -38,12 +38,12 @@ impl From<DisaggregatedSet> for Ds {
     }
 }
 
-/// A DisaggregatedSetRoleScaler as its controller sees it.
+/// A cached DisaggregatedSetRoleScaler.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RoleScaler {
-    /// Metadata; labels and annotations of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// Wanted groups.
+    /// The desired number of groups.
     pub replicas: i32,
     /// Status as last written.
     pub status: DisaggregatedSetRoleScalerStatus,
@@ -52,12 +52,12 @@ pub struct RoleScaler {
 }
 
 impl RoleScaler {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }
 
-    /// SCR-6: role and sub-role that it says to drive; the latter is empty for a role that is not partitioned.
+    /// Returns the role and sub-role labels. The latter is empty if the whole role is scaled.
     pub fn drives(&self) -> (&str, &str) {
         (
             self.meta.label(ds_label::ROLE),

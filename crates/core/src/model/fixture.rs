@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 use super::{Ds, Environment, Pod, SchedulerProvider, ServedKinds, wire};
 
-/// A DisaggregatedSet whose revisions are of our making.
+/// Builds a DisaggregatedSet that uses the current revision hash version.
 pub(crate) fn ds(name: &str, spec: Value) -> Ds {
     ds_with(name, spec, json!({}))
 }
 
-/// The same with a patch of the whole object.
+/// Builds the same object as [`ds`] and applies a merge patch.
 pub(crate) fn ds_with(name: &str, spec: Value, patch: Value) -> Ds {
     let metadata = json!({
         "namespace": "ns", "name": name, "uid": format!("{name}-uid"), "resourceVersion": "1", "generation": 1,
@@ -21,7 +21,7 @@ pub(crate) fn ds_with(name: &str, spec: Value, patch: Value) -> Ds {
         "metadata": metadata, "spec": spec});
     json_patch::merge(&mut object, &patch);
     serde_json::from_value::<DisaggregatedSet>(object)
-        .expect("a set")
+        .unwrap()
         .into()
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn leader(name: &str, labels: Value, is_ready: bool) -> Pod {
     serde_json::from_value::<wire::Pod>(object).unwrap().into()
 }
 
-/// Gang scheduling by Volcano, with all that it takes.
+/// Returns the capabilities of a cluster with Volcano.
 pub(crate) fn volcano() -> Environment {
     Environment {
         scheduler_provider: Some(SchedulerProvider::Volcano),
@@ -47,7 +47,7 @@ pub(crate) fn volcano() -> Environment {
     }
 }
 
-/// Native gang scheduling, with all that it takes.
+/// Returns the capabilities of a cluster with native gang scheduling.
 pub(crate) fn native() -> Environment {
     Environment {
         workload_aware_scheduling: true,

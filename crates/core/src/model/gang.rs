@@ -1,18 +1,18 @@
-//! Workloads and PodGroups of `scheduling.k8s.io/v1beta1`, and the terms that both carry.
+//! Workloads and PodGroups of `scheduling.k8s.io/v1beta1`.
 
 use k8s_openapi::api::scheduling::v1beta1 as api;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 use super::{Meta, ObjectKey};
 
-/// How the pods of one PodGroup are scheduled.
+/// The scheduling fields that a PodGroup shares with its template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// One by one, or together.
+    /// `schedulingPolicy`.
     pub policy: Policy,
-    /// Node labels of which all the pods share a value.
+    /// The node label keys whose value must be the same for all pods.
     pub topology: Vec<String>,
-    /// What is disrupted together; absent means [`Disruption::Single`].
+    /// `disruptionMode`. `None` means [`Disruption::Single`].
     pub disruption: Option<Disruption>,
     /// Resource claims that the pods share.
     pub claims: Vec<Claim>,
@@ -20,24 +20,24 @@ pub struct Terms {
     pub priority_class: String,
 }
 
-/// Whether pods are scheduled together.
+/// The scheduling policy of a PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Policy {
-    /// One by one.
+    /// Pods are scheduled independently.
     Basic,
-    /// At least so many, or none.
+    /// Pods are scheduled all-or-nothing.
     Gang {
-        /// How many.
+        /// The minimum number of pods that must be schedulable together.
         min_count: u32,
     },
 }
 
-/// What is disrupted together.
+/// The disruption mode of a PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disruption {
-    /// Each pod by itself.
+    /// Pods are disrupted independently.
     Single,
-    /// All pods at once.
+    /// All pods are disrupted together.
     All,
 }
 
@@ -46,26 +46,26 @@ pub enum Disruption {
 pub struct Claim {
     /// Name in the pod template.
     pub name: String,
-    /// An existing claim.
+    /// `resourceClaimName`.
     pub claim: Option<String>,
-    /// A template to make it from.
+    /// `resourceClaimTemplateName`.
     pub template: Option<String>,
 }
 
-/// What the controllers read of a Workload.
+/// The cached fields of a Workload.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Workload {
-    /// Metadata; labels of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// `spec.controllerRef`.
     pub of: Option<WorkloadOf>,
     /// `spec.podGroupTemplates`.
     pub templates: Vec<StoredTemplate>,
-    /// It has composite templates, which are never ours (NAT-33).
+    /// Whether it has composite templates, which this controller never creates.
     pub is_composite: bool,
 }
 
-/// What a Workload is said to belong to.
+/// The `spec.controllerRef` of a Workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkloadOf {
     /// API group.
@@ -76,39 +76,39 @@ pub struct WorkloadOf {
     pub name: Box<str>,
 }
 
-/// A template of PodGroups as it is stored.
+/// A PodGroup template in a stored Workload.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredTemplate {
     /// Name in the Workload.
     pub name: Box<str>,
-    /// The terms.
+    /// The scheduling fields.
     pub terms: Terms,
-    /// `priority`, never ours.
+    /// `priority`, which this controller never sets.
     pub priority: Option<i32>,
-    /// `preemptionPolicy`, never ours.
+    /// `preemptionPolicy`, which this controller never sets.
     pub preemption_policy: Option<Box<str>>,
 }
 
-/// What the controllers read of a PodGroup.
+/// The cached fields of a PodGroup.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodGroup {
-    /// Metadata; labels of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// All owners: a new one is added to them.
+    /// All owner references. A merge patch that adds one must repeat the others.
     pub owners: Vec<OwnerReference>,
-    /// `spec.workloadRef`: Workload and template.
+    /// The Workload name and template name from `spec.workloadRef`.
     pub made_from: Option<(Box<str>, Box<str>)>,
-    /// The terms.
+    /// The scheduling fields.
     pub terms: Terms,
 }
 
 impl Workload {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }
 
-    /// The template of this name.
+    /// Returns the template with this name.
     pub fn template(&self, name: &str) -> Option<&StoredTemplate> {
         self.templates
             .iter()
@@ -117,7 +117,7 @@ impl Workload {
 }
 
 impl PodGroup {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }

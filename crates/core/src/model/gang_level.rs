@@ -1,22 +1,21 @@
-//! Which part of a set one gang covers (NAT-6).
+//! The granularity of gang scheduling.
 
 use lws_api::scheduling::Scheduling;
 
-/// What one PodGroup covers.
+/// The scope of one PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum Level {
-    /// The whole set.
+    /// One PodGroup for the whole LeaderWorkerSet.
     #[strum(serialize = "lws")]
     Set,
-    /// A group.
+    /// One PodGroup per group.
     Replica,
-    /// The leader of a group, and its workers.
+    /// Two PodGroups per group: one for the leader and one for the workers.
     Role,
 }
 
 impl Level {
-    /// The level of a set that has members of its own at the top, at the groups, or at leaders and workers; `None` if at more than one.
     fn active(whole: bool, group: bool, role: bool) -> Option<Self> {
         match (whole, group, role) {
             (true, false, false) => Some(Self::Set),
@@ -26,7 +25,7 @@ impl Level {
         }
     }
 
-    /// The active level; `None` if more than one is.
+    /// Returns the configured level, which defaults to `Replica`, or `None` if several are set.
     pub fn of(scheduling: &Scheduling) -> Option<Self> {
         let replica = scheduling.replica.as_ref();
         let whole = scheduling.scheduling_policy.is_some()
@@ -41,12 +40,13 @@ impl Level {
         Self::active(whole, own || (replica.is_some() && !role), role)
     }
 
-    /// NAT-28: what the annotation of pods says.
+    /// Returns the value of the pods' `workload-aware-scheduling` annotation.
     pub fn as_str(self) -> &'static str {
         self.into()
     }
 
-    /// NAT-29: older releases wrote `true` for what is `replica` now.
+    /// Parses the `workload-aware-scheduling` annotation. Older releases wrote `true` for
+    /// `replica`.
     pub(crate) fn of_mode(mode: &str) -> Option<Self> {
         match mode {
             "lws" => Some(Self::Set),
@@ -57,12 +57,12 @@ impl Level {
     }
 }
 
-/// What pods are told about the gang that they belong to (NAT-28).
+/// The pod annotations from which the pod webhook derives a PodGroup name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
-    /// What one gang covers.
+    /// The scope of the PodGroup.
     pub level: Level,
-    /// The set's own Workload name, with or without an incarnation.
+    /// The Workload name, optionally with the random suffix that is unique to one leader pod.
     pub workload: String,
 }
 

@@ -1,18 +1,19 @@
-//! Names and keys that tie pods to groups and subgroups (pods.md section 4), computed alike by admission and by the
-//! controllers. Everything here is a function of its arguments: random input is drawn by the caller.
+//! The names and keys that assign pods to groups and subgroups.
+//!
+//! Admission and the controllers must agree on them. Callers supply any randomness.
 
 use sha1::{Digest, Sha1};
 
-/// Characters of random name parts: no vowels and no look-alikes, so that no word appears by chance.
+/// The alphabet of Kubernetes' generated names. It has no vowels, so that it cannot spell words.
 const SAFE_ALPHABET: [char; 27] = [
     'b', 'c', 'd', 'f', 'g', 'h', 'j', 'k', 'l', 'm', 'n', 'p', 'q', 'r', 's', 't', 'v', 'w', 'x',
     'z', '2', '4', '5', '6', '7', '8', '9',
 ];
 
-/// Length of the random input of a Hash group key (GK-3).
+/// The length of the random string from which a Hash group key is derived.
 const KEY_SEED_LENGTH: usize = 16;
 
-/// GK-1: splits `<parent>-<ordinal>` at its last dash. `None` without digits at the end, or when they exceed 31 bits.
+/// Splits `<parent>-<ordinal>` at its last dash. Returns `None` unless the ordinal fits in `i32`.
 pub fn parse_ordinal(name: &str) -> Option<(&str, u32)> {
     let (parent, digits) = name.rsplit_once('-')?;
     let only_digits = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
@@ -20,12 +21,12 @@ pub fn parse_ordinal(name: &str) -> Option<(&str, u32)> {
     Some((parent, u32::try_from(ordinal).ok()?))
 }
 
-/// GK-2: key of an Ordinal group; a recreated group has the same one.
+/// Returns the key of an Ordinal group, which stays the same when the group is recreated.
 pub fn group_key(namespace: &str, leader_pod: &str) -> String {
     sha1_hex(&format!("{namespace}/{leader_pod}"))
 }
 
-/// GK-3: key of a Hash group; new for every leader pod, because `random` is.
+/// Returns a new key for a Hash group.
 pub fn hash_group_key(namespace: &str, random: u128) -> String {
     sha1_hex(&format!(
         "{namespace}/{}",
@@ -33,13 +34,15 @@ pub fn hash_group_key(namespace: &str, random: u128) -> String {
     ))
 }
 
-/// First characters of a Hash group key, as used in host names.
+/// Returns the first 8 characters of a group key, which are used in hostnames.
 pub fn short_key(group_key: &str) -> &str {
     group_key.get(..8).unwrap_or(group_key)
 }
 
-/// SG-1: subgroup of worker `worker` in a group of `size` pods cut into subgroups of `subgroup_size`. When the leader is
-/// the one pod too many, it joins subgroup 0 and the workers are counted without it. `None` when a division fails.
+/// Returns the subgroup of a worker in a group of `size` pods.
+///
+/// If only the number of workers is divisible by `subgroup_size`, the leader is not counted.
+/// Returns `None` on overflow or division by zero.
 pub fn subgroup_index(size: i64, subgroup_size: i64, worker: i64) -> Option<i64> {
     let workers_divide = size.checked_sub(1)?.checked_rem(subgroup_size)? == 0;
     let all_divide = size.checked_rem(subgroup_size)? == 0;
@@ -51,12 +54,12 @@ pub fn subgroup_index(size: i64, subgroup_size: i64, worker: i64) -> Option<i64>
     position.checked_div(subgroup_size)
 }
 
-/// SG-4: key of a subgroup. `group` is the leader pod's name, or the group key of a Hash group.
+/// Returns the key of a subgroup. `group` is the leader's name, or the key of a Hash group.
 pub fn subgroup_key(group: &str, subgroup_index: &str) -> String {
     sha1_hex(&format!("{group}/{subgroup_index}"))
 }
 
-/// `length` characters of the safe alphabet, read off `random` digit by digit.
+/// Encodes the lowest `length` base-27 digits of `random` in the alphabet of generated names.
 pub fn safe_text(random: u128, length: usize) -> String {
     let mut rest = random;
     let mut text = String::with_capacity(length);
@@ -68,13 +71,13 @@ pub fn safe_text(random: u128, length: usize) -> String {
     text
 }
 
-/// The decimal digits of `number` in the safe alphabet (NAT-34).
+/// Encodes the decimal digits of `number` like Kubernetes' `rand.SafeEncodeString`.
 pub fn safe_digits(number: u32) -> String {
     let letter = |digit: u8| SAFE_ALPHABET.get(usize::from(digit % 27));
     number.to_string().bytes().filter_map(letter).collect()
 }
 
-/// Whether `text` could be the result of [`safe_text`] for that length.
+/// Returns whether [`safe_text`] can produce `text` for this length.
 pub fn is_safe_text(text: &str, length: usize) -> bool {
     text.len() == length && text.chars().all(|c| SAFE_ALPHABET.contains(&c))
 }
@@ -92,7 +95,7 @@ pub fn sha256_hex(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// The number whose digits in base 27 spell `text`.
+    /// Returns the number that is encoded as `text`.
     fn random_for(text: &str) -> u128 {
         text.chars().rev().fold(0, |number, c| {
             let digit = SAFE_ALPHABET.iter().position(|known| *known == c).unwrap();
@@ -101,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_gk_1_name_parsing() {
+    fn parses_parent_and_ordinal() {
         for (name, parsed) in [
             ("my-lws-3", Some(("my-lws", 3))),
             ("my-lws-3-12", Some(("my-lws-3", 12))),
@@ -120,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_gk_2_ordinal_group_keys() {
+    fn ordinal_group_keys_match_known_values() {
         for (namespace, pod, key) in [
             (
                 "default",
@@ -153,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_gk_3_hash_group_key() {
+    fn hash_group_key_depends_on_the_random_input() {
         let random = random_for("bcdfghjklmnpqrst");
         assert_eq!(safe_text(random, 16), "bcdfghjklmnpqrst");
         let key = hash_group_key("default", random);
@@ -163,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_gk_3_safe_text_stays_in_its_alphabet() {
+    fn random_strings_use_the_safe_alphabet() {
         for random in [0, 1, 26, 27, u128::MAX] {
             assert!(is_safe_text(&safe_text(random, 16), 16), "{random}");
         }
@@ -173,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_sg_1_subgroup_index() {
+    fn assigns_workers_to_subgroups() {
         for (size, subgroup_size, indexes) in [
             (4, 2, vec![0, 1, 1]),
             (5, 2, vec![0, 0, 1, 1]),
@@ -196,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_sg_4_subgroup_keys() {
+    fn subgroup_keys_match_known_values() {
         let hash_key = "c6da7bccdf722954dd7b0470ffb1e81e301267bc";
         for (group, index, key) in [
             ("my-lws-0", "0", "5deee8c4a097c2901d4bc8feeb358a6e7ef32eac"),

@@ -32,7 +32,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// `apiVersion` of the kind.
+    /// Returns the `apiVersion`.
     pub fn api_version(self) -> &'static str {
         match self {
             Self::LeaderWorkerSet => "leaderworkerset.x-k8s.io/v1",
@@ -44,7 +44,7 @@ impl Kind {
         }
     }
 
-    /// Name of the kind.
+    /// Returns the value of the `kind` field.
     pub fn name(self) -> &'static str {
         match self {
             Self::LeaderWorkerSet => "LeaderWorkerSet",
@@ -61,7 +61,7 @@ impl Kind {
         }
     }
 
-    /// Name in URLs.
+    /// Returns the resource name that is used in URLs.
     pub fn plural(self) -> &'static str {
         match self {
             Self::LeaderWorkerSet => "leaderworkersets",

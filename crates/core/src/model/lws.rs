@@ -5,13 +5,13 @@ use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorke
 use super::{Meta, ObjectKey};
 use crate::model::unsupported::Unsupported;
 
-/// A LeaderWorkerSet as the controllers see it.
+/// A cached LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lws {
-    /// Metadata with all labels and annotations: they are copied to workload objects (ORD-61).
+    /// Metadata with all labels and annotations, because workloads inherit them.
     pub meta: Meta,
-    /// Spec; hostile input as every stored object, read through its accessors. Its placement
-    /// policy is the effective one, which includes the exclusive-topology annotations.
+    /// The spec. It may have bypassed defaulting and validation, so use its accessors. Its
+    /// placement policy includes the effect of the exclusive-topology annotations.
     pub spec: LeaderWorkerSetSpec,
     /// Status as last written.
     pub status: LeaderWorkerSetStatus,
@@ -20,7 +20,7 @@ pub struct Lws {
 }
 
 impl Lws {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }

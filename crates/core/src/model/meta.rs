@@ -1,4 +1,4 @@
-//! Metadata that every trimmed object carries.
+//! The metadata of cached objects.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,12 +9,12 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use lws_api::names::{annotation, ds_label, label};
 
-/// Identity of one incarnation of an object.
+/// The `metadata.uid` of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uid(Arc<str>);
 
 impl Uid {
-    /// The UID as the API server writes it.
+    /// Returns the UID as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -32,7 +32,7 @@ impl fmt::Display for Uid {
     }
 }
 
-/// Namespace and name of an object of a known kind; also the work item of a controller.
+/// The namespace and name of an object. Work queues use it as their key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ObjectKey {
     /// Namespace; empty for cluster-scoped objects.
@@ -42,7 +42,7 @@ pub struct ObjectKey {
 }
 
 impl ObjectKey {
-    /// The key of `namespace/name`.
+    /// Creates a key.
     pub fn new(namespace: &str, name: &str) -> Self {
         Self {
             namespace: namespace.into(),
@@ -50,7 +50,7 @@ impl ObjectKey {
         }
     }
 
-    /// Another object in the same namespace.
+    /// Returns the key of another object in the same namespace.
     pub fn sibling(&self, name: &str) -> Self {
         Self {
             namespace: self.namespace.clone(),
@@ -74,7 +74,7 @@ pub struct Owner {
     pub kind: Cow<'static, str>,
     /// Name of the controller.
     pub name: Arc<str>,
-    /// UID of the controller: what ownership is judged by.
+    /// UID of the controller, which determines ownership.
     pub uid: Uid,
 }
 
@@ -99,7 +99,7 @@ impl Owner {
     }
 }
 
-/// Labels or annotations: few, sorted by key, known keys not copied.
+/// Labels or annotations, stored as a sorted slice with interned keys to save memory.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Pairs(Box<[Pair]>);
 
@@ -113,12 +113,13 @@ impl From<Vec<Pair>> for Pairs {
 }
 
 impl Pairs {
-    /// All pairs.
+    /// Copies all entries.
     pub fn all(map: Option<&BTreeMap<String, String>>) -> Self {
         Self::keep(map, |_| true)
     }
 
-    /// Only the keys of this project, which are all that is read of pods and workload objects.
+    /// Copies the keys that the controllers read: those with a LeaderWorkerSet or DisaggregatedSet
+    /// prefix, and a few that Kubernetes and Volcano define.
     pub fn ours(map: Option<&BTreeMap<String, String>>) -> Self {
         Self::keep(map, is_ours)
     }
@@ -133,18 +134,18 @@ impl Pairs {
         )
     }
 
-    /// The value of `key`.
+    /// Returns the value of `key`.
     pub fn get(&self, key: &str) -> Option<&str> {
         let at = self.0.binary_search_by(|(k, _)| k.as_ref().cmp(key)).ok()?;
         self.0.get(at).map(|(_, value)| value.as_ref())
     }
 
-    /// The value of `key`; absent reads as empty.
+    /// Returns the value of `key`, or an empty string.
     pub fn text(&self, key: &str) -> &str {
         self.get(key).unwrap_or_default()
     }
 
-    /// All pairs by key.
+    /// Iterates over the entries, ordered by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0
             .iter()
@@ -159,28 +160,28 @@ pub struct Meta {
     pub key: ObjectKey,
     /// UID.
     pub uid: Uid,
-    /// Version of the object, opaque but for KRS-36.
+    /// `metadata.resourceVersion`.
     pub resource_version: Arc<str>,
-    /// Counts spec changes.
+    /// `metadata.generation`.
     pub generation: i64,
     /// Creation time, from the API server's clock.
     pub created: Option<Timestamp>,
-    /// When it will be, or was meant to be, gone; set means terminating.
+    /// `metadata.deletionTimestamp`.
     pub deleted: Option<Timestamp>,
     /// Labels.
     pub labels: Pairs,
     /// Annotations.
     pub annotations: Pairs,
-    /// Finalizers, all of them: a patch of the list replaces it whole (FAIL-49).
+    /// All finalizers, because a merge patch replaces the whole list.
     pub finalizers: Box<[Box<str>]>,
-    /// Controller.
+    /// The controller reference.
     pub owner: Option<Owner>,
     /// Whether there is any owner reference, controller or not.
     pub has_owners: bool,
 }
 
 impl Meta {
-    /// Metadata with our own labels and annotations only.
+    /// Converts metadata, keeping only the labels and annotations that the controllers read.
     pub fn ours(meta: &ObjectMeta) -> Self {
         Self::with(
             meta,
@@ -189,7 +190,7 @@ impl Meta {
         )
     }
 
-    /// Metadata with all labels and annotations, for objects whose metadata is copied to children.
+    /// Converts metadata, keeping all labels and annotations.
     pub fn all(meta: &ObjectMeta) -> Self {
         Self::with(
             meta,
@@ -222,17 +223,17 @@ impl Meta {
         }
     }
 
-    /// A label; absent reads as empty.
+    /// Returns a label, or an empty string.
     pub fn label(&self, key: &str) -> &str {
         self.labels.text(key)
     }
 
-    /// An annotation; absent reads as empty.
+    /// Returns an annotation, or an empty string.
     pub fn annotation(&self, key: &str) -> &str {
         self.annotations.text(key)
     }
 
-    /// A deletion timestamp is set.
+    /// Returns whether the object has a deletion timestamp.
     pub fn is_terminating(&self) -> bool {
         self.deleted.is_some()
     }
@@ -242,29 +243,29 @@ impl Meta {
         !self.has_owners && !self.is_terminating()
     }
 
-    /// The controller is the object with this UID.
+    /// Returns whether the controller reference has this UID.
     pub fn is_controlled_by(&self, uid: &Uid) -> bool {
         self.owner.as_ref().is_some_and(|owner| owner.uid == *uid)
     }
 
-    /// The set that the object says it belongs to (label `lws/name`), if any.
+    /// Returns the key of the LeaderWorkerSet in the object's name label.
     pub fn set_key(&self) -> Option<ObjectKey> {
         let name = self.label(label::NAME);
         (!name.is_empty()).then(|| self.key.sibling(name))
     }
 
-    /// The DisaggregatedSet that the object says it belongs to, if any.
+    /// Returns the key of the DisaggregatedSet in the object's name label.
     pub fn disaggregated_set_key(&self) -> Option<ObjectKey> {
         let name = self.label(ds_label::NAME);
         (!name.is_empty()).then(|| self.key.sibling(name))
     }
 
-    /// Label `lws/group-index` as a number ≥ 0 (ORD-45, ORD-103).
+    /// Parses the `group-index` label of an Ordinal group.
     pub fn group_index(&self) -> Option<u32> {
         self.label(label::GROUP_INDEX).parse().ok()
     }
 
-    /// Whether the object holds this finalizer.
+    /// Returns whether the object has this finalizer.
     pub fn has_finalizer(&self, finalizer: &str) -> bool {
         self.finalizers.iter().any(|f| f.as_ref() == finalizer)
     }
@@ -279,7 +280,7 @@ fn is_ours(key: &str) -> bool {
         || key == label::CONTROLLER_REVISION_HASH
 }
 
-/// Keys and kinds that occur on every pod are kept once, not once per pod.
+/// Frequent keys and kinds, which are shared instead of allocated for every object.
 const KNOWN: &[&str] = &[
     label::NAME,
     label::WORKER_INDEX,
@@ -366,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn krs_37_only_our_labels_are_kept() {
+    fn filter_drops_unrelated_labels() {
         let labels = map(&[
             ("app", "x"),
             (label::NAME, "demo"),
@@ -382,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_45_group_index_must_be_a_number_from_zero() {
+    fn group_index_must_be_a_non_negative_integer() {
         for (text, index) in [
             ("0", Some(0)),
             ("17", Some(17)),

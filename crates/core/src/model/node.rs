@@ -2,7 +2,7 @@
 
 use super::{Meta, Pairs};
 
-/// What the controllers read of a Node.
+/// The cached fields of a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     /// Metadata with all labels; no annotations.
@@ -10,7 +10,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// From the metadata of a Node.
+    /// Extracts the cached fields.
     pub fn new(metadata: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta) -> Self {
         Self {
             meta: Meta {

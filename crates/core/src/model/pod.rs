@@ -10,40 +10,40 @@ use super::{Meta, ObjectKey, wire};
 /// `status.phase`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Phase {
-    /// Accepted, not all containers have started; also what an absent phase means.
+    /// Not all containers have started, or the phase is not set yet.
     #[default]
     Pending,
     /// At least one container runs.
     Running,
-    /// All containers ended well.
+    /// All containers exited successfully.
     Succeeded,
-    /// All containers ended, one of them badly.
+    /// All containers exited, and at least one failed.
     Failed,
-    /// The node does not answer, or a phase that we do not know.
+    /// The node is unreachable, or the phase is not recognized.
     Unknown,
 }
 
-/// A container that was restarted, and how it had ended (FAIL-1, FAIL-100).
+/// A restarted container and its last termination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restart {
     /// Container name.
     pub container: Box<str>,
-    /// It is an init container.
+    /// Whether it is an init container.
     pub init: bool,
     /// `restartCount`.
     pub count: i32,
-    /// Exit code of the last recorded end.
+    /// `lastState.terminated.exitCode`.
     pub exit_code: Option<i32>,
-    /// Reason of the last recorded end, e.g. `OOMKilled`.
+    /// `lastState.terminated.reason`, such as `OOMKilled`.
     pub reason: Box<str>,
-    /// When it ended, for choosing among several.
+    /// `lastState.terminated.finishedAt`.
     pub finished: Option<jiff::Timestamp>,
 }
 
-/// What the controllers read of a pod.
+/// The cached fields of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
-    /// Metadata; labels and annotations of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// `spec.hostname`, empty if absent.
     pub hostname: Box<str>,
@@ -55,7 +55,7 @@ pub struct Pod {
     pub gates: Box<[Box<str>]>,
     /// `spec.schedulingGroup.podGroupName`, empty if absent.
     pub scheduling_group: Box<str>,
-    /// A container asks for TPUs (TPU-1).
+    /// Whether a container or init container requests TPUs.
     pub requests_tpus: bool,
     /// Phase.
     pub phase: Phase,
@@ -63,52 +63,52 @@ pub struct Pod {
     pub ready: bool,
     /// Condition `ContainersReady` is True.
     pub containers_ready: bool,
-    /// ROL-13: since when the scheduler finds no place for the pod.
+    /// The transition time of `PodScheduled`, if it is False with the reason `Unschedulable`.
     pub unschedulable_since: Option<jiff::Timestamp>,
     /// Condition `PodScheduled` is False for a reason other than a scheduling gate.
     pub scheduling_failed: bool,
-    /// Condition `lws/group-ready`, if it was written (HASH-35).
+    /// The status of the `group-ready` condition, which is the readiness gate of Hash leaders.
     pub group_ready: Option<bool>,
-    /// The restarted container that ended last (FAIL-100), if any was restarted.
+    /// The restarted container that terminated most recently, if any.
     pub restart: Option<Restart>,
     /// `status.reason` or the reason of condition `DisruptionTarget`, empty if there is none.
     pub reason: Box<str>,
 }
 
 impl Pod {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }
 
-    /// Label `lws/worker-index` is `0`.
+    /// Returns whether the `worker-index` label is `0`.
     pub fn is_leader(&self) -> bool {
         self.meta.label(label::WORKER_INDEX) == "0"
     }
 
-    /// ORD-45, NAT-47: pods of its group, as the pod was made. The spec of the set may be another by now.
+    /// Returns the group size at the pod's creation, which may differ from the current spec.
     pub fn group_size(&self) -> Option<u32> {
         self.meta.annotation(annotation::SIZE).parse().ok()
     }
 
-    /// HASH-20: a pod of a set with Hash identity.
+    /// Returns whether the pod's group has Hash identity.
     pub fn is_hash(&self) -> bool {
         self.meta.annotation(annotation::GROUP_IDENTITY) == "Hash"
     }
 
-    /// The scheduling gate of ours is still there (GATE-1).
+    /// Returns whether the pod has the replacement scheduling gate.
     pub fn is_gated(&self) -> bool {
         self.gates
             .iter()
             .any(|gate| gate.as_ref() == REPLACEMENT_GATE)
     }
 
-    /// VOL-1: the PodGroup of Volcano that the pod names, or empty.
+    /// Returns the name of the pod's Volcano PodGroup, or an empty string.
     pub fn volcano_group(&self) -> &str {
         self.meta.annotation(annotation::VOLCANO_GROUP_NAME)
     }
 
-    /// The leader says that its group is given up (FAIL-72).
+    /// Returns whether this leader's group has exhausted its restart budget.
     pub fn is_exhausted(&self) -> bool {
         self.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true"
     }
@@ -126,17 +126,17 @@ impl Pod {
         self.phase == Phase::Pending && self.scheduling_failed && !self.meta.is_terminating()
     }
 
-    /// Phase Running and condition Ready (ORD-45).
+    /// Returns whether the pod is `Running` and `Ready`.
     pub fn is_running_and_ready(&self) -> bool {
         self.phase == Phase::Running && self.ready
     }
 
-    /// All its containers ended for good, as those of an evicted pod do.
+    /// Returns whether the phase is `Failed` or `Succeeded`, as after a node-pressure eviction.
     pub fn is_over(&self) -> bool {
         matches!(self.phase, Phase::Failed | Phase::Succeeded)
     }
 
-    /// FAIL-1: a container or init container was restarted, and the pod is not over.
+    /// Returns whether a container or init container of a pending or running pod has restarted.
     pub fn has_restarted(&self) -> bool {
         self.restart.is_some() && matches!(self.phase, Phase::Pending | Phase::Running)
     }
@@ -189,7 +189,6 @@ impl From<wire::Pod> for Pod {
     }
 }
 
-/// ROL-13: condition PodScheduled is False because nothing fits.
 fn unschedulable_since(status: &wire::PodStatus) -> Option<jiff::Timestamp> {
     let condition = status
         .conditions
@@ -260,7 +259,7 @@ fn requests_tpus(spec: &wire::PodSpec) -> bool {
         .any(|r| asks(r.limits.as_ref()) || asks(r.requests.as_ref()))
 }
 
-/// TPU-1: a quantity is zero exactly if its number, without the suffix, has no digit but 0.
+/// Returns whether a resource quantity has a non-zero digit before its suffix or exponent.
 pub(crate) fn is_positive(quantity: &str) -> bool {
     let number = quantity
         .chars()
@@ -274,13 +273,11 @@ mod tests {
 
     fn pod(status: serde_json::Value) -> Pod {
         let object = serde_json::json!({"metadata": {"name": "x-0"}, "spec": {"containers": []}, "status": status});
-        serde_json::from_value::<wire::Pod>(object)
-            .expect("a pod")
-            .into()
+        serde_json::from_value::<wire::Pod>(object).unwrap().into()
     }
 
     #[test]
-    fn fail_1_restarted_by_phase_and_count() {
+    fn restarts_count_only_in_pending_or_running_pods() {
         let containers = |count: i32| serde_json::json!([{"name": "c", "restartCount": count}]);
         for (phase, count, restarted) in [
             ("Running", 0, false),
@@ -304,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn hash_35_group_ready_is_unknown_until_it_is_written() {
+    fn group_ready_is_unknown_until_it_is_written() {
         let with = |conditions: serde_json::Value| {
             pod(serde_json::json!({"conditions": conditions})).group_ready
         };
@@ -318,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_100_the_container_that_ended_last_is_kept() {
+    fn keeps_the_most_recently_terminated_container() {
         let ended = |name: &str, at: &str, code: i32| {
             serde_json::json!({"name": name, "restartCount": 1, "lastState": {"terminated":
                 {"exitCode": code, "reason": "OOMKilled", "finishedAt": at}}})
@@ -330,7 +327,7 @@ mod tests {
         ];
         let restart = pod(serde_json::json!({"phase": "Running", "containerStatuses": statuses}))
             .restart
-            .expect("a restart");
+            .unwrap();
         assert_eq!(
             (
                 restart.container.as_ref(),
@@ -342,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_100_reason_of_status_before_disruption_target() {
+    fn status_reason_takes_precedence_over_disruption_target() {
         let disrupted = serde_json::json!([{"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}]);
         assert_eq!(
             pod(serde_json::json!({"conditions": disrupted}))
@@ -359,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_tpu_1_quantities() {
+    fn recognizes_non_zero_quantities() {
         for (amount, positive) in [
             ("4", true),
             ("+1k", true),
@@ -376,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_tpu_1_which_containers_count() {
+    fn detects_tpus_in_containers_and_init_containers() {
         let resources =
             |kind: &str| serde_json::json!({"name": "c", "resources": {kind: {TPU_RESOURCE: "1"}}});
         for (spec, asks) in [
@@ -402,7 +399,7 @@ mod tests {
             ),
         ] {
             let pod = serde_json::from_value::<wire::Pod>(serde_json::json!({"spec": spec}));
-            assert_eq!(Pod::from(pod.expect("a pod")).requests_tpus, asks, "{spec}");
+            assert_eq!(Pod::from(pod.unwrap()).requests_tpus, asks, "{spec}");
         }
     }
 }

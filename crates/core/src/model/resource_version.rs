@@ -1,8 +1,9 @@
-//! Order of resourceVersions of one kind (KRS-36).
+//! Ordering of resourceVersions.
 
 use std::cmp::Ordering;
 
-/// KRS-36: decimal integers of any length without leading zeros, so the longer one is newer. `None`: not comparable.
+/// Compares two versions of one kind as decimal integers of any length. Returns `None` if either is
+/// not a positive integer without leading zeros.
 pub(crate) fn compare(a: &str, b: &str) -> Option<Ordering> {
     (is_version(a) && is_version(b)).then(|| a.len().cmp(&b.len()).then_with(|| a.cmp(b)))
 }
@@ -16,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn krs_36_versions_compare_by_length_then_digits() {
+    fn versions_compare_by_length_then_digits() {
         let huge = "340282366920938463463374607431768211456";
         for (a, b, order) in [
             ("5", "5", Some(Ordering::Equal)),

@@ -1,6 +1,7 @@
-//! How often groups were recreated: the annotation `lws/group-restart-counts` of a set (FAIL-50 … FAIL-55, FAIL-76, FAIL-77).
+//! The `group-restart-counts` annotation of a LeaderWorkerSet.
 //!
-//! Pure text in, pure text out; who may change a count, and when, is decided by the controllers.
+//! It counts how often each group was recreated. The counts are stored on the LeaderWorkerSet
+//! because they must outlive both the group's pods and the manager process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +11,10 @@ use serde_json::{Value, json};
 use crate::model::identity::sha256_hex;
 use crate::model::{Lws, Uid};
 
-/// FAIL-51: a stored annotation that cannot be used.
+/// An invalid annotation value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CountsError {
-    /// Not a JSON object of 32 bit numbers.
+    /// The value is not a JSON object of 32-bit integers.
     #[error("invalid group restart counts: expected a JSON object")]
     NotAnObject,
     /// A count below zero.
@@ -28,12 +29,15 @@ pub enum CountsError {
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct RestartCounts {
     counts: BTreeMap<String, i32>,
-    /// Digest of the last leader that was counted, under the same keys.
+    /// A digest of the last counted leader UID per key, so that a retry does not count twice.
     charged: BTreeMap<String, String>,
 }
 
 impl RestartCounts {
-    /// The counts that a set carries.
+    /// Reads the counts from a LeaderWorkerSet.
+    ///
+    /// # Errors
+    /// If the annotation is malformed or has a negative count.
     pub fn of(lws: &Lws) -> Result<Self, CountsError> {
         let charged = lws
             .meta
@@ -45,7 +49,10 @@ impl RestartCounts {
         })
     }
 
-    /// FAIL-51: an absent or empty annotation holds no counts.
+    /// Parses the annotation. An empty string has no counts.
+    ///
+    /// # Errors
+    /// If the value is malformed or has a negative count.
     pub fn parse(text: &str) -> Result<Self, CountsError> {
         if text.is_empty() {
             return Ok(Self::default());
@@ -61,7 +68,7 @@ impl RestartCounts {
         }
     }
 
-    /// Recreations of a group of one revision so far.
+    /// Returns how often a group was recreated at this revision.
     pub fn get(&self, revision_key: &str, group_index: &str) -> i32 {
         self.counts
             .get(&key(revision_key, group_index))
@@ -69,13 +76,15 @@ impl RestartCounts {
             .unwrap_or(0)
     }
 
-    /// FAIL-50: what the count of a group is stored under.
+    /// Returns the key of a group's count.
     pub fn key(revision_key: &str, group_index: &str) -> String {
         key(revision_key, group_index)
     }
 
-    /// HASH-65: the group takes over the highest count of the revision that no key of `owned` stands for, unless it has one already. Tells
-    /// whether anything changed.
+    /// Moves the revision's highest count whose key is not in `owned` to a group that has no count.
+    /// Returns whether anything changed.
+    ///
+    /// A replacement Hash group has a new index, so it would otherwise restart its budget at 0.
     pub fn hand_over(
         &mut self,
         revision_key: &str,
@@ -94,7 +103,8 @@ impl RestartCounts {
         true
     }
 
-    /// HASH-69: of the counts of the revision that no key of `owned` stands for, keeps the `number` highest. Tells whether anything changed.
+    /// Keeps only the `number` highest of the revision's counts whose keys are not in `owned`.
+    /// Returns whether anything changed.
     pub fn keep_highest(
         &mut self,
         revision_key: &str,
@@ -109,7 +119,7 @@ impl RestartCounts {
         self.retain(|key| !obsolete.contains(key))
     }
 
-    /// Keys of the revision without an owner, the highest count first, then by key.
+    /// Returns the revision's keys that are not in `owned`, by descending count and then by key.
     fn highest(&self, revision_key: &str, owned: &BTreeSet<String>) -> Vec<String> {
         let is_of_revision = |key: &str| {
             key.rsplit_once('/')
@@ -137,19 +147,20 @@ impl RestartCounts {
         self.charged.get(&key(revision_key, group_index)) == Some(&digest(leader))
     }
 
-    /// FAIL-74: forgets a group; tells whether anything changed.
+    /// Removes the count of a group. Returns whether it existed.
     pub fn clear(&mut self, revision_key: &str, group_index: &str) -> bool {
         self.counts
             .remove(&key(revision_key, group_index))
             .is_some()
     }
 
-    /// FAIL-76: forgets the groups from index `active` on; tells whether anything changed. Keys without an index stay.
+    /// Removes the counts of groups with an index of at least `active`. Returns whether any
+    /// existed.
     pub fn keep_groups_below(&mut self, active: u32) -> bool {
         self.retain(|key| index(key).is_none_or(|index| index < i64::from(active)))
     }
 
-    /// FAIL-77: forgets all other revisions; tells whether anything changed.
+    /// Removes the counts of all other revisions. Returns whether any existed.
     pub fn keep_revision(&mut self, revision_key: &str) -> bool {
         self.retain(|key| {
             key.rsplit_once('/')
@@ -157,7 +168,7 @@ impl RestartCounts {
         })
     }
 
-    /// FAIL-76: keys that name no group.
+    /// Iterates over the keys that have no numeric group index.
     pub fn invalid_keys(&self) -> impl Iterator<Item = &str> {
         self.counts
             .keys()
@@ -165,7 +176,7 @@ impl RestartCounts {
             .filter(|key| index(key).is_none())
     }
 
-    /// HASH-69: keys that name no revision.
+    /// Iterates over the keys that have no revision.
     pub fn keys_without_revision(&self) -> impl Iterator<Item = &str> {
         self.counts
             .keys()
@@ -173,7 +184,7 @@ impl RestartCounts {
             .filter(|key| !key.contains('/'))
     }
 
-    /// FAIL-52: merge patch of a set that stores these counts; without any, the annotation goes.
+    /// Builds the merge patch that stores the counts, or removes the annotations if there are none.
     pub fn patch(&self) -> Value {
         let text = (!self.counts.is_empty()).then(|| json!(self.counts).to_string());
         let mut charged = self.charged.clone();
@@ -215,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_51_what_can_be_read() {
+    fn parses_valid_counts() {
         for text in ["", "{}"] {
             assert_eq!(
                 RestartCounts::parse(text),
@@ -236,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_51_what_cannot_be_read() {
+    fn rejects_malformed_or_negative_counts() {
         for text in [
             "null",
             "[]",
@@ -262,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_52_counts_only_rise_and_are_written_sorted_and_compact() {
+    fn charge_increments_the_count_and_records_the_leader() {
         let mut counts = RestartCounts::parse(r#"{"r/3":1}"#).unwrap();
         counts.charge("r", "0", &"first".into());
         counts.charge("r", "0", &"abc".into());
@@ -274,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_52_fail_74_annotation_goes_with_the_last_count() {
+    fn annotation_is_removed_with_the_last_count() {
         let mut counts = RestartCounts::parse(r#"{"r/3":1}"#).unwrap();
         assert!(!counts.clear("r", "0"));
         assert!(counts.clear("r", "3"));
@@ -282,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_76_groups_that_are_gone_and_keys_that_are_none() {
+    fn pruning_removes_scaled_down_groups_and_keeps_invalid_keys() {
         let mut counts = RestartCounts::parse(
             r#"{"a/b/2":1,"r":1,"r/-1":1,"r/1":1,"r/2":1,"r/99999999999":1,"r/x":1}"#,
         )
@@ -297,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn fail_77_only_the_current_revision_stays() {
+    fn pruning_keeps_only_the_current_revision() {
         let mut counts = RestartCounts::parse(r#"{"old/0":1,"r/0":2,"r/x/0":3}"#).unwrap();
         assert!(counts.keep_revision("r"));
         assert_eq!(annotation_of(&counts), json!(r#"{"r/0":2}"#));
@@ -306,7 +317,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn fail_51_any_text_is_survived(text in ".*", object in r#"\{"[a-z/0-9]{0,4}":-?[0-9]{1,12}\}"#, active: u32) {
+        fn arbitrary_annotations_do_not_panic(text in ".*", object in r#"\{"[a-z/0-9]{0,4}":-?[0-9]{1,12}\}"#, active: u32) {
             for text in [text, object] {
                 if let Ok(mut counts) = RestartCounts::parse(&text) {
                     counts.keep_groups_below(active);

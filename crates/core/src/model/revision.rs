@@ -8,19 +8,19 @@ use serde_json::Value;
 
 use super::Meta;
 
-/// What the controllers read of a ControllerRevision.
+/// The cached fields of a ControllerRevision.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Revision {
-    /// Metadata; labels and annotations of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// `revision`: higher is newer.
     pub number: i64,
-    /// `data`: the patch of ORD-30, as whoever wrote it wrote it.
+    /// `data`: a patch of the LeaderWorkerSet spec. It is not validated.
     pub data: Arc<Value>,
 }
 
 impl Revision {
-    /// The revision key: label `lws/template-revision-hash`.
+    /// Returns the revision key, which is the `template-revision-hash` label.
     pub fn key(&self) -> &str {
         self.meta.label(label::REVISION)
     }

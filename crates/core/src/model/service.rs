@@ -6,10 +6,10 @@ use k8s_openapi::api::core::v1 as core;
 
 use super::Meta;
 
-/// What the controllers read of a Service.
+/// The cached fields of a Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Service {
-    /// Metadata; labels and annotations of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// `spec.clusterIP` is `None`.
     pub is_headless: bool,
@@ -20,7 +20,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// ORD-74: nobody controls it, and it does for the pods of `selector` what ours would.
+    /// Returns whether this is a headless Service with `selector` and no controller.
     pub fn serves(&self, selector: &BTreeMap<String, String>) -> bool {
         self.meta.owner.is_none() && self.is_headless && self.selector == *selector
     }

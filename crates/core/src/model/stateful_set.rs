@@ -1,29 +1,30 @@
-//! StatefulSets: the leader set and the worker sets.
+//! Leader and worker StatefulSets.
 
 use std::sync::Arc;
 
 use lws_api::names::label;
 use serde_json::Value;
 
-use super::apply_state::{leader_template, match_labels, template_annotations};
+use super::workload_fields::{leader_template, match_labels, template_annotations};
 use super::{Meta, ObjectKey, Pairs, wire};
 
-/// What the controllers read of a StatefulSet.
+/// The cached fields of a StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatefulSet {
-    /// Metadata; labels and annotations of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// Hash of all labels, annotations and owner references: a change by somebody else shows here, not in the generation (KRS-57).
+    /// A hash of labels, annotations and owner references, whose changes leave the generation as
+    /// is.
     pub metadata_hash: u64,
-    /// Fields that our POST wrote are not yet part of our apply (KRS-54).
+    /// Whether `managedFields` still records the controller's create as an `Update` operation.
     pub is_unclaimed: bool,
     /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
-    /// `spec.updateStrategy.rollingUpdate.partition`, 0 if absent (ORD-134).
+    /// `spec.updateStrategy.rollingUpdate.partition`, 0 if absent.
     pub partition: i32,
     /// `spec.updateStrategy.type` is `OnDelete`.
     pub on_delete: bool,
-    /// `spec.selector.matchLabels`, or nothing when the selector has expressions.
+    /// `spec.selector.matchLabels`, or `None` if the selector has expressions.
     pub selector: Option<Pairs>,
     /// `spec.volumeClaimTemplates`. Not cached for workers.
     pub claim_templates: Box<[Value]>,
@@ -33,18 +34,18 @@ pub struct StatefulSet {
     pub deletes_claims: bool,
     /// Keys of the labels and annotations of deployment tools.
     pub tool_keys: Box<[Box<str>]>,
-    /// Annotations of ours in the pod template.
+    /// The pod template annotations that the controllers read.
     pub template_annotations: Pairs,
-    /// The pod template, if these are the leaders of a set (ORD-33).
+    /// The pod template, if this is a leader workload.
     pub leader_template: Option<Arc<Value>>,
     /// Status.
     pub status: StatefulSetStatus,
 }
 
-/// What the controllers read of a StatefulSet's status.
+/// The cached fields of a StatefulSet's status.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct StatefulSetStatus {
-    /// Generation that the status was made from.
+    /// `status.observedGeneration`.
     pub observed_generation: i64,
     /// Pods that exist.
     pub replicas: i32,
@@ -52,17 +53,17 @@ pub struct StatefulSetStatus {
     pub available: i32,
     /// Revision of the pods that are not updated.
     pub current_revision: Box<str>,
-    /// Revision of the pods that are.
+    /// Revision of the updated pods.
     pub update_revision: Box<str>,
 }
 
 impl StatefulSet {
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }
 
-    /// ORD-46: all pods are there, available and of one revision.
+    /// Returns whether all replicas are available and no rolling update is in progress.
     pub fn is_ready(&self) -> bool {
         self.replicas == self.status.available && self.has_one_revision()
     }
@@ -84,7 +85,7 @@ impl StatefulSet {
         !own.is_empty() && !update.is_empty() && own != update
     }
 
-    /// Kubernetes has seen the template as it is, and makes pods of no other.
+    /// Returns whether the StatefulSet controller creates pods only from the current template.
     pub fn has_rolled(&self) -> bool {
         self.is_observed() && self.has_one_revision()
     }
@@ -158,12 +159,12 @@ mod tests {
 
     fn set(value: serde_json::Value) -> StatefulSet {
         serde_json::from_value::<wire::StatefulSet>(value)
-            .expect("a statefulset")
+            .unwrap()
             .into()
     }
 
     #[test]
-    fn ord_46_ready_needs_all_available_and_one_revision() {
+    fn ready_requires_all_replicas_available_at_one_revision() {
         let ready = |replicas: i32, available: i32, current: &str| {
             set(serde_json::json!({"spec": {"replicas": replicas},
                 "status": {"availableReplicas": available, "currentRevision": current, "updateRevision": "b"}}))
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_134_missing_rolling_update_reads_as_partition_0() {
+    fn partition_defaults_to_zero() {
         assert_eq!(
             set(serde_json::json!({"spec": {"updateStrategy": {"type": "OnDelete"}}})).partition,
             0

@@ -1,25 +1,25 @@
-//! PodGroups of Volcano. They are never updated (VOL-3), so that only whose they are is read.
+//! Volcano PodGroups. The controller never updates their spec, so only metadata is cached.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Meta, ObjectKey};
 
-/// What the controllers read of a PodGroup of `scheduling.volcano.sh/v1beta1`.
+/// The cached fields of a PodGroup of `scheduling.volcano.sh/v1beta1`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VolcanoGroup {
-    /// Metadata; labels of ours only.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
 }
 
 impl VolcanoGroup {
-    /// The PodGroup with this metadata.
+    /// Extracts the cached fields.
     pub fn new(meta: &ObjectMeta) -> Self {
         Self {
             meta: Meta::ours(meta),
         }
     }
 
-    /// Namespace and name.
+    /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
     }

@@ -6,10 +6,10 @@ use lws_api::names::label;
 use super::Meta;
 use crate::model::identity::parse_ordinal;
 
-/// A PersistentVolumeClaim that has the name label of a set.
+/// A PersistentVolumeClaim that has the name label of a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VolumeClaim {
-    /// Metadata, with only our labels and annotations.
+    /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// Owners other than the controller. A merge patch has to repeat them.
     pub other_owners: Vec<OwnerReference>,

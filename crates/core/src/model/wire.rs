@@ -1,5 +1,7 @@
-//! Objects as the API server sends them, as far as they are read. Pods and what makes them are what most news is about, and most of each is which
-//! manager wrote which member, and how containers are to run: that is passed over.
+//! Partial API types for decoding pods and workloads.
+//!
+//! These kinds cause most watch events. Most of each object is `managedFields` and container
+//! settings, which the controllers never read and these types skip.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -17,7 +19,7 @@ mod metadata;
 
 pub use metadata::Metadata;
 
-/// What is read of an object of the kind `K`, whose spec and status are read as `S` and `T`.
+/// An object of kind `K` whose spec and status are decoded as `S` and `T`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(bound = "S: Deserialize<'de>, T: Deserialize<'de>")]
 pub struct Part<K, S, T> {
@@ -41,7 +43,7 @@ pub type Deployment = Part<apps::Deployment, DeploymentSpec, apps::DeploymentSta
 /// A ReplicaSet.
 pub type ReplicaSet = Part<apps::ReplicaSet, ReplicaSetSpec, apps::ReplicaSetStatus>;
 
-/// Of a pod's spec.
+/// The decoded fields of a pod's spec.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodSpec {
@@ -54,13 +56,13 @@ pub struct PodSpec {
     pub(super) init_containers: Option<Vec<Container>>,
 }
 
-/// Of a container.
+/// The decoded fields of a container.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Container {
     pub(super) resources: Option<core::ResourceRequirements>,
 }
 
-/// Of a pod's status.
+/// The decoded fields of a pod's status.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodStatus {
@@ -71,7 +73,7 @@ pub struct PodStatus {
     pub(super) init_container_statuses: Option<Vec<ContainerStatus>>,
 }
 
-/// Of what is told of a container.
+/// The decoded fields of a container's status.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerStatus {
@@ -80,7 +82,7 @@ pub struct ContainerStatus {
     pub(super) last_state: Option<core::ContainerState>,
 }
 
-/// Of a StatefulSet's spec.
+/// The decoded fields of a StatefulSet's spec.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StatefulSetSpec {
@@ -93,7 +95,7 @@ pub struct StatefulSetSpec {
     pub(super) template: Option<Template>,
 }
 
-/// Of a Deployment's spec.
+/// The decoded fields of a Deployment's spec.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct DeploymentSpec {
     pub(super) strategy: Option<Value>,
@@ -102,23 +104,22 @@ pub struct DeploymentSpec {
     pub(super) template: Option<Template>,
 }
 
-/// Of a ReplicaSet's spec.
+/// The decoded fields of a ReplicaSet's spec.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct ReplicaSetSpec {
     pub(super) replicas: Option<i32>,
 }
 
-/// A pod template as text: whether more than its annotations is read depends on what else the object says.
+/// An unparsed pod template. Only those of leader workloads are parsed completely.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Template(Box<RawValue>);
 
 impl Template {
-    /// All of it.
     pub(super) fn whole(&self) -> Option<Value> {
         super::decode::parse(self.0.get()).ok()
     }
 
-    /// Annotations of ours.
+    /// Parses only the annotations that the controllers read.
     pub(super) fn annotations(&self) -> Pairs {
         #[derive(Deserialize)]
         struct Template {

@@ -1,44 +1,45 @@
-//! Why a group is recreated: the words and the log fields that name what failed (FAIL-100).
+//! Describes the pod failure for which a group is recreated.
 //!
-//! Made from the failed pod as last seen, live or as a tombstone; a user must still find it here when the pod and its logs are gone.
+//! Recreating a group deletes its pods and their logs, so the event and the log entry built from
+//! this may be the only record of the failure.
 
 use std::fmt;
 use std::sync::Arc;
 
 use crate::model::Restart;
 
-/// What failed.
+/// A pod failure, taken from the cached pod or its tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
     /// The failed pod.
     pub pod: Arc<str>,
     /// The node it was bound to, empty if none.
     pub node: Box<str>,
-    /// What happened to it.
+    /// The type of failure.
     pub event: CauseEvent,
-    /// The container that had failed, if one had.
+    /// The container that restarted, if any.
     pub container: Option<Restart>,
 }
 
-/// What happened to a failed pod.
+/// The type of a pod failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CauseEvent {
     /// A container restarted.
     Restarted,
-    /// The pod was deleted, for a reason that its status gives.
+    /// The pod was disrupted, with the reason from its status, such as `Evicted`.
     Disrupted(Box<str>),
     /// The pod was deleted.
     Deleted,
-    /// The pod is over, and its status does not say why.
+    /// The pod is in a terminal phase and its status has no reason.
     Over,
-    /// It failed earlier; the wait for the recreation is over.
+    /// The restart backoff of an earlier failure has expired.
     BackoffEnded,
     /// The pod is a leader, and one of its workers was deleted unobserved.
     WorkerLost,
 }
 
 impl Cause {
-    /// Log field `reason`: how the container ended, or else what happened to the pod.
+    /// Returns the termination reason of the container or pod, for the log.
     pub fn reason(&self) -> &str {
         match &self.event {
             CauseEvent::Restarted => self

@@ -12,7 +12,7 @@ use crate::plan::events::correlator::truncate;
 /// The desired state is not reached yet. Absent while [`STALLED`] is present, because kstatus
 /// reads only the first of the two.
 pub const RECONCILING: &str = "Reconciling";
-/// The desired state cannot be reached without a user. Tools may fail a release at once, so this
+/// The desired state cannot be reached without a user. Tools may fail a release on it, so this
 /// is not for errors that a retry can resolve.
 pub const STALLED: &str = "Stalled";
 /// A child object cannot be created or updated.

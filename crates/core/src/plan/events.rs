@@ -1,23 +1,23 @@
-//! Events as plans state them (ORD-115).
+//! Kubernetes events (`events.k8s.io/v1`) as data.
 
 pub mod correlator;
 
 use crate::model::{Kind, Lws, ObjectKey, Pod, Target, Uid};
 
-/// Longest note that the API takes, in bytes.
+/// The maximum length of a note that the API server accepts, in bytes.
 pub const NOTE_LIMIT: usize = 1024;
 
 /// Event type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Severity {
-    /// Something went as it should.
+    /// Expected behavior.
     Normal,
-    /// A person may have to look.
+    /// A problem that may need attention.
     Warning,
 }
 
 impl Severity {
-    /// The API's word.
+    /// Returns the value of the `type` field.
     pub fn as_str(self) -> &'static str {
         self.into()
     }
@@ -26,28 +26,28 @@ impl Severity {
 /// Event action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum Action {
-    /// Something was or was to be created.
+    /// Creating an object.
     Create,
-    /// … updated.
+    /// Updating an object.
     Update,
-    /// … deleted.
+    /// Deleting an object.
     Delete,
-    /// Something goes above a limit to get started.
+    /// Exceeding `maxSurge` to start a rollout.
     Bootstrap,
-    /// Something goes below a limit to make room.
+    /// Reducing availability to free capacity for a rollout.
     ReleaseCapacity,
-    /// Something is waited for.
+    /// Waiting for a condition.
     Wait,
-    /// A value that was lost is made up for.
+    /// Reconstructing a lost value.
     Recover,
-    /// Something of somebody else stands in the way.
+    /// Finding a foreign object under a required name.
     Conflict,
-    /// Something is left alone.
+    /// Ignoring an object or a field.
     Ignore,
 }
 
 impl Action {
-    /// The API's word.
+    /// Returns the value of the `action` field.
     pub fn as_str(self) -> &'static str {
         self.into()
     }
@@ -87,7 +87,7 @@ impl From<&Pod> for Reference {
 }
 
 impl Reference {
-    /// A revision by its name.
+    /// Creates a reference to a ControllerRevision.
     pub fn revision(key: ObjectKey, uid: Uid) -> Self {
         Self {
             target: Target {
@@ -99,25 +99,25 @@ impl Reference {
     }
 }
 
-/// An event that a plan wants posted.
+/// An event to record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Notice {
-    /// What the event is about.
+    /// The object that the event is about.
     pub regarding: Reference,
     /// A second object that explains it.
     pub related: Option<Reference>,
     /// Type.
     pub severity: Severity,
-    /// Reason, one of API 5.3.
+    /// The reason, in CamelCase.
     pub reason: &'static str,
     /// Action.
     pub action: Action,
-    /// Text.
+    /// The human-readable message.
     pub note: String,
 }
 
 impl Notice {
-    /// A Normal event.
+    /// Creates a `Normal` event.
     pub fn normal(
         regarding: impl Into<Reference>,
         reason: &'static str,
@@ -134,7 +134,7 @@ impl Notice {
         }
     }
 
-    /// A Warning event.
+    /// Creates a `Warning` event.
     pub fn warning(
         regarding: impl Into<Reference>,
         reason: &'static str,
@@ -147,14 +147,14 @@ impl Notice {
         }
     }
 
-    /// With a related object.
+    /// Sets the related object.
     #[must_use]
     pub fn related(mut self, related: impl Into<Reference>) -> Self {
         self.related = Some(related.into());
         self
     }
 
-    /// The same event with `: <words>` appended, as failures are told.
+    /// Appends `: <cause>` to the note.
     #[must_use]
     pub fn because(mut self, words: &str) -> Self {
         self.note = format!("{}: {words}", self.note);

@@ -56,7 +56,8 @@ pub enum Request {
         /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
         body: Value,
     },
-    /// PATCH of the status, `application/strategic-merge-patch+json`: lists of conditions are merged by type.
+    /// PATCH of the status, `application/strategic-merge-patch+json`, which merges conditions by
+    /// type.
     MergeStatus {
         /// The object.
         target: Target,
@@ -360,7 +361,7 @@ impl Executor {
             ) => self.report(step, exists(foreign.clone())),
             (Accept::SameData { .. }, _) => {
                 let message = format!(
-                    "{} {} already exists with other data",
+                    "{} {} already exists with different data",
                     step.intent.target().kind.name(),
                     meta.key
                 );

@@ -88,8 +88,8 @@ impl Outcome {
     }
 }
 
-/// Parts of denials that say nothing about the template. The API server has no structured cause
-/// for them.
+/// Fragments of dry-run denials that are unrelated to the template. The API server has no
+/// structured cause for them.
 const UNRELATED: [&str; 4] = [
     // Quota is checked last, and the old groups still hold it.
     "exceeded quota:",

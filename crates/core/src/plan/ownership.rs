@@ -1,8 +1,7 @@
-//! Whose is the object under a name that we need? (ORD-135; ownership is by UID)
+//! Decides whether the controller may modify an existing object.
 //!
-//! Decides from the object's metadata and the expected controller alone. An object that is not
-//! [`Ownership::Ours`] is changed only if it has no controller and is ours by name, labels and
-//! selector.
+//! Ownership is determined by the UID in the controller reference. An object without a controller
+//! is adopted only if its name, labels and selector all match. No other object is modified.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +13,7 @@ use crate::model::identity::short_key;
 use crate::model::{Kind, Lws, Meta, ObjectKey, Pairs, Pod, Service, StatefulSet, Uid};
 use crate::plan::{Intent, Step, Subresource, Why};
 
-/// The controller that an object of ours has.
+/// The controller reference that an owned object must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expected {
     /// Kind, e.g. `LeaderWorkerSet` or `Pod`.
@@ -25,18 +24,18 @@ pub struct Expected {
     pub uid: Uid,
 }
 
-/// ORD-135: what an object under a wanted name is.
+/// The relation of an existing object to its expected controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ownership {
     /// Controlled by the expected UID; may be terminating.
     Ours,
-    /// Of a predecessor, or terminating: it will be collected; wait.
+    /// Terminating, or controlled by a deleted owner of the same name. Its name will become free.
     Leftover,
-    /// Everything else: never touched.
+    /// Any other object.
     Foreign,
 }
 
-/// ORD-135: judges `meta` for the controller `expected`.
+/// Classifies an object by its controller reference.
 pub fn judge(meta: &Meta, expected: &Expected) -> Ownership {
     if meta.is_controlled_by(&expected.uid) {
         return Ownership::Ours;
@@ -52,7 +51,7 @@ pub fn judge(meta: &Meta, expected: &Expected) -> Ownership {
     }
 }
 
-/// ORD-135: a leader workload without controller that is plainly that of the set `lws` is adopted. `selector` is its `matchLabels`.
+/// Returns whether `lws` may adopt a leader workload. `selector` is the workload's `matchLabels`.
 pub fn is_orphan(meta: &Meta, selector: Option<&Pairs>, lws: &ObjectKey) -> bool {
     !meta.is_terminating()
         && meta.owner.is_none()
@@ -65,7 +64,7 @@ pub(crate) fn group_name(lws: &ObjectKey, group_index: &str) -> String {
     format!("{}-{}", lws.name, short_key(group_index))
 }
 
-/// Returns whether `set` is a worker StatefulSet of `lws` by name, labels and selector.
+/// Returns whether the name, labels and selector are those of a worker StatefulSet of `lws`.
 pub(crate) fn is_worker_set(set: &StatefulSet, lws: &ObjectKey) -> bool {
     let (meta, name) = (&set.meta, &*set.key().name);
     let selector = [label::NAME, label::GROUP_INDEX, label::GROUP_KEY]
@@ -156,7 +155,7 @@ pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> S
     )
 }
 
-/// Selector of the leader workload (ORD-60).
+/// Returns the selector of the leader workload.
 pub fn leader_selector(lws: &ObjectKey) -> BTreeMap<String, String> {
     BTreeMap::from([
         (label::NAME.to_owned(), lws.name.to_string()),
@@ -164,7 +163,7 @@ pub fn leader_selector(lws: &ObjectKey) -> BTreeMap<String, String> {
     ])
 }
 
-/// The controller that objects of this set have.
+/// Returns the expected controller of a LeaderWorkerSet's children.
 pub(crate) fn controller(lws: &Lws) -> Expected {
     Expected {
         kind: Kind::LeaderWorkerSet.name(),
@@ -184,7 +183,7 @@ mod tests {
         metadata["labels"] = json!({label::NAME: "demo"});
         let object = json!({"metadata": metadata, "spec": {"selector": {"matchLabels": selector}}});
         serde_json::from_value::<wire::StatefulSet>(object)
-            .expect("a statefulset")
+            .unwrap()
             .into()
     }
 
@@ -193,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_135_lws_api_31_ours_leftover_foreign() {
+    fn classifies_owned_leftover_and_foreign_objects() {
         let expected = Expected {
             kind: "Pod",
             name: "demo-0".into(),
@@ -215,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_135_lws_api_31_orphan_needs_label_selector_and_no_controller() {
+    fn orphan_needs_label_selector_and_no_controller() {
         let key = ObjectKey::new("ns", "demo");
         let selector = json!(leader_selector(&key));
         let is_orphan =

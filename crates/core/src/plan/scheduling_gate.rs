@@ -1,34 +1,27 @@
-//! The scheduling gate of a leader: how it is lifted and what is told about it (GATE-5, HASH-41, HASH-42, FAIL-96).
+//! Removes the scheduling gate that holds a leader back until its group can start.
 //!
-//! Whether a leader may go is decided by the controllers: that of groups for Ordinal leaders, that of sets for Hash leaders.
+//! The group controller decides this for Ordinal leaders. The LeaderWorkerSet controller decides it
+//! for Hash leaders, because they compete with each other.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
-use crate::model::{Kind, Lws, Pod, Target};
+use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Notice};
-use crate::plan::{Intent, Step, Subresource, Why};
+use crate::plan::{Intent, Step, Why};
 
-/// What marks a gated leader as the first to be removed (HASH-47). Another value is the user's.
+/// The pod deletion cost that makes a ReplicaSet scale down gated leaders first.
 pub(crate) const COST_WHILE_GATED: &str = "-100";
 
-/// GATE-5: takes our gate away, in the version that was read, and with it the deletion cost that came with it.
+/// Builds the step that removes the gate and its deletion cost. The patch replaces the whole list
+/// of gates, so it needs a version precondition.
 pub(crate) fn lift(lws: &Lws, leader: &Pod) -> Step {
-    let intent = Intent::Patch {
-        target: Target {
-            kind: Kind::Pod,
-            key: leader.key().clone(),
-        },
-        uid: leader.meta.uid.clone(),
-        resource_version: Some(leader.meta.resource_version.clone()),
-        subresource: Subresource::None,
-        body: without_gate(leader),
-    };
+    let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, without_gate(leader));
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
     Step::new(Why::GateLifted, intent).then(notice(lws, leader, "GroupReplacementAdmitted", note))
 }
 
-/// HASH-42: the leader waits for as many groups.
+/// Builds the event for a leader that waits for terminating groups.
 pub(crate) fn deferred(lws: &Lws, leader: &Pod, groups: usize) -> Notice {
     let note = format!(
         "Leader pod {} waits for {groups} terminating group(s) to be removed before scheduling",
@@ -64,22 +57,20 @@ mod tests {
     fn leader(annotations: Value, gates: &[&str]) -> Pod {
         let gates: Vec<_> = gates.iter().map(|gate| json!({"name": gate})).collect();
         let object = json!({"metadata": {"annotations": annotations}, "spec": {"containers": [], "schedulingGates": gates}});
-        serde_json::from_value::<wire::Pod>(object)
-            .expect("a pod")
-            .into()
+        serde_json::from_value::<wire::Pod>(object).unwrap().into()
     }
 
     #[test]
-    fn pod_gate_5_only_our_gate_goes() {
-        let gated = leader(json!({}), &["theirs", REPLACEMENT_GATE, "another"]);
+    fn other_gates_are_preserved() {
+        let gated = leader(json!({}), &["custom", REPLACEMENT_GATE, "another"]);
         assert_eq!(
             without_gate(&gated),
-            json!({"spec": {"schedulingGates": [{"name": "theirs"}, {"name": "another"}]}})
+            json!({"spec": {"schedulingGates": [{"name": "custom"}, {"name": "another"}]}})
         );
     }
 
     #[test]
-    fn hash_47_our_deletion_cost_goes_with_the_gate_and_a_users_stays() {
+    fn deletion_cost_is_removed_unless_the_user_set_it() {
         let cost = |value: &str| {
             let gated = leader(
                 json!({annotation::POD_DELETION_COST: value}),

@@ -173,7 +173,7 @@ mod tests {
         let set = ds_with(
             "pd",
             json!({"roles": [role], "placementPolicy": {"type": "ExclusiveSlice", "topology": "rack"}}),
-            json!({"metadata": {"labels": {"team": "of the set alone"}}}),
+            json!({"metadata": {"labels": {"team": "not-inherited"}}}),
         );
         let child = ChildSet {
             set: &set,

@@ -1,4 +1,4 @@
-//! Asks the API server whether it accepts a new template before any group is deleted for it.
+//! Checks that the API server accepts a new template before any group is deleted for it.
 //!
 //! Workloads and pods are both checked. Only a workload is denied for `restartPolicy: Never`, and
 //! only a pod for Pod Security, a LimitRange or a missing ServiceAccount. A rejection is stored in
@@ -26,8 +26,8 @@ use crate::resources::worker_sts::{GroupTemplate, worker_set};
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
 
-/// How long server errors may last before they count as a rejection. Deployment tools give up on a
-/// stalled set, so a single error must not count.
+/// The time after which persistent server errors count as a rejection. Deployment tools fail a
+/// release on `Stalled`, so a single error must not count.
 const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
 /// Returns whether a rejection lasts until the template changes. A policy can change by itself.
@@ -35,7 +35,7 @@ pub(crate) fn is_permanent(message: &str) -> bool {
     message.contains("\" is invalid: ")
 }
 
-/// Returns whether the user turned the check off for a set.
+/// Returns whether the user disabled the check for a LeaderWorkerSet or DisaggregatedSet.
 pub(crate) fn is_skipped(set: &Meta) -> bool {
     set.annotation(annotation::SKIP_DRY_RUN) == "true"
 }

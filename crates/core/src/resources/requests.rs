@@ -178,7 +178,7 @@ mod tests {
             ("8Ei", "8Ei", "16Ei"),
             ("512Ki", "512Ki", "1Mi"),
         ] {
-            let quantity = |text: &str| Quantity::parse(&json!(text)).expect("a quantity");
+            let quantity = |text: &str| Quantity::parse(&json!(text)).unwrap();
             assert_eq!(
                 quantity(one).saturating_add(&quantity(other)).to_string(),
                 sum,

@@ -30,7 +30,7 @@ pub(crate) fn demo() -> Value {
 
 pub(crate) fn lws(value: Value) -> Lws {
     serde_json::from_value::<LeaderWorkerSet>(value)
-        .expect("a set")
+        .unwrap()
         .into()
 }
 
@@ -38,12 +38,6 @@ pub(crate) fn lws(value: Value) -> Lws {
 fn sorted(mut object: Value) -> Value {
     object.sort_all_objects();
     object
-}
-
-fn changed(patch: Value) -> Lws {
-    let mut set = demo();
-    json_patch::merge(&mut set, &patch);
-    lws(set)
 }
 
 fn leader() -> Pod {
@@ -122,7 +116,7 @@ fn builds_controller_revision() {
 
 #[test]
 fn annotates_leader_pods() {
-    let set = changed(json!({
+    let set = demo_with(json!({
         "metadata": {"annotations": {
             "leaderworkerset.sigs.k8s.io/exclusive-topology": "rack",
             "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology": "block",
@@ -147,7 +141,7 @@ fn annotates_leader_pods() {
 
 #[test]
 fn annotates_and_places_worker_pods() {
-    let set = changed(json!({
+    let set = demo_with(json!({
         "metadata": {"annotations": {
             "leaderworkerset.sigs.k8s.io/exclusive-topology": "rack",
             "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology": "block",
@@ -170,14 +164,14 @@ fn annotates_and_places_worker_pods() {
 fn removes_the_worker_index_from_the_template() {
     let labels = json!({"app": "w", "leaderworkerset.sigs.k8s.io/worker-index": "0"});
     let template = json!({"metadata": {"labels": labels}});
-    let set = changed(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}));
+    let set = demo_with(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}));
     let built = built_worker_set(&set, &leader(), None);
     assert_eq!(built, built_worker_set(&lws(demo()), &leader(), None));
 }
 
 #[test]
 fn subgroup_topology_requires_a_subgroup_policy() {
-    let set = changed(
+    let set = demo_with(
         json!({"metadata": {"annotations": {"leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology": "block"}}}),
     );
     for built in [
@@ -195,7 +189,7 @@ fn subgroup_topology_requires_a_subgroup_policy() {
 
 #[test]
 fn overrides_reserved_labels_and_omits_last_applied() {
-    let set = changed(json!({"metadata": {"labels": {
+    let set = demo_with(json!({"metadata": {"labels": {
         "leaderworkerset.sigs.k8s.io/name": "forged",
         "leaderworkerset.sigs.k8s.io/role": "forged",
         "leaderworkerset.sigs.k8s.io/template-revision-hash": "forged",
@@ -234,7 +228,7 @@ fn overrides_reserved_labels_and_omits_last_applied() {
 #[test]
 fn workers_use_the_revision_of_their_leader() {
     let live = lws(demo());
-    let old = changed(json!({"spec": {"leaderWorkerTemplate": {"size": 5}}}));
+    let old = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 5}}}));
     let built = worker_set(&GroupTemplate {
         lws: &live,
         spec: &old.spec,
@@ -269,7 +263,7 @@ fn worker_sts_name_is_the_hostname_or_pod_name() {
 
 #[test]
 fn adds_claim_templates_to_both_statefulsets() {
-    let set = changed(
+    let set = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}}),
     );
     for built in [
@@ -319,7 +313,7 @@ fn malformed_templates_do_not_panic() {
     ];
     for template in malformed {
         for size in [i32::MIN, 0, 1, i32::MAX] {
-            let set = changed(json!({"spec": {"leaderWorkerTemplate": null}}));
+            let set = demo_with(json!({"spec": {"leaderWorkerTemplate": null}}));
             let template = serde_json::from_value(template.clone()).unwrap();
             let mut spec = set.spec.clone();
             spec.leader_worker_template.worker_template = template;
@@ -338,7 +332,7 @@ fn malformed_templates_do_not_panic() {
 
 #[test]
 fn removes_nulls_from_templates() {
-    let set = changed(
+    let set = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": {"spec": {"volumes": [{"name": "v"}]}}}}}),
     );
     let mut spec = set.spec.clone();
@@ -396,7 +390,7 @@ fn preserves_third_party_template_fields() {
         "fieldOfTheFuture": {"x": [1]},
     });
     let template = json!({"metadata": metadata, "spec": pod});
-    let set = changed(
+    let set = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": null, "workerTemplate": null}}}),
     );
     let mut spec = set.spec.clone();
@@ -423,8 +417,9 @@ fn preserves_third_party_template_fields() {
 
 #[test]
 fn subgroups_change_only_annotations() {
-    let with =
-        changed(json!({"spec": {"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}}));
+    let with = demo_with(
+        json!({"spec": {"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}}),
+    );
     let without = lws(demo());
     for (mut one, mut other) in [
         (
@@ -480,7 +475,7 @@ fn addresses_resolve_before_pods_are_ready() {
     }
 }
 
-/// `demo` with `patch` merged in.
+/// Builds [`demo`] and applies a merge patch.
 pub(crate) fn demo_with(patch: Value) -> Lws {
     let mut set = demo();
     json_patch::merge(&mut set, &patch);

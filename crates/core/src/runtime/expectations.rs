@@ -315,7 +315,7 @@ mod tests {
 
     fn observe_pod(cache: &mut Cache, name: &str, version: &str) {
         let object = json!({"metadata": {"namespace": "ns", "name": name, "uid": name, "resourceVersion": version}});
-        let pod = serde_json::from_value::<Pod>(object).expect("a pod");
+        let pod = serde_json::from_value::<Pod>(object).unwrap();
         cache.apply_pods(Change::Applied(pod.into()));
     }
 

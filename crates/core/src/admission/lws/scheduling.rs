@@ -26,7 +26,7 @@ pub(super) fn check(
 ) {
     let had_scheduling = old.is_some_and(|old| old.spec.scheduling.is_some());
     if had_scheduling && new.spec.scheduling.is_none() {
-        errors.forbidden(PATH, "cannot be removed from an existing set");
+        errors.forbidden(PATH, "cannot be removed from an existing LeaderWorkerSet");
     }
     check_spec(new, old, had_scheduling, environment, errors);
 }

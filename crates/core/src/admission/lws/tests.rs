@@ -52,7 +52,7 @@ fn create(object: &Value) -> Vec<String> {
     summaries(&validate(object, None, &Environment::default()))
 }
 
-/// Validates a create in `environment` and summarizes the errors.
+/// Validates a create with the given capabilities and summarizes the errors.
 fn create_in(object: &Value, environment: &Environment) -> Vec<String> {
     summaries(&validate(object, None, environment))
 }

@@ -1,4 +1,4 @@
-//! Every row of the tables in pods.md, as far as admission decides it.
+//! Fixtures for pod admission tests.
 
 mod denials;
 mod env;
@@ -16,7 +16,7 @@ use crate::model::Environment;
 
 const PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
 
-/// A pod as the workload controllers make it: host name and subdomain are set, one container.
+/// A pod as a workload controller submits it, with a hostname, a subdomain and one container.
 struct Pod {
     value: Value,
 }
@@ -82,7 +82,7 @@ impl Pod {
         self.with("/spec/containers", value)
     }
 
-    /// Sets a member whose parent exists; null removes it.
+    /// Sets a field whose parent exists. Null removes it.
     fn with(mut self, pointer: &str, value: Value) -> Self {
         let (parent, member) = pointer.rsplit_once('/').unwrap();
         let member = member.replace("~1", "/");
@@ -119,7 +119,7 @@ impl Pod {
     }
 }
 
-/// Keys without a prefix of their own get ours.
+/// Escapes a key for a JSON pointer, and adds [`PREFIX`] if it has none.
 fn escape(key: &str) -> String {
     if key.contains('/') {
         key.replace('/', "~1")
@@ -143,7 +143,7 @@ impl Admitted {
         self.text(&format!("/metadata/annotations/{}", escape(key)))
     }
 
-    /// The string at a pointer, `-` where there is none.
+    /// Returns the string at a pointer, or `-` if there is none.
     fn text(&self, pointer: &str) -> &str {
         self.value
             .pointer(pointer)
@@ -151,7 +151,7 @@ impl Admitted {
             .unwrap_or("-")
     }
 
-    /// Environment of a container as `NAME=value` texts.
+    /// Returns the environment of a container as `NAME=value` strings.
     fn env(&self, container: &str) -> Vec<String> {
         let entries = self
             .value
@@ -171,7 +171,7 @@ impl Admitted {
             .collect()
     }
 
-    /// Value of one variable of a container, `-` without it.
+    /// Returns the value of a container's variable, or `-` if it is not set.
     fn variable(&self, container: &str, name: &str) -> String {
         let env = self.env(container);
         let own = env

@@ -1,22 +1,15 @@
-//! What concerns a Hash set: its Deployment, the ReplicaSets between it and the leaders, and gated leaders.
+//! Triggers and lookups for Hash identity.
 
+use super::triggers::wakes;
 use super::*;
 use crate::model::{Deployment, ReplicaSet};
-
-fn wakes(sets: &[&str], groups: &[&str]) -> crate::cache::Wakes {
-    crate::cache::Wakes {
-        sets: sets.iter().map(|name| key(name)).collect(),
-        groups: groups.iter().map(|name| key(name)).collect(),
-        ..Default::default()
-    }
-}
 
 fn deployment(edits: &[Edit<'_>]) -> Deployment {
     let owner = owner("LeaderWorkerSet", "x", "x-uid");
     let object = json!({"metadata": metadata("x", "d"), "spec": {"selector": {}, "template": {}}});
     let object = edited(object, &[("/metadata/ownerReferences", owner)]);
     serde_json::from_value::<crate::model::wire::Deployment>(edited(object, edits))
-        .expect("a deployment")
+        .unwrap()
         .into()
 }
 
@@ -25,11 +18,11 @@ fn replica_set(name: &str, deployment: &str) -> ReplicaSet {
     object["ownerReferences"] = owner("Deployment", "x", deployment);
     let object = json!({"metadata": object, "spec": {"selector": {}}});
     serde_json::from_value::<crate::model::wire::ReplicaSet>(object)
-        .expect("a ReplicaSet")
+        .unwrap()
         .into()
 }
 
-/// Leader `x-<index>` of ReplicaSet `rs`.
+/// Builds the leader `x-<index>` of ReplicaSet `rs`.
 fn hash_leader(index: &str, edits: &[Edit<'_>]) -> Pod {
     let mut all = vec![
         annotated(annotation::GROUP_IDENTITY, "Hash"),
@@ -39,7 +32,7 @@ fn hash_leader(index: &str, edits: &[Edit<'_>]) -> Pod {
     leader(index, index, &all)
 }
 
-/// A gated group, a retained one, and one that is neither.
+/// Builds a cache with a normal group `a`, a gated group `g` and a retained group `r`.
 fn three_groups() -> Cache {
     let mut cache = Cache::default();
     cache.apply_sets(Change::Applied(set(&[])));
@@ -54,7 +47,7 @@ fn three_groups() -> Cache {
 }
 
 #[test]
-fn hash_16_deployment_events() {
+fn deployment_triggers_its_lws_and_retained_groups() {
     for (change, expected, what) in [
         (
             Change::Applied(deployment(&[version("2")])),
@@ -79,12 +72,12 @@ fn hash_16_deployment_events() {
     assert_eq!(
         cache.apply_deployments(Change::Applied(deployment(&[]))),
         wakes(&["x"], &["x-a", "x-g", "x-r"]),
-        "the link to the set came to light"
+        "the Deployment completes the owner chain"
     );
 }
 
 #[test]
-fn hash_16_a_replica_set_that_comes_to_light_wakes_its_leaders() {
+fn new_replica_set_triggers_its_leaders() {
     let mut cache = three_groups();
     cache.apply_replica_sets(Change::Deleted(replica_set("rs", "d")));
     assert_eq!(
@@ -100,7 +93,7 @@ fn hash_16_a_replica_set_that_comes_to_light_wakes_its_leaders() {
 }
 
 #[test]
-fn hash_43_what_lets_gated_leaders_be_decided_on() {
+fn changes_that_can_ungate_a_leader_trigger_the_lws() {
     let mut cache = three_groups();
     cache.apply_pods(Change::Applied(worker("7", "w", "s", &[])));
     assert_eq!(
@@ -116,18 +109,18 @@ fn hash_43_what_lets_gated_leaders_be_decided_on() {
     assert_eq!(
         cache.apply_pods(Change::Applied(hash_leader("h", &[version("2")]))),
         wakes(&["x"], &["x-h", "x-r"]),
-        "an admission"
+        "gate removed"
     );
     let service = service("x-g", owner("Pod", "x-g", "g"));
     assert_eq!(
         cache.apply_services(Change::Applied(service)),
         wakes(&["x"], &["x-g"]),
-        "the Service of a gated group (GATE-4)"
+        "the Service of a gated group"
     );
 }
 
 #[test]
-fn hash_40_all_pods_of_a_set_and_of_no_other() {
+fn pod_lookup_excludes_an_lws_with_a_longer_name() {
     let mut cache = three_groups();
     cache.apply_pods(Change::Applied(worker("a", "w", "s", &[])));
     cache.apply_pods(Change::Applied(leader(

@@ -1,8 +1,8 @@
-//! What wakes nothing, and what does although it looks alike.
+//! Updates that are filtered out, and similar ones that are not.
 
 use super::*;
 
-/// The leader of group 0 and its worker set.
+/// Builds a cache with the leader and worker StatefulSet of group 0.
 fn group() -> Cache {
     let mut cache = Cache::default();
     cache.apply_stateful_sets(Change::relisted(vec![worker_set("0", "s0", "l0")]));
@@ -28,21 +28,21 @@ fn restarted() -> Edit<'static> {
     status(json!({"phase": "Running", "containerStatuses": [container]}))
 }
 
-/// Whether this version of the first worker wakes its group.
+/// Applies a version of the first worker and returns whether its group is triggered.
 fn wakes_group(cache: &mut Cache, edits: &[Edit<'_>]) -> bool {
     let wakes = cache.apply_pods(Change::Applied(worker("0", "w0", "s0", edits)));
     wakes.groups.contains(&key("x-0"))
 }
 
 #[test]
-fn ord_16_a_worker_that_comes_up_well_wakes_nothing() {
+fn healthy_worker_startup_triggers_nothing() {
     let mut cache = group();
     // The last worker to become ready does trigger the group, so this is the first of two.
     let edits = [version("2"), ("/spec/replicas", 2.into())];
     let sts = stateful_set("x-0", "s0", owner("Pod", "x-0", "l0"), &edits);
     cache.apply_stateful_sets(Change::Applied(sts));
     for (edits, what) in [
-        (vec![], "made"),
+        (vec![], "created"),
         (vec![version("2"), on("n")], "bound"),
         (vec![version("3"), on("n"), running()], "ready"),
     ] {
@@ -51,16 +51,16 @@ fn ord_16_a_worker_that_comes_up_well_wakes_nothing() {
 }
 
 #[test]
-fn ord_16_a_worker_that_does_not_do_well_wakes_its_group() {
+fn unhealthy_worker_triggers_its_group() {
     let finalizers = ("/metadata/finalizers", json!([BUDGET_FINALIZER]));
     let nameless = ("/metadata/labels", json!({label::WORKER_INDEX: "1"}));
     for (edits, what) in [
         (vec![restarted()], "restarted"),
         (vec![terminating()], "terminating"),
-        (vec![status(json!({"phase": "Failed"}))], "over"),
+        (vec![status(json!({"phase": "Failed"}))], "failed"),
         (vec![status(json!({"phase": "Unknown"}))], "lost"),
         (vec![finalizers], "retained"),
-        (vec![nameless], "without our label"),
+        (vec![nameless], "without the name label"),
         (
             vec![annotated("leaderworkerset.sigs.k8s.io/x", "y")],
             "annotated",
@@ -78,9 +78,9 @@ fn ord_16_a_worker_that_does_not_do_well_wakes_its_group() {
     }
 }
 
-/// FAIL-33: a failure in a group that is still starting counts once all others have started.
+/// A failure in a starting group may be acted on only after the other workers have started.
 #[test]
-fn fail_33_while_something_is_wrong_in_the_group_every_worker_wakes_it() {
+fn every_worker_update_triggers_an_unhealthy_group() {
     let second = |version: &str| {
         let mut pod = worker(
             "0",
@@ -95,13 +95,13 @@ fn fail_33_while_something_is_wrong_in_the_group_every_worker_wakes_it() {
         |cache: &mut Cache, version: &str| !cache.apply_pods(second(version)).groups.is_empty();
     let mut cache = group();
     wakes_group(&mut cache, &[]);
-    assert!(!wakes(&mut cache, "2"), "all is well");
+    assert!(!wakes(&mut cache, "2"), "healthy");
     wakes_group(&mut cache, &[version("3"), restarted()]);
     assert!(wakes(&mut cache, "4"), "a worker restarted");
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[version("5")])));
-    assert!(wakes(&mut cache, "6"), "a worker vanished");
+    assert!(wakes(&mut cache, "6"), "a worker was deleted");
     cache.handled(&key("x-0"), &"w0".into());
-    assert!(!wakes(&mut cache, "7"), "that was judged");
+    assert!(!wakes(&mut cache, "7"), "the tombstone was handled");
     cache.apply_pods(Change::Applied(leader(
         "0",
         "l0",
@@ -113,7 +113,7 @@ fn fail_33_while_something_is_wrong_in_the_group_every_worker_wakes_it() {
 }
 
 #[test]
-fn ord_17_of_the_status_of_a_worker_set_only_its_readiness_wakes() {
+fn worker_sts_status_triggers_only_when_readiness_changes() {
     let set = |version: &str, replicas: i32, available: i32| {
         let edits = [
             ("/metadata/resourceVersion", version.into()),
@@ -127,13 +127,13 @@ fn ord_17_of_the_status_of_a_worker_set_only_its_readiness_wakes() {
     };
     let mut cache = Cache::default();
     let mut is_woken = |set| !cache.apply_stateful_sets(Change::Applied(set)).is_empty();
-    assert!(is_woken(set("1", 2, 0)), "made");
+    assert!(is_woken(set("1", 2, 0)), "created");
     assert!(!is_woken(set("2", 2, 1)), "one of two");
     assert!(is_woken(set("3", 2, 2)), "ready");
-    assert!(is_woken(set("4", 2, 1)), "no longer");
+    assert!(is_woken(set("4", 2, 1)), "unready again");
     let mut ending = set("5", 2, 1);
     ending.meta.deleted = Some(jiff::Timestamp::UNIX_EPOCH);
-    assert!(is_woken(ending), "ends");
+    assert!(is_woken(ending), "terminating");
 }
 
 #[test]

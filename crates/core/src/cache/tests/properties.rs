@@ -1,4 +1,4 @@
-//! Whatever the events and their order, the cache ends up as if it had listed the result.
+//! Property tests with arbitrary sequences of pod events.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::*;
 use crate::cache::Wakes;
 use crate::model::{Pairs, wire};
 
-/// Shape of a pod: enough variety to move it between all indexes.
+/// The parameters of a pod, with enough variety to move it between all indexes.
 #[derive(Clone, Debug, PartialEq)]
 struct Shape {
     name: usize,
@@ -127,7 +127,7 @@ fn play(cache: &mut Cache, truth: &mut BTreeMap<ObjectKey, Pod>, event: Event) -
 
 proptest! {
     #[test]
-    fn krs_44_events_lead_where_a_list_would(events in prop::collection::vec(event(), 0..30)) {
+    fn any_event_sequence_yields_the_same_cache_as_a_list(events in prop::collection::vec(event(), 0..30)) {
         let (mut cache, mut truth) = (Cache::default(), BTreeMap::new());
         for event in events {
             play(&mut cache, &mut truth, event);
@@ -137,20 +137,20 @@ proptest! {
                 .map(|tombstone| tombstone.pod.meta.uid.clone()).collect();
             let leader = cache.pod(&group);
             let lives = leader.is_some_and(|leader| leader.is_leader() && !leader.meta.is_terminating());
-            prop_assert!(uids.is_empty() || lives, "FAIL-21: tombstones without a living leader in {group}");
+            prop_assert!(uids.is_empty() || lives, "tombstones without a live leader in {group}");
             for uid in uids {
                 cache.handled(&group, &uid);
             }
         }
         let mut listed = Cache::default();
         listed.apply_pods(Change::relisted(truth.into_values().collect()));
-        // What was once the newest version is history; all else must be as if listed.
+        // Only the highest observed resourceVersion may depend on the history.
         listed.newest.clone_from(&cache.newest);
         prop_assert_eq!(cache, listed);
     }
 
     #[test]
-    fn fail_20_no_worker_goes_unnoticed(events in prop::collection::vec(event(), 1..30)) {
+    fn every_deleted_worker_of_a_live_leader_leaves_a_tombstone(events in prop::collection::vec(event(), 1..30)) {
         let (mut cache, mut truth) = (Cache::default(), BTreeMap::new());
         for event in events {
             let before = cache.clone();

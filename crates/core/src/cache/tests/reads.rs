@@ -1,4 +1,4 @@
-//! What the cache finds, and what it makes of writes (KRS-36).
+//! Lookups, and the detection of observed writes.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::model::{Kind, Target, Uid};
 use crate::plan::outcome::{Expectation, Written};
 
 #[test]
-fn ord_14_lookups_follow_labels_names_and_uids() {
+fn finds_objects_by_label_name_and_uid() {
     let mut cache = one_group();
     cache.apply_pods(Change::Applied(leader("1", "l1", &[])));
     cache.apply_pods(Change::Applied(leader(
@@ -53,7 +53,7 @@ fn ord_14_lookups_follow_labels_names_and_uids() {
 }
 
 #[test]
-fn ord_84_pods_by_the_names_of_a_worker_set() {
+fn finds_pods_by_parent_name_and_canonical_ordinal() {
     let mut cache = Cache::default();
     let elsewhere = ("/metadata/namespace", "nt".into());
     for name in [
@@ -91,7 +91,7 @@ fn ord_84_pods_by_the_names_of_a_worker_set() {
 }
 
 #[test]
-fn ord_14_a_changed_label_moves_the_object() {
+fn label_change_reindexes_the_object() {
     let mut cache = one_group();
     cache.apply_pods(Change::Applied(worker(
         "0",
@@ -122,7 +122,7 @@ fn ord_14_a_changed_label_moves_the_object() {
 }
 
 #[test]
-fn fail_34_pod_rst_2_the_group_of_a_pod() {
+fn group_comes_from_the_leader_annotation_or_pod_name() {
     let named = |name: &str| annotated(annotation::LEADER_NAME, name);
     for (name, worker_index, edits, group) in [
         ("x-0", "0", vec![], "x-0"),
@@ -143,11 +143,7 @@ fn fail_34_pod_rst_2_the_group_of_a_pod() {
             [key(group)].into(),
             "{name} {worker_index}"
         );
-        let workers = cache
-            .group(&key(group))
-            .expect("a group")
-            .workers(&cache)
-            .count();
+        let workers = cache.group(&key(group)).unwrap().workers(&cache).count();
         assert_eq!(
             workers,
             usize::from(worker_index != "0"),
@@ -157,7 +153,7 @@ fn fail_34_pod_rst_2_the_group_of_a_pod() {
 }
 
 #[test]
-fn a_group_is_there_as_long_as_a_pod_of_it() {
+fn group_is_removed_with_its_last_pod() {
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(leader("0", "l0", &[])));
     let group = cache.group(&key("x-0")).expect("a worker is left");
@@ -179,7 +175,7 @@ fn written(uid: &str, expectation: Expectation) -> Written {
 }
 
 #[test]
-fn krs_36_a_write_is_seen_by_version() {
+fn write_is_observed_by_resource_version() {
     let version = |version: &str| Expectation::Version(version.into());
     for (held, expected, seen) in [
         (Some("99"), "99", true),
@@ -204,7 +200,7 @@ fn krs_36_a_write_is_seen_by_version() {
 }
 
 #[test]
-fn krs_36_a_write_to_what_is_gone_again_is_seen_by_a_newer_version() {
+fn write_to_a_deleted_object_is_observed() {
     let mut cache = Cache::default();
     cache.apply_pods(Change::Applied(leader("0", "l0", &[version("2")])));
     let patched = written("l0", Expectation::Version("5".into()));
@@ -214,7 +210,7 @@ fn krs_36_a_write_to_what_is_gone_again_is_seen_by_a_newer_version() {
 }
 
 #[test]
-fn krs_36_a_delete_is_seen_as_terminating_gone_or_replaced() {
+fn delete_is_observed_when_terminating_absent_or_replaced() {
     let deleted = written("l0", Expectation::Deleted);
     let mut cache = Cache::default();
     assert!(cache.sees(&deleted));
@@ -227,7 +223,7 @@ fn krs_36_a_delete_is_seen_as_terminating_gone_or_replaced() {
 }
 
 #[test]
-fn krs_36_a_refused_version_is_seen_when_another_is_there() {
+fn conflict_is_resolved_by_any_other_version() {
     let refused = written("l0", Expectation::NotVersion("1".into()));
     let mut cache = Cache::default();
     assert!(cache.sees(&refused));
@@ -238,7 +234,7 @@ fn krs_36_a_refused_version_is_seen_when_another_is_there() {
 }
 
 #[test]
-fn krs_36_every_written_kind_is_looked_up_in_its_own_cache() {
+fn writes_are_observed_for_each_kind() {
     let mut cache = one_group();
     cache.apply_services(Change::Applied(service(
         "x",

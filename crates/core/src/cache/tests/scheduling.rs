@@ -1,4 +1,4 @@
-//! PodGroups that nothing needs, and since when (NAT-44).
+//! The grace period of unneeded PodGroups.
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label;
@@ -12,11 +12,11 @@ fn pod_group(uid: &str) -> PodGroup {
         "labels": {label::NAME: "x"}, "ownerReferences": owner("LeaderWorkerSet", "x", "x-uid")});
     let object = json!({"metadata": metadata, "spec": {"schedulingPolicy": {"basic": {}}}});
     serde_json::from_value::<k8s_openapi::api::scheduling::v1beta1::PodGroup>(object)
-        .expect("a PodGroup")
+        .unwrap()
         .into()
 }
 
-/// Since when the PodGroup has not been needed, after it was noted at these seconds.
+/// Marks the PodGroup as unneeded at each time, and returns the recorded start, in seconds.
 fn since(cache: &mut Cache, noted: &[i64]) -> Option<i64> {
     let uid = Uid::from("group");
     for second in noted {
@@ -28,7 +28,7 @@ fn since(cache: &mut Cache, noted: &[i64]) -> Option<i64> {
 }
 
 #[test]
-fn gang_nat_44_the_first_time_counts_unless_the_clock_went_back() {
+fn first_mark_is_kept_unless_the_clock_is_set_back() {
     let mut cache = Cache::default();
     cache.apply_pod_groups(Change::Applied(pod_group("group")));
     assert_eq!(since(&mut cache, &[100, 110, 120]), Some(100));
@@ -36,7 +36,7 @@ fn gang_nat_44_the_first_time_counts_unless_the_clock_went_back() {
 }
 
 #[test]
-fn gang_nat_44_whoever_is_named_by_a_pod_is_needed() {
+fn pod_reference_clears_the_mark() {
     let mut cache = Cache::default();
     cache.apply_pod_groups(Change::Applied(pod_group("group")));
     assert_eq!(since(&mut cache, &[100]), Some(100));

@@ -1,11 +1,11 @@
-//! Tombstones (FAIL-20 … FAIL-23).
+//! Tombstones of deleted workers.
 
 use std::time::Duration;
 
 use super::*;
 use crate::cache::TOMBSTONE_LIFE;
 
-/// Name, UID and end of the chain of each tombstone of group 0.
+/// Returns the pod name, pod UID and leader UID of each tombstone of group 0.
 fn tombstones(cache: &Cache) -> Vec<(String, String, Option<String>)> {
     let group = cache.group(&key("x-0"));
     group
@@ -27,7 +27,7 @@ fn of_w0() -> Vec<(String, String, Option<String>)> {
 }
 
 #[test]
-fn fail_20_a_worker_that_vanishes_leaves_a_tombstone() {
+fn deleted_worker_leaves_a_tombstone() {
     let gone = worker("0", "w0", "s0", &[version("2"), terminating()]);
     let leader = leader("0", "l0", &[]);
     let successor = worker("0", "w1", "s0", &[]);
@@ -51,14 +51,14 @@ fn fail_20_a_worker_that_vanishes_leaves_a_tombstone() {
 }
 
 #[test]
-fn krs_37_a_pod_that_lost_its_label_counts_as_vanished() {
+fn removing_the_name_label_counts_as_a_deletion() {
     let mut cache = one_group();
     let mut unlabelled = worker("0", "w0", "s0", &[version("2")]);
     unlabelled.meta.labels = Default::default();
     cache.apply_pods(Change::Deleted(unlabelled));
     assert_eq!(tombstones(&cache), of_w0());
-    let group = cache.group(&key("x-0")).expect("a group");
-    let tombstone = group.tombstones().next().expect("a tombstone");
+    let group = cache.group(&key("x-0")).unwrap();
+    let tombstone = group.tombstones().next().unwrap();
     assert_eq!(
         tombstone.pod.meta.label(label::GROUP_INDEX),
         "0",
@@ -67,7 +67,7 @@ fn krs_37_a_pod_that_lost_its_label_counts_as_vanished() {
 }
 
 #[test]
-fn fail_20_the_last_state_is_kept_even_if_never_seen_before() {
+fn tombstone_keeps_the_state_from_the_delete_event() {
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(worker(
         "0",
@@ -75,7 +75,7 @@ fn fail_20_the_last_state_is_kept_even_if_never_seen_before() {
         "s0",
         &[version("2"), ("/status/reason", "Evicted".into())],
     )));
-    let group = cache.group(&key("x-0")).expect("a group");
+    let group = cache.group(&key("x-0")).unwrap();
     assert_eq!(
         group
             .tombstones()
@@ -88,7 +88,7 @@ fn fail_20_the_last_state_is_kept_even_if_never_seen_before() {
 }
 
 #[test]
-fn fail_20_the_newest_of_a_name_is_kept() {
+fn only_the_latest_tombstone_per_name_is_kept() {
     let mut cache = one_group();
     cache.apply_pods(Change::Applied(worker("0", "w1", "s0", &[])));
     cache.apply_pods(Change::Applied(worker("0", "w2", "s0", &[])));
@@ -99,7 +99,7 @@ fn fail_20_the_newest_of_a_name_is_kept() {
 }
 
 #[test]
-fn fail_21_a_leader_leaves_none() {
+fn deleted_leader_leaves_no_tombstone() {
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(leader("0", "l0", &[])));
     assert_eq!(tombstones(&cache), []);
@@ -109,7 +109,7 @@ fn fail_21_a_leader_leaves_none() {
 }
 
 #[test]
-fn fail_21_a_handled_tombstone_goes() {
+fn handled_tombstone_is_removed() {
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
     cache.handled(&key("x-0"), &"w9".into());
@@ -121,7 +121,7 @@ fn fail_21_a_handled_tombstone_goes() {
 }
 
 #[test]
-fn fail_21_tombstones_end_with_the_leader_incarnation() {
+fn tombstones_are_removed_with_the_leader() {
     let same = || worker("0", "w1", "s0", &[]);
     for (change, what) in [
         (Change::Deleted(leader("0", "l0", &[])), "leader gone"),
@@ -152,7 +152,7 @@ fn fail_21_tombstones_end_with_the_leader_incarnation() {
 }
 
 #[test]
-fn fail_21_a_change_of_the_living_leader_keeps_them() {
+fn leader_update_keeps_tombstones() {
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
     cache.apply_pods(Change::Applied(leader(
@@ -164,7 +164,7 @@ fn fail_21_a_change_of_the_living_leader_keeps_them() {
 }
 
 #[test]
-fn fail_21_a_worker_of_no_living_leader_leaves_none() {
+fn worker_without_a_live_leader_leaves_no_tombstone() {
     for edits in [None, Some(vec![terminating()])] {
         let mut cache = Cache::default();
         if let Some(edits) = &edits {
@@ -178,7 +178,7 @@ fn fail_21_a_worker_of_no_living_leader_leaves_none() {
 }
 
 #[test]
-fn fail_22_the_chain_is_the_one_of_the_time_of_death() {
+fn tombstone_records_the_owner_at_deletion_time() {
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
     cache.apply_stateful_sets(Change::Deleted(worker_set("0", "s0", "l0")));
@@ -192,7 +192,7 @@ fn fail_22_the_chain_is_the_one_of_the_time_of_death() {
 }
 
 #[test]
-fn fail_22_a_set_that_shows_after_its_pod_completes_the_chain() {
+fn late_stateful_set_resolves_the_tombstone_owner() {
     let mut cache = Cache::default();
     cache.apply_pods(Change::relisted(vec![
         leader("0", "l0", &[]),
@@ -208,15 +208,19 @@ fn fail_22_a_set_that_shows_after_its_pod_completes_the_chain() {
         owner("Pod", "x-0", "l9"),
         &[version("2")],
     )));
-    assert_eq!(tombstones(&cache), of_w0(), "it is not looked up again");
+    assert_eq!(
+        tombstones(&cache),
+        of_w0(),
+        "a known owner is not overwritten"
+    );
 }
 
-/// A process that begins to lead while its watch of StatefulSets stands still must not pass over the failure.
+/// A replica that takes over while its StatefulSet watch is stalled must not miss the failure.
 #[test]
-fn fail_22_a_tombstone_is_judged_once_its_chain_can_be_known() {
+fn tombstone_waits_for_the_stateful_set_watch() {
     let may_judge = |cache: &Cache| {
-        let group = cache.group(&key("x-0")).expect("a group");
-        let tombstone = group.tombstones().next().expect("a tombstone");
+        let group = cache.group(&key("x-0")).unwrap();
+        let tombstone = group.tombstones().next().unwrap();
         cache.may_judge(tombstone)
     };
     let mut cache = Cache::default();
@@ -224,16 +228,16 @@ fn fail_22_a_tombstone_is_judged_once_its_chain_can_be_known() {
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[version("7")])));
     assert!(!may_judge(&cache), "no StatefulSet was seen");
     cache.apply_stateful_sets(Change::Applied(leader_set(&[version("6")])));
-    assert!(!may_judge(&cache), "they are seen as of a time before");
+    assert!(!may_judge(&cache), "the StatefulSet watch is behind");
     let mut behind = cache.clone();
     behind.apply_stateful_sets(Change::Applied(worker_set("0", "s0", "l0")));
-    assert!(may_judge(&behind), "the chain is known");
+    assert!(may_judge(&behind), "the owner is known");
     cache.apply_stateful_sets(Change::Applied(leader_set(&[version("7")])));
     assert!(may_judge(&cache), "its StatefulSet is gone");
 }
 
 #[test]
-fn fail_23_a_standby_drops_what_is_older_than_a_minute() {
+fn tombstones_expire_after_their_ttl() {
     let start = Duration::from_secs(1000);
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));

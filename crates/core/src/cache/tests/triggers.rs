@@ -1,9 +1,9 @@
-//! Which events wake which work items (ORD-10 … ORD-19).
+//! The keys that each watch event enqueues.
 
 use super::*;
 use crate::cache::Wakes;
 
-fn wakes(sets: &[&str], groups: &[&str]) -> Wakes {
+pub(super) fn wakes(sets: &[&str], groups: &[&str]) -> Wakes {
     let keys = |names: &[&str]| names.iter().map(|name| key(name)).collect();
     Wakes {
         sets: keys(sets),
@@ -12,7 +12,7 @@ fn wakes(sets: &[&str], groups: &[&str]) -> Wakes {
     }
 }
 
-/// What a change of the set wakes, apart from back-offs.
+/// Applies a LeaderWorkerSet change and returns its triggers, ignoring backoff resets.
 fn woken(cache: &mut Cache, change: Change<Lws>) -> Wakes {
     Wakes {
         renewed: Default::default(),
@@ -20,7 +20,7 @@ fn woken(cache: &mut Cache, change: Change<Lws>) -> Wakes {
     }
 }
 
-/// `x` with group 0 plain, 1 gated, 2 waiting for its back-off, 3 with a retained worker, 4 with a retained leader.
+/// Builds group 0 (normal), 1 (gated), 2 (in backoff), 3 (retained worker) and 4 (retained leader).
 fn five_groups() -> Cache {
     let mut cache = Cache::default();
     cache.apply_sets(Change::Applied(set(&[])));
@@ -47,7 +47,7 @@ fn five_groups() -> Cache {
 }
 
 #[test]
-fn ord_18_set_events_wake_the_set_and_what_waits_for_it() {
+fn lws_change_triggers_itself_and_its_waiting_groups() {
     let all = wakes(&["x"], &["x-1", "x-2", "x-3", "x-4"]);
     let only_set = wakes(&["x"], &[]);
     let deleted = |version| [super::version(version), terminating()];
@@ -77,7 +77,7 @@ fn ord_18_set_events_wake_the_set_and_what_waits_for_it() {
 }
 
 #[test]
-fn ord_18_a_set_that_comes_wakes_all_its_groups() {
+fn new_lws_triggers_all_its_groups() {
     let mut cache = five_groups();
     cache.apply_sets(Change::Deleted(set(&[])));
     let all = wakes(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
@@ -87,7 +87,7 @@ fn ord_18_a_set_that_comes_wakes_all_its_groups() {
 }
 
 #[test]
-fn krs_50_a_new_generation_renews_the_back_off() {
+fn new_generation_resets_the_backoff() {
     let spec = ("/metadata/generation", json!(2));
     for (change, renewed) in [
         (Change::Applied(set(&[version("2"), spec])), true),
@@ -105,7 +105,7 @@ fn krs_50_a_new_generation_renews_the_back_off() {
 }
 
 #[test]
-fn ord_10_11_17_19_stateful_set_events() {
+fn stateful_set_triggers_its_owners_and_waiting_groups() {
     let of_leaders = wakes(&["x"], &["x-1", "x-3", "x-4"]);
     let unlabelled = |set: StatefulSet| {
         let meta = Meta {
@@ -119,22 +119,22 @@ fn ord_10_11_17_19_stateful_set_events() {
         (
             Change::Applied(leader_set(&[version("2")])),
             of_leaders.clone(),
-            "leader set",
+            "leader StatefulSet",
         ),
         (
             Change::Deleted(leader_set(&[])),
             of_leaders.clone(),
-            "leader set gone",
+            "leader StatefulSet deleted",
         ),
         (
             Change::Applied(worker_set("0", "s0", "l0")),
             wakes(&["x"], &["x-0"]),
-            "worker set",
+            "worker StatefulSet",
         ),
         (
             Change::Applied(worker_set("7", "s7", "l7")),
             wakes(&["x"], &["x-7"]),
-            "of a leader not seen",
+            "leader not cached",
         ),
         (
             Change::Applied(by_label_only),
@@ -154,7 +154,7 @@ fn ord_10_11_17_19_stateful_set_events() {
                 &[],
             )),
             wakes(&["x", "y"], &["x-9"]),
-            "controlled by another set than it is labelled for",
+            "controller differs from the name label",
         ),
         (
             Change::relisted(vec![leader_set(&[])]),
@@ -172,7 +172,7 @@ fn ord_10_11_17_19_stateful_set_events() {
 }
 
 #[test]
-fn c35_a_leader_set_that_comes_or_is_adopted_wakes_all_its_groups() {
+fn new_or_adopted_leader_sts_triggers_all_groups() {
     let mut cache = five_groups();
     let all = wakes(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
     cache.apply_stateful_sets(Change::Deleted(leader_set(&[])));
@@ -187,7 +187,7 @@ fn c35_a_leader_set_that_comes_or_is_adopted_wakes_all_its_groups() {
 }
 
 #[test]
-fn krs_44_old_and_new_version_wake_their_owners() {
+fn old_and_new_owners_are_both_triggered() {
     let mut cache = Cache::default();
     cache.apply_stateful_sets(Change::Applied(worker_set("0", "s0", "l0")));
     let moved = stateful_set(
@@ -209,7 +209,7 @@ fn krs_44_old_and_new_version_wake_their_owners() {
 }
 
 #[test]
-fn ord_82_the_predecessors_worker_set_wakes_the_leader_of_that_name() {
+fn previous_worker_sts_triggers_the_replacement_leader() {
     let mut cache = one_group();
     cache.apply_pods(Change::Applied(leader("0", "l1", &[])));
     let gone = cache.apply_stateful_sets(Change::Deleted(worker_set("0", "s0", "l0")));
@@ -217,7 +217,7 @@ fn ord_82_the_predecessors_worker_set_wakes_the_leader_of_that_name() {
 }
 
 #[test]
-fn ord_10_services_wake_their_controller() {
+fn service_triggers_its_controller() {
     for (owners, expected) in [
         (owner("LeaderWorkerSet", "x", "x-uid"), wakes(&["x"], &[])),
         (owner("Pod", "x-0", "l0"), wakes(&[], &["x-0"])),
@@ -237,7 +237,7 @@ fn ord_10_services_wake_their_controller() {
 }
 
 #[test]
-fn krs_40_owners_are_told_by_group_and_kind() {
+fn owners_are_matched_by_api_group_and_kind() {
     let mut owners = owner("LeaderWorkerSet", "x", "x-uid");
     for (api_version, woken) in [
         ("leaderworkerset.x-k8s.io/v1", true),
@@ -253,7 +253,7 @@ fn krs_40_owners_are_told_by_group_and_kind() {
 }
 
 #[test]
-fn only_an_orphaned_revision_wakes_its_set() {
+fn only_an_orphaned_revision_triggers_its_lws() {
     let mut cache = five_groups();
     let wakes = cache.apply_revisions(Change::Applied(revision("x-a")));
     assert_eq!(wakes.sets, [key("x")].into());
@@ -264,7 +264,7 @@ fn only_an_orphaned_revision_wakes_its_set() {
 }
 
 #[test]
-fn ord_12_nat_52_pod_events_that_wake_the_set() {
+fn only_relevant_pod_changes_trigger_the_lws() {
     let gang = annotated(annotation::WORKLOAD_AWARE_SCHEDULING, "replica");
     let ready = (
         "/status",
@@ -313,7 +313,7 @@ fn ord_12_nat_52_pod_events_that_wake_the_set() {
         (
             changed(annotated(annotation::RECOVER, "true")),
             false,
-            "nothing that a set reads",
+            "irrelevant annotation",
         ),
         (
             changed(("/status/phase", "Running".into())),
@@ -345,18 +345,14 @@ fn ord_12_nat_52_pod_events_that_wake_the_set() {
 }
 
 #[test]
-fn dsr_wch_2_pod_events_that_wake_the_disaggregated_set() {
+fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
     let part = || labelled(ds_label::NAME, "pd");
     let not_scheduled = json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
     let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
     for (edit, woken, what) in [
         (("/status", ready), true, "ready"),
-        (
-            ("/status/conditions", not_scheduled),
-            true,
-            "not to be scheduled",
-        ),
+        (("/status/conditions", not_scheduled), true, "unschedulable"),
         (terminating(), true, "terminating"),
         (labelled(ds_label::SUBROLE, "a"), true, "assigned"),
         (("/status/phase", "Running".into()), false, "running"),
@@ -371,7 +367,7 @@ fn dsr_wch_2_pod_events_that_wake_the_disaggregated_set() {
 }
 
 #[test]
-fn ord_15_16_pod_events_wake_their_group() {
+fn pod_changes_trigger_their_group() {
     for (change, expected) in [
         (
             Change::Applied(leader("0", "l0", &[version("2")])),
@@ -409,7 +405,7 @@ fn ord_15_16_pod_events_wake_their_group() {
 }
 
 #[test]
-fn ord_19_fail_97_pod_events_that_wake_gated_leaders() {
+fn pod_deletions_trigger_gated_groups() {
     for (change, expected, what) in [
         (
             Change::Deleted(worker("0", "w0", "s0", &[])),
@@ -429,17 +425,17 @@ fn ord_19_fail_97_pod_events_that_wake_gated_leaders() {
         (
             Change::Applied(leader("7", "l7", &[gated()])),
             vec!["x-7"],
-            "gated Ordinal leader came",
+            "gated Ordinal leader added",
         ),
         (
             Change::Applied(leader("7", "l7", &[])),
             vec!["x-7"],
-            "leader came",
+            "leader added",
         ),
         (
             Change::Applied(worker("7", "w7", "s7", &[gated()])),
             vec!["x-7"],
-            "gated worker came",
+            "gated worker added",
         ),
         (
             Change::Applied(leader("0", "l0", &[version("2")])),
@@ -449,7 +445,7 @@ fn ord_19_fail_97_pod_events_that_wake_gated_leaders() {
         (
             Change::Applied(leader("1", "l1", &[version("2")])),
             vec!["x-1"],
-            "gate lifted",
+            "gate removed",
         ),
     ] {
         assert_eq!(
@@ -460,7 +456,7 @@ fn ord_19_fail_97_pod_events_that_wake_gated_leaders() {
     }
 }
 
-/// Leaders 0 … 2 on node n1; only group 1 has its worker set.
+/// Builds a cache with leaders 0 to 2 on node `n1`. Only leader 1 has its worker StatefulSet.
 fn exclusive(topology: &str) -> Cache {
     let on_n1 = || ("/spec/nodeName", json!("n1"));
     let mut cache = Cache::default();
@@ -484,7 +480,7 @@ fn exclusive(topology: &str) -> Cache {
 }
 
 #[test]
-fn ord_19_node_labels_wake_groups_that_wait_for_a_topology_value() {
+fn node_labels_trigger_groups_that_wait_for_topology() {
     let waiting = wakes(&[], &["x-0", "x-2"]);
     let mut cache = exclusive("rack");
     assert_eq!(
@@ -515,7 +511,7 @@ fn ord_19_node_labels_wake_groups_that_wait_for_a_topology_value() {
 }
 
 #[test]
-fn ord_4_the_worker_set_is_named_after_the_hostname() {
+fn worker_sts_is_found_by_the_leader_hostname() {
     let mut cache = exclusive("rack");
     cache.apply_pods(Change::Applied(leader(
         "1",
@@ -539,17 +535,17 @@ fn ord_4_the_worker_set_is_named_after_the_hostname() {
 }
 
 #[test]
-fn gang_nat_55_a_workload_of_somebody_else_wakes_the_sets_that_may_use_it() {
+fn foreign_workload_triggers_delegating_lws_in_its_namespace() {
     let workload = |namespace: &str| -> crate::model::Workload {
         let metadata = json!({"name": "w", "namespace": namespace, "uid": "w"});
         let object = json!({"metadata": metadata, "spec": {"podGroupTemplates": []}});
         serde_json::from_value::<k8s_openapi::api::scheduling::v1beta1::Workload>(object)
-            .expect("a workload")
+            .unwrap()
             .into()
     };
     let mut cache = one_group();
     let woken = cache.apply_workloads(Change::Applied(workload("ns")));
-    assert!(woken.is_empty(), "no set uses it");
+    assert!(woken.is_empty(), "no LeaderWorkerSet uses it");
     let mut cache = one_group();
     let uses = annotated(annotation::GROUP_TEMPLATE_NAME, "t");
     cache.apply_sets(Change::Applied(set(&[uses])));
@@ -560,10 +556,10 @@ fn gang_nat_55_a_workload_of_somebody_else_wakes_the_sets_that_may_use_it() {
 }
 
 #[test]
-fn gang_vol_9_vol_14_pod_groups_of_volcano_wake_their_group_and_set() {
+fn volcano_pod_group_triggers_its_group_and_lws() {
     let group = |owners: Value, labels: Value| {
         let metadata = json!({"name": "g", "namespace": "ns", "uid": "g", "ownerReferences": owners, "labels": labels});
-        let metadata = serde_json::from_value(metadata).expect("metadata");
+        let metadata = serde_json::from_value(metadata).unwrap();
         crate::model::VolcanoGroup::new(&metadata)
     };
     let ours = json!({label::NAME: "x"});
@@ -580,7 +576,7 @@ fn gang_vol_9_vol_14_pod_groups_of_volcano_wake_their_group_and_set() {
 }
 
 #[test]
-fn gang_vol_14_the_end_of_a_pod_that_names_a_pod_group_concerns_the_set_with_volcano_only() {
+fn volcano_member_deletion_triggers_the_lws_only_with_volcano() {
     let ends = |environment| {
         let mut cache = one_group();
         cache.set_environment(environment);

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use crate::model::{Meta, is_tool_key};
 
-/// Annotations with this prefix belong to the Deployment controller, which changes them at every rollout.
+/// The prefix of the annotations that the Deployment controller changes at every rollout.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 
 /// Object metadata and the values that the cache derives from it.
@@ -19,11 +19,11 @@ const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 pub struct Metadata {
     /// All metadata except `managedFields`.
     pub(super) object_meta: ObjectMeta,
-    /// What is kept, with our own labels and annotations.
+    /// The cached fields.
     pub(crate) meta: Meta,
-    /// KRS-57: a change of labels, annotations or owner references by somebody else shows here, not in the generation.
+    /// A hash of labels, annotations and owner references, to detect edits by other clients.
     pub(crate) hash: u64,
-    /// KRS-54: fields that our POST wrote are not yet part of our apply.
+    /// Whether `managedFields` still records the controller's create as an `Update` operation.
     pub(crate) is_unclaimed: bool,
     /// Keys of the labels and annotations of deployment tools.
     pub(crate) tool_keys: Box<[Box<str>]>,
@@ -56,7 +56,7 @@ struct FieldManager {
 }
 
 impl FieldManager {
-    /// Returns whether this is the entry that our create request left.
+    /// Returns whether this entry comes from the controller's create request.
     fn is_our_create(&self) -> bool {
         self.manager.as_deref() == Some(FIELD_MANAGER)
             && self.operation.as_deref() == Some("Update")
@@ -128,11 +128,11 @@ mod tests {
     use super::*;
 
     fn read(value: Value) -> Metadata {
-        serde_json::from_value(value).expect("metadata")
+        serde_json::from_value(value).unwrap()
     }
 
     #[test]
-    fn it_is_the_same_as_that_of_other_kinds() {
+    fn decodes_like_object_meta() {
         let text = json!({
             "name": "demo-0", "namespace": "ns", "uid": "u", "resourceVersion": "7", "generation": 3,
             "creationTimestamp": "2026-01-02T03:04:05Z", "deletionTimestamp": "2026-01-02T03:04:06Z",
@@ -145,14 +145,14 @@ mod tests {
             ],
         })
         .to_string();
-        let read: Metadata = serde_json::from_str(&text).expect("metadata");
-        let typed: ObjectMeta = serde_json::from_str(&text).expect("metadata");
+        let read: Metadata = serde_json::from_str(&text).unwrap();
+        let typed: ObjectMeta = serde_json::from_str(&text).unwrap();
         assert_eq!(read.meta, Meta::ours(&typed));
         assert_eq!(read.object_meta, typed);
     }
 
     #[test]
-    fn krs_54_post_entry_is_unclaimed_until_it_is_an_apply() {
+    fn only_the_create_entry_needs_a_managed_fields_upgrade() {
         let with = |entry: Value| read(json!({"managedFields": [entry]})).is_unclaimed;
         assert!(with(json!({"manager": "lws", "operation": "Update"})));
         assert!(!with(json!({"manager": "lws", "operation": "Apply"})));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn krs_57_foreign_metadata_changes_the_hash() {
+    fn metadata_edits_change_the_hash() {
         let plain = read(json!({"labels": {"a": "b"}})).hash;
         let owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "u", "controller": true}]);
         for other in [
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn krs_57_the_deployment_controllers_own_annotations_do_not_count() {
+    fn hash_ignores_deployment_controller_annotations() {
         let revision = json!({"annotations": {"deployment.kubernetes.io/revision": "2"}});
         assert_eq!(read(revision).hash, read(json!({})).hash);
     }

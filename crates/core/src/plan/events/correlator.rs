@@ -1,6 +1,6 @@
 //! Deduplicates and rate-limits events.
 //!
-//! The first occurrence of an event is posted at once. Identical repetitions update its series.
+//! The first occurrence of an event is posted immediately. Identical repetitions update its series.
 //! New events are limited by a token bucket per object and reason, so a flood of one reason does
 //! not hide another. The caller posts the events and never reports failures back.
 

@@ -124,7 +124,7 @@ fn existing_foreign_object_is_reported() {
         executor.outcome().failure.as_ref().map(|f| f.class),
         Some(ErrorKind::AlreadyExists)
     );
-    assert!(executor.next_request().is_some(), "the rest goes on");
+    assert!(executor.next_request().is_some(), "later steps still run");
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn equivalent_unowned_service_is_accepted() {
     let execute = |spec: Value, owner: Value| {
         let mut step = create("x", false);
         let Intent::Create { accept, .. } = &mut step.intent else {
-            panic!("a create")
+            panic!("expected a create")
         };
         let Accept::Controlled { by, foreign } = accept.clone() else {
             panic!("controlled")
@@ -255,7 +255,7 @@ fn assert_patch_conflicts(class: ErrorKind) {
     };
     let mut executor = Executor::new(vec![Step::new(Why::GroupFailed, intent), delete()]);
     let Some(Request::Patch { body, .. }) = executor.next_request() else {
-        panic!("a patch")
+        panic!("expected a patch")
     };
     assert_eq!(
         body,
@@ -281,7 +281,7 @@ fn create_upgrades_managed_fields_once() {
     executor.next_request();
     executor.handle_response(Ok(created));
     let Some(Request::Patch { body, .. }) = executor.next_request() else {
-        panic!("a claim")
+        panic!("expected a managedFields patch")
     };
     assert_eq!(body["metadata"]["managedFields"][0]["operation"], "Apply");
     assert_eq!(body["metadata"]["managedFields"][1]["operation"], "Update");
@@ -290,7 +290,7 @@ fn create_upgrades_managed_fields_once() {
     assert_eq!(executor.next_request(), None);
     assert!(
         executor.finish().is_complete(),
-        "the next apply makes up for a lost claim"
+        "the upgrade is retried before the next apply"
     );
 }
 

@@ -112,25 +112,25 @@ fn candidate_acquires_a_free_or_expired_lease() {
             Some(record("1", "other", None)),
             1.0,
             s(15),
-            "held, no duration: our own",
+            "no duration: the configured one applies",
         ),
         (
             Some(record("1", "other", Some(0))),
             1.0,
             s(15),
-            "held, useless duration: our own",
+            "zero duration: the configured one applies",
         ),
         (
             Some(record("1", "other", Some(-1))),
             1.0,
             s(15),
-            "held, negative duration: our own",
+            "negative duration: the configured one applies",
         ),
         (
             Some(record("1", "me", Some(15))),
             1.0,
             ms(0),
-            "ours, by a write whose response got lost",
+            "acquired by a write whose response was lost",
         ),
     ] {
         let elector = candidate(observed, random);
@@ -203,7 +203,7 @@ fn failed_write_is_retried_after_the_retry_period() {
     assert_eq!(
         elector.decide(s(3)),
         Decision::Read,
-        "a conflict means: read again, at once"
+        "a conflict causes an immediate read"
     );
     elector.observe(Some(record("1", "", Some(1))), s(3), 0.0);
     assert_eq!(elector.decide(s(3)), Decision::Wait(s(5)));

@@ -86,7 +86,11 @@ fn trigger_during_a_reconcile_causes_another() {
     assert_eq!(get(&mut queue, ms(0)), Some("x"));
     queue.add("x", ms(1));
     queue.add("x", ms(2));
-    assert_eq!(get(&mut queue, ms(2)), None, "never two runs of a key");
+    assert_eq!(
+        get(&mut queue, ms(2)),
+        None,
+        "a key never runs concurrently"
+    );
     queue.done(&"x", &failed(ErrorKind::AlreadyExists), ms(3), 0.0);
     assert_eq!(
         queue.get(ms(3)),
@@ -103,7 +107,7 @@ fn trigger_during_a_reconcile_causes_another() {
             counts: queue.counts(),
             ..WorkQueue::new(9)
         },
-        "nothing is kept of a settled key"
+        "an idle key leaves no state"
     );
 }
 
@@ -177,7 +181,7 @@ fn concurrency_is_limited() {
     assert_eq!(
         get(&mut queue, ms(0)),
         Some("a"),
-        "never unbounded, never none"
+        "there is at least one worker"
     );
 }
 

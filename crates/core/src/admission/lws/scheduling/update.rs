@@ -15,7 +15,7 @@ pub(super) fn check(
     errors: &mut ErrorList,
 ) {
     let Some(previous) = &old.spec.scheduling else {
-        return errors.forbidden(PATH, "cannot be added to an existing set");
+        return errors.forbidden(PATH, "cannot be added to an existing LeaderWorkerSet");
     };
     let is_same_level = Level::of(previous) == Level::of(scheduling);
     if !is_same_level {

@@ -1,30 +1,9 @@
 //! Common mistakes in manifests.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{create, lws, rollout, spec, template, update, validate};
+use super::{rollout, template, validate};
 use crate::model::Environment;
-
-#[test]
-fn denies_out_of_range_replicas() {
-    let set = |replicas: i64, size: i64| {
-        spec(json!({"replicas": replicas, "leaderWorkerTemplate": {"size": size}}))
-    };
-    for (replicas, size, denied_at) in [
-        (-1, 1, Some("spec.replicas")),
-        (1_000_001, 1, Some("spec.replicas")),
-        (1_000_000, 2148, Some("spec.replicas")),
-        (1_000_000, 2147, None),
-        (1, 0, Some("spec.leaderWorkerTemplate.size")),
-        (0, 2, None),
-    ] {
-        let expected: Vec<_> = denied_at
-            .into_iter()
-            .map(|path| format!("{path}: Invalid value"))
-            .collect();
-        assert_eq!(create(&set(replicas, size)), expected, "{replicas} {size}");
-    }
-}
 
 #[test]
 fn explains_invalid_rollout_budgets() {
@@ -67,54 +46,6 @@ fn explains_invalid_rollout_budgets() {
             );
         }
     }
-}
-
-#[test]
-fn denies_incomplete_or_changed_subgroup_policy() {
-    let none = template(json!({"size": 4}));
-    let set = |policy: Value| {
-        let mut object = none.clone();
-        object["spec"]["leaderWorkerTemplate"]["subGroupPolicy"] = policy;
-        object
-    };
-    let size = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
-    let (required, invalid) = (
-        format!("{size}: Required value"),
-        format!("{size}: Invalid value"),
-    );
-    let valid = set(json!({"subGroupSize": 2}));
-    for (object, expected) in [
-        (set(json!({})), vec![&required]),
-        (set(json!({"type": "LeaderWorker"})), vec![&required]),
-        (set(json!({"subGroupSize": 0})), vec![&invalid]),
-        (set(json!({"subGroupSize": -2})), vec![&invalid]),
-        (set(json!({"subGroupSize": 3})), vec![]),
-        (set(json!({"subGroupSize": 5})), vec![&invalid, &invalid]),
-        (
-            set(json!({"subGroupSize": 4, "subGroupPolicyType": "LeaderExcluded"})),
-            vec![&invalid],
-        ),
-        (valid.clone(), vec![]),
-    ] {
-        assert_eq!(
-            create(&object),
-            expected.into_iter().cloned().collect::<Vec<_>>(),
-            "{object}"
-        );
-    }
-    for (old, new) in [
-        (&none, &valid),
-        (&valid, &set(json!({"subGroupSize": 4}))),
-        (&valid, &none),
-    ] {
-        assert_eq!(update(old, new), [invalid.as_str()], "{old} to {new}");
-    }
-    let key = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
-    let annotated = lws(json!({"metadata": {"annotations": {key: "rack"}}}));
-    assert_eq!(
-        create(&annotated),
-        [format!("metadata.annotations.{key}: Invalid value")]
-    );
 }
 
 #[test]

@@ -1,7 +1,8 @@
 use serde_json::{Value, json};
 
 use super::{create_in, native, spec, summaries, validate};
-use crate::model::{Environment, SchedulerProvider, ServedKinds};
+use crate::model::fixture::volcano;
+use crate::model::{Environment, ServedKinds};
 
 const SCHEDULING: &str = "spec.scheduling";
 const TEMPLATE_NAME: &str = "metadata.annotations[scheduling.k8s.io/group-template-name]";
@@ -16,13 +17,6 @@ fn with(scheduling: Value, rest: Value) -> Value {
     let mut object = spec(json!({"leaderWorkerTemplate": {"size": 3}, "scheduling": scheduling}));
     json_patch::merge(&mut object, &rest);
     object
-}
-
-fn volcano() -> Environment {
-    Environment {
-        scheduler_provider: Some(SchedulerProvider::Volcano),
-        ..native()
-    }
 }
 
 fn created(object: &Value) -> Vec<String> {

@@ -16,9 +16,8 @@ fn without_label(pod: Pod, key: &str) -> Pod {
     )
 }
 
-/// Every row of the table, with what the answer must tell beside the name of the pod.
 #[test]
-fn adm_pw_4_denials() {
+fn denial_names_the_pod_and_the_invalid_value() {
     let leader = || Pod::leader("demo-0", 4);
     let worker = || Pod::worker("demo-0-1", 4);
     for (pod, told) in [

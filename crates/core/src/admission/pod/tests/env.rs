@@ -3,9 +3,9 @@ use serde_json::{Value, json};
 use super::Pod;
 use crate::admission::pod::Denial;
 
-/// C07, ENV-1, ENV-3, ENV-4: in containers and init containers alike, and only once.
+/// User variables can reference only variables that precede them.
 #[test]
-fn pod_env_1_env_3_kue_usr_1_chk_1_c07_group_variables_come_first() {
+fn group_variables_come_first() {
     let env = json!([
         {"name": "FOO", "value": "$(LWS_LEADER_ADDRESS):80"},
         {"name": "LWS_WORKER_INDEX", "value": "99"},
@@ -39,7 +39,7 @@ fn pod_env_1_env_3_kue_usr_1_chk_1_c07_group_variables_come_first() {
 }
 
 #[test]
-fn pod_env_2_leader_address() {
+fn derives_the_leader_address() {
     let no_hostname = |pod: Pod| pod.with("/spec/hostname", Value::Null);
     let ns = |pod: Pod| pod.with("/metadata/namespace", "ns".into());
     let unique = |pod: Pod| pod.annotation("subdomainPolicy", "UniquePerReplica");
@@ -76,7 +76,7 @@ fn pod_env_2_leader_address() {
 }
 
 #[test]
-fn pod_env_2_address_that_cannot_be_derived_is_denied() {
+fn denies_a_pod_without_a_derivable_leader_address() {
     let no_group = Pod::worker("demo-0-1", 2).with(
         "/metadata/labels/leaderworkerset.sigs.k8s.io~1group-index",
         Value::Null,
@@ -92,7 +92,7 @@ fn pod_env_2_address_that_cannot_be_derived_is_denied() {
 }
 
 #[test]
-fn pod_env_4_first_of_equal_names_stays() {
+fn first_duplicate_variable_is_kept() {
     let env = json!([{"name": "A", "value": "1"}, {"name": "LWS_GROUP_SIZE", "valueFrom": {}}, {"name": "A", "value": "2"}]);
     let pod = Pod::worker("demo-0-2", 4)
         .containers(json!([{"name": "c", "env": env}]))
@@ -108,7 +108,7 @@ fn pod_env_4_first_of_equal_names_stays() {
 }
 
 #[test]
-fn pod_env_4_what_stands_already_is_not_written_again() {
+fn mutation_is_idempotent() {
     let once = Pod::worker("demo-0-2", 4).admit().unwrap();
     let twice = Pod {
         value: once.value.clone(),
@@ -125,7 +125,7 @@ fn pod_env_4_what_stands_already_is_not_written_again() {
 }
 
 #[test]
-fn pod_net_2_addresses_of_both_identities() {
+fn hash_leader_address_uses_the_group_key() {
     let key8 = |pod: &super::Admitted| pod.label("group-key")[..8].to_owned();
     let shared = Pod::hash_leader(2)
         .subdomain("my-lws")
@@ -147,7 +147,7 @@ fn pod_net_2_addresses_of_both_identities() {
 }
 
 #[test]
-fn pod_env_5_nothing_else_is_injected() {
+fn subgroups_and_placement_add_no_variables() {
     let worker = Pod::worker("demo-0-1", 4)
         .annotation("subgroup-size", "2")
         .annotation("exclusive-topology", "rack");

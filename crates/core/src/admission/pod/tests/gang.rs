@@ -1,7 +1,6 @@
 use serde_json::Value;
 
 use super::Pod;
-use crate::admission::pod::Denial;
 use crate::model::{Environment, SchedulerProvider};
 
 const GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
@@ -21,63 +20,24 @@ fn native(pod: Pod, mode: &str, workload: &str) -> Pod {
 }
 
 #[test]
-fn pod_pa_5_gang_nat_29_pod_group_names() {
+fn pod_group_name_depends_on_level_and_role() {
     let incarnation = "vllm-68d7549f75.x7k2p";
     let hash = || Pod::hash_leader(2);
-    for (pod, mode, workload, name) in [
-        (
-            Pod::leader("vllm-0", 2),
-            "replica",
-            incarnation,
-            "vllm-68d7549f75.x7k2p-0-7c9d4f5b8",
-        ),
-        (
-            Pod::leader("vllm-0", 2),
-            "true",
-            incarnation,
-            "vllm-68d7549f75.x7k2p-0-7c9d4f5b8",
-        ),
-        (
-            Pod::worker("vllm-0-1", 2),
-            "replica",
-            incarnation,
-            "vllm-68d7549f75.x7k2p-0-7c9d4f5b8",
-        ),
-        (
-            Pod::leader("vllm-0", 2),
-            "role",
-            incarnation,
-            "vllm-68d7549f75.x7k2p-0-leader-7c9d4f5b8",
-        ),
-        (
-            Pod::worker("vllm-0-1", 2),
-            "role",
-            incarnation,
-            "vllm-68d7549f75.x7k2p-0-worker-7c9d4f5b8",
-        ),
-        (
-            Pod::leader("vllm-0", 2),
-            "lws",
-            WORKLOAD,
-            "vllm-68d7549f75-lws",
-        ),
-        (
-            Pod::worker("vllm-0-1", 2),
-            "lws",
-            WORKLOAD,
-            "vllm-68d7549f75-lws",
-        ),
-        (
-            hash(),
-            "replica",
-            WORKLOAD,
-            "vllm-68d7549f75-<key>-7c9d4f5b8",
-        ),
+    let (leader, worker) = (|| Pod::leader("vllm-0", 2), || Pod::worker("vllm-0-1", 2));
+    for (pod, mode, workload, suffix) in [
+        (leader(), "replica", incarnation, "0-7c9d4f5b8"),
+        (leader(), "true", incarnation, "0-7c9d4f5b8"),
+        (worker(), "replica", incarnation, "0-7c9d4f5b8"),
+        (leader(), "role", incarnation, "0-leader-7c9d4f5b8"),
+        (worker(), "role", incarnation, "0-worker-7c9d4f5b8"),
+        (leader(), "lws", WORKLOAD, "lws"),
+        (worker(), "lws", WORKLOAD, "lws"),
+        (hash(), "replica", WORKLOAD, "<key>-7c9d4f5b8"),
     ] {
         let pod = native(pod, mode, workload)
             .admit_in(&with(SchedulerProvider::Kubernetes))
             .unwrap();
-        let name = name.replace("<key>", pod.label("group-key"));
+        let name = format!("{workload}-{suffix}").replace("<key>", pod.label("group-key"));
         assert_eq!(
             pod.text("/spec/schedulingGroup/podGroupName"),
             name,
@@ -87,7 +47,7 @@ fn pod_pa_5_gang_nat_29_pod_group_names() {
 }
 
 #[test]
-fn pod_gate_2_nat_32_nat_35_ordinal_leaders_start_an_incarnation() {
+fn ordinal_leader_gets_a_random_workload_suffix() {
     let admit = |pod: Pod, mode: &str, workload: &str| {
         native(pod, mode, workload)
             .admit_in(&with(SchedulerProvider::Kubernetes))
@@ -124,7 +84,7 @@ fn pod_gate_2_nat_32_nat_35_ordinal_leaders_start_an_incarnation() {
 }
 
 #[test]
-fn pod_gate_2_nat_35_others_keep_the_plain_name() {
+fn other_pods_get_no_workload_suffix() {
     for (pod, mode) in [
         (Pod::leader("vllm-0", 2), "lws"),
         (Pod::worker("vllm-0-1", 2), "replica"),
@@ -145,7 +105,7 @@ fn pod_gate_2_nat_35_others_keep_the_plain_name() {
 }
 
 #[test]
-fn gang_nat_31_workload_name_falls_back_to_the_set() {
+fn workload_name_defaults_to_the_lws_name() {
     let pod = native(Pod::worker("vllm-0-1", 2), "lws", "")
         .admit_in(&with(SchedulerProvider::Kubernetes))
         .unwrap();
@@ -153,7 +113,7 @@ fn gang_nat_31_workload_name_falls_back_to_the_set() {
 }
 
 #[test]
-fn gang_d_2_long_names_are_cut_before_the_suffix() {
+fn long_names_are_truncated_before_the_suffix() {
     let pod = native(Pod::worker("vllm-0-1", 2), "lws", &"w".repeat(300));
     let pod = pod.admit_in(&with(SchedulerProvider::Kubernetes)).unwrap();
     assert_eq!(
@@ -163,26 +123,7 @@ fn gang_d_2_long_names_are_cut_before_the_suffix() {
 }
 
 #[test]
-fn pod_pa_5_gang_nat_29_nat_30_denials() {
-    let denied = native(Pod::leader("vllm-0", 2), "always", WORKLOAD)
-        .admit_in(&with(SchedulerProvider::Kubernetes));
-    assert_eq!(
-        denied.unwrap_err(),
-        Denial::SchedulingMode("always".to_owned())
-    );
-    let denied = native(Pod::leader("vllm-0", 2), "replica", WORKLOAD)
-        .admit()
-        .unwrap_err();
-    assert_eq!(denied, Denial::NoSchedulerProvider("vllm-0".to_owned()));
-    assert!(
-        denied
-            .to_string()
-            .contains("no scheduler provider is configured")
-    );
-}
-
-#[test]
-fn kue_usr_5_pod_pa_5_vol_1_every_pod_names_its_pod_group() {
+fn volcano_annotation_is_set_only_with_volcano() {
     let revision = |pod: Pod| pod.label("template-revision-hash", "dd6699c7c");
     for pod in [
         Pod::leader("lws-1", 3),

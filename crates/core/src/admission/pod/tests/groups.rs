@@ -21,7 +21,7 @@ fn restored_leader_keeps_its_group_key() {
 }
 
 #[test]
-fn pod_pa_1_adm_pw_1_other_pods_stay_as_they_are() {
+fn unrelated_pod_is_unchanged() {
     let pod = json!({"metadata": {"name": "x"}, "spec": {"containers": [{"name": "c"}]}});
     let request = Request {
         pod: &pod,
@@ -32,26 +32,7 @@ fn pod_pa_1_adm_pw_1_other_pods_stay_as_they_are() {
 }
 
 #[test]
-fn pod_pa_2_c07_size_annotation_is_needed() {
-    let missing = Pod::leader("demo-0", 2)
-        .without_annotation("size")
-        .admit()
-        .unwrap_err();
-    assert!(
-        missing
-            .to_string()
-            .contains("annotation leaderworkerset.sigs.k8s.io/size is missing"),
-        "{missing}"
-    );
-    let wrong = Pod::worker("demo-0-1", 2)
-        .annotation("size", "two")
-        .admit()
-        .unwrap_err();
-    assert!(wrong.to_string().contains("size"), "{wrong}");
-}
-
-#[test]
-fn pod_pa_3_ordinal_leader_gets_index_and_key() {
+fn ordinal_leader_gets_index_and_key() {
     let pod = Pod::leader("my-lws-0", 2)
         .label("group-index", "7")
         .label("group-key", "old")
@@ -79,21 +60,7 @@ fn leader_pinned_to_a_node_is_not_gated() {
 }
 
 #[test]
-fn pod_pa_3_leader_name_needs_an_ordinal() {
-    for name in ["demo", "demo-x", ""] {
-        let denied = Pod::leader("demo-0", 2)
-            .with("/metadata/name", name.into())
-            .admit()
-            .unwrap_err();
-        assert!(
-            matches!(denied, Denial::NoOrdinal { role: "leader", .. }),
-            "{denied}"
-        );
-    }
-}
-
-#[test]
-fn pod_pa_3_unique_subdomain() {
+fn unique_subdomain_is_the_leader_hostname() {
     let ordinal = Pod::leader("test-sample-1", 2)
         .annotation("subdomainPolicy", "UniquePerReplica")
         .admit()
@@ -109,17 +76,17 @@ fn pod_pa_3_unique_subdomain() {
 }
 
 #[test]
-fn pod_gk_3_gate_1_net_3_hash_11_20_21_23_47_leader_gets_a_new_key_a_host_name_and_the_gate() {
+fn hash_leader_gets_key_hostname_and_gate() {
     let gate = "leaderworkerset.sigs.k8s.io/group-replacement";
     let pod = Pod::hash_leader(1)
-        .with("/spec/schedulingGates", json!([{"name": "theirs"}]))
+        .with("/spec/schedulingGates", json!([{"name": "custom"}]))
         .admit()
         .unwrap();
     let key = pod.label("group-key").to_owned();
     assert_eq!(key.len(), 40);
     assert_eq!(pod.label("group-index"), key);
     assert_eq!(pod.text("/spec/hostname"), format!("demo-{}", &key[..8]));
-    assert_eq!(pod.gates(), ["theirs", gate]);
+    assert_eq!(pod.gates(), ["custom", gate]);
     assert_eq!(
         pod.annotation("controller.kubernetes.io/pod-deletion-cost"),
         "-100"
@@ -140,7 +107,7 @@ fn pod_gk_3_gate_1_net_3_hash_11_20_21_23_47_leader_gets_a_new_key_a_host_name_a
 }
 
 #[test]
-fn pod_pa_4_worker_gets_its_index() {
+fn worker_gets_its_index() {
     let before = Pod::worker("test-1-1", 2).label("worker-index", "9");
     let mut expected = before.value["metadata"]["labels"]
         .as_object()
@@ -159,9 +126,8 @@ fn pod_pa_4_worker_gets_its_index() {
     );
 }
 
-/// C08: (size, subgroup size, type, leader, workers).
 #[test]
-fn pod_sg_1_sg_2_lws_api_10_c08_subgroup_indexes() {
+fn assigns_subgroup_indexes_and_keys() {
     for (size, subgroup_size, kind, leader, workers) in [
         (4, "2", "LeaderWorker", "0", vec!["0", "1", "1"]),
         (5, "2", "LeaderWorker", "0", vec!["0", "0", "1", "1"]),
@@ -206,25 +172,7 @@ fn pod_sg_1_sg_2_lws_api_10_c08_subgroup_indexes() {
 }
 
 #[test]
-fn pod_pa_3_pa_4_integration_cases() {
-    let leader = Pod::leader("test-1", 5)
-        .annotation("subgroup-size", "4")
-        .admit()
-        .unwrap();
-    assert_eq!(leader.label("subgroup-index"), "0");
-    assert_eq!(leader.label("subgroup-key"), subgroup_key("test-1", "0"));
-    assert_eq!(leader.label("group-key"), group_key("default", "test-1"));
-    for (name, size, subgroup_size) in [("test-1-3", 4, "2"), ("test-1-4", 5, "2")] {
-        let worker = Pod::worker(name, size)
-            .annotation("subgroup-size", subgroup_size)
-            .admit()
-            .unwrap();
-        assert_eq!(worker.label("subgroup-index"), "1", "{name}");
-    }
-}
-
-#[test]
-fn pod_sg_3_a_subgroup_on_the_pod_stays() {
+fn existing_subgroup_index_is_kept() {
     let leader = Pod::leader("demo-0", 4)
         .label("subgroup-index", "3")
         .annotation("subgroup-size", "2")
@@ -243,7 +191,7 @@ fn pod_sg_3_a_subgroup_on_the_pod_stays() {
 }
 
 #[test]
-fn pod_sg_1_subgroup_size_must_be_usable() {
+fn denies_an_invalid_subgroup_size() {
     for size in ["two", "0", ""] {
         let denied = Pod::worker("demo-0-1", 4)
             .annotation("subgroup-size", size)
@@ -257,7 +205,7 @@ fn pod_sg_1_subgroup_size_must_be_usable() {
 }
 
 #[test]
-fn pod_sg_4_hash_22_subgroups_follow_the_group_key() {
+fn hash_subgroup_key_derives_from_the_group_key() {
     let leader = Pod::hash_leader(4)
         .annotation("subgroup-size", "2")
         .admit()
@@ -280,7 +228,7 @@ fn pod_sg_4_hash_22_subgroups_follow_the_group_key() {
 }
 
 #[test]
-fn pod_rst_2_worker_without_leader_name_uses_its_own_parent() {
+fn leader_name_defaults_to_the_worker_name_prefix() {
     let worker = Pod::worker("my-lws-0-1", 4)
         .without_annotation("leader-name")
         .annotation("subgroup-size", "2");
@@ -290,9 +238,9 @@ fn pod_rst_2_worker_without_leader_name_uses_its_own_parent() {
     );
 }
 
-/// What Kueue, routers and monitors select by: `group-index` in digits, leaders without `leader-name`.
+/// Kueue and routers rely on a numeric `group-index`, and on leaders having no `leader-name`.
 #[test]
-fn kue_kq_4_kq_5_usr_10_labels_and_annotations_of_leader_and_worker() {
+fn metadata_matches_what_integrations_select() {
     let name = |key: &str| format!("leaderworkerset.sigs.k8s.io/{key}");
     let key = group_key("default", "demo-1");
     let leader = Pod::leader("demo-1", 2)

@@ -23,7 +23,7 @@ fn terms(pod: &Admitted, kind: &str) -> Vec<Value> {
 }
 
 #[test]
-fn pod_ex_1_ex_2_leader_gets_both_terms() {
+fn leader_gets_affinity_and_anti_affinity() {
     let pod = Pod::leader("demo-0", 2)
         .annotation("exclusive-topology", "rack")
         .admit()
@@ -36,9 +36,9 @@ fn pod_ex_1_ex_2_leader_gets_both_terms() {
     assert_eq!(pod.value["spec"]["affinity"], expected);
 }
 
-/// EX-5: whatever the user already has stays, and blocks our terms only if both kinds name the topology.
+/// No terms are added if the user has both an affinity and an anti-affinity for the topology key.
 #[test]
-fn pod_ex_5_user_terms_stay() {
+fn user_terms_are_preserved() {
     let user = |topology: &str| json!({"topologyKey": topology, "labelSelector": {"matchLabels": {"a": "b"}}});
     for (affinity, together, apart) in [
         (json!({}), 1, 1),
@@ -80,7 +80,7 @@ fn pod_ex_5_user_terms_stay() {
 }
 
 #[test]
-fn pod_ex_3_group_term_first_and_only_on_leaders() {
+fn group_terms_come_first_and_only_on_leaders() {
     let both = |pod: Pod| {
         let pod = pod
             .annotation("exclusive-topology", "rack")
@@ -102,7 +102,7 @@ fn pod_ex_3_group_term_first_and_only_on_leaders() {
 }
 
 #[test]
-fn pod_ex_4_excluded_leader_has_no_subgroup_terms() {
+fn excluded_leader_has_no_subgroup_terms() {
     let excluded = |pod: Pod| {
         let pod = pod
             .annotation("subgroup-size", "2")
@@ -121,7 +121,7 @@ fn pod_ex_4_excluded_leader_has_no_subgroup_terms() {
 }
 
 #[test]
-fn pod_ex_6_empty_annotation_counts_as_absent() {
+fn empty_annotation_counts_as_absent() {
     let pod = Pod::leader("demo-0", 2)
         .annotation("exclusive-topology", "")
         .admit()

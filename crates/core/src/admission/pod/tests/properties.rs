@@ -1,4 +1,4 @@
-//! Whatever is sent: no panic, and a patch that applies (admission.md section 9).
+//! Property tests with arbitrary JSON.
 
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -32,7 +32,7 @@ fn scalar_or_junk() -> impl Strategy<Value = Value> {
     ]
 }
 
-/// An object in which each of the members may be there, with any content.
+/// Generates an object with any subset of these fields and arbitrary values.
 fn members(names: &'static [&'static str], prefix: &'static str) -> impl Strategy<Value = Value> {
     vec(proptest::option::of(scalar_or_junk()), names.len()).prop_map(move |values| {
         let present = names
@@ -108,13 +108,13 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn adm_any_json_is_answered(pod in any_json(), environment in any_environment(), random in any::<u128>()) {
+    fn arbitrary_json_is_admitted_unchanged(pod in any_json(), environment in any_environment(), random in any::<u128>()) {
         let request = Request { pod: &pod, namespace: "default", random };
         prop_assert_eq!(mutate(&request, &environment), Ok(None));
     }
 
     #[test]
-    fn adm_any_pod_is_denied_or_gets_a_patch_that_applies(
+    fn any_pod_is_denied_or_gets_a_valid_patch(
         pod in any_pod(),
         environment in any_environment(),
         random in any::<u128>(),

@@ -43,7 +43,7 @@ fn assert_slice(pod: &Admitted, hosts: &[String], id: &str, name: &str, port: &s
 }
 
 #[test]
-fn pod_tpu_7_tpu_8_tpu_9_groups_without_subgroups() {
+fn slice_spans_the_group_without_subgroups() {
     let leader = |name, size| tpu(Pod::leader(name, size)).subdomain("default");
     let worker = |name, size| tpu(Pod::worker(name, size)).subdomain("default");
     let lr = |pod: Pod| pod.annotation("leader-requests-tpus", "true");
@@ -71,7 +71,7 @@ fn pod_tpu_7_tpu_8_tpu_9_groups_without_subgroups() {
 }
 
 #[test]
-fn pod_tpu_5_tpu_9_two_containers() {
+fn each_tpu_container_gets_its_own_id_and_port() {
     let port = |port: &str| json!([{"name": "TPU_PROCESS_PORT", "value": port}]);
     for (first, second, ports) in [
         (json!([]), json!([]), ["8476", "8477"]),
@@ -114,7 +114,7 @@ fn pod_tpu_5_tpu_9_two_containers() {
 }
 
 #[test]
-fn pod_pa_6_tpu_1_init_containers_count_after_containers() {
+fn init_containers_get_tpu_variables() {
     let pod = Pod::leader("sample-0", 1)
         .subdomain("default")
         .with("/spec/initContainers", json!([tpu_container(json!([]))]));
@@ -134,7 +134,7 @@ fn pod_pa_6_tpu_1_init_containers_count_after_containers() {
 }
 
 #[test]
-fn pod_tpu_1_requests_and_zero() {
+fn only_non_zero_requests_or_limits_count() {
     let tpu = |value: Value| json!({"google.com/tpu": value});
     for (resources, expected) in [
         (json!({"limits": tpu("4".into())}), true),
@@ -161,7 +161,7 @@ fn pod_tpu_1_requests_and_zero() {
 }
 
 #[test]
-fn pod_tpu_2_only_true_says_that_the_leader_requests_tpus() {
+fn leader_is_a_host_only_if_annotated_true() {
     for (value, id) in [("true", "1"), ("True", "0"), ("false", "0"), ("", "0")] {
         let pod = tpu(Pod::worker("demo-0-1", 2)).annotation("leader-requests-tpus", value);
         let pod = pod.admit().unwrap();
@@ -173,150 +173,38 @@ fn pod_tpu_2_only_true_says_that_the_leader_requests_tpus() {
     }
 }
 
-/// (pod, subgroup size, subgroup index label, type, leader requests TPUs, size, members, id).
 #[test]
-fn pod_tpu_10_tpu_11_subgroups() {
-    let worker = |name: &'static str, size| Pod::worker(name, size);
-    for (pod, s, g, excluded, lr, base, members, id) in [
-        (
-            Pod::leader("test-sample-0", 2),
-            "1",
-            "0",
-            false,
-            false,
-            "test-sample-0",
-            0..=0,
-            "0",
-        ),
-        (
-            Pod::leader("test-sample-0", 2),
-            "2",
-            "0",
-            false,
-            false,
-            "test-sample-0",
-            0..=1,
-            "0",
-        ),
-        (
-            worker("test-sample-1-3", 5),
-            "5",
-            "0",
-            false,
-            true,
-            "test-sample-1",
-            0..=4,
-            "3",
-        ),
-        (
-            worker("test-sample-1-7", 8),
-            "4",
-            "1",
-            false,
-            true,
-            "test-sample-1",
-            4..=7,
-            "3",
-        ),
-        (
-            worker("test-sample-1-5", 9),
-            "4",
-            "1",
-            false,
-            false,
-            "test-sample-1",
-            5..=8,
-            "0",
-        ),
-        (
-            worker("test-sample-1-7", 11),
-            "5",
-            "1",
-            false,
-            false,
-            "test-sample-1",
-            6..=10,
-            "1",
-        ),
-        (
-            worker("test-sample-0-2", 5),
-            "2",
-            "0",
-            true,
-            false,
-            "test-sample-0",
-            1..=2,
-            "1",
-        ),
-        (
-            worker("prefill-0-1", 3),
-            "1",
-            "1",
-            false,
-            false,
-            "prefill-0",
-            1..=1,
-            "0",
-        ),
-        (
-            worker("prefill-0-1", 3),
-            "1",
-            "1",
-            false,
-            true,
-            "prefill-0",
-            1..=1,
-            "0",
-        ),
-        (
-            worker("prefill-0-2", 3),
-            "1",
-            "2",
-            false,
-            false,
-            "prefill-0",
-            2..=2,
-            "0",
-        ),
-        (
-            worker("prefill-0-2", 3),
-            "1",
-            "2",
-            false,
-            true,
-            "prefill-0",
-            2..=2,
-            "0",
-        ),
+fn slice_spans_one_subgroup() {
+    let (included, excluded) = ("LeaderWorker", "LeaderExcluded");
+    for (index, size, subgroup_size, subgroup, policy, leader_has_tpus, members, id) in [
+        (0, 2, "1", "0", included, false, 0..=0, "0"),
+        (0, 2, "2", "0", included, false, 0..=1, "0"),
+        (3, 5, "5", "0", included, true, 0..=4, "3"),
+        (7, 8, "4", "1", included, true, 4..=7, "3"),
+        (5, 9, "4", "1", included, false, 5..=8, "0"),
+        (7, 11, "5", "1", included, false, 6..=10, "1"),
+        (2, 5, "2", "0", excluded, false, 1..=2, "1"),
+        (1, 3, "1", "1", included, false, 1..=1, "0"),
+        (1, 3, "1", "1", included, true, 1..=1, "0"),
+        (2, 3, "1", "2", included, false, 2..=2, "0"),
+        (2, 3, "1", "2", included, true, 2..=2, "0"),
     ] {
-        let kind = if excluded {
-            "LeaderExcluded"
-        } else {
-            "LeaderWorker"
+        let pod = match index {
+            0 => Pod::leader("demo-1", size),
+            _ => Pod::worker(&format!("demo-1-{index}"), size),
         };
         let pod = tpu(pod)
-            .subdomain("default")
-            .annotation("subgroup-size", s)
-            .annotation("subgroup-policy-type", kind);
-        let pod = if lr {
-            pod.annotation("leader-requests-tpus", "true")
-        } else {
-            pod
-        };
-        let case = format!("{} s={s} lr={lr}", pod.value["metadata"]["name"]);
-        let pod = pod.label("subgroup-index", g).admit().unwrap();
-        let expected = hosts(base, "default", members);
-        assert_eq!(
-            pod.variable("containers/0", "TPU_WORKER_HOSTNAMES"),
-            expected.join(","),
-            "{case}"
-        );
-        assert_slice(&pod, &expected, id, base, "8476");
+            .label("subgroup-index", subgroup)
+            .annotation("subgroup-size", subgroup_size)
+            .annotation("subgroup-policy-type", policy)
+            .annotation("leader-requests-tpus", &leader_has_tpus.to_string());
+        let expected = hosts("demo-1", "demo", members);
+        assert_slice(&pod.admit().unwrap(), &expected, id, "demo-1", "8476");
     }
 }
 
 #[test]
-fn pod_tpu_10_only_the_first_container_and_its_own_port() {
+fn subgroup_uses_only_the_first_tpu_container() {
     let port = json!([{"name": "TPU_PROCESS_PORT", "value": "8478"}]);
     let pod = Pod::worker("test-sample-1-5", 9)
         .subdomain("default")
@@ -362,7 +250,7 @@ fn excluded_leader_with_tpus_is_admitted_outside_the_slice() {
 }
 
 #[test]
-fn pod_tpu_13_extra_leader_repeats_an_id() {
+fn extra_leader_shares_an_id_with_a_worker() {
     let in_slice = |pod: Pod| {
         let pod = tpu(pod)
             .annotation("subgroup-size", "2")
@@ -387,7 +275,7 @@ fn pod_tpu_13_extra_leader_repeats_an_id() {
 }
 
 #[test]
-fn pod_pa_7_tpu_4_tpu_6_user_variables() {
+fn user_variables_take_precedence() {
     for name in ["TPU_WORKER_HOSTNAMES", "TPU_WORKER_ID"] {
         let env = json!([{"name": name, "value": "7"}]);
         let pod = Pod::worker("demo-0-1", 3)
@@ -423,7 +311,7 @@ fn pod_pa_7_tpu_4_tpu_6_user_variables() {
 }
 
 #[test]
-fn c09_pods_of_one_slice_agree() {
+fn pods_of_one_slice_agree_on_hosts() {
     let a = |pod: Pod| {
         tpu(pod)
             .annotation("subgroup-size", "1")
@@ -462,14 +350,14 @@ fn c09_pods_of_one_slice_agree() {
 }
 
 #[test]
-fn pod_tpu_3_hash_34_hosts_follow_the_host_name() {
+fn hash_hosts_derive_from_the_leader_hostname() {
     let pod = tpu(Pod::hash_leader(2)).admit().unwrap();
     let host = pod.text("/spec/hostname").to_owned();
     assert_slice(&pod, &hosts(&host, "demo", 0..=1), "0", &host, "8476");
 }
 
 #[test]
-fn pod_tpu_10_unusable_subgroup_numbers_are_denied() {
+fn denies_invalid_subgroup_numbers() {
     for (size, index) in [
         ("x", "0"),
         ("0", "0"),
@@ -488,7 +376,7 @@ fn pod_tpu_10_unusable_subgroup_numbers_are_denied() {
 }
 
 #[test]
-fn pod_tpu_8_absurd_size_is_denied_before_a_list_is_built() {
+fn denies_a_huge_size_before_building_host_lists() {
     let pod = tpu(Pod::leader("demo-0", 2)).annotation("size", "9223372036854775807");
     assert!(matches!(pod.admit().unwrap_err(), Denial::TooLarge { .. }));
 }

@@ -26,7 +26,7 @@ fn flood(sink: &mut Sink, template: &Notice, count: u32, now: Duration) -> usize
 }
 
 #[test]
-fn different_events_are_posted_at_once_and_unchanged() {
+fn different_events_are_posted_immediately_and_unchanged() {
     let mut sink = Sink::default();
     let first = notice("x", "A", "one");
     let related = first.clone().related(reference("pod"));

@@ -1,4 +1,4 @@
-//! Traits of stored workload objects that a later apply goes by.
+//! Extracts the template and selector fields that StatefulSets and Deployments have in common.
 
 use std::sync::Arc;
 
@@ -9,18 +9,18 @@ use serde_json::Value;
 use super::wire::Template;
 use super::{Meta, Pairs};
 
-/// The pod template of a workload that runs the leaders of a set. Those of workers are not kept: there are many, and nothing is decided from them.
+/// Parses the pod template of a leader workload. Worker templates are not cached, because there is
+/// one per group and no plan reads them.
 pub(super) fn leader_template(meta: &Meta, template: Option<&Template>) -> Option<Arc<Value>> {
     let template = template.filter(|_| meta.label(label::ROLE) == role::LEADER);
     template.and_then(Template::whole).map(Arc::new)
 }
 
-/// Annotations of ours in a pod template.
 pub(super) fn template_annotations(template: Option<&Template>) -> Pairs {
     template.map(Template::annotations).unwrap_or_default()
 }
 
-/// `matchLabels`, or nothing when the selector has expressions.
+/// Returns `matchLabels`, or `None` if the selector has expressions.
 pub(super) fn match_labels(selector: Option<LabelSelector>) -> Option<Pairs> {
     let selector = selector.unwrap_or_default();
     match selector.match_expressions {
@@ -36,11 +36,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn krs_37_only_templates_of_leaders_are_kept() {
+    fn only_leader_templates_are_cached() {
         let kept = |role: &str| {
             let labels = json!({label::NAME: "demo", label::ROLE: role});
-            let meta = serde_json::from_value(json!({"labels": labels})).expect("metadata");
-            let template = serde_json::from_value(json!({})).expect("a template");
+            let meta = serde_json::from_value(json!({"labels": labels})).unwrap();
+            let template = serde_json::from_value(json!({})).unwrap();
             leader_template(&Meta::ours(&meta), Some(&template))
         };
         assert!(kept("leader").is_some());
