@@ -18386,6 +18386,12 @@ rules:
 - apiGroups:
   - apps
   resources:
+  - statefulsets/status
+  verbs:
+  - patch
+- apiGroups:
+  - apps
+  resources:
   - statefulsets/finalizers
   - controllerrevisions/finalizers
   verbs:

@@ -71,6 +71,10 @@ rules:
 - apiGroups: [apps]
   resources: [replicasets]
   verbs: [get, list, watch]
+# An empty patch checks that a cached StatefulSet is current before a rollout deletes leaders.
+- apiGroups: [apps]
+  resources: [statefulsets/status]
+  verbs: [patch]
 - apiGroups: [apps]
   resources: [statefulsets/finalizers, controllerrevisions/finalizers]
   verbs: [update]

@@ -271,6 +271,7 @@ const MANAGER: [Row; 21] = [
     ("apps", "statefulsets controllerrevisions", "CDGLPUW"),
     ("apps", "deployments", "CDGLPUW"),
     ("apps", "replicasets", "GLW"),
+    ("apps", "statefulsets/status", "P"),
     (
         "apps",
         "statefulsets/finalizers controllerrevisions/finalizers",
