@@ -1,6 +1,9 @@
-//! The simulated cluster against the real one: the same random requests to both, and after each the same answer and the same objects (tier 6).
+//! Checks the simulator against a real cluster.
 //!
-//! One trace alone: `LWS_TRACE=<seed> cargo test --features lws-e2e/e2e --test conformance`.
+//! A trace is a seeded sequence of random requests that is sent to both. After each request, the
+//! responses and the resulting objects must match. To run a single trace:
+//!
+//! `LWS_TRACE=<seed> cargo test --features lws-e2e/e2e --test conformance`
 
 #[path = "conformance/real.rs"]
 mod real;
@@ -14,7 +17,7 @@ use lws_sim::conformance::{Simulated, Trace, differences};
 
 use real::Real;
 
-/// Traces at a time: each of them mostly waits.
+/// Traces spend most of their time waiting, so several run concurrently.
 const AT_A_TIME: usize = 8;
 const TRACES: u64 = 50;
 const TRACES_IN_FULL: u64 = 200;
@@ -31,7 +34,7 @@ fn seeds() -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn simulated_and_real_cluster_do_the_same() -> Result<()> {
+async fn simulator_matches_the_real_cluster() -> Result<()> {
     let traces = stream::iter(seeds().into_iter().map(Trace::of));
     let outcomes =
         traces.map(async |trace| on_shared_cluster(async |ctx| run(&trace, ctx).await).await);
@@ -62,7 +65,7 @@ async fn run(trace: &Trace, ctx: &TestContext) -> Result<()> {
         let mut lines = Vec::new();
         if answer != expected {
             lines.push(format!(
-                "  answer\n    simulated  {expected}\n    real       {answer}"
+                "  response\n    simulated  {expected}\n    real       {answer}"
             ));
         }
         let seen = real.rest(&view).await?;
@@ -79,7 +82,7 @@ fn report(trace: &Trace, number: usize, lines: &str) -> String {
     for (step, operation) in trace.operations.iter().take(number + 1).enumerate() {
         let _ = writeln!(text, "  {step}. {operation:?}");
     }
-    let _ = writeln!(text, "After the last one:\n{lines}");
+    let _ = writeln!(text, "After the last operation:\n{lines}");
     let _ = writeln!(
         text,
         "  LWS_TRACE={} cargo test --features lws-e2e/e2e --test conformance",

@@ -1,4 +1,4 @@
-//! The real side: requests to the API server, and waiting until everybody is at rest.
+//! Runs the operations of a trace against a real API server.
 
 use std::time::Duration;
 
@@ -12,19 +12,19 @@ use lws_sim::apiserver::{self, Cascade};
 use lws_sim::conformance::{NO_VERSION, NOBODY, Named, Names, Operation, View};
 use serde_json::Value;
 
-/// Until objects are as they should be. The garbage collector may take a while.
+/// Time allowed for objects to reach the expected state, including garbage collection.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Nothing has changed for so long: nothing more is to come.
+/// The period without changes after which the namespace counts as converged.
 const QUIET: Duration = Duration::from_millis(800);
 const OURS: &str = "lws";
 
-/// A namespace of a real cluster that is given requests.
+/// The namespace in which a trace runs.
 pub struct Real<'a> {
     ctx: &'a TestContext,
     names: Names,
 }
 
-/// Kinds that traces are about, here and in the simulated cluster, with their API version.
+/// The kinds that traces use, as (simulator kind, harness kind, API version).
 const KINDS: [(apiserver::Kind, Kind, &str); 5] = [
     (
         apiserver::Kind::LeaderWorkerSet,
@@ -44,7 +44,7 @@ const KINDS: [(apiserver::Kind, Kind, &str); 5] = [
 fn kind(of: apiserver::Kind) -> (Kind, &'static str) {
     let known = KINDS.into_iter().find(|(simulated, ..)| *simulated == of);
     known.map_or_else(
-        || panic!("no trace is about a {of:?}"),
+        || panic!("traces do not use kind {of:?}"),
         |(_, kind, version)| (kind, version),
     )
 }
@@ -55,7 +55,7 @@ impl<'a> Real<'a> {
         Self { ctx, names }
     }
 
-    /// Makes a request; the answer in the words of the simulated side.
+    /// Sends a request and returns the response in the simulator's format, e.g. `409 Conflict`.
     pub async fn make(&self, operation: &Operation) -> Result<String> {
         let target = operation.target();
         let live = self.get(target).await?;
@@ -71,7 +71,8 @@ impl<'a> Real<'a> {
                 let is_changed = operation.is_changed(live.as_ref(), after.as_ref());
                 Ok(format!("OK{}", if is_changed { "" } else { ", unchanged" }))
             }
-            // Some kinds call a UID that is not the object's an invalid field; for us it is a conflict.
+            // Some kinds report a UID mismatch as an invalid field. The controller and the
+            // simulator treat it as a conflict.
             Err(Error::Api(status))
                 if status.code == 422 && status.message.contains("metadata.uid") =>
             {
@@ -154,7 +155,8 @@ impl<'a> Real<'a> {
         serde_json::from_value(body).map_err(Error::SerdeError)
     }
 
-    /// Waits until objects are as expected and stay so; if they never are, the view is what they are in the end.
+    /// Waits until the objects match `expected` and stop changing, then returns them. On timeout,
+    /// returns the last observed state so that the caller can print the differences.
     pub async fn rest(&mut self, expected: &View) -> Result<View> {
         let deadline = tokio::time::Instant::now() + LIMIT;
         loop {

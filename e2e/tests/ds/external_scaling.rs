@@ -1,4 +1,4 @@
-//! Roles that are scaled from outside (C33), by hand and by a real HorizontalPodAutoscaler.
+//! Externally scaled roles, driven by `kubectl scale` and by a real HorizontalPodAutoscaler.
 
 use anyhow::Result;
 use lws_e2e::{DsBuilder, Kind, Object, TestContext, on_shared_cluster};
@@ -25,7 +25,7 @@ async fn wait_for_size(ctx: &TestContext, role: &str, groups: i64) -> Result<()>
 }
 
 #[tokio::test]
-async fn c33_a_role_keeps_its_size_when_it_becomes_external() -> Result<()> {
+async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(pair()).await?;
         ctx.wait_for_ds_available("pd").await?;
@@ -52,11 +52,11 @@ async fn c33_a_role_keeps_its_size_when_it_becomes_external() -> Result<()> {
             let state = ctx.state();
             let sizes = state.history()[mark..].iter().filter(|change| change.kind == Kind::Lws);
             let least = sizes.filter(|change| change.object.name().ends_with("prefill")).map(|change| change.object.int_at("/spec/replicas")).min();
-            assert!(least >= Some(3), "never scaled down on the way");
+            assert!(least >= Some(3), "the role was scaled down temporarily");
         }
         ctx.replace_ds_spec(external(pair()).image("nginx:1.28")).await?;
         ctx
-            .wait_for("the rollout is over", |state| {
+            .wait_for("the rollout completes", |state| {
                 let is_new = state.all(Kind::Pod).all(|pod| pod.container("c")["image"] == "nginx:1.28");
                 is_new && state.is_ds_available("pd")
             })
@@ -64,11 +64,11 @@ async fn c33_a_role_keeps_its_size_when_it_becomes_external() -> Result<()> {
         assert_eq!(ctx.state().role_status("pd", "prefill"), [5, 5, 5, 5]);
         ctx.replace_ds_spec(pair().image("nginx:1.28")).await?;
         ctx
-            .wait_for("the scaler is gone", |state| !state.has(Kind::Scaler, "pd-prefill"))
+            .wait_for("the scaler is deleted", |state| !state.has(Kind::Scaler, "pd-prefill"))
             .await?;
         wait_for_size(ctx, "prefill", 3).await?;
         ctx
-            .wait_for("both changes are told", |state| {
+            .wait_for("both scaler events are emitted", |state| {
                 ["ScalerCreated", "ScalerDeleted"]
                     .iter()
                     .all(|reason| state.has_event("Normal", reason, "pd-prefill"))
@@ -79,7 +79,7 @@ async fn c33_a_role_keeps_its_size_when_it_becomes_external() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c33_a_foreign_scaler_is_left_alone_and_holds_up_the_set() -> Result<()> {
+async fn foreign_scaler_is_unchanged_and_blocks_child_creation() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let foreign = json!({
             "apiVersion": "disaggregatedset.x-k8s.io/v1",
@@ -89,7 +89,7 @@ async fn c33_a_foreign_scaler_is_left_alone_and_holds_up_the_set() -> Result<()>
         });
         let foreign: Object = ctx.create(foreign).await?;
         ctx.create(external(pair())).await?;
-        ctx.wait_for("the obstacle is told", |state| {
+        ctx.wait_for("the conflict is reported", |state| {
             let set = state.find(Kind::DisaggregatedSet, "pd");
             let is_told = set.and_then(|set| set.condition_entry("Progressing"));
             state.has_event("Warning", "ScalerConflict", "pd-prefill")
@@ -118,7 +118,7 @@ async fn c33_a_foreign_scaler_is_left_alone_and_holds_up_the_set() -> Result<()>
 }
 
 #[tokio::test]
-async fn c33_external_roles_and_slices() -> Result<()> {
+async fn external_role_requires_a_single_slice() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let denial = ctx
             .expect_create_denied(external(pair()).spec(json!({"slices": 2})))
@@ -132,7 +132,7 @@ async fn c33_external_roles_and_slices() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_autoscaler_drives_a_role() -> Result<()> {
+async fn autoscaler_scales_a_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         serve_metrics(ctx).await?;
         let containers = json!([{"name": "c", "image": "nginx:1.27", "resources": {"requests": {"cpu": "100m"}}}]);

@@ -1,11 +1,11 @@
-//! What a DisaggregatedSet consists of, and how it follows its roles and slices.
+//! Creation, scaling and deletion of a DisaggregatedSet's roles and slices.
 
 use anyhow::Result;
 use lws_api::names::{ds_annotation, ds_label};
 use lws_e2e::{DsBuilder, Kind, Verb, on_shared_cluster};
 use serde_json::{Value, json};
 
-/// The set of REV-8.
+/// Builds a DisaggregatedSet with the known revision hash `907fa611`.
 fn nginx() -> DsBuilder {
     let container = json!({"name": "nginx", "image": "nginx:1.27", "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}}});
     DsBuilder::new("nginx-disagg", &[("prefill", 1), ("decode", 2)])
@@ -17,7 +17,7 @@ fn pair() -> DsBuilder {
 }
 
 #[tokio::test]
-async fn ds_sts_3_lbl_2_lbl_5_own_1_dsr_svc_1_sc_30_two_roles() -> Result<()> {
+async fn creates_a_labeled_child_for_each_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(nginx()).await?;
         ctx.wait_for_ds_available("nginx-disagg").await?;
@@ -78,12 +78,12 @@ async fn ds_sts_3_lbl_2_lbl_5_own_1_dsr_svc_1_sc_30_two_roles() -> Result<()> {
         assert_eq!(
             state.names(Kind::StatefulSet),
             state.child_names("nginx-disagg"),
-            "no worker sets"
+            "groups of size 1 need no worker StatefulSets"
         );
         assert_eq!(
             state.names(Kind::Service),
             state.child_names("nginx-disagg"),
-            "none of its own (SC-37)"
+            "only the children have Services"
         );
         assert_eq!(
             state
@@ -129,7 +129,7 @@ async fn removing_a_slice_stops_the_leader_before_its_workers() -> Result<()> {
 }
 
 #[tokio::test]
-async fn ds_mut_1_roles_scale_in_place_and_reordering_changes_nothing() -> Result<()> {
+async fn scaling_and_reordering_roles_keeps_the_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(pair()).await?;
         ctx.wait_for_ds_available("pd").await?;
@@ -167,7 +167,7 @@ async fn ds_mut_1_roles_scale_in_place_and_reordering_changes_nothing() -> Resul
 }
 
 #[tokio::test]
-async fn dsr_slc_1_slc_2_slc_6_sc_34_slices_come_and_go_and_roll_nothing() -> Result<()> {
+async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(pair()).await?;
         ctx.wait_for_ds_available("pd").await?;
@@ -199,7 +199,7 @@ async fn dsr_slc_1_slc_2_slc_6_sc_34_slices_come_and_go_and_roll_nothing() -> Re
                 "slice 0 was not touched"
             );
         }
-        ctx.wait_for("the end of the slice is told", |state| {
+        ctx.wait_for("the slice deletion is reported", |state| {
             state.has_event("Normal", "LWSDeleted", "of removed slice 2")
         })
         .await
@@ -208,7 +208,7 @@ async fn dsr_slc_1_slc_2_slc_6_sc_34_slices_come_and_go_and_roll_nothing() -> Re
 }
 
 #[tokio::test]
-async fn ds_mut_1_roles_are_added_removed_and_renamed() -> Result<()> {
+async fn adds_removes_and_renames_roles() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(pair()).await?;
         ctx.wait_for_ds_available("pd").await?;
@@ -228,7 +228,7 @@ async fn ds_mut_1_roles_are_added_removed_and_renamed() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         assert_eq!(roles(&state.children("pd")), ["a", "b"]);
-        assert_eq!(state.names(Kind::Lws).len(), 2, "old children are gone");
+        assert_eq!(state.names(Kind::Lws).len(), 2, "old children are deleted");
         Ok(())
     })
     .await
@@ -245,7 +245,7 @@ fn roles(children: &[&lws_e2e::Object]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn dsr_cur_7_a_child_that_is_deleted_comes_back() -> Result<()> {
+async fn recreates_a_deleted_child() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(pair()).await?;
         ctx.wait_for_ds_available("pd").await?;
@@ -255,7 +255,7 @@ async fn dsr_cur_7_a_child_that_is_deleted_comes_back() -> Result<()> {
             (child.name().to_owned(), child.uid().to_owned())
         };
         ctx.delete(Kind::Lws, &name).await?;
-        ctx.wait_for("the child is made anew", |state| {
+        ctx.wait_for("the child is recreated", |state| {
             state
                 .find(Kind::Lws, &name)
                 .is_some_and(|child| child.uid() != uid)
@@ -267,8 +267,7 @@ async fn dsr_cur_7_a_child_that_is_deleted_comes_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn ds_own_2_sc_41_nothing_is_left_of_a_deleted_set_and_nothing_is_born_in_one_that_ends()
--> Result<()> {
+async fn foreground_deletion_removes_children_without_recreating_them() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(pair().role("prefill", json!({"scaling": {"mode": "External"}})))
             .await?;
@@ -303,7 +302,7 @@ async fn ds_own_2_sc_41_nothing_is_left_of_a_deleted_set_and_nothing_is_born_in_
 }
 
 #[tokio::test]
-async fn ds_plc_1_sc_35_slices_are_kept_apart() -> Result<()> {
+async fn exclusive_slices_run_on_separate_nodes() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let policy = json!({"slices": 2, "placementPolicy": {"type": "ExclusiveSlice", "topology": "kubernetes.io/hostname"}});
         ctx.create(pair().spec(policy)).await?;
@@ -325,11 +324,11 @@ async fn ds_plc_1_sc_35_slices_are_kept_apart() -> Result<()> {
     .await
 }
 
-/// C31.
 #[tokio::test]
-async fn c31_a_foreign_set_under_the_name_of_a_child_is_left_alone() -> Result<()> {
+async fn foreign_lws_with_a_child_name_is_unchanged() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = || DsBuilder::new("pd", &[("prefill", 2), ("decode", 2)]);
+        // Child names contain the revision hash, so create the set once to learn the name.
         ctx.create(set()).await?;
         ctx.wait_for_ds_available("pd").await?;
         let child = ctx.state().children_of_role("pd", "prefill")[0].clone();
@@ -343,14 +342,17 @@ async fn c31_a_foreign_set_under_the_name_of_a_child_is_left_alone() -> Result<(
             .metadata(json!({"labels": child.at("/metadata/labels")}));
         let foreign = ctx.create(foreign).await?;
         ctx.create(set()).await?;
-        ctx.wait_for("the obstacle is told and the other role runs", |state| {
-            state.has_event("Warning", "LWSConflict", name)
-                && state.role_status("pd", "decode") == [2, 2, 2, 2]
-        })
+        ctx.wait_for(
+            "the conflict is reported and the other role runs",
+            |state| {
+                state.has_event("Warning", "LWSConflict", name)
+                    && state.role_status("pd", "decode") == [2, 2, 2, 2]
+            },
+        )
         .await?;
         ctx.replace_ds_spec(set().role("prefill", json!({"spec": {"replicas": 4}})))
             .await?;
-        ctx.wait_for("the change was seen", |state| {
+        ctx.wait_for("the change is observed", |state| {
             state.role_status("pd", "prefill")[0] == 4
         })
         .await?;
@@ -375,7 +377,7 @@ async fn c31_a_foreign_set_under_the_name_of_a_child_is_left_alone() -> Result<(
 }
 
 #[tokio::test]
-async fn c31_a_foreign_set_outlives_the_set() -> Result<()> {
+async fn foreign_lws_survives_deletion_of_the_disaggregated_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = || DsBuilder::new("pd", &[("prefill", 1)]);
         ctx.create(set()).await?;
@@ -388,7 +390,7 @@ async fn c31_a_foreign_set_outlives_the_set() -> Result<()> {
         .await?;
         ctx.create(lws_e2e::LwsBuilder::new(&name, 1, 1)).await?;
         ctx.create(set()).await?;
-        ctx.wait_for("the obstacle is told", |state| {
+        ctx.wait_for("the conflict is reported", |state| {
             state.has_event("Warning", "LWSConflict", &name)
         })
         .await?;
@@ -402,7 +404,7 @@ async fn c31_a_foreign_set_outlives_the_set() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c04_names_that_no_child_can_have_are_refused() -> Result<()> {
+async fn rejects_names_that_make_child_names_too_long() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let named = |set: usize, role: usize, patch: Value| {
             let role = "r".repeat(role);

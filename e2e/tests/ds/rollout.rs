@@ -1,4 +1,4 @@
-//! Rollouts of several roles in step (C32), and what starts none.
+//! Coordinated rollouts of several roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use serde_json::json;
 
 const IMAGE: &str = "nginx:1.28";
 
-/// Wanted groups by revision and role after each change of a child.
+/// Returns the desired replicas by (revision, role) after each change to a child since `mark`.
 fn states(state: &NamespaceState, mark: usize) -> Vec<BTreeMap<(String, String), i64>> {
     let mut replicas = BTreeMap::new();
     let mut states = Vec::new();
@@ -36,7 +36,7 @@ fn states(state: &NamespaceState, mark: usize) -> Vec<BTreeMap<(String, String),
     states
 }
 
-/// Groups of a role that serve, after each change of a pod.
+/// Returns the number of ready single-pod groups of a role after each pod change since `mark`.
 fn ready_groups(state: &NamespaceState, mark: usize, role: &str) -> Vec<usize> {
     let mut ready = BTreeSet::new();
     let mut counts = Vec::new();
@@ -57,7 +57,8 @@ fn ready_groups(state: &NamespaceState, mark: usize, role: &str) -> Vec<usize> {
     counts
 }
 
-/// D-4 to D-6: what holds at every observed state of a rollout of two roles.
+/// Asserts that every observed state respects `maxSurge` and `maxUnavailable`, and that no revision
+/// keeps running with only one of its two roles.
 fn check(state: &NamespaceState, mark: usize, roles: &[(&str, i64)], surge: i64, unavailable: i64) {
     let states = states(state, mark);
     for state in &states {
@@ -80,6 +81,7 @@ fn check(state: &NamespaceState, mark: usize, roles: &[(&str, i64)], surge: i64,
             groups.collect::<BTreeSet<bool>>().len() > 1
         })
     };
+    // Children are patched one at a time, so a revision may lack a role for a single state.
     for pair in states.windows(2) {
         assert!(
             !(is_uneven(&pair[0]) && is_uneven(&pair[1])),
@@ -111,7 +113,7 @@ async fn roll(ctx: &TestContext, set: DsBuilder) -> Result<usize> {
 
 async fn wait_for_rolled(ctx: &TestContext, set: &str, limit: u64) -> Result<()> {
     let limit = std::time::Duration::from_secs(limit);
-    ctx.wait_for_within(limit, "the rollout is over", |state| {
+    ctx.wait_for_within(limit, "the rollout completes", |state| {
         let pods = state.all(Kind::Pod);
         let is_new = pods
             .filter(|pod| !pod.is_terminating())
@@ -122,13 +124,13 @@ async fn wait_for_rolled(ctx: &TestContext, set: &str, limit: u64) -> Result<()>
 }
 
 #[tokio::test]
-async fn a_rollout_of_6_and_14_keeps_the_bounds_of_both_roles() -> Result<()> {
+async fn rollout_of_20_groups_respects_the_limits_of_both_roles() -> Result<()> {
     rollout_keeps_bounds([("prefill", 6), ("decode", 14)]).await
 }
 
 #[tokio::test]
 #[ignore = "suite scale: 100 groups"]
-async fn a_rollout_of_30_and_70_keeps_the_bounds_of_both_roles() -> Result<()> {
+async fn rollout_of_100_groups_respects_the_limits_of_both_roles() -> Result<()> {
     rollout_keeps_bounds([("prefill", 30), ("decode", 70)]).await
 }
 
@@ -139,10 +141,11 @@ async fn rollout_keeps_bounds(sizes: [(&str, i64); 2]) -> Result<()> {
         {
             let state = ctx.state();
             check(&state, mark, &sizes, 0, 1);
-            assert_eq!(state.children("pd").len(), 2, "old children are gone");
+            assert_eq!(state.children("pd").len(), 2, "old children are deleted");
         }
-        ctx.wait_for("the events are told", |state| {
-            // So many steps exceed what may be told of one object (KRS-65), but not the end.
+        ctx.wait_for("the rollout events are emitted", |state| {
+            // The scaling steps can exceed the per-object event rate limit. The completion event
+            // must still be emitted.
             [
                 "RollingUpdateStarted",
                 "ScalingUp",
@@ -158,7 +161,7 @@ async fn rollout_keeps_bounds(sizes: [(&str, i64); 2]) -> Result<()> {
 }
 
 #[tokio::test]
-async fn c32_with_surge_no_ready_group_is_lost() -> Result<()> {
+async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = DsBuilder::new("pd", &[("prefill", 4), ("decode", 2)])
             .budget("prefill", json!(1), json!(0))
@@ -172,7 +175,7 @@ async fn c32_with_surge_no_ready_group_is_lost() -> Result<()> {
 }
 
 #[tokio::test]
-async fn hash_85_hash_87_roles_with_hash_identity_roll_and_scale_in_step() -> Result<()> {
+async fn hash_role_rolls_out_and_scales_with_an_ordinal_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let sizes = [("prefill", 3), ("decode", 2)];
         let ordinal = DsBuilder::new("pd", &sizes)
@@ -220,7 +223,7 @@ async fn hash_85_hash_87_roles_with_hash_identity_roll_and_scale_in_step() -> Re
 }
 
 #[tokio::test]
-async fn c32_a_role_that_never_becomes_ready_stops_both() -> Result<()> {
+async fn unready_role_blocks_the_rollout_of_both_roles() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = || DsBuilder::new("pd", &[("prefill", 4), ("decode", 2)]);
         ctx.create(set()).await?;
@@ -263,7 +266,7 @@ async fn c32_a_role_that_never_becomes_ready_stops_both() -> Result<()> {
 }
 
 #[tokio::test]
-async fn d_l1_back_to_the_earlier_template_uses_its_children() -> Result<()> {
+async fn rollback_reuses_the_original_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = || DsBuilder::new("pd", &[("prefill", 3), ("decode", 3)]);
         ctx.create(set()).await?;
@@ -299,13 +302,13 @@ async fn d_l1_back_to_the_earlier_template_uses_its_children() -> Result<()> {
 }
 
 #[tokio::test]
-async fn dsr_slc_4_slices_roll_at_the_same_time_and_by_themselves() -> Result<()> {
+async fn rollout_updates_every_slice() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = DsBuilder::new("pd", &[("prefill", 2), ("decode", 2)]).spec(json!({"slices": 2}));
         roll(ctx, set).await?;
         wait_for_rolled(ctx, "pd", 180).await?;
         assert_eq!(ctx.state().children("pd").len(), 4);
-        ctx.wait_for("the end is told", |state| {
+        ctx.wait_for("the completion event is emitted", |state| {
             state.has_event("Normal", "RollingUpdateCompleted", "")
         })
         .await

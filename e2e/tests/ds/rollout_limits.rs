@@ -67,17 +67,17 @@ async fn roll_on_full_node(ctx: &TestContext, sizes: [i64; 2], lowest: [i64; 2])
 }
 
 #[tokio::test]
-async fn one_and_two_roll_on_a_full_node_with_a_predicted_gap() -> Result<()> {
+async fn single_prefill_group_on_a_full_node_has_a_predicted_gap() -> Result<()> {
     on_shared_cluster(async |ctx| roll_on_full_node(ctx, [1, 2], [0, 0]).await).await
 }
 
 #[tokio::test]
-async fn four_and_one_roll_on_a_full_node_with_a_predicted_gap() -> Result<()> {
+async fn single_decode_group_on_a_full_node_has_a_predicted_gap() -> Result<()> {
     on_shared_cluster(async |ctx| roll_on_full_node(ctx, [4, 1], [0, 0]).await).await
 }
 
 #[tokio::test]
-async fn two_and_four_roll_on_a_full_node_and_keep_serving() -> Result<()> {
+async fn roles_with_several_groups_keep_serving_on_a_full_node() -> Result<()> {
     on_shared_cluster(async |ctx| roll_on_full_node(ctx, [2, 4], [1, 3]).await).await
 }
 

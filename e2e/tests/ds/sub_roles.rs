@@ -1,4 +1,4 @@
-//! Roles whose groups are divided among sub-roles: every group carries one label, and sizes follow the sub-roles.
+//! Assignment of a role's groups to sub-roles.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use lws_api::names::{ds_annotation, ds_label};
 use lws_e2e::{DsBuilder, Kind, NamespaceState, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
-/// Role `decode` has groups of two pods.
+/// Builds a DisaggregatedSet whose `decode` role has the given sub-roles and two pods per group.
 fn divided(sub_roles: Value) -> DsBuilder {
     let patch = json!({"subRoles": sub_roles, "spec": {"replicas": null, "leaderWorkerTemplate": {"size": 2}}});
     DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)])
@@ -19,7 +19,7 @@ fn shares(long: i64, short: i64) -> DsBuilder {
     divided(json!([{"name": "long", "replicas": long}, {"name": "short", "replicas": short}]))
 }
 
-/// Pods of the role per sub-role; those without a label count for the empty one.
+/// Counts the `decode` pods by sub-role. Unlabeled pods are counted under the empty string.
 fn labelled(state: &NamespaceState) -> BTreeMap<&str, usize> {
     let mut counts = BTreeMap::new();
     for pod in state.all(Kind::Pod) {
@@ -32,7 +32,7 @@ fn labelled(state: &NamespaceState) -> BTreeMap<&str, usize> {
     counts
 }
 
-/// Whether the role is as it is written, with these pods per sub-role.
+/// Returns whether the set is available with the given number of pods in each sub-role.
 fn is_settled(state: &NamespaceState, pods: &[(&str, usize)]) -> bool {
     let set = state.get(Kind::DisaggregatedSet, "pd");
     state.is_ds_available("pd")
@@ -45,7 +45,7 @@ async fn wait_for_settled(ctx: &TestContext, what: &str, pods: &[(&str, usize)])
 }
 
 #[tokio::test]
-async fn srl_5_srl_15_sta_2_ds_sub_1_sub_4_every_group_belongs_to_one_sub_role() -> Result<()> {
+async fn assigns_every_group_to_one_sub_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(shares(1, 2)).await?;
         wait_for_settled(ctx, "all groups are assigned", &[("long", 2), ("short", 4)]).await?;
@@ -69,20 +69,15 @@ async fn srl_5_srl_15_sta_2_ds_sub_1_sub_4_every_group_belongs_to_one_sub_role()
         let before = ctx.state().all_uids(&child);
 
         ctx.replace_ds_spec(shares(2, 1)).await?;
-        wait_for_settled(
-            ctx,
-            "a group has changed sides",
-            &[("long", 4), ("short", 2)],
-        )
-        .await?;
+        wait_for_settled(ctx, "a group is reassigned", &[("long", 4), ("short", 2)]).await?;
         assert_eq!(
             ctx.state().all_uids(&child),
             before,
-            "SRL-15: no pod restarts"
+            "reassignment must not restart pods"
         );
 
         ctx.replace_ds_spec(shares(1, 1)).await?;
-        ctx.wait_for("one group is gone", |state| {
+        ctx.wait_for("one group is deleted", |state| {
             is_settled(state, &[("long", 2), ("short", 2)]) && state.all_uids(&child).len() == 4
         })
         .await?;
@@ -101,20 +96,20 @@ async fn srl_5_srl_15_sta_2_ds_sub_1_sub_4_every_group_belongs_to_one_sub_role()
 }
 
 #[tokio::test]
-async fn srl_17_a_rollout_exchanges_each_sub_role() -> Result<()> {
+async fn rollout_replaces_the_groups_of_each_sub_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(shares(2, 2)).await?;
         wait_for_settled(ctx, "all groups are assigned", &[("long", 4), ("short", 4)]).await?;
         let old = ctx.state().ds_pod_uids("pd");
         ctx.replace_ds_spec(shares(2, 2).image("nginx:1.28"))
             .await?;
-        ctx.wait_for("the rollout is over", |state| {
+        ctx.wait_for("the rollout completes", |state| {
             let pods = state.ds_pod_uids("pd");
             pods.keys().all(|pod| !old.contains_key(pod))
                 && is_settled(state, &[("long", 4), ("short", 4)])
         })
         .await?;
-        ctx.wait_for("its end is told", |state| {
+        ctx.wait_for("the completion event is emitted", |state| {
             state.has_event("Normal", "RollingUpdateCompleted", "slice 0")
         })
         .await
@@ -123,7 +118,7 @@ async fn srl_17_a_rollout_exchanges_each_sub_role() -> Result<()> {
 }
 
 #[tokio::test]
-async fn srl_10_a_sub_role_is_scaled_from_outside_and_the_division_ends() -> Result<()> {
+async fn scales_a_sub_role_externally_then_removes_sub_roles() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let external = json!([
             {"name": "long", "scaling": {"mode": "External"}},
@@ -168,7 +163,7 @@ async fn srl_10_a_sub_role_is_scaled_from_outside_and_the_division_ends() -> Res
 }
 
 #[tokio::test]
-async fn hash_replica_set_removes_a_group_of_the_sub_role_that_shrinks() -> Result<()> {
+async fn hash_scale_down_removes_from_the_shrinking_sub_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let hash = |long, short| {
             shares(long, short).role("decode", json!({"spec": {"groupIdentity": "Hash"}}))

@@ -1,4 +1,4 @@
-//! What is refused of a DisaggregatedSet, by the schema or by the webhook, and how the refusal names the place.
+//! DisaggregatedSet validation by the CRD schema and the webhook.
 
 use anyhow::Result;
 use lws_e2e::{DsBuilder, Kind, on_shared_cluster};
@@ -8,7 +8,6 @@ fn pair() -> DsBuilder {
     DsBuilder::new("pd", &[("prefill", 2), ("decode", 1)])
 }
 
-/// So many roles.
 fn many(count: usize) -> DsBuilder {
     let names: Vec<String> = (0..count).map(|index| format!("r{index}")).collect();
     let roles: Vec<(&str, i64)> = names.iter().map(|name| (name.as_str(), 1)).collect();
@@ -20,7 +19,7 @@ fn with_sub_roles(list: Value) -> DsBuilder {
 }
 
 #[tokio::test]
-async fn ds_cel_1_cel_2_v_16_the_schema_refuses_with_path_and_words() -> Result<()> {
+async fn schema_errors_include_field_path_and_message() -> Result<()> {
     const ZERO_OR_NOT: &str = "replicas must be zero for all non-External unpartitioned roles or non-zero for all non-External unpartitioned roles";
     const EXTERNAL: &str = "replicas must be omitted when scaling.mode is External";
     on_shared_cluster(async |ctx| {
@@ -92,7 +91,7 @@ async fn ds_cel_1_cel_2_v_16_the_schema_refuses_with_path_and_words() -> Result<
 }
 
 #[tokio::test]
-async fn the_webhook_refuses_creates_and_updates_with_all_errors_at_once() -> Result<()> {
+async fn webhook_reports_all_errors_on_create_and_update() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let broken = |set: DsBuilder| {
             let limits = json!({"partition": 1, "maxSurge": 0, "maxUnavailable": 1});

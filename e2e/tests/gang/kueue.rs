@@ -1,6 +1,6 @@
-//! Kueue beside us: its real manager admits groups by quota.
+//! Quota-based admission of groups by a real Kueue manager.
 //!
-//! Groups take 4 CPUs each: 2 for the leader and 1 for each of two workers.
+//! Each group requests 4 CPUs: 2 for the leader and 1 for each of its two workers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ const MANAGED: &str = "kueue.x-k8s.io/managed";
 const GROUP_NAME: &str = "kueue.x-k8s.io/pod-group-name";
 const GROUP_SIZE: &str = "kueue.x-k8s.io/pod-group-total-count";
 const ROLE: &str = "kueue.x-k8s.io/role-hash";
-/// What it writes into templates.
+/// Annotations that Kueue adds to the pod templates.
 const WRITTEN: [(&str, &str); 2] = [
     (
         "kueue.x-k8s.io/pod-suspending-parent",
@@ -50,7 +50,7 @@ fn is_gated(pod: &Object) -> bool {
     pod.has_scheduling_gate(GATE)
 }
 
-/// Groups of a set, each with the number of its pods, of those that are held, and of those that are ready.
+/// Returns the (total, gated, ready) pod counts by group index.
 fn groups(state: &NamespaceState, set: &str) -> BTreeMap<String, (usize, usize, usize)> {
     let mut groups: BTreeMap<_, (usize, usize, usize)> = BTreeMap::new();
     for pod in state.pods_of(set) {
@@ -63,7 +63,8 @@ fn groups(state: &NamespaceState, set: &str) -> BTreeMap<String, (usize, usize, 
     groups
 }
 
-/// Waits until so many groups run and so many wait, each as a whole, and says which wait.
+/// Waits until `run` groups are fully ready and `wait` groups are fully gated. Returns the indexes
+/// of the gated groups.
 async fn wait_for_split(
     ctx: &TestContext,
     set: &str,
@@ -89,7 +90,7 @@ async fn wait_for_split(
         .collect())
 }
 
-/// Whether any pod of a group was seen without the gate since a mark.
+/// Returns whether any pod of a group was observed without Kueue's gate after the mark `since`.
 fn was_let_in(state: &NamespaceState, set: &str, group: &str, since: usize) -> bool {
     state.history()[since..].iter().any(|change| {
         let pod = &change.object;
@@ -100,7 +101,7 @@ fn was_let_in(state: &NamespaceState, set: &str, group: &str, since: usize) -> b
     })
 }
 
-/// KQ-1: what it and the user write into templates reaches the templates of the sets, and the pods.
+/// Asserts that template metadata from Kueue and the user reaches the StatefulSets and pods.
 fn check_templates(state: &NamespaceState, set: &str) {
     let templates = state
         .all(Kind::StatefulSet)
@@ -108,6 +109,7 @@ fn check_templates(state: &NamespaceState, set: &str) {
     let templates = templates.map(|of| of.at("/spec/template/metadata").clone());
     let pods = state.pods_of(set).map(|pod| pod["metadata"].clone());
     let all: Vec<Value> = templates.chain(pods).collect();
+    // One leader StatefulSet, three worker StatefulSets and nine pods.
     assert_eq!(all.len(), 4 + 9);
     for metadata in all {
         for (key, value) in WRITTEN {
@@ -120,7 +122,7 @@ fn check_templates(state: &NamespaceState, set: &str) {
     }
 }
 
-/// KQ-2 to KQ-5: a Workload per group with a set of pods per template; the pods of the group name it.
+/// Asserts that each group's pods reference one Workload, which has a pod set per template.
 fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
     let mut named = BTreeSet::new();
     for pod in state.pods_of(set) {
@@ -144,13 +146,13 @@ fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
     }
 }
 
-/// Names and counts.
+/// Returns the `[name, count]` pairs of a Workload's pod sets.
 fn pod_sets(workload: &Value) -> Value {
     let sets = workload["spec"]["podSets"].as_array().into_iter().flatten();
     sets.map(|of| json!([of["name"], of["count"]])).collect()
 }
 
-/// KQ-7: what it put onto a pod stays, and what it took away does not come back.
+/// Asserts that no pod lost Kueue's label or regained a gate that Kueue removed.
 fn check_nothing_is_reverted(state: &NamespaceState) {
     let mut pods: BTreeMap<&str, (bool, bool)> = BTreeMap::new();
     for change in state
@@ -206,7 +208,7 @@ async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> 
     check_templates(&ctx.state(), "demo");
     check_workloads(&ctx.state(), "demo", &workloads);
     assert!(!was_let_in(&ctx.state(), "demo", waiting, 0));
-    ctx.wait_for("the status tells of the groups that run", |state| {
+    ctx.wait_for("the status counts the running groups", |state| {
         state.lws("demo").int_at("/status/readyReplicas") == 2
     })
     .await?;
@@ -219,7 +221,7 @@ async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> 
     kueue.wait_for_admitted("demo", 3, 3).await
 }
 
-/// Scaling down gives quota back, and scaling up beyond it makes a whole group wait.
+/// Checks that scaling down releases quota and that a group beyond the quota stays fully gated.
 async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     ctx.create(with_leader("other", 1)).await?;
     kueue.wait_for_admitted("other", 1, 0).await?;
@@ -249,14 +251,14 @@ fn with_image(image: &str, max_surge: i64, max_unavailable: i64) -> LwsBuilder {
         .budget(max_surge.into(), max_unavailable.into())
 }
 
-/// UIDs of the Workloads of `demo`.
+/// Returns the UIDs of the Workloads of `demo`.
 async fn workload_uids(kueue: &Kueue<'_>) -> Result<BTreeSet<String>> {
     let workloads = kueue.workloads("demo").await?;
     let uids = workloads.iter().map(|of| of["metadata"]["uid"].to_string());
     Ok(uids.collect())
 }
 
-/// What Kueue counts may not change; images may, group by group under the quota that each has.
+/// Checks that an image update reuses each group's quota. Kueue rejects changes to resources.
 async fn a_rollout_without_surge_needs_no_quota(
     ctx: &TestContext,
     kueue: &Kueue<'_>,
@@ -279,13 +281,13 @@ async fn a_rollout_without_surge_needs_no_quota(
     Ok(())
 }
 
-/// Whether all workers of `demo` have this image.
+/// Returns whether all workers of `demo` use `image`.
 fn runs(state: &NamespaceState, image: &str) -> bool {
     let mut workers = state.pods_of("demo").filter(|pod| !pod.is_leader());
     workers.all(|pod| pod.container("c")["image"] == image)
 }
 
-/// With all quota in use a rollout by surge waits, and takes nothing away meanwhile.
+/// Checks that a surge rollout waits, without deleting pods, while the quota is exhausted.
 async fn a_surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     let before = ctx.state().all_uids("demo");
     let mark = ctx.mark();
@@ -303,8 +305,9 @@ async fn a_surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Resu
         state.group("demo", 2).iter().any(|pod| pod.is_ready())
     })
     .await?;
-    // Kueue may end the surge group too early: once as many groups are updated as the set has, no matter which.
-    ctx.wait_for("as many groups are updated as there shall be", |state| {
+    // Kueue may remove the surge group as soon as `updatedReplicas` reaches `spec.replicas`, even
+    // if an old group remains. Finish the rollout with `maxUnavailable` instead.
+    ctx.wait_for("two groups are updated", |state| {
         state.lws("demo").int_at("/status/updatedReplicas") >= 2
     })
     .await?;
@@ -318,7 +321,7 @@ async fn a_surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Resu
 async fn a_recreated_group_keeps_its_quota(ctx: &TestContext) -> Result<()> {
     let before = ctx.state().uids("demo", 0);
     ctx.restart("demo-0-1", "c").await?;
-    ctx.wait_for("the group is new", |state| {
+    ctx.wait_for("the group is recreated", |state| {
         state.is_replaced("demo", 0, &before)
     })
     .await?;
@@ -337,7 +340,8 @@ async fn the_end_of_a_set_frees_its_quota(ctx: &TestContext, kueue: &Kueue<'_>) 
     kueue.wait_for_admitted("next", 0, 0).await
 }
 
-/// KQ-10, KQ-12: no leader template is made up, and the Workload counts workers that do not exist yet.
+/// Checks that no leader template is defaulted, which would change Kueue's pod sets, and that the
+/// Workload counts workers that do not exist yet.
 async fn groups_without_leader_template(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     let set = queued("plain", 1, 2).spec(json!({"startupPolicy": "LeaderReady"}));
     ctx.create(set).await?;
@@ -361,7 +365,7 @@ async fn the_example_runs(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_available("queued").await
 }
 
-/// KQ-5: Kueue places pods by their worker index, each on the host that it chose.
+/// Checks topology-aware scheduling, in which Kueue assigns hosts by the worker index label.
 async fn workers_on_one_host(ctx: &TestContext) -> Result<()> {
     let topology = json!({"kueue.x-k8s.io/podset-required-topology": "kubernetes.io/hostname"});
     let set = with_leader("placed", 2)

@@ -1,6 +1,6 @@
-//! Native gang scheduling, with the scheduler of Kubernetes itself.
+//! Native gang scheduling with the real kube-scheduler.
 //!
-//! A node of each test's own has a resource of that test's own, so that there is room for so many pods and no more.
+//! Tests limit capacity by adding a node with an extended resource that no other test requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use lws_api::names::{annotation, label};
 use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, RESERVED, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
-/// A set of pods that need one place each on the node of the test.
+/// Builds an LWS whose pods each request one unit of `resource`.
 fn placed(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
     let amounts = json!({resource: "1"});
     let container = json!({
@@ -25,7 +25,7 @@ fn gang(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
     placed(resource, replicas, size).spec(json!({"scheduling": {}}))
 }
 
-/// A node with room for so many pods.
+/// Adds a node with the given capacity of `resource` and returns its name.
 async fn add_places(ctx: &TestContext, resource: &str, places: &str) -> Result<String> {
     let node = format!("{}-node", ctx.namespace());
     let more = json!({resource: places});
@@ -34,7 +34,7 @@ async fn add_places(ctx: &TestContext, resource: &str, places: &str) -> Result<S
     Ok(node)
 }
 
-/// Bound pods by group.
+/// Counts the bound pods by group index.
 fn bound(state: &NamespaceState) -> BTreeMap<String, usize> {
     let mut bound = BTreeMap::new();
     for pod in state.pods_of("demo") {
@@ -48,7 +48,7 @@ fn is_bound(pod: &Object) -> bool {
     !pod.str_at("/spec/nodeName").is_empty()
 }
 
-/// Numbers of bound pods of the groups, the least first.
+/// Returns the number of bound pods in each group, in ascending order.
 fn sizes(state: &NamespaceState) -> Vec<usize> {
     let mut sizes: Vec<_> = bound(state).into_values().collect();
     sizes.sort_unstable();
@@ -71,12 +71,12 @@ fn pod_group(pod: &Object) -> &str {
 }
 
 #[tokio::test]
-async fn gang_nat_48_sch_3_sch_6_a_group_runs_whole_or_has_no_pod_bound() -> Result<()> {
+async fn binds_all_pods_of_a_group_or_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
         const PLACE: &str = "e2e.lws/gang";
         let node = add_places(ctx, PLACE, "5").await?;
         ctx.create(gang(PLACE, 2, 3)).await?;
-        ctx.wait_for("one group runs and the other is refused", |state| {
+        ctx.wait_for("one group runs and the other is unschedulable", |state| {
             sizes(state) == [0, 3] && state.all(Kind::PodGroup).any(is_refused)
         })
         .await?;
@@ -101,7 +101,7 @@ async fn gang_nat_48_sch_3_sch_6_a_group_runs_whole_or_has_no_pod_bound() -> Res
 }
 
 #[tokio::test]
-async fn gang_without_scheduling_the_same_set_leaves_half_a_group() -> Result<()> {
+async fn group_is_partially_bound_without_gang_scheduling() -> Result<()> {
     on_shared_cluster(async |ctx| {
         const PLACE: &str = "e2e.lws/single";
         add_places(ctx, PLACE, "5").await?;
@@ -119,13 +119,13 @@ async fn gang_without_scheduling_the_same_set_leaves_half_a_group() -> Result<()
 }
 
 #[tokio::test]
-async fn gang_nat_36_sch_12_a_whole_set_runs_or_has_no_pod_bound() -> Result<()> {
+async fn whole_set_gang_binds_all_pods_or_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
         const PLACE: &str = "e2e.lws/whole";
         let node = add_places(ctx, PLACE, "5").await?;
         let whole = json!({"scheduling": {"schedulingPolicy": {"gang": {}}}});
         ctx.create(placed(PLACE, 2, 3).spec(whole)).await?;
-        ctx.wait_for("the set is refused", |state| {
+        ctx.wait_for("the set is unschedulable", |state| {
             state.pods_of("demo").count() == 6 && state.all(Kind::PodGroup).any(is_refused)
         })
         .await?;
@@ -164,7 +164,7 @@ async fn whole_set_gang_reschedules_a_group_while_another_is_exhausted() -> Resu
     .await
 }
 
-/// What PodGroups the pods of a set name, each with its least number and the number of pods.
+/// Returns (`minCount`, number of pods) for each PodGroup that the pods of `demo` reference.
 fn named(state: &NamespaceState) -> BTreeMap<String, (i64, usize)> {
     let mut named: BTreeMap<String, (i64, usize)> = BTreeMap::new();
     for pod in state.pods_of("demo").filter(|pod| !pod.is_terminating()) {
@@ -179,7 +179,7 @@ fn named(state: &NamespaceState) -> BTreeMap<String, (i64, usize)> {
 }
 
 #[tokio::test]
-async fn gang_nat_35_nat_44_a_recreated_group_gets_a_pod_group_of_its_own() -> Result<()> {
+async fn recreated_group_gets_a_new_pod_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
         ctx.create_and_wait(set).await?;
@@ -192,7 +192,7 @@ async fn gang_nat_35_nat_44_a_recreated_group_gets_a_pod_group_of_its_own() -> R
         })
         .await?;
         ctx.wait_for(
-            "both groups are whole, and the old PodGroup is gone",
+            "both groups are complete and the old PodGroup is deleted",
             |state| {
                 let after = named(state);
                 after.values().eq([&(2, 2), &(2, 2)])
@@ -210,7 +210,7 @@ async fn gang_nat_35_nat_44_a_recreated_group_gets_a_pod_group_of_its_own() -> R
 }
 
 #[tokio::test]
-async fn gang_nat_47_hash_groups_are_gangs_too() -> Result<()> {
+async fn each_hash_group_has_its_own_pod_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let both = json!({"groupIdentity": "Hash", "scheduling": {}});
         let set = LwsBuilder::new("demo", 2, 3).spec(both);
@@ -219,21 +219,18 @@ async fn gang_nat_47_hash_groups_are_gangs_too() -> Result<()> {
         assert_eq!(before.values().collect::<Vec<_>>(), [&(3, 3), &(3, 3)]);
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for(
-            "two whole groups are left, with PodGroups of their own",
-            |state| {
-                let after = named(state);
-                after.values().eq([&(3, 3), &(3, 3)])
-                    && after.keys().all(|name| !before.contains_key(name))
-            },
-        )
+        ctx.wait_for("two complete groups remain, with new PodGroups", |state| {
+            let after = named(state);
+            after.values().eq([&(3, 3), &(3, 3)])
+                && after.keys().all(|name| !before.contains_key(name))
+        })
         .await
     })
     .await
 }
 
 #[tokio::test]
-async fn gang_nat_57_nat_58_a_role_of_a_disaggregated_set_is_a_gang() -> Result<()> {
+async fn disaggregated_set_roles_are_gang_scheduled() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let role = |name: &str, scheduling: Value| {
             let mut spec = LwsBuilder::new(name, 1, 2).json()["spec"].clone();
@@ -270,7 +267,7 @@ async fn gang_nat_57_nat_58_a_role_of_a_disaggregated_set_is_a_gang() -> Result<
     .await
 }
 
-/// Reason of the condition that tells of the objects of gang scheduling.
+/// Returns the reason of the `WorkloadSchedulingCreated` condition.
 fn reason(state: &NamespaceState) -> Option<Value> {
     let set = state.find(Kind::Lws, "demo")?;
     let condition = set.condition_entry("WorkloadSchedulingCreated")?;
@@ -278,7 +275,7 @@ fn reason(state: &NamespaceState) -> Option<Value> {
 }
 
 #[tokio::test]
-async fn gang_nat_53_api_12_a_deleted_pod_group_is_told_and_made_anew() -> Result<()> {
+async fn deleted_pod_group_is_reported_and_replaced() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2).spec(json!({"scheduling": {}}));
         ctx.create_and_wait(set).await?;
@@ -293,18 +290,18 @@ async fn gang_nat_53_api_12_a_deleted_pod_group_is_told_and_made_anew() -> Resul
         };
         assert!(name.starts_with(&workload), "{name} {workload}");
         ctx.delete(Kind::PodGroup, &name).await?;
-        ctx.wait_for("the end of the PodGroup is told", |state| {
+        ctx.wait_for("the terminating PodGroup is reported", |state| {
             reason(state) == Some(json!("PodGroupCleanupBlocked"))
                 && state.has_event("Warning", "PodGroupCleanupBlocked", &name)
         })
         .await?;
         ctx.restart("demo-0-1", "c").await?;
-        ctx.wait_for("the next incarnation has one", |state| {
+        ctx.wait_for("the recreated group has a PodGroup", |state| {
             reason(state) == Some(json!("SchedulingPrerequisitesCreated"))
         })
         .await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for("the old one went with its pods", |state| {
+        ctx.wait_for("the old PodGroup is deleted", |state| {
             !state.has(Kind::PodGroup, &name)
         })
         .await
@@ -313,7 +310,7 @@ async fn gang_nat_53_api_12_a_deleted_pod_group_is_told_and_made_anew() -> Resul
 }
 
 #[tokio::test]
-async fn gang_nat_55_nat_56_a_set_is_scheduled_by_the_workload_of_its_owner() -> Result<()> {
+async fn uses_the_workload_of_the_owner() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "train"}});
         let uid = ctx.create(owner).await?.uid().to_owned();
@@ -326,7 +323,7 @@ async fn gang_nat_55_nat_56_a_set_is_scheduled_by_the_workload_of_its_owner() ->
         let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
         ctx.create(set.metadata(uses)).await?;
         ctx
-            .wait_for("the missing Workload is told", |state| {
+            .wait_for("the missing Workload is reported", |state| {
                 reason(state) == Some(json!("ParentWorkloadNotReady"))
             })
             .await?;

@@ -1,4 +1,4 @@
-//! Gang scheduling that is asked for where it is not available.
+//! Gang scheduling with a disabled feature gate or an unsupported spec.
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, on_own_cluster};
@@ -17,8 +17,8 @@ fn counts(state: &NamespaceState) -> Vec<i64> {
 }
 
 #[tokio::test]
-async fn ops_cfg_9_fg_2_c30_gang_scheduling_asked_for_but_not_available() -> Result<()> {
-    on_own_cluster("c30", async |ctx| {
+async fn disabled_gate_rejects_new_gangs_but_keeps_existing_ones() -> Result<()> {
+    on_own_cluster("gang-gate", async |ctx| {
         let plain = || LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
         ctx.env().terminate_manager()?;
         let without_gate = json!({"gangSchedulingManagement": {"schedulerProvider": "kubernetes"}});

@@ -1,5 +1,7 @@
-//! Gang scheduling by Volcano. Its PodGroup is a CRD of these tests, and pods are placed by the scheduler of Kubernetes: what is looked at is what
-//! Volcano would go by.
+//! Gang scheduling with the Volcano provider.
+//!
+//! Volcano itself does not run. The test installs a PodGroup CRD and checks the objects that
+//! Volcano would read, while kube-scheduler binds the pods.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +25,7 @@ fn api(ctx: &TestContext) -> Api<DynamicObject> {
     Api::namespaced_with(ctx.client(), ctx.namespace(), &resource)
 }
 
-/// PodGroups of a set that are there to stay, by name.
+/// Returns the non-terminating PodGroups of an LWS by name.
 async fn groups(ctx: &TestContext, set: &str) -> Result<BTreeMap<String, Value>> {
     let list = api(ctx).list(&Default::default()).await?;
     let mut groups = BTreeMap::new();
@@ -39,7 +41,7 @@ async fn groups(ctx: &TestContext, set: &str) -> Result<BTreeMap<String, Value>>
     Ok(groups)
 }
 
-/// The only PodGroup of a set.
+/// Returns the only PodGroup of an LWS.
 async fn group(ctx: &TestContext, set: &str) -> Result<Value> {
     let groups = groups(ctx, set).await?;
     assert_eq!(groups.len(), 1, "{groups:?}");
@@ -57,7 +59,8 @@ fn version(object: &Value) -> u64 {
     version.parse().unwrap_or_default()
 }
 
-/// Version with which a StatefulSet was created; a PodGroup keeps the one of its creation.
+/// Returns the resource version at which a StatefulSet was created. The PodGroups are never updated
+/// here, so comparing versions shows which object was created first.
 fn created(ctx: &TestContext, stateful_set: &str) -> u64 {
     let state = ctx.state();
     let mut history = state.history().iter();
@@ -66,7 +69,7 @@ fn created(ctx: &TestContext, stateful_set: &str) -> u64 {
     first.map_or(0, |change| version(change.object.json()))
 }
 
-/// What config/components/volcano adds to the manager's role.
+/// Grants the manager the permissions that `config/components/volcano` adds.
 async fn allow_pod_groups(ctx: &TestContext) -> Result<()> {
     let roles: Api<ClusterRole> = Api::all(ctx.client());
     let mut role = roles.get(ROLE).await?;
@@ -92,7 +95,7 @@ fn configured() -> Value {
     })
 }
 
-/// A set with the annotations of Volcano, whose pods ask for `cpu`.
+/// Builds an LWS with Volcano annotations whose group requests 5 CPUs in total.
 fn demo() -> LwsBuilder {
     let template = |cpu: &str| {
         json!({"spec": {"containers": [
@@ -107,7 +110,7 @@ fn demo() -> LwsBuilder {
 }
 
 #[tokio::test]
-async fn gang_vol_3_vol_14_pod_groups_of_volcano() -> Result<()> {
+async fn manages_the_lifecycle_of_pod_groups() -> Result<()> {
     on_own_cluster("volcano", async |ctx| {
         ctx.env().terminate_manager()?;
         allow_pod_groups(ctx).await?;
@@ -118,13 +121,13 @@ async fn gang_vol_3_vol_14_pod_groups_of_volcano() -> Result<()> {
         hash_groups_have_theirs_too(ctx).await?;
         they_follow_revision_and_recreation(ctx).await?;
         a_foreign_one_is_told_about(ctx).await?;
-        wait_for("PodGroups that nothing needs are gone", async || {
+        wait_for("unused PodGroups are deleted", async || {
             let now = groups(ctx, "typed").await?;
             Ok(now.len() == 2 && old.keys().all(|name| !now.contains_key(name)))
         })
         .await?;
         ctx.delete(Kind::Lws, "typed").await?;
-        wait_for("PodGroups go with their set", async || {
+        wait_for("PodGroups are deleted with their LWS", async || {
             Ok(groups(ctx, "typed").await?.is_empty())
         })
         .await
@@ -134,7 +137,7 @@ async fn gang_vol_3_vol_14_pod_groups_of_volcano() -> Result<()> {
 
 async fn nothing_runs_without_the_crd(ctx: &TestContext) -> Result<()> {
     ctx.create(demo()).await?;
-    ctx.wait_for("the group is held up", |state| {
+    ctx.wait_for("the missing API is reported", |state| {
         state.has_event("Warning", "APINotAvailable", "scheduling.volcano.sh")
     })
     .await?;
@@ -175,7 +178,8 @@ async fn the_pod_group_says_what_volcano_needs(ctx: &TestContext) -> Result<()> 
     Ok(())
 }
 
-/// Returns the PodGroups of a revision that is being replaced.
+/// Checks that `spec.scheduling` creates PodGroups before the leaders, then rolls out an update.
+/// Returns the PodGroups of the old revision.
 async fn a_set_with_scheduling_has_them_first(
     ctx: &TestContext,
 ) -> Result<BTreeMap<String, Value>> {
@@ -250,7 +254,7 @@ async fn a_foreign_one_is_told_about(ctx: &TestContext) -> Result<()> {
     }))
     .await?;
     ctx.scale("demo", 2).await?;
-    ctx.wait_for("somebody else's PodGroup is told about", |state| {
+    ctx.wait_for("the foreign PodGroup is reported", |state| {
         state.has_event("Warning", "UnexpectedPodGroupOwner", &name)
     })
     .await?;
@@ -258,7 +262,7 @@ async fn a_foreign_one_is_told_about(ctx: &TestContext) -> Result<()> {
     api(ctx).delete(&name, &DeleteParams::default()).await?;
     ctx.wait_for_available("demo").await?;
     ctx.scale("demo", 1).await?;
-    wait_for("it goes with its leader", async || {
+    wait_for("the PodGroup is deleted with its leader", async || {
         Ok(groups(ctx, "demo").await?.len() == 1)
     })
     .await

@@ -1,4 +1,4 @@
-//! What is refused, and how it is said.
+//! LeaderWorkerSet validation and defaulting through a real API server.
 
 use anyhow::Result;
 use lws_api::names::annotation;
@@ -12,7 +12,7 @@ const MAX_SURGE: &str = "spec.rolloutStrategy.rollingUpdateConfiguration.maxSurg
 const SUBGROUP_SIZE: &str = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
 
 #[tokio::test]
-async fn c01_replica_bounds() -> Result<()> {
+async fn rejects_replicas_and_size_out_of_range() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for replicas in [-1, 1_000_001] {
             let denial = ctx
@@ -37,7 +37,7 @@ async fn c01_replica_bounds() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c02_budgets() -> Result<()> {
+async fn validates_max_unavailable_and_max_surge() -> Result<()> {
     let table = [
         (2, json!(0), json!(0), Some((MAX_UNAVAILABLE, "maxSurge"))),
         (
@@ -82,7 +82,7 @@ fn subgroups(policy: Value) -> LwsBuilder {
 }
 
 #[tokio::test]
-async fn c03_half_filled_subgroups() -> Result<()> {
+async fn validates_the_subgroup_policy() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let denied = [
             (json!({}), "required"),
@@ -125,7 +125,7 @@ async fn c03_half_filled_subgroups() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c03_subgroups_cannot_be_changed_later() -> Result<()> {
+async fn subgroup_size_is_immutable() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let policy =
             |value: Value| json!({"spec": {"leaderWorkerTemplate": {"subGroupPolicy": value}}});
@@ -149,7 +149,7 @@ async fn c03_subgroups_cannot_be_changed_later() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c05_names() -> Result<()> {
+async fn rejects_invalid_names_and_warns_about_long_ones() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for name in [&"a".repeat(64), &"a".repeat(60), "1demo", "de.mo"] {
             let denial = ctx
@@ -172,7 +172,7 @@ async fn c05_names() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c22_budget_needs_a_recreating_policy() -> Result<()> {
+async fn validates_max_group_restarts() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let policies = [
             json!({"maxGroupRestarts": 1, "restartPolicy": "None"}),
@@ -190,7 +190,7 @@ async fn c22_budget_needs_a_recreating_policy() -> Result<()> {
 }
 
 #[tokio::test]
-async fn defaults_are_filled_in() -> Result<()> {
+async fn applies_defaults() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let mut manifest = LwsBuilder::new("demo", 1, 1).json();
         let spec = manifest["spec"].as_object_mut();

@@ -1,4 +1,4 @@
-//! The real HorizontalPodAutoscaler. A CRD whose objects the test writes stands in for a metrics server.
+//! Scaling by a real HorizontalPodAutoscaler. A `PodMetrics` CRD replaces the metrics server.
 
 use anyhow::Result;
 use jiff::Timestamp;
@@ -40,7 +40,8 @@ pub(crate) async fn serve_metrics(ctx: &TestContext) -> Result<()> {
     Ok(())
 }
 
-/// Reports what the pods of a set use: each leader that much, each worker a hundred times as much.
+/// Reports CPU usage for the pods of an LWS. Workers report 100 times the leader's usage, so
+/// counting them by mistake changes the autoscaler's decision.
 pub(crate) async fn report_usage(
     ctx: &TestContext,
     set: &str,
@@ -78,7 +79,7 @@ async fn wait_for_replicas(ctx: &TestContext, replicas: i64) -> Result<()> {
     ctx.wait_for_available("demo").await
 }
 
-/// The autoscaler counts leaders only, and changes the number of groups.
+/// Checks that the autoscaler changes the number of groups based on leader metrics only.
 async fn scaled_by_the_cpu_of_leaders(ctx: &TestContext, set: LwsBuilder) -> Result<()> {
     serve_metrics(ctx).await?;
     let containers = json!([
@@ -121,22 +122,21 @@ async fn scaled_by_the_cpu_of_leaders(ctx: &TestContext, set: LwsBuilder) -> Res
     assert_eq!(most, Some(3), "workers do not count");
     let revisions = state.revisions_of("demo");
     let names: Vec<_> = revisions.iter().map(|revision| revision.name()).collect();
-    assert_eq!(names, [revision], "scaling is no template change");
+    assert_eq!(names, [revision], "scaling must not create a revision");
     assert!(!state.has_event("Warning", "SelectorRequired", ""));
     Ok(())
 }
 
 #[tokio::test]
-async fn c25_autoscaler_scales_groups_by_the_cpu_of_their_leaders() -> Result<()> {
+async fn scales_ordinal_groups_by_leader_cpu() -> Result<()> {
     on_shared_cluster(async |ctx| {
         scaled_by_the_cpu_of_leaders(ctx, LwsBuilder::new("demo", 1, 2)).await
     })
     .await
 }
 
-/// HASH-51: the selector finds the leaders of the Deployment.
 #[tokio::test]
-async fn c25_hash_51_autoscaler_scales_a_set_with_hash_identity() -> Result<()> {
+async fn scales_hash_groups_by_leader_cpu() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2).spec(json!({"groupIdentity": "Hash"}));
         scaled_by_the_cpu_of_leaders(ctx, set).await

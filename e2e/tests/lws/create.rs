@@ -1,4 +1,4 @@
-//! What a new set consists of.
+//! Objects created for a new LeaderWorkerSet.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use serde_json::json;
 const SAMPLE: &str = "leaderworkerset-sample";
 
 #[tokio::test]
-async fn sample_has_the_objects_of_the_readme() -> Result<()> {
+async fn sample_creates_the_documented_objects() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/nginx/lws.yaml");
         ctx.kubectl(&["apply", "-f", example]).await?;
@@ -61,7 +61,7 @@ async fn size_one_has_leaders_only() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c01_zero_replicas_are_available() -> Result<()> {
+async fn zero_replicas_are_available() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 0, 2)).await?;
         ctx.wait_for_steady_state().await?;
@@ -134,7 +134,7 @@ async fn unique_subdomains_have_a_service_for_each_group() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c05_name_of_fifty_characters_works() -> Result<()> {
+async fn name_of_fifty_characters_works() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let name = "a".repeat(50);
         ctx.create(LwsBuilder::new(&name, 1, 2)).await?;
@@ -158,7 +158,7 @@ async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
         let position = log.position()?;
         let pod = json!({"spec": {"priorityClassName": "missing"}});
         ctx.create(LwsBuilder::new(&name, 1, 2).pod(pod)).await?;
-        ctx.wait_for("the API server refuses the leader", |state| {
+        ctx.wait_for("the API server rejects the leader", |state| {
             state.has_event(
                 "Warning",
                 "FailedCreate",
@@ -206,7 +206,7 @@ fn assert_has_all_labels(pod: &Object) {
 }
 
 #[tokio::test]
-async fn c07_variables_of_the_user_follow_the_injected_ones() -> Result<()> {
+async fn injected_env_vars_precede_user_env_vars() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let variables = json!([
             {"name": "FOO", "value": "$(LWS_LEADER_ADDRESS):80"},
@@ -258,7 +258,7 @@ async fn c07_variables_of_the_user_follow_the_injected_ones() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c07_only_pods_of_sets_are_touched() -> Result<()> {
+async fn webhook_ignores_pods_without_the_name_label() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let pod = |labels| {
             json!({

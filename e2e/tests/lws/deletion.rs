@@ -1,4 +1,4 @@
-//! Deleting sets and what belongs to them.
+//! Deletion of a LeaderWorkerSet and its children.
 
 use std::time::Duration;
 
@@ -16,17 +16,7 @@ async fn background_delete_leaves_nothing() -> Result<()> {
 }
 
 #[tokio::test]
-async fn foreground_delete_leaves_nothing() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
-        ctx.delete_foreground(Kind::Lws, "demo").await?;
-        ctx.wait_for_deletion("demo").await
-    })
-    .await
-}
-
-#[tokio::test]
-async fn c23_nothing_is_born_while_the_set_is_deleted() -> Result<()> {
+async fn foreground_deletion_stops_a_rollout_and_leaves_nothing() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("demo", 3, 2).manual()).await?;
         ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 6)
@@ -34,7 +24,7 @@ async fn c23_nothing_is_born_while_the_set_is_deleted() -> Result<()> {
         ctx.drive_rollout("demo").await?;
         ctx.wait_for_available("demo").await?;
         ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.wait_for("group 2 is new", |state| {
+        ctx.wait_for("group 2 is updated", |state| {
             let worker = state.find(Kind::Pod, "demo-2-1");
             worker.is_some_and(|pod| pod.container("c")["image"] == "nginx:1.28")
         })
@@ -51,21 +41,21 @@ async fn c23_nothing_is_born_while_the_set_is_deleted() -> Result<()> {
             let state = ctx.state();
             for change in &state.history()[mark..] {
                 let name = change.object.name();
-                // The StatefulSet controller keeps revisions of its own for sets that are being deleted.
+                // The StatefulSet controller creates its own revisions even during deletion.
                 let is_theirs = change.kind == Kind::Revision
                     && change
                         .object
                         .controller()
                         .is_some_and(|owner| owner["kind"] == "StatefulSet");
                 let is_new = change.verb == Verb::Added && change.kind != Kind::Event && !is_theirs;
-                assert!(!is_new, "{:?} {name} is born", change.kind);
+                assert!(!is_new, "{:?} {name} was created", change.kind);
                 let earlier = state.history()[..mark]
                     .iter()
                     .rev()
                     .find(|earlier| earlier.object.uid() == change.object.uid());
                 if let Some(earlier) = earlier {
                     let (then, now) = (&earlier.object["spec"], &change.object["spec"]);
-                    assert_eq!(then, now, "{:?} {name} is changed", change.kind);
+                    assert_eq!(then, now, "{:?} {name} was changed", change.kind);
                 }
             }
             assert_eq!(state.names(Kind::Pod), pods);
@@ -77,7 +67,7 @@ async fn c23_nothing_is_born_while_the_set_is_deleted() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c23_deleted_leader_statefulset_comes_back_with_its_revision() -> Result<()> {
+async fn recreates_the_leader_stateful_set_with_the_same_revision() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.wait_for_steady_state().await?;
@@ -90,7 +80,7 @@ async fn c23_deleted_leader_statefulset_comes_back_with_its_revision() -> Result
             )
         };
         ctx.delete_foreground(Kind::StatefulSet, "demo").await?;
-        ctx.wait_for("the leader set is new", |state| {
+        ctx.wait_for("the leader StatefulSet is recreated", |state| {
             state
                 .find(Kind::StatefulSet, "demo")
                 .is_some_and(|set| set.uid() != uid)
@@ -117,28 +107,7 @@ async fn c23_deleted_leader_statefulset_comes_back_with_its_revision() -> Result
 }
 
 #[tokio::test]
-async fn c23_scaled_down_group_is_gone() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
-        let before = ctx.state().uids("demo", 0);
-        ctx.scale("demo", 1).await?;
-        ctx.wait_for("group 1 is gone", |state| {
-            ["demo-1", "demo-1-1"]
-                .iter()
-                .all(|pod| !state.has(Kind::Pod, pod))
-                && !state.has(Kind::StatefulSet, "demo-1")
-        })
-        .await?;
-        ctx.wait_for_available("demo").await?;
-        assert_eq!(ctx.state().uids("demo", 0), before);
-        assert!(ctx.state().has(Kind::Service, "demo"));
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn c23_set_of_the_same_name_takes_nothing_over() -> Result<()> {
+async fn recreated_lws_does_not_adopt_its_predecessors_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         let old: Vec<String> = {

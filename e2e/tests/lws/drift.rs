@@ -1,4 +1,4 @@
-//! Children that were deleted or changed by others.
+//! Repair of children that another client deleted or modified.
 
 use anyhow::Result;
 use lws_api::names::label;
@@ -13,12 +13,12 @@ async fn start(ctx: &TestContext) -> Result<()> {
 }
 
 #[tokio::test]
-async fn c26_deleted_service_comes_back() -> Result<()> {
+async fn recreates_a_deleted_service() -> Result<()> {
     on_shared_cluster(async |ctx| {
         start(ctx).await?;
         let uid = ctx.state().get(Kind::Service, "demo").uid().to_owned();
         ctx.delete(Kind::Service, "demo").await?;
-        ctx.wait_for("the Service is new", |state| {
+        ctx.wait_for("the Service is recreated", |state| {
             state
                 .find(Kind::Service, "demo")
                 .is_some_and(|service| service.uid() != uid)
@@ -37,13 +37,13 @@ async fn c26_deleted_service_comes_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c26_deleted_worker_set_comes_back_alone() -> Result<()> {
+async fn recreates_the_worker_stateful_set_and_keeps_the_leader() -> Result<()> {
     on_shared_cluster(async |ctx| {
         start(ctx).await?;
         let before = ctx.state().uids("demo", 0);
         let uid = ctx.state().stateful_set("demo-0").uid().to_owned();
         ctx.delete(Kind::StatefulSet, "demo-0").await?;
-        ctx.wait_for("set and worker are new", |state| {
+        ctx.wait_for("the StatefulSet and worker are recreated", |state| {
             let set = state.find(Kind::StatefulSet, "demo-0");
             let worker = state.find(Kind::Pod, "demo-0-1");
             set.is_some_and(|set| set.uid() != uid)
@@ -58,7 +58,7 @@ async fn c26_deleted_worker_set_comes_back_alone() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c26_replicas_set_by_hand_are_set_back() -> Result<()> {
+async fn reverts_manual_scaling_of_the_leader_stateful_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
         start(ctx).await?;
         let before = ctx.state().uids("demo", 0);
@@ -78,7 +78,7 @@ async fn c26_replicas_set_by_hand_are_set_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c26_orphaned_leader_set_is_adopted() -> Result<()> {
+async fn adopts_an_orphaned_leader_stateful_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
         start(ctx).await?;
         let before = ctx.state().uids("demo", 0);
@@ -89,7 +89,7 @@ async fn c26_orphaned_leader_set_is_adopted() -> Result<()> {
             json!({"metadata": {"ownerReferences": null}}),
         )
         .await?;
-        ctx.wait_for("the leader set has its owner again", |state| {
+        ctx.wait_for("the leader StatefulSet is adopted", |state| {
             let owner = state.lws("demo");
             state.stateful_set("demo").is_controlled_by(owner)
         })
@@ -109,7 +109,7 @@ async fn c26_orphaned_leader_set_is_adopted() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c26_service_is_repaired_and_keeps_other_edits() -> Result<()> {
+async fn service_is_repaired_and_keeps_other_edits() -> Result<()> {
     on_shared_cluster(async |ctx| {
         start(ctx).await?;
         let edit = json!({

@@ -7,7 +7,7 @@ use lws_api::names::{annotation, label};
 use lws_e2e::{Kind, LwsBuilder, RESERVED, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
-/// No scheduler has this name, so that the test decides.
+/// A nonexistent scheduler, which lets the test bind the pods itself.
 const BY_HAND: &str = "by-hand";
 
 fn template(scheduler: &str) -> Value {
@@ -31,7 +31,7 @@ async fn bind(ctx: &TestContext, pod: &str, node: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn c29_node_without_the_label_holds_only_its_group() -> Result<()> {
+async fn node_without_the_topology_label_blocks_only_its_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let node = format!("n1-{}", ctx.namespace());
         let rack = format!("rack-of-{}", ctx.namespace());

@@ -1,4 +1,4 @@
-//! Objects that are not ours under names that we need, and objects that do not concern us.
+//! Objects that the controller does not own, with and without conflicting names.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use lws_api::names::{annotation, label};
 use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
-/// A StatefulSet with nothing of ours.
+/// Builds a StatefulSet without LWS labels or owner references.
 fn stateful_set(name: &str) -> Value {
     json!({
         "apiVersion": "apps/v1",
@@ -26,7 +26,7 @@ fn stateful_set(name: &str) -> Value {
     })
 }
 
-/// All that must stay of a foreign object.
+/// Returns the fields of a foreign object that must not change.
 fn essence(object: &Object) -> Value {
     json!([
         object.uid(),
@@ -37,7 +37,7 @@ fn essence(object: &Object) -> Value {
     ])
 }
 
-/// A foreign object that must survive everything.
+/// Creates a foreign object and returns its name and the fields that must not change.
 async fn foreign(ctx: &TestContext, kind: Kind, object: Value) -> Result<(String, Value)> {
     let created = ctx.create(object).await?;
     let name = created.name().to_owned();
@@ -47,7 +47,7 @@ async fn foreign(ctx: &TestContext, kind: Kind, object: Value) -> Result<(String
 }
 
 #[tokio::test]
-async fn c06_foreign_service_stays_and_pods_run() -> Result<()> {
+async fn foreign_service_is_unchanged_and_pods_run() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let service = json!({
             "apiVersion": "v1",
@@ -58,7 +58,7 @@ async fn c06_foreign_service_stays_and_pods_run() -> Result<()> {
         let (name, before) = foreign(ctx, Kind::Service, service).await?;
         ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
         ctx.wait_for(
-            "the pods run and the Service is complained about",
+            "the pods run and the Service conflict is reported",
             |state| {
                 state.pods_of("demo").filter(|pod| pod.is_ready()).count() == 2
                     && state.has_event("Warning", "FailedCreate", "service")
@@ -66,7 +66,7 @@ async fn c06_foreign_service_stays_and_pods_run() -> Result<()> {
         )
         .await?;
         ctx.delete(Kind::Lws, "demo").await?;
-        ctx.wait_for("the rest is gone", |state| {
+        ctx.wait_for("the rest is deleted", |state| {
             state.names(Kind::Pod).is_empty() && state.names(Kind::StatefulSet).is_empty()
         })
         .await?;
@@ -77,11 +77,11 @@ async fn c06_foreign_service_stays_and_pods_run() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c06_foreign_leader_set_is_waited_for() -> Result<()> {
+async fn waits_while_the_leader_stateful_set_name_is_taken() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let (name, before) = foreign(ctx, Kind::StatefulSet, stateful_set("demo")).await?;
         ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.wait_for("it is complained about", |state| {
+        ctx.wait_for("the conflict is reported", |state| {
             ["FailedCreate", "FailedUpdate"].iter().any(|reason| {
                 state.has_event(
                     "Warning",
@@ -105,11 +105,11 @@ async fn c06_foreign_leader_set_is_waited_for() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c06_foreign_worker_set_is_waited_for() -> Result<()> {
+async fn waits_while_a_worker_stateful_set_name_is_taken() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let (name, before) = foreign(ctx, Kind::StatefulSet, stateful_set("demo-0")).await?;
         ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.wait_for("it is complained about", |state| {
+        ctx.wait_for("the conflict is reported", |state| {
             state.has_event("Warning", "FailedCreate", "is not controlled by Pod demo-0")
         })
         .await?;
@@ -128,7 +128,7 @@ async fn c06_foreign_worker_set_is_waited_for() -> Result<()> {
     .await
 }
 
-/// ORD-133: group 0 of `a` and the set `a-0` need the same names.
+/// Group 0 of LWS `a` and the leaders of LWS `a-0` both need a StatefulSet named `a-0`.
 #[tokio::test]
 async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -150,7 +150,7 @@ async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
         };
         let before = objects(ctx);
         ctx.create(LwsBuilder::new("a-0", 2, 2)).await?;
-        ctx.wait_for("the second set complains", |state| {
+        ctx.wait_for("the second LWS reports the conflict", |state| {
             state.has_event(
                 "Warning",
                 "FailedCreate",
@@ -163,10 +163,10 @@ async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
         assert!(ctx.state().is_available("a"));
         assert!(!ctx.state().lws("a-0").is("Available"));
 
-        // The first set's failures stay its own: its group is recreated and keeps its names.
+        // Recreating the group frees its names briefly. The second LWS must not take them.
         let group = ctx.state().uids("a", 0);
         ctx.restart("a-0-1", "c").await?;
-        ctx.wait_for("the group is made anew", |state| {
+        ctx.wait_for("the group is recreated", |state| {
             state.is_replaced("a", 0, &group)
         })
         .await?;
@@ -184,7 +184,7 @@ async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
 }
 
 #[tokio::test]
-async fn colliding_sets_born_together_converge_to_one_owner_each() -> Result<()> {
+async fn colliding_sets_created_together_keep_stable_ownership() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("a-0", 1, 2)).await?;
         ctx.create(LwsBuilder::new("a", 1, 2)).await?;
@@ -202,7 +202,7 @@ async fn colliding_sets_born_together_converge_to_one_owner_each() -> Result<()>
             assert_eq!(
                 state.observed_uids(Kind::StatefulSet, "a-0").len(),
                 1,
-                "nobody fights"
+                "the StatefulSet must not be recreated"
             );
         }
         ctx.delete(Kind::Lws, "a-0").await?;
@@ -228,7 +228,7 @@ async fn leader_template_with_a_leader_name_is_denied() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c35_pods_that_only_look_like_leaders_get_no_chain() -> Result<()> {
+async fn pod_with_copied_leader_labels_creates_no_nested_groups() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         let mut impostor = stateful_set("other");
@@ -261,7 +261,7 @@ async fn c35_pods_that_only_look_like_leaders_get_no_chain() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c36_objects_of_others_are_no_concern() -> Result<()> {
+async fn unrelated_objects_cause_no_requests_warnings_or_events() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let log = ctx.env().audit_log();
         let position = log.position()?;

@@ -1,6 +1,7 @@
-//! Groups with Hash identity: leaders made by a Deployment, told apart by keys.
+//! Hash identity, in which a Deployment creates the leaders and a key identifies each group.
 //!
-//! The nodes do not set readiness gates: a leader is Ready only if the manager says that its group is.
+//! The fake nodes do not set readiness gate conditions, so a leader becomes Ready only after the
+//! manager marks its group as ready.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ fn hash(replicas: i64, size: i64) -> LwsBuilder {
     LwsBuilder::new("demo", replicas, size).spec(json!({"groupIdentity": "Hash"}))
 }
 
-/// Leaders that are not on their way out, by name, with their UIDs.
+/// Returns the UIDs of the non-terminating leaders by name.
 fn leaders(state: &NamespaceState) -> BTreeMap<String, String> {
     state
         .pods_of("demo")
@@ -35,7 +36,7 @@ fn is_gated(pod: &Object) -> bool {
     pod.has_scheduling_gate(REPLACEMENT_GATE)
 }
 
-/// A worker of the first group, and its leader.
+/// Returns the names of the first worker and its leader.
 fn a_worker(ctx: &TestContext) -> Result<(String, String)> {
     let state = ctx.state();
     let worker = state
@@ -49,8 +50,7 @@ fn a_worker(ctx: &TestContext) -> Result<(String, String)> {
 }
 
 #[tokio::test]
-async fn lws_api_15_lws_api_30_hash_12_hash_27_a_set_gets_a_deployment_and_worker_sets_named_after_keys()
--> Result<()> {
+async fn creates_leader_deployment_and_names_workers_by_group_key() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(2, 3)).await?;
         ctx.wait_for_available("demo").await?;
@@ -86,7 +86,7 @@ async fn lws_api_15_lws_api_30_hash_12_hash_27_a_set_gets_a_deployment_and_worke
 }
 
 #[tokio::test]
-async fn c34_scale_down_removes_the_broken_group_and_keeps_the_healthy_ones() -> Result<()> {
+async fn scale_down_removes_the_unready_group_first() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(3, 2)).await?;
         ctx.wait_for_available("demo").await?;
@@ -100,7 +100,7 @@ async fn c34_scale_down_removes_the_broken_group_and_keeps_the_healthy_ones() ->
         .await?;
         ctx.scale("demo", 2).await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for("the broken group is gone", |state| {
+        ctx.wait_for("the broken group is deleted", |state| {
             state.pods_of("demo").count() == 4 && state.all(Kind::StatefulSet).count() == 2
         })
         .await?;
@@ -110,7 +110,7 @@ async fn c34_scale_down_removes_the_broken_group_and_keeps_the_healthy_ones() ->
     .await
 }
 
-/// The fewest leaders that were Ready at any time since a mark.
+/// Returns the minimum number of Ready leaders after the mark `since`.
 fn fewest_ready_leaders(state: &NamespaceState, since: usize) -> usize {
     let mut ready: BTreeSet<&str> = BTreeSet::new();
     let mut fewest = usize::MAX;
@@ -131,17 +131,17 @@ fn fewest_ready_leaders(state: &NamespaceState, since: usize) -> usize {
 }
 
 #[tokio::test]
-async fn hash_52_hash_57_a_rollout_without_unavailable_groups_never_drops_below_20() -> Result<()> {
+async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(20, 2).budget(json!(1), json!(0))).await?;
         ctx.wait_for_available("demo").await?;
         let before = leaders(&ctx.state());
         let mark = ctx.mark();
         ctx.update_image("demo", "nginx:1.28").await?;
-        // Twenty groups, one after the other.
+        // The 20 groups are replaced sequentially.
         let limit = std::time::Duration::from_secs(600);
         let is_over = |state: &NamespaceState| state.is_available("demo");
-        ctx.wait_for_within(limit, "the rollout is over", is_over)
+        ctx.wait_for_within(limit, "the rollout completes", is_over)
             .await?;
         let state = ctx.state();
         assert_eq!(fewest_ready_leaders(&state, mark), 20);
@@ -158,7 +158,7 @@ async fn hash_52_hash_57_a_rollout_without_unavailable_groups_never_drops_below_
 #[tokio::test]
 async fn changed_placement_rolls_by_surge() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        // One group, so that the old and the new one find racks of their own on three nodes.
+        // Use one group so that the old and new groups each get a rack on the three nodes.
         ctx.create(hash(1, 2).budget(json!(1), json!(0))).await?;
         ctx.wait_for_available("demo").await?;
         for topology in [json!("rack"), json!(null)] {
@@ -181,7 +181,7 @@ async fn changed_placement_rolls_by_surge() -> Result<()> {
 }
 
 #[tokio::test]
-async fn hash_59_a_failed_worker_replaces_its_group_and_no_other() -> Result<()> {
+async fn failed_worker_replaces_only_its_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(2, 3)).await?;
         ctx.wait_for_available("demo").await?;
@@ -196,7 +196,7 @@ async fn hash_59_a_failed_worker_replaces_its_group_and_no_other() -> Result<()>
         ctx.wait_for_available("demo").await?;
         let now = leaders(&ctx.state());
         assert!(others.iter().all(|(name, uid)| now.get(name) == Some(uid)));
-        ctx.wait_for("the cause is told", |state| {
+        ctx.wait_for("the cause is reported", |state| {
             state.has_event("Normal", "RecreateGroup", &worker)
         })
         .await
@@ -205,14 +205,14 @@ async fn hash_59_a_failed_worker_replaces_its_group_and_no_other() -> Result<()>
 }
 
 #[tokio::test]
-async fn lws_api_16_hash_42_a_replacement_waits_for_the_last_pod_of_the_old_group() -> Result<()> {
+async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(2, 2)).await?;
         ctx.wait_for_available("demo").await?;
         let (worker, failed) = a_worker(ctx)?;
         ctx.hold(&[&worker]).await?;
         ctx.delete(Kind::Pod, &failed).await?;
-        ctx.wait_for("the replacement is told to wait", |state| {
+        ctx.wait_for("the replacement is deferred", |state| {
             // The event can arrive before the status shows the lost group.
             !state.is_available("demo")
                 && state.has_event("Normal", "GroupReplacementDeferred", "waits for 1")
@@ -234,27 +234,31 @@ async fn lws_api_16_hash_42_a_replacement_waits_for_the_last_pod_of_the_old_grou
 }
 
 #[tokio::test]
-async fn hash_63_an_exhausted_group_is_retained_and_recovered() -> Result<()> {
+async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(2, 2).group(json!({"maxGroupRestarts": 0})))
             .await?;
         ctx.wait_for_available("demo").await?;
         let (worker, failed) = a_worker(ctx)?;
         ctx.restart(&worker, "c").await?;
-        ctx.wait_for("the set is degraded and the replacement held", |state| {
-            state.lws("demo").is("Degraded")
-                && state.has(Kind::Pod, &failed)
-                && state
-                    .pods_of("demo")
-                    .any(|pod| pod.is_leader() && is_gated(pod))
-        })
+        ctx.wait_for(
+            "the set is degraded and the replacement is gated",
+            |state| {
+                state.lws("demo").is("Degraded")
+                    && state.has(Kind::Pod, &failed)
+                    && state
+                        .pods_of("demo")
+                        .any(|pod| pod.is_leader() && is_gated(pod))
+            },
+        )
         .await?;
         ctx.annotate(Kind::Pod, &failed, json!({annotation::RECOVER: "true"}))
             .await?;
-        // The set may say Available all along: its other group is enough of a budget of one.
-        ctx.wait_for("the failed leader is gone and the set is whole", |state| {
-            !state.has(Kind::Pod, &failed) && !state.lws("demo").is("Degraded")
-        })
+        // Available alone does not show that the group has recovered, so check Degraded first.
+        ctx.wait_for(
+            "the failed leader is deleted and Degraded is cleared",
+            |state| !state.has(Kind::Pod, &failed) && !state.lws("demo").is("Degraded"),
+        )
         .await?;
         ctx.wait_for_available("demo").await
     })

@@ -16,13 +16,13 @@ async fn wait_for_available(ctx: &TestContext) -> Result<()> {
     .await
 }
 
-/// Whether this is the name of a leader of `demo`.
+/// Returns whether `pod` is the name of a leader of `demo`.
 fn is_leader(pod: &str) -> bool {
     pod.strip_prefix("demo-")
         .is_some_and(|index| index.chars().all(|letter| letter.is_ascii_digit()))
 }
 
-/// Every leader is deleted once, and never more groups are down than the budget allows.
+/// Each leader is deleted exactly once, and `maxUnavailable` is never exceeded.
 #[tokio::test]
 #[ignore = "suite scale: 200 groups"]
 async fn rollout_of_200_groups_keeps_its_budget() -> Result<()> {
@@ -41,7 +41,7 @@ async fn rollout_of_200_groups_keeps_its_budget() -> Result<()> {
                 && request.resource == "pods"
                 && is_leader(&request.name)
                 && request.code < 300
-                // The fake kubelet ends what others deleted.
+                // The fake kubelet sends a second delete to complete graceful termination.
                 && !request.agent.starts_with("kwok")
         });
         assert_eq!(deletions.count(), 200);

@@ -1,14 +1,14 @@
-//! Names that are free only when the old group has ended.
+//! Reuse of pod names while the old group is still terminating.
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, on_shared_cluster};
 use lws_testenv::{Component, DELETE_AFTER};
 use serde_json::json;
 
-/// ORD-84: new worker sets wait for the names of the old workers, so that the StatefulSet controller never meets one
-/// that is taken, backs off and stalls.
+/// A worker StatefulSet is created only after the old workers are deleted. Otherwise the
+/// StatefulSet controller would hit a name conflict and back off, which stalls the rollout.
 #[tokio::test]
-async fn ord_84_slow_workers_never_stand_in_the_way_of_new_ones() -> Result<()> {
+async fn slowly_terminating_workers_cause_no_name_conflicts() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
         let set = LwsBuilder::new("demo", 50, 2)

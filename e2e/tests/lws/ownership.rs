@@ -71,7 +71,7 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
         ctx.delete(Kind::Pod, "demo-0-1").await?;
         ctx.wait_for("group 0 is recreated", |state| state.is_replaced("demo", 0, &pods)).await?;
         ctx.scale("demo", 1).await?;
-        ctx.wait_for("group 1 is gone", |state| state.group("demo", 1).is_empty()).await?;
+        ctx.wait_for("group 1 is deleted", |state| state.group("demo", 1).is_empty()).await?;
         ctx.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28")).await?;
         ctx.wait_for_available("demo").await?;
         assert_eq!(owned_claims(ctx, 4).await?, claims);
@@ -82,7 +82,7 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
         ctx.replace_spec(manifest("1Gi", "Retain").pod(json!({"spec": {"containers": [container]}}))).await?;
         ctx.wait_for("the set is stalled", |state| state.lws("demo").is("Stalled")).await?;
         ctx.scale("demo", 1).await?;
-        ctx.wait_for("group 1 is gone", |state| state.group("demo", 1).is_empty()).await?;
+        ctx.wait_for("group 1 is deleted", |state| state.group("demo", 1).is_empty()).await?;
         ctx.replace_spec(manifest("1Gi", "Delete").image("nginx:1.28")).await?;
         ctx.wait_for_available("demo").await?;
         assert_eq!(owned_claims(ctx, 4).await?, claims);

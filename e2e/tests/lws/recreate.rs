@@ -1,4 +1,4 @@
-//! Groups that are made anew because one of their pods failed.
+//! Group recreation after a pod failure.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,14 @@ fn uids(ctx: &TestContext) -> [Uids; 2] {
     [state.uids("demo", 0), state.uids("demo", 1)]
 }
 
-/// Waits until group 0 is made anew once and judges what happened.
+/// Waits until group 0 is recreated and asserts that group 1 is unchanged.
 async fn recreated_once(ctx: &TestContext, before: &[Uids; 2]) -> Result<()> {
-    ctx.wait_for("group 0 is made anew", |state| {
+    ctx.wait_for("group 0 is recreated", |state| {
         state.is_replaced("demo", 0, &before[0])
     })
     .await?;
     ctx.wait_for_available("demo").await?;
-    ctx.wait_for("the recreation is told", |state| {
+    ctx.wait_for("the recreation is reported", |state| {
         !state.events("RecreateGroup").is_empty()
     })
     .await?;
@@ -33,11 +33,11 @@ async fn recreated_once(ctx: &TestContext, before: &[Uids; 2]) -> Result<()> {
         let now = state.pod(pod).uid();
         assert!(now != uid && seen.contains(now), "{pod}");
     }
-    assert_eq!(state.uids("demo", 1), before[1], "group 1 is left alone");
+    assert_eq!(state.uids("demo", 1), before[1], "group 1 must not change");
     Ok(())
 }
 
-/// How often each pod of group 0 existed.
+/// Returns the number of UIDs observed for each pod name of group 0.
 fn incarnations(state: &NamespaceState) -> Vec<usize> {
     let pods = state.group("demo", 0);
     pods.iter()
@@ -73,12 +73,12 @@ async fn worker_deleted_by_force_recreates_the_group() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c18_restarted_container_of_a_worker_recreates_the_group() -> Result<()> {
+async fn worker_container_restart_recreates_the_group() -> Result<()> {
     restart_recreates("demo-0-2").await
 }
 
 #[tokio::test]
-async fn c18_restarted_container_of_the_leader_recreates_the_group() -> Result<()> {
+async fn leader_container_restart_recreates_the_group() -> Result<()> {
     restart_recreates("demo-0").await
 }
 
@@ -107,7 +107,7 @@ async fn restart_recreates(pod: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn c18_restarted_init_container_recreates_the_group() -> Result<()> {
+async fn restarted_init_container_recreates_the_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("demo", 2, 3).init_container().manual())
             .await?;
@@ -119,7 +119,7 @@ async fn c18_restarted_init_container_recreates_the_group() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         let before = uids(ctx);
         ctx.restart("demo-0-1", "i").await?;
-        ctx.wait_for("group 0 is made anew", |state| {
+        ctx.wait_for("group 0 is recreated", |state| {
             state.is_replaced("demo", 0, &before[0])
         })
         .await?;
@@ -139,7 +139,7 @@ async fn c18_restarted_init_container_recreates_the_group() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c18_restart_policy_none_leaves_the_group_alone() -> Result<()> {
+async fn restart_policy_none_does_not_recreate_the_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 3).init_container();
         ctx.create_and_wait(set.group(json!({"restartPolicy": "None"})))
@@ -155,7 +155,7 @@ async fn c18_restart_policy_none_leaves_the_group_alone() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c19_old_workers_do_not_recreate_the_new_group() -> Result<()> {
+async fn old_workers_do_not_recreate_the_new_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         let before = ctx.state().uids("demo", 0);
@@ -163,14 +163,17 @@ async fn c19_old_workers_do_not_recreate_the_new_group() -> Result<()> {
         ctx.delete(Kind::Pod, "demo-0").await?;
         ctx.wait_for_steady_state().await?;
         ctx.release(&["demo-0"]).await?;
-        ctx.wait_for("the new leader is there and the old worker ends", |state| {
-            let is_new = |pod: &str| {
-                state
-                    .find(Kind::Pod, pod)
-                    .is_some_and(|now| before[pod] != now.uid())
-            };
-            is_new("demo-0") && state.pod("demo-0-1").is_terminating()
-        })
+        ctx.wait_for(
+            "the new leader exists and the old worker is terminating",
+            |state| {
+                let is_new = |pod: &str| {
+                    state
+                        .find(Kind::Pod, pod)
+                        .is_some_and(|now| before[pod] != now.uid())
+                };
+                is_new("demo-0") && state.pod("demo-0-1").is_terminating()
+            },
+        )
         .await?;
         ctx.wait_for("the new leader waits", |state| {
             !state.events("GroupReplacementDeferred").is_empty()
@@ -179,7 +182,7 @@ async fn c19_old_workers_do_not_recreate_the_new_group() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().pod("demo-0").str_at("/spec/nodeName"), "");
         ctx.release(&["demo-0-1"]).await?;
-        ctx.wait_for("the group is new", |state| {
+        ctx.wait_for("the group is recreated", |state| {
             state.is_replaced("demo", 0, &before)
         })
         .await?;
@@ -194,7 +197,7 @@ async fn c19_old_workers_do_not_recreate_the_new_group() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c19_update_replaces_each_pod_once() -> Result<()> {
+async fn update_replaces_each_pod_once() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         ctx.update_image("demo", "nginx:1.28").await?;
@@ -210,7 +213,7 @@ async fn c19_update_replaces_each_pod_once() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c20_evicted_worker_recreates_the_group_once() -> Result<()> {
+async fn evicted_worker_recreates_the_group_once() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
@@ -226,7 +229,7 @@ async fn c20_evicted_worker_recreates_the_group_once() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c20_evicted_worker_is_replaced_alone_with_policy_none() -> Result<()> {
+async fn evicted_worker_is_replaced_alone_with_policy_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 3).group(json!({"restartPolicy": "None"}));
         ctx.create_and_wait(set).await?;
@@ -250,7 +253,7 @@ async fn c20_evicted_worker_is_replaced_alone_with_policy_none() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c21_recreation_waits_until_the_group_has_started() -> Result<()> {
+async fn recreation_waits_until_the_group_has_started() -> Result<()> {
     starting_group_is_left_alone(
         LwsBuilder::new("demo", 1, 3).group(json!({"restartPolicy": "RecreateGroupAfterStart"})),
     )
@@ -258,7 +261,7 @@ async fn c21_recreation_waits_until_the_group_has_started() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c21_annotation_waits_as_the_policy_does() -> Result<()> {
+async fn recreate_after_start_annotation_behaves_like_the_policy() -> Result<()> {
     starting_group_is_left_alone(
         LwsBuilder::new("demo", 1, 3)
             .metadata(json!({"annotations": {annotation::RECREATE_AFTER_START: "true"}})),
@@ -286,7 +289,7 @@ async fn starting_group_is_left_alone(set: LwsBuilder) -> Result<()> {
 
         ctx.make_ready("demo-0-2").await?;
         ctx.restart("demo-0", "c").await?;
-        ctx.wait_for("the group is new", |state| {
+        ctx.wait_for("the group is recreated", |state| {
             state.is_replaced("demo", 0, &before)
         })
         .await?;
@@ -302,7 +305,7 @@ async fn starting_group_is_left_alone(set: LwsBuilder) -> Result<()> {
 }
 
 #[tokio::test]
-async fn c22_group_stays_down_when_its_restart_budget_is_used_up() -> Result<()> {
+async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2);
         ctx.create_and_wait(set.group(json!({"maxGroupRestarts": 1})))
@@ -311,9 +314,10 @@ async fn c22_group_stays_down_when_its_restart_budget_is_used_up() -> Result<()>
         ctx.restart("demo-0-1", "c").await?;
         recreated_once(ctx, &before).await?;
         let second = uids(ctx);
+        // A recovery requested before the budget is exhausted must have no effect.
         recover(ctx).await?;
         ctx.restart("demo-0-1", "c").await?;
-        ctx.wait_for("the group is given up", |state| {
+        ctx.wait_for("the restart budget is exhausted", |state| {
             let pods = state.group("demo", 0);
             state.lws("demo").is("Degraded") && pods.iter().all(|pod| pod.is_terminating())
         })
@@ -328,6 +332,7 @@ async fn c22_group_stays_down_when_its_restart_budget_is_used_up() -> Result<()>
         ctx.wait_for_steady_state().await?;
         assert_retained(ctx, &second);
 
+        // Raising the limit does not recover a group that is already exhausted.
         ctx.patch(Kind::Lws, "demo", limit(5)).await?;
         ctx.wait_for_steady_state().await?;
         assert_retained(ctx, &second);
@@ -346,7 +351,7 @@ async fn c22_group_stays_down_when_its_restart_budget_is_used_up() -> Result<()>
     .await
 }
 
-/// Asks for the recovery of group 0. Asked for before the group is given up, it has no effect.
+/// Requests the recovery of group 0.
 async fn recover(ctx: &TestContext) -> Result<()> {
     ctx.annotate(Kind::Pod, "demo-0", json!({annotation::RECOVER: "true"}))
         .await?;
@@ -357,7 +362,8 @@ fn limit(restarts: i64) -> Value {
     json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": restarts}}})
 }
 
-/// Both pods of group 0 are kept while terminating; the set says so; group 1 runs.
+/// Asserts that a finalizer retains the pods of group 0, that the LWS reports it, and that group 1
+/// is unchanged.
 fn assert_retained(ctx: &TestContext, before: &[Uids; 2]) {
     assert_eq!(&uids(ctx), before);
     let state = ctx.state();
@@ -377,7 +383,7 @@ fn assert_retained(ctx: &TestContext, before: &[Uids; 2]) {
 }
 
 #[tokio::test]
-async fn c22_without_a_limit_a_group_is_recreated_again_and_again() -> Result<()> {
+async fn restarts_are_unlimited_by_default() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         for _ in 0..3 {
@@ -399,7 +405,7 @@ async fn restart_backoff_delays_the_recreation() -> Result<()> {
             .await?;
         let before = uids(ctx);
         ctx.restart("demo-0-1", "c").await?;
-        ctx.wait_for("the wait is announced", |state| {
+        ctx.wait_for("the backoff is reported", |state| {
             !state.events("GroupRestartBackoff").is_empty()
         })
         .await?;

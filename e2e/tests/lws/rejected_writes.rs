@@ -1,4 +1,4 @@
-//! An API server that refuses the controller's writes for a while.
+//! Recovery after the API server temporarily rejects the controller's writes.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use serde_json::json;
 
 const BLOCKED: Duration = Duration::from_secs(10);
 
-/// Refuses creates of a resource by the manager in the test's namespace.
+/// An admission policy that denies the manager's creates of one resource in the test namespace.
 struct Block<'a> {
     ctx: &'a TestContext,
     policies: Api<ValidatingAdmissionPolicy>,
@@ -66,7 +66,7 @@ impl<'a> Block<'a> {
             .bindings
             .patch(name, &force, &Patch::Apply(binding))
             .await?;
-        // The API server takes a policy up within a second or so.
+        // The API server needs about a second to load a new policy.
         ctx.sleep(Duration::from_secs(3)).await;
         Ok(block)
     }
@@ -79,7 +79,7 @@ impl<'a> Block<'a> {
     }
 }
 
-/// What must be true at the end of every run of C27.
+/// Asserts that the revision, pods and Service of an LWS exist.
 fn assert_complete(ctx: &TestContext, set: &str) {
     let state = ctx.state();
     assert_eq!(state.revisions_of(set).len(), 1, "{set}");
@@ -87,7 +87,8 @@ fn assert_complete(ctx: &TestContext, set: &str) {
     assert!(state.has(Kind::Service, set), "{set}");
 }
 
-/// Creates a set while a resource is refused, looks at it, and lets it heal.
+/// Checks that the controller backs off and reports the error while creates of `resource` are
+/// denied, and converges once they are allowed.
 async fn heals(group: &str, resource: &str, noun: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
         let block = Block::of(ctx, group, resource).await?;
@@ -114,7 +115,7 @@ async fn heals(group: &str, resource: &str, noun: &str) -> Result<()> {
             .state()
             .has_event("Warning", "FailedCreate", "blocked by the test");
         block.lift().await?;
-        assert!(told, "refusals of a {noun} are told");
+        assert!(told, "no event reports the rejected {noun}");
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         assert_complete(ctx, "demo");
@@ -124,16 +125,16 @@ async fn heals(group: &str, resource: &str, noun: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn c27_refused_revisions_heal() -> Result<()> {
+async fn recovers_from_rejected_revisions() -> Result<()> {
     heals("apps", "controllerrevisions", "revision").await
 }
 
 #[tokio::test]
-async fn c27_refused_services_heal() -> Result<()> {
+async fn recovers_from_rejected_services() -> Result<()> {
     heals("", "services", "service").await
 }
 
 #[tokio::test]
-async fn c27_refused_statefulsets_heal() -> Result<()> {
+async fn recovers_from_rejected_stateful_sets() -> Result<()> {
     heals("apps", "statefulsets", "statefulset").await
 }

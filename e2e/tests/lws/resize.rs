@@ -1,4 +1,4 @@
-//! Groups of another size than before.
+//! Changes to the group size.
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
@@ -6,7 +6,7 @@ use lws_e2e::{Kind, LwsBuilder, on_shared_cluster};
 use serde_json::json;
 
 #[tokio::test]
-async fn c15_old_group_is_rebuilt_from_its_own_revision() -> Result<()> {
+async fn old_group_is_rebuilt_from_its_own_revision() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2))
             .await?;
@@ -19,12 +19,14 @@ async fn c15_old_group_is_rebuilt_from_its_own_revision() -> Result<()> {
         let old = key("demo-0");
         ctx.replace_spec(LwsBuilder::new("demo", 2, 3).manual().image("nginx:1.28"))
             .await?;
-        ctx.wait_for("group 1 is new", |state| state.has(Kind::Pod, "demo-1-2"))
-            .await?;
+        ctx.wait_for("group 1 is updated", |state| {
+            state.has(Kind::Pod, "demo-1-2")
+        })
+        .await?;
         ctx.wait_for_steady_state().await?;
         let group = ctx.state().uids("demo", 0);
         ctx.delete(Kind::Pod, "demo-0").await?;
-        ctx.wait_for("group 0 is made anew", |state| {
+        ctx.wait_for("group 0 is recreated", |state| {
             state.is_replaced("demo", 0, &group)
         })
         .await?;
@@ -60,7 +62,7 @@ async fn c15_old_group_is_rebuilt_from_its_own_revision() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c17_resize_rolls_group_by_group() -> Result<()> {
+async fn resize_rolls_group_by_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let policy = json!({"subGroupPolicy": {"subGroupSize": 3}});
         ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 6).group(policy))
@@ -74,8 +76,10 @@ async fn c17_resize_rolls_group_by_group() -> Result<()> {
         }
         let mark = ctx.mark();
         ctx.patch(Kind::Lws, "demo", size(7)).await?;
-        ctx.wait_for("group 1 is new", |state| state.has(Kind::Pod, "demo-1-6"))
-            .await?;
+        ctx.wait_for("group 1 is updated", |state| {
+            state.has(Kind::Pod, "demo-1-6")
+        })
+        .await?;
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
@@ -112,7 +116,7 @@ async fn c17_resize_rolls_group_by_group() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c17_resize_to_one_leaves_no_workers() -> Result<()> {
+async fn resize_to_one_leaves_no_workers() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("solo", 2, 3))
             .await?;

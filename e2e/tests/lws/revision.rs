@@ -1,4 +1,4 @@
-//! What is, and what is not, a change of the template.
+//! Changes that must not create a revision, and metadata propagation.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use lws_api::names::{annotation, label};
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
-/// What must stay while nothing relevant changes.
+/// State that only a rollout may change.
 #[derive(Debug, PartialEq)]
 struct Fixed {
     uids: BTreeMap<String, String>,
@@ -30,7 +30,7 @@ fn fixed(ctx: &TestContext) -> Fixed {
 }
 
 #[tokio::test]
-async fn c16_other_changes_roll_nothing() -> Result<()> {
+async fn changes_outside_the_template_start_no_rollout() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2);
         ctx.create_and_wait(set.clone()).await?;
@@ -76,7 +76,7 @@ async fn c16_other_changes_roll_nothing() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c16_the_same_manifest_again_rolls_nothing() -> Result<()> {
+async fn reapplying_a_manifest_starts_no_rollout() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2);
         ctx.apply(set.clone()).await?;
@@ -94,7 +94,7 @@ async fn c16_the_same_manifest_again_rolls_nothing() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c16_metadata_of_the_controller_wins() -> Result<()> {
+async fn controller_metadata_overrides_user_metadata() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2).metadata(json!({
             "labels": {label::NAME: "evil", label::REVISION: "evil", label::GROUP_INDEX: "7", "team": "x"},

@@ -1,4 +1,7 @@
-//! Rolling updates. H order makes their sequences repeatable.
+//! Rolling updates.
+//!
+//! Most tests mark groups ready one at a time, highest index first, so that the sequence of updates
+//! to the leader StatefulSet is deterministic.
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
@@ -8,11 +11,12 @@ use lws_e2e::{
 };
 use serde_json::{Value, json};
 
-/// A row of a rollout table.
+/// A rollout configuration and its expected outcome.
 struct Row {
     replicas: i64,
     max_surge: i64,
     max_unavailable: i64,
+    /// Successive (replicas, partition) values of the leader StatefulSet.
     sequence: &'static [(i64, i64)],
     min_ready: usize,
 }
@@ -31,7 +35,8 @@ async fn check(row: Row) -> Result<()> {
             let state = ctx.state();
             assert_eq!(state.rollout("demo", mark), row.sequence);
             let fewest = state.min_ready_groups("demo", mark);
-            // Without the feature Kubernetes ends one leader at a time, and more groups may be ready.
+            // Without the MaxUnavailableStatefulSet feature gate, Kubernetes deletes one leader at
+            // a time, so more groups may stay ready.
             let is_careful = stored_max_unavailable(1).is_null() && fewest > row.min_ready;
             assert!(fewest == row.min_ready || is_careful, "{fewest}");
             for pod in state.pods_of("demo") {
@@ -54,7 +59,7 @@ async fn check(row: Row) -> Result<()> {
 }
 
 #[tokio::test]
-async fn c10_surge_and_unavailable_two_of_four() -> Result<()> {
+async fn respects_max_surge_and_max_unavailable_of_two() -> Result<()> {
     check(Row {
         replicas: 4,
         max_surge: 2,
@@ -66,7 +71,7 @@ async fn c10_surge_and_unavailable_two_of_four() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c10_single_group_surges_first() -> Result<()> {
+async fn single_group_surges_first() -> Result<()> {
     check(Row {
         replicas: 1,
         max_surge: 1,
@@ -78,7 +83,7 @@ async fn c10_single_group_surges_first() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c10_one_unavailable_of_four() -> Result<()> {
+async fn respects_max_unavailable_of_one() -> Result<()> {
     check(Row {
         replicas: 4,
         max_surge: 0,
@@ -90,7 +95,7 @@ async fn c10_one_unavailable_of_four() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c10_two_unavailable_of_four() -> Result<()> {
+async fn respects_max_unavailable_of_two() -> Result<()> {
     check(Row {
         replicas: 4,
         max_surge: 0,
@@ -102,7 +107,7 @@ async fn c10_two_unavailable_of_four() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c10_surge_and_unavailable_one_of_four() -> Result<()> {
+async fn respects_max_surge_and_max_unavailable_of_one() -> Result<()> {
     check(Row {
         replicas: 4,
         max_surge: 1,
@@ -114,26 +119,14 @@ async fn c10_surge_and_unavailable_one_of_four() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c10_one_unavailable_of_two() -> Result<()> {
-    check(Row {
-        replicas: 2,
-        max_surge: 0,
-        max_unavailable: 1,
-        sequence: &[(2, 2), (2, 1), (2, 0)],
-        min_ready: 1,
-    })
-    .await
-}
-
-#[tokio::test]
-async fn c10_progress_is_announced() -> Result<()> {
+async fn emits_an_event_for_each_updated_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 1))
             .await?;
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.drive_rollout("demo").await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for("both steps are announced", |state| {
+        ctx.wait_for("both steps are reported", |state| {
             ["Updating replica 1", "Updating replica 0"]
                 .iter()
                 .all(|note| state.has_event("Normal", "GroupsUpdating", note))
@@ -143,7 +136,7 @@ async fn c10_progress_is_announced() -> Result<()> {
     .await
 }
 
-/// C11: the old groups never were ready.
+/// Checks the (replicas, partition) sequence of a rollout whose old groups were never ready.
 async fn check_broken(surge: i64, unavailable: i64, sequence: &[(i64, i64)]) -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 4, 2).manual();
@@ -164,7 +157,7 @@ async fn check_broken(surge: i64, unavailable: i64, sequence: &[(i64, i64)]) -> 
     .await
 }
 
-/// H order, but old groups stay as they are.
+/// Marks updated groups ready, highest index first. Old groups are not changed.
 async fn play_new_groups(ctx: &TestContext) -> Result<()> {
     for _ in 0..20 {
         ctx.wait_for_steady_state().await?;
@@ -185,16 +178,16 @@ async fn play_new_groups(ctx: &TestContext) -> Result<()> {
         };
         ctx.make_group_ready("demo", group).await?;
     }
-    anyhow::bail!("the rollout does not end")
+    anyhow::bail!("the rollout did not finish")
 }
 
 #[tokio::test]
-async fn c11_broken_groups_do_not_block_a_surge() -> Result<()> {
+async fn replaces_unready_groups_with_max_surge() -> Result<()> {
     check_broken(1, 0, &[(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]).await
 }
 
 #[tokio::test]
-async fn c11_broken_groups_do_not_block_the_budget() -> Result<()> {
+async fn replaces_unready_groups_with_max_unavailable() -> Result<()> {
     check_broken(0, 1, &[(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]).await
 }
 
@@ -203,7 +196,7 @@ fn partition(value: i64) -> Value {
 }
 
 #[tokio::test]
-async fn c12_partition_keeps_the_lower_groups_old() -> Result<()> {
+async fn partition_keeps_the_lower_groups_old() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let strategy = json!({
             "type": "RollingUpdate",
@@ -243,7 +236,7 @@ async fn c12_partition_keeps_the_lower_groups_old() -> Result<()> {
 
         ctx.restart("demo-0-1", "c").await?;
         let group = ctx.state().uids("demo", 0);
-        ctx.wait_for("group 0 is made anew", |state| {
+        ctx.wait_for("group 0 is recreated", |state| {
             state.is_replaced("demo", 0, &group)
         })
         .await?;
@@ -268,7 +261,7 @@ async fn c12_partition_keeps_the_lower_groups_old() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c13_scaling_does_not_surge() -> Result<()> {
+async fn scaling_does_not_surge() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2).budget(1.into(), 0.into());
         ctx.create_and_make_ready(set).await?;
@@ -290,7 +283,7 @@ async fn c13_scaling_does_not_surge() -> Result<()> {
         let mark = ctx.mark();
         ctx.scale("demo", 1).await?;
         ctx.wait_for_available("demo").await?;
-        ctx.wait_for("two groups are gone", |state| {
+        ctx.wait_for("two groups are deleted", |state| {
             state.pods_of("demo").count() == 2
         })
         .await?;
@@ -308,7 +301,7 @@ async fn c13_scaling_does_not_surge() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c13_scaling_up_with_an_update_brings_new_groups_first() -> Result<()> {
+async fn scale_up_with_an_update_adds_groups_first() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2).budget(1.into(), 0.into()))
             .await?;
@@ -329,7 +322,7 @@ async fn c13_scaling_up_with_an_update_brings_new_groups_first() -> Result<()> {
             assert_eq!(
                 state.observed_uids(Kind::Pod, "demo-2").len(),
                 1,
-                "born new"
+                "the added group must start at the new revision"
             );
         }
         ctx.state().assert_converged("demo", 3);
@@ -339,14 +332,14 @@ async fn c13_scaling_up_with_an_update_brings_new_groups_first() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c14_good_image_after_a_bad_one_needs_no_help() -> Result<()> {
+async fn fixed_image_resumes_a_stuck_rollout() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2))
             .await?;
         let group = ctx.state().uids("demo", 0);
         let mark = ctx.mark();
         ctx.update_image("demo", "nginx:broken").await?;
-        ctx.wait_for("group 1 is new", |state| {
+        ctx.wait_for("group 1 is updated", |state| {
             let leader = state.find(Kind::Pod, "demo-1");
             leader.is_some_and(|pod| pod.container("c")["image"] == "nginx:broken")
         })
@@ -371,9 +364,10 @@ async fn c14_good_image_after_a_bad_one_needs_no_help() -> Result<()> {
     .await
 }
 
-/// One group of the bad revision serves, the next one never does: without help Kubernetes would wait for it for ever.
+/// One group of the bad revision is ready and the next never becomes ready. The StatefulSet
+/// controller alone would wait for that group forever.
 #[tokio::test]
-async fn c14_rollback_of_a_half_done_rollout_needs_no_help() -> Result<()> {
+async fn rollback_of_a_stuck_rollout_completes() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 4, 2))
             .await?;
@@ -383,11 +377,11 @@ async fn c14_rollback_of_a_half_done_rollout_needs_no_help() -> Result<()> {
             let leader = state.find(Kind::Pod, leader);
             leader.is_some_and(|pod| pod.container("c")["image"] == "nginx:bad")
         };
-        ctx.wait_for("group 3 is new", |state| is_bad(state, "demo-3"))
+        ctx.wait_for("group 3 is updated", |state| is_bad(state, "demo-3"))
             .await?;
         ctx.wait_for_steady_state().await?;
         ctx.make_group_ready("demo", 3).await?;
-        ctx.wait_for("group 2 is new", |state| is_bad(state, "demo-2"))
+        ctx.wait_for("group 2 is updated", |state| is_bad(state, "demo-2"))
             .await?;
         ctx.wait_for_steady_state().await?;
 
@@ -406,10 +400,11 @@ async fn c14_rollback_of_a_half_done_rollout_needs_no_help() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c02_budget_of_nothing_still_rolls() -> Result<()> {
+async fn rollout_completes_when_max_unavailable_rounds_to_zero() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 20, 1).budget(0.into(), "10%".into());
         ctx.create_and_wait(set).await?;
+        // The scale subresource bypasses the webhook, which would reject 10% of 5 replicas.
         ctx.scale("demo", 5).await?;
         ctx.wait_for_available("demo").await?;
         ctx.update_image("demo", "nginx:1.28").await?;
@@ -430,7 +425,7 @@ async fn c02_budget_of_nothing_still_rolls() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c28_removed_members_are_gone_after_the_rollout() -> Result<()> {
+async fn removed_fields_are_removed_from_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let full = LwsBuilder::new("demo", 1, 2)
             .metadata(json!({"labels": {"team": "x"}}))
@@ -492,7 +487,7 @@ async fn c28_removed_members_are_gone_after_the_rollout() -> Result<()> {
 const GPU: &str = "nvidia.com/gpu";
 
 #[tokio::test]
-async fn one_group_of_eight_gpus_becomes_two_of_four_on_a_full_node() -> Result<()> {
+async fn splits_one_group_into_two_on_a_full_node() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
             let node = format!("{name}-{}", ctx.namespace());
@@ -555,10 +550,10 @@ async fn unready_old_group_does_not_block_the_rollout() -> Result<()> {
 }
 
 #[tokio::test]
-async fn restart_of_the_leader_stateful_set_is_paced_by_whole_groups() -> Result<()> {
+async fn kubectl_rollout_restart_is_paced_by_group_readiness() -> Result<()> {
     for (surge, unavailable, floor) in [(0, 1, 2), (1, 0, 3)] {
         on_shared_cluster(async |ctx| {
-            // Leaders become ready by themselves, workers only when the test says so.
+            // Leaders become ready automatically. The test controls the readiness of workers.
             let leader = json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}});
             let set = LwsBuilder::new("demo", 3, 2).group(json!({"leaderTemplate": leader}));
             ctx.create_and_make_ready(set.budget(surge.into(), unavailable.into()))

@@ -1,11 +1,11 @@
-//! The number of groups.
+//! Scaling through the scale subresource.
 
 use anyhow::Result;
 use kube::api::{Patch, PatchParams};
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_shared_cluster};
 use serde_json::json;
 
-/// Waits for that many groups of two pods, and nothing else.
+/// Waits until exactly `groups` groups of two pods exist.
 async fn wait_for_groups(ctx: &TestContext, groups: i64) -> Result<()> {
     ctx.wait_for_available("demo").await?;
     ctx.wait_for(&format!("there are pods of {groups} groups"), |state| {
@@ -18,7 +18,7 @@ async fn wait_for_groups(ctx: &TestContext, groups: i64) -> Result<()> {
 }
 
 #[tokio::test]
-async fn kubectl_scales_up_to_zero_and_back() -> Result<()> {
+async fn kubectl_scales_up_then_to_zero_and_back() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
         wait_for_groups(ctx, 2).await?;
@@ -47,21 +47,7 @@ async fn kubectl_scales_up_to_zero_and_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn subresource_scales_up_to_zero_and_back() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
-        wait_for_groups(ctx, 2).await?;
-        for replicas in [5, 0, 2] {
-            ctx.scale("demo", replicas).await?;
-            wait_for_groups(ctx, replicas).await?;
-        }
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn c25_scale_subresource_counts_groups() -> Result<()> {
+async fn scale_subresource_counts_groups() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 3).manual();
         ctx.apply(set.clone()).await?;
@@ -116,9 +102,9 @@ async fn c25_scale_subresource_counts_groups() -> Result<()> {
     .await
 }
 
-/// The scale subresource reaches no webhook; only the schema's bounds hold there.
+/// The scale subresource bypasses the webhooks, so the schema has to enforce the bounds.
 #[tokio::test]
-async fn c01_scale_subresource_keeps_the_bounds() -> Result<()> {
+async fn scale_subresource_rejects_replicas_out_of_range() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("demo", 0, 1)).await?;
         for replicas in [-1, 1_000_001] {

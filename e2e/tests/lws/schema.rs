@@ -38,7 +38,7 @@ async fn nulls_read_as_absent() -> Result<()> {
 }
 
 #[tokio::test]
-async fn unknown_members_are_pruned() -> Result<()> {
+async fn unknown_fields_are_pruned() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let manifest = container(json!({"imagePullPolcy": "Never", "args": ["x"]}));
         let stored = ctx
@@ -54,7 +54,7 @@ async fn unknown_members_are_pruned() -> Result<()> {
 }
 
 #[tokio::test]
-async fn wrong_types_are_refused() -> Result<()> {
+async fn wrong_types_are_rejected() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let wrong = [
             (json!({"args": "x"}), "containers[0].args"),
@@ -82,7 +82,7 @@ async fn wrong_types_are_refused() -> Result<()> {
 }
 
 #[tokio::test]
-async fn templates_need_containers_with_names() -> Result<()> {
+async fn worker_template_and_containers_are_required() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let mut manifest = LwsBuilder::new("demo", 0, 1).json();
         manifest["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"] = json!({});
@@ -111,7 +111,8 @@ async fn absent_protocol_is_tcp() -> Result<()> {
     .await
 }
 
-/// Ports are a map by port and protocol, containers one by name: two appliers own their own entries.
+/// Containers are keyed by name, and ports by number and protocol, so two field managers can each
+/// own their entries.
 #[tokio::test]
 async fn lists_merge_by_their_keys() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -175,7 +176,7 @@ async fn client_side_and_server_side_apply_mix() -> Result<()> {
 }
 
 #[tokio::test]
-async fn fields_are_explained() -> Result<()> {
+async fn kubectl_explain_describes_fields() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let text = ctx
             .kubectl(&["explain", "lws.spec.leaderWorkerTemplate.size"])

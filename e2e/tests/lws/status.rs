@@ -1,4 +1,4 @@
-//! Conditions and numbers over the life of a set.
+//! Status conditions, replica counts and events.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serde_json::json;
 
 const WATCHED: [&str; 3] = ["Available", "Progressing", "UpdateInProgress"];
 
-/// The True conditions over time, repeated ones dropped.
+/// Returns the successive sets of True conditions, without consecutive duplicates.
 fn sequence(ctx: &TestContext, since: usize) -> Vec<Vec<String>> {
     let state = ctx.state();
     let mut states: Vec<Vec<String>> = Vec::new();
@@ -31,7 +31,7 @@ fn sequence(ctx: &TestContext, since: usize) -> Vec<Vec<String>> {
     states
 }
 
-/// The set and all of its conditions are about its newest generation.
+/// Asserts that the status and every condition have observed the latest generation.
 fn assert_observed(ctx: &TestContext) {
     let state = ctx.state();
     let set = state.lws("demo");
@@ -49,7 +49,7 @@ fn conditions(set: &Object) -> &[serde_json::Value] {
 }
 
 #[tokio::test]
-async fn c24_conditions_follow_what_happens() -> Result<()> {
+async fn conditions_track_creation_scaling_and_rollout() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("demo", 2, 2).manual()).await?;
         ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 4)
@@ -122,7 +122,7 @@ async fn c24_conditions_follow_what_happens() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c24_time_of_a_condition_moves_only_with_its_status() -> Result<()> {
+async fn last_transition_time_changes_only_with_the_status() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;
         ctx.wait_for_steady_state().await?;
@@ -159,7 +159,7 @@ async fn argo_cd_shows_the_health_of_sets() -> Result<()> {
         ctx.wait_for_available("demo").await?;
         assert_eq!(ctx.health(Kind::Lws, "demo").await?, "Healthy");
         ctx.restart("demo-0-1", "c").await?;
-        ctx.wait_for("the group is given up", |state| {
+        ctx.wait_for("the restart budget is exhausted", |state| {
             state.lws("demo").is("Degraded")
         })
         .await?;

@@ -14,7 +14,7 @@ async fn pods(ctx: &TestContext, set: LwsBuilder, count: usize) -> Result<()> {
         .await
 }
 
-/// A row of C08: what the pods of a group get.
+/// A subgroup policy and the expected subgroup indexes of the leader and workers.
 struct SubgroupRow {
     size: i64,
     subgroup: i64,
@@ -24,7 +24,7 @@ struct SubgroupRow {
 }
 
 #[tokio::test]
-async fn c08_subgroup_index_of_every_pod() -> Result<()> {
+async fn labels_pods_with_their_subgroup_index() -> Result<()> {
     let row = |size, subgroup, policy, leader, workers| SubgroupRow {
         size,
         subgroup,
@@ -87,7 +87,7 @@ async fn c08_subgroup_index_of_every_pod() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c08_subgroup_keys_differ_between_groups() -> Result<()> {
+async fn subgroup_keys_differ_between_groups() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let policy = json!({"subGroupPolicy": {"subGroupSize": 2}});
         pods(ctx, LwsBuilder::new("my-lws", 2, 4).group(policy), 8).await?;
@@ -98,7 +98,7 @@ async fn c08_subgroup_keys_differ_between_groups() -> Result<()> {
                 .label(label::SUBGROUP_KEY)
                 .unwrap_or_default()
         };
-        // pods.md section 4: SHA-1 of `my-lws-0/0` and `my-lws-0/1`.
+        // The keys are the SHA-1 hashes of `my-lws-0/0` and `my-lws-0/1`, as in upstream.
         assert_eq!(key("my-lws-0"), "5deee8c4a097c2901d4bc8feeb358a6e7ef32eac");
         assert_eq!(key("my-lws-0-1"), key("my-lws-0"));
         assert_eq!(
@@ -130,14 +130,14 @@ fn tpu_container(variables: Value) -> Value {
     }]})
 }
 
-/// The TPU variables of a pod, in order.
+/// Returns the TPU environment variables of a pod, in order.
 fn tpu(pod: &Object) -> Vec<String> {
     let mut variables = pod.env_vars("c");
     variables.retain(|variable| variable.starts_with("TPU_"));
     variables
 }
 
-/// The expected variables; addresses are the hosts with the port.
+/// Returns the expected TPU environment variables as `NAME=value`.
 fn expected(hosts: &[&str], id: i64, port: i64) -> Vec<String> {
     let addresses: Vec<String> = hosts.iter().map(|host| format!("{host}:{port}")).collect();
     let values = [
@@ -158,7 +158,7 @@ fn plain_leader() -> Value {
 }
 
 #[tokio::test]
-async fn c09_subgroups_of_one_are_slices_of_their_own() -> Result<()> {
+async fn each_subgroup_of_one_is_its_own_tpu_slice() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 3)
             .pod(json!({"spec": tpu_container(json!([{"name": "A", "value": "1"}]))}))
@@ -171,7 +171,7 @@ async fn c09_subgroups_of_one_are_slices_of_their_own() -> Result<()> {
             let variables = state.pod(pod).env_vars("c");
             assert_eq!(
                 variables[3], "A=1",
-                "the user's variables stand before them"
+                "user variables must precede the TPU variables"
             );
         }
         for pod in ["demo-0-1", "demo-0-2"] {
@@ -184,7 +184,7 @@ async fn c09_subgroups_of_one_are_slices_of_their_own() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c09_leader_without_tpus_is_not_part_of_the_slice() -> Result<()> {
+async fn leader_without_tpus_is_not_part_of_the_slice() -> Result<()> {
     let hosts = ["demo-0-1.demo", "demo-0-2.demo"];
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 3)
@@ -205,7 +205,7 @@ async fn c09_leader_without_tpus_is_not_part_of_the_slice() -> Result<()> {
 }
 
 #[tokio::test]
-async fn c09_port_and_id_of_the_user_count() -> Result<()> {
+async fn respects_user_defined_tpu_port_and_worker_id() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let port = json!([{"name": "TPU_PROCESS_PORT", "value": "9000"}]);
         let set = LwsBuilder::new("demo", 1, 3)

@@ -1,11 +1,11 @@
-//! Rules that the CRDs keep by themselves, and controllers that cope without admission (API-3).
+//! CRD validation and reconciliation without admission webhooks.
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, on_own_cluster};
 use serde_json::{Value, json};
 
 #[tokio::test]
-async fn rules_of_the_schema_hold_without_webhooks() -> Result<()> {
+async fn schema_rules_apply_without_webhooks() -> Result<()> {
     on_own_cluster("schema", async |ctx| {
         ctx.env().installation().remove_webhooks()?;
         let path = "spec.leaderWorkerTemplate";
@@ -80,7 +80,7 @@ async fn rules_of_the_schema_hold_without_webhooks() -> Result<()> {
         let change = json!({"spec": {"podTerminationPolicy": "Parallel"}});
         let denial = ctx.expect_patch_denied(Kind::Lws, "demo", change).await?;
         denial.assert_mentions("spec.podTerminationPolicy", "immutable");
-        // Nothing was defaulted by admission; the controller copes (ORD-22).
+        // The controller must handle an object that the webhook has not defaulted.
         ctx.wait_for_available("demo").await?;
         ctx.env().installation().add_webhooks()?;
         Ok(())
