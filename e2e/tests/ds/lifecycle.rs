@@ -422,7 +422,10 @@ async fn rejects_names_that_make_child_names_too_long() -> Result<()> {
             (18, json!({"slices": 1, "replicas": 11}), "37"),
         ] {
             let denial = ctx.expect_create_denied(named(20, role, patch)).await?;
-            denial.assert_mentions("spec.roles[0].name", "would have 64 characters, at most 63");
+            denial.assert_mentions(
+                "spec.roles[0].name",
+                "would have 64 characters, the maximum is 63",
+            );
             denial.assert_mentions(
                 "spec.roles[0].name",
                 &format!("{combined} characters together"),
