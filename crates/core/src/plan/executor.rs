@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1 as core;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::model::{Meta, Service, Target, Uid, wire};
+use crate::model::{Kind, Meta, Service, Target, Uid, wire};
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, Written, is_rejection};
 use crate::plan::ownership::{Ownership, judge};
 use crate::plan::{Accept, IfFailed, Intent, Propagation, Step, Subresource};
@@ -129,6 +129,8 @@ pub struct Executor {
     state: State,
     /// The object whose `managedFields` are upgraded.
     upgrading: Option<Value>,
+    /// The kinds whose create a ResourceQuota rejected.
+    over_quota: Vec<Kind>,
     outcome: Outcome,
 }
 
@@ -141,6 +143,7 @@ impl Executor {
             position: 0,
             state: State::Ready,
             upgrading: None,
+            over_quota: Vec::new(),
             outcome: Outcome {
                 responses,
                 ..Outcome::default()
@@ -238,6 +241,18 @@ impl Executor {
                 Err(failure),
             ) => self.failed(&step, failure),
         }
+        self.skip_creates_over_quota();
+    }
+
+    /// Fails the next creates without a request if their kind is over quota. Other rejections can
+    /// be specific to one object, so they skip nothing.
+    fn skip_creates_over_quota(&mut self) {
+        while let Some(step) = self.steps.get(self.position).cloned()
+            && let Intent::Create { target, .. } = &step.intent
+            && self.over_quota.contains(&target.kind)
+        {
+            self.apply_error_policy(&step);
+        }
     }
 
     fn done(&mut self, step: &Step, object: Value) {
@@ -298,6 +313,12 @@ impl Executor {
                 if self.state != State::ReadingExisting =>
             {
                 self.state = State::ReadingExisting
+            }
+            (Intent::Create { target, .. }, ErrorKind::Rejected)
+                if failure.message.contains("exceeded quota") =>
+            {
+                self.over_quota.push(target.kind);
+                self.report(step, failure);
             }
             (intent, ErrorKind::NotFound | ErrorKind::Conflict) => {
                 self.outcome.conflict = true;
@@ -396,6 +417,10 @@ impl Executor {
             self.outcome.failure = Some(Failure { message, ..failure });
             self.outcome.failed_at = Some(self.position);
         }
+        self.apply_error_policy(step);
+    }
+
+    fn apply_error_policy(&mut self, step: &Step) {
         match step.if_failed {
             IfFailed::Stop => self.stop(),
             IfFailed::Report => self.position = self.steps.len(),

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::{Kind, ObjectKey};
+use crate::model::ObjectKey;
 use crate::plan::Why;
 use crate::plan::events::{Action, Notice, Reference};
 use crate::plan::ownership::Expected;
@@ -340,5 +340,21 @@ fn managed_fields_upgrade_aborts_on_a_stale_version() {
             executor.handle_response(Ok(object("set")));
         }
         assert_eq!(executor.finish().conflict, is_stale);
+    }
+}
+
+#[test]
+fn quota_rejection_skips_later_creates_but_not_other_writes() {
+    for (message, next) in [("exceeded quota: sets", "x"), ("invalid name", "b")] {
+        let steps = [create("a", false), create("b", false), delete()];
+        let mut executor =
+            Executor::new(steps.map(|step| step.if_failed(IfFailed::Continue)).into());
+        executor.next_request();
+        executor.handle_response(Err(Failure {
+            message: message.into(),
+            ..failure(ErrorKind::Rejected)
+        }));
+        assert_eq!(executor.next_request().unwrap().target(), &target(next));
+        assert_eq!(executor.outcome().failed_at, Some(0));
     }
 }
