@@ -55,6 +55,7 @@ pub struct Cache {
     deployments: Objects<Deployment>,
     replica_sets: Objects<ReplicaSet>,
     replica_sets_of: Index<ObjectKey>,
+    replica_sets_by_hash: Index<(ObjectKey, Box<str>)>,
     services: Objects<Service>,
     revisions: Objects<Revision>,
     revisions_of: Index<ObjectKey>,
@@ -172,10 +173,9 @@ impl Cache {
             return true;
         }
         // An ownerless leader that no ReplicaSet selects would hold a group's slot forever.
-        let hash = pod.meta.label(label::POD_TEMPLATE_HASH);
-        let mut replica_sets = self.replica_sets_of(lws.key()).peekable();
-        replica_sets.peek().is_none()
-            || replica_sets.any(|set| set.meta.label(label::POD_TEMPLATE_HASH) == hash)
+        self.replica_sets_of(lws.key()).next().is_none()
+            || template_key(&pod.meta)
+                .is_some_and(|key| self.replica_sets_by_hash.at(&key).next().is_some())
     }
 
     /// Returns the leader and worker StatefulSets labeled with the name of a LeaderWorkerSet.
@@ -394,11 +394,13 @@ impl Cache {
     /// Applies a change of ReplicaSets.
     pub fn apply_replica_sets(&mut self, change: Change<ReplicaSet>) -> Wakes {
         let mut wakes = Wakes::default();
-        for step in moves(&self.replica_sets, change) {
-            replace(&mut self.replica_sets, &step);
-            file(&mut self.replica_sets_of, &step, Meta::set_key);
-            self.wake_by_replica_set(&step, &mut wakes);
+        let deltas = moves(&self.replica_sets, change);
+        for delta in &deltas {
+            replace(&mut self.replica_sets, delta);
+            file(&mut self.replica_sets_of, delta, Meta::set_key);
+            file(&mut self.replica_sets_by_hash, delta, template_key);
         }
+        self.wake_by_replica_set(&deltas, &mut wakes);
         wakes
     }
 
@@ -546,6 +548,11 @@ impl Cache {
     }
 }
 
+/// Returns the LeaderWorkerSet and `pod-template-hash` of a ReplicaSet or Hash leader.
+fn template_key(meta: &Meta) -> Option<(ObjectKey, Box<str>)> {
+    Some((meta.set_key()?, meta.label(label::POD_TEMPLATE_HASH).into()))
+}
+
 fn replace<T: Object>(objects: &mut Objects<T>, step: &Move<T>) {
     if let Some(old) = &step.old {
         objects.remove(&old.meta().key);
@@ -556,10 +563,10 @@ fn replace<T: Object>(objects: &mut Objects<T>, step: &Move<T>) {
 }
 
 /// Updates an index of objects by the parent that their name label refers to.
-fn file<T: Object>(
-    index: &mut Index<ObjectKey>,
+fn file<T: Object, V: Ord + Clone>(
+    index: &mut Index<V>,
     step: &Move<T>,
-    parent: fn(&Meta) -> Option<ObjectKey>,
+    parent: fn(&Meta) -> Option<V>,
 ) {
     for (object, edit) in step.edits() {
         if let Some(parent) = parent(object.meta()) {

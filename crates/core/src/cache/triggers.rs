@@ -10,7 +10,7 @@
 //! - *pending* groups, which are in restart backoff
 //! - *retained* groups, whose pods a finalizer keeps after the restart budget is exhausted
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::{DS_GROUP, GROUP, annotation, ds_label, label};
@@ -45,6 +45,8 @@ pub struct Wakes {
 pub(super) struct WaitingGroups {
     retained: BTreeSet<ObjectKey>,
     gated: BTreeSet<ObjectKey>,
+    /// The groups of the pods that the batch has changed so far.
+    changed: BTreeSet<ObjectKey>,
 }
 
 impl Wakes {
@@ -177,26 +179,30 @@ impl Cache {
         }
     }
 
-    /// Triggers the Hash leaders whose chain of owner references the ReplicaSet completes.
-    pub(super) fn wake_by_replica_set(&self, step: &Move<ReplicaSet>, wakes: &mut Wakes) {
-        let terminating = step.new.as_ref().filter(|new| new.meta.is_terminating());
-        if let Some(set) = terminating.and_then(|new| new.meta.set_key()) {
-            wakes.groups(self.pods.retained.at(&set));
+    /// Triggers the Hash leaders whose chain of owner references a ReplicaSet completes.
+    pub(super) fn wake_by_replica_set(&self, deltas: &[Move<ReplicaSet>], wakes: &mut Wakes) {
+        let mut terminating = BTreeSet::new();
+        let mut owners: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for delta in deltas {
+            let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
+            let deleted = new.filter(|new| new.meta.is_terminating());
+            terminating.extend(deleted.and_then(|new| new.meta.set_key()));
+            if let Some(new) = linked(old, new, |object| &object.meta)
+                && let Some(lws) = new.meta.set_key()
+            {
+                owners.entry(lws).or_default().insert(&new.meta.uid);
+            }
         }
-        let linked = linked(step.old.as_deref(), step.new.as_deref(), |object| {
-            &object.meta
-        });
-        let Some((new, set)) = linked.and_then(|new| Some((new, new.meta.set_key()?))) else {
-            return;
-        };
-        let made = self
-            .pods
-            .leaders
-            .at(&set)
-            .filter_map(|key| self.pod(key))
-            .filter(|leader| leader.meta.is_controlled_by(&new.meta.uid));
-        wakes.groups.extend(made.map(|leader| leader.key().clone()));
-        wakes.sets.insert(set);
+        for lws in terminating {
+            wakes.groups(self.pods.retained.at(&lws));
+        }
+        for (lws, uids) in owners {
+            wakes.groups(self.pods.leaders.at(&lws).filter(|key| {
+                let owner = self.pod(key).and_then(|leader| leader.meta.owner.as_ref());
+                owner.is_some_and(|owner| uids.contains(&owner.uid))
+            }));
+            wakes.sets.insert(lws);
+        }
     }
 
     /// Triggers the controller of the Service. A Hash leader stays gated until its Service exists,
@@ -221,10 +227,9 @@ impl Cache {
         waiting: &mut WaitingGroups,
     ) {
         let (old, new) = (step.old.as_deref(), step.new.as_deref());
-        let is_enqueued = step
-            .versions()
-            .all(|pod| wakes.groups.contains(&group_of(pod)));
-        if !is_enqueued && !self.is_mere_progress(step) {
+        // The predicate scans the group, so a batch evaluates it only once for each group.
+        let is_repeated = new.is_some_and(|pod| !waiting.changed.insert(group_of(pod)));
+        if is_repeated || !self.is_mere_progress(step) {
             wakes
                 .groups
                 .extend(step.versions().map(|pod| group_of(pod)));

@@ -34,13 +34,19 @@ pub fn incomplete_owners(snapshot: &Snapshot, cache: &Cache) -> BTreeMap<Uid, Ki
         .values()
         .filter(|set| set.status.replicas < set.replicas && !set.meta.is_terminating())
         .map(|set| &set.meta.uid);
+    let mut running: BTreeMap<&Uid, usize> = BTreeMap::new();
+    let live = snapshot
+        .leaders
+        .iter()
+        .filter(|pod| !pod.meta.is_terminating());
+    for owner in live.filter_map(|pod| pod.meta.owner.as_ref()) {
+        *running.entry(&owner.uid).or_default() += 1;
+    }
     let replica_sets = cache
         .replica_sets_of(snapshot.lws.key())
         .filter(|set| {
-            let leaders = snapshot.leaders.iter();
-            let created = leaders.filter(|pod| pod.meta.is_controlled_by(&set.meta.uid));
-            let running = created.filter(|pod| !pod.meta.is_terminating());
-            running.count() < usize::try_from(set.replicas).unwrap_or_default()
+            running.get(&set.meta.uid).copied().unwrap_or_default()
+                < usize::try_from(set.replicas).unwrap_or_default()
         })
         .map(|set| &set.meta.uid);
     let leaders = snapshot.leaders.iter().filter_map(|leader| {

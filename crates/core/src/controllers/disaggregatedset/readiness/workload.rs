@@ -12,7 +12,7 @@ use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
 pub(super) enum Workload<'a> {
     /// Ordinal identity.
     Ordinal(&'a StatefulSet),
-    /// Hash identity, with the ReplicaSets of the Deployment.
+    /// Hash identity, with the ReplicaSets of the Deployment sorted by UID.
     Hash(&'a Deployment, Vec<&'a Arc<ReplicaSet>>),
 }
 
@@ -27,10 +27,11 @@ impl<'a> Workload<'a> {
             }
             GroupIdentity::Hash => {
                 let deployment = cache.deployment(child.key())?;
-                let sets = cache
+                let mut sets: Vec<_> = cache
                     .replica_sets_of(deployment.key())
                     .filter(|set| set.meta.is_controlled_by(&deployment.meta.uid))
                     .collect();
+                sets.sort_by(|a, b| a.meta.uid.cmp(&b.meta.uid));
                 let is_own = deployment.meta.is_controlled_by(&child.meta.uid);
                 is_own.then_some(Self::Hash(deployment, sets))
             }
@@ -41,9 +42,7 @@ impl<'a> Workload<'a> {
     pub fn controls(&self, leader: &Pod) -> bool {
         match self {
             Self::Ordinal(set) => leader.meta.is_controlled_by(&set.meta.uid),
-            Self::Hash(_, sets) => sets
-                .iter()
-                .any(|set| leader.meta.is_controlled_by(&set.meta.uid)),
+            Self::Hash(_, sets) => owner_index(sets, leader).is_some(),
         }
     }
 
@@ -83,24 +82,31 @@ impl<'a> Workload<'a> {
                     group.is_staying &= group.ordinal.is_some_and(|ordinal| ordinal < replicas);
                 }
             }
-            Self::Hash(_, sets) => {
-                for set in sets {
-                    mark_excess(set, groups);
-                }
-            }
+            Self::Hash(_, sets) => mark_excess(sets, groups),
         }
     }
 }
 
-fn mark_excess(set: &ReplicaSet, groups: &mut [Group]) {
-    let is_of_set = |group: &Group| group.leader.meta.is_controlled_by(&set.meta.uid);
-    let is_counted = |group: &&Group| is_of_set(group) && group.is_active();
-    let active = groups.iter().filter(is_counted).count();
-    let excess = active.saturating_sub(usize::try_from(set.replicas).unwrap_or_default());
-    let relied_on = groups
-        .iter_mut()
-        .filter(|group| is_of_set(group) && group.is_ready && group.is_staying);
-    for group in relied_on.take(excess) {
-        group.is_staying = false;
+fn owner_index(sets: &[&Arc<ReplicaSet>], leader: &Pod) -> Option<usize> {
+    let uid = &leader.meta.owner.as_ref()?.uid;
+    sets.binary_search_by_key(&uid, |set| &set.meta.uid).ok()
+}
+
+fn mark_excess(sets: &[&Arc<ReplicaSet>], groups: &mut [Group]) {
+    let mut by_owner: Vec<Vec<&mut Group>> = sets.iter().map(|_| Vec::new()).collect();
+    for group in groups {
+        if let Some(owned) = owner_index(sets, &group.leader).and_then(|i| by_owner.get_mut(i)) {
+            owned.push(group);
+        }
+    }
+    for (set, owned) in sets.iter().zip(by_owner) {
+        let active = owned.iter().filter(|group| group.is_active()).count();
+        let excess = active.saturating_sub(usize::try_from(set.replicas).unwrap_or_default());
+        let relied_on = owned
+            .into_iter()
+            .filter(|group| group.is_ready && group.is_staying);
+        for group in relied_on.take(excess) {
+            group.is_staying = false;
+        }
     }
 }
