@@ -17,11 +17,15 @@ use crate::report::{Limit, Measurement, Unit, median};
 
 /// The number of samples for the recreation latency.
 const DELETIONS: u32 = 11;
-/// The worker StatefulSet, the patches that remove the leader's scheduling gate and record the
-/// workers' UIDs, two events and one status update.
-const REQUESTS_PER_GROUP: u32 = 6;
-/// The revision, template dry runs, Service, leader StatefulSet, and their events and statuses.
-const REQUESTS_PER_SET: u32 = 15;
+/// Three writes (scheduling gate, worker StatefulSet, worker UIDs), events for the first two, and
+/// status updates when the group appears and when it becomes ready.
+const REQUESTS_PER_CREATED_GROUP: u32 = 3 + 2 + 2;
+/// A replacement adds a partition update and its event, an event while the new leader waits for the
+/// old workers, and a status update when the old group stops.
+const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 2 + 1 + 1;
+/// Four writes (revisions, Service, leader StatefulSet), four dry runs or event lists, four events,
+/// and three status updates for conditions.
+const REQUESTS_PER_SET: u32 = 4 + 4 + 4 + 3;
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub enum Case {
@@ -183,9 +187,9 @@ impl Fixture {
     }
 
     /// Returns the limit on requests for creating or replacing all groups.
-    fn request_limit(&self) -> Limit {
+    fn request_limit(&self, per_group: u32) -> Limit {
         let Shape { sets, groups, .. } = self.shape;
-        Limit::AtMost((sets * (REQUESTS_PER_SET + groups * REQUESTS_PER_GROUP)).into())
+        Limit::AtMost((sets * (REQUESTS_PER_SET + groups * per_group)).into())
     }
 
     fn creation(&self, max_rss_mib: f64) -> Result<Vec<Measurement>> {
@@ -204,7 +208,8 @@ impl Fixture {
         };
         let rss = self.env.with_manager(Manager::resource_usage)?.peak_rss_mib;
         results.extend([
-            count_requests("requests", &creation.requests).limit(self.request_limit()),
+            count_requests("requests", &creation.requests)
+                .limit(self.request_limit(REQUESTS_PER_CREATED_GROUP)),
             Measurement::seconds("manager CPU", creation.manager_cpu_seconds),
             Measurement::new("peak RSS", Unit::MiB, rss).limit(Limit::AtMost(max_rss_mib)),
         ]);
@@ -272,7 +277,8 @@ impl Fixture {
                 .limit(Limit::TimesBaseline(4.0)),
             Measurement::seconds("wall time vs. rollout of leaders only", rollout.seconds)
                 .baseline(leader_rollout.seconds),
-            count_requests("requests", &rollout.requests).limit(self.request_limit()),
+            count_requests("requests", &rollout.requests)
+                .limit(self.request_limit(REQUESTS_PER_REPLACED_GROUP)),
             Measurement::seconds("manager CPU", rollout.manager_cpu_seconds),
             Measurement::count("leader deletions", leader_deletions.count())
                 .limit(Limit::Exactly(self.shape.groups.into())),
