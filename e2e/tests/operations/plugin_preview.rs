@@ -184,7 +184,6 @@ async fn ord_50_preview_of_twenty_sets_equals_what_then_happens() -> Result<()> 
 }
 
 #[tokio::test]
-#[ignore = "known bug: the preview replaces groups one step earlier than the cluster does"]
 async fn preview_matches_a_surge_rollout_that_also_scales_up() -> Result<()> {
     compare_with_preview(&[([3, 1], [4, 1], true, [1, 0, 0], None)], 6).await
 }
