@@ -78,7 +78,7 @@ async fn config(path: &str) -> Result<Config, KubeconfigError> {
                 "" => Kubeconfig::read()?,
                 path => Kubeconfig::read_from(path)?,
             };
-            let explicit = proxy_url(&kubeconfig, kubeconfig.current_context.as_ref());
+            let explicit = lws_proxy::proxy_url(&kubeconfig, kubeconfig.current_context.as_ref());
             let options = KubeConfigOptions::default();
             (
                 Config::from_custom_kubeconfig(kubeconfig, &options).await?,
@@ -87,24 +87,9 @@ async fn config(path: &str) -> Result<Config, KubeconfigError> {
         }
     };
     let env = |name: &str| std::env::var(name).ok();
-    config.proxy_url =
-        lws_core::runtime::proxy::select(&config.cluster_url, explicit.as_deref(), env)
-            .map_err(KubeconfigError::ParseProxyUrl)?;
+    config.proxy_url = lws_proxy::select(&config.cluster_url, explicit.as_deref(), env)
+        .map_err(KubeconfigError::ParseProxyUrl)?;
     Ok(config)
-}
-
-/// Returns the `proxy-url` of the cluster that `context` uses.
-fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&String>) -> Option<String> {
-    let context = kubeconfig
-        .contexts
-        .iter()
-        .find(|named| Some(&named.name) == context)?;
-    let name = &context.context.as_ref()?.cluster;
-    let cluster = kubeconfig
-        .clusters
-        .iter()
-        .find(|named| named.name == *name)?;
-    cluster.cluster.as_ref()?.proxy_url.clone()
 }
 
 fn client(

@@ -12,7 +12,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     #[cfg(unix)]
-    sanitize_no_proxy();
+    lws_proxy::sanitize_no_proxy();
     let flags = match Flags::parse_go(std::env::args_os()) {
         Ok(flags) => flags,
         Err(error) => {
@@ -36,25 +36,5 @@ fn main() -> ExitCode {
             tracing::error!(target: "setup", error = manager::chain(error.as_ref()), "exiting");
             ExitCode::FAILURE
         }
-    }
-}
-
-/// Re-executes this binary if `NO_PROXY` has entries that kube rejects, such as the empty one
-/// after a trailing comma. Changing the environment in place would need unsafe code.
-#[cfg(unix)]
-fn sanitize_no_proxy() {
-    use std::env;
-    use std::os::unix::process::CommandExt as _;
-
-    if let Some(list) = lws_core::runtime::proxy::sanitized_no_proxy(|name| env::var(name).ok())
-        && let Ok(program) = env::current_exe()
-    {
-        let mut arguments = env::args_os();
-        // If this fails, loading the kubeconfig reports the malformed variable.
-        let _ = std::process::Command::new(program)
-            .arg0(arguments.next().unwrap_or_default())
-            .args(arguments)
-            .envs([("NO_PROXY", &list), ("no_proxy", &list)])
-            .exec();
     }
 }

@@ -9,7 +9,6 @@ mod driver;
 mod expectations;
 pub mod fair_queue;
 pub mod leader_election;
-pub mod proxy;
 mod reconcile;
 pub mod workqueue;
 

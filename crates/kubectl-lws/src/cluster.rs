@@ -54,9 +54,8 @@ impl Connection {
             loaded => loaded?,
         };
         let env = |name: &str| std::env::var(name).ok();
-        config.proxy_url =
-            lws_core::runtime::proxy::select(&config.cluster_url, explicit.as_deref(), env)
-                .context("invalid proxy URL")?;
+        config.proxy_url = lws_proxy::select(&config.cluster_url, explicit.as_deref(), env)
+            .context("invalid proxy URL")?;
         Ok(config)
     }
 
@@ -73,26 +72,12 @@ impl Connection {
                 .or_else(|| kubeconfig.current_context.clone()),
             ..KubeConfigOptions::default()
         };
-        let explicit = proxy_url(&kubeconfig, options.context.as_ref());
+        let explicit = lws_proxy::proxy_url(&kubeconfig, options.context.as_ref());
         Ok((
             Config::from_custom_kubeconfig(kubeconfig, &options).await?,
             explicit,
         ))
     }
-}
-
-/// Returns the `proxy-url` of the cluster that `context` uses.
-fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&String>) -> Option<String> {
-    let context = kubeconfig
-        .contexts
-        .iter()
-        .find(|named| Some(&named.name) == context)?;
-    let name = &context.context.as_ref()?.cluster;
-    let cluster = kubeconfig
-        .clusters
-        .iter()
-        .find(|named| named.name == *name)?;
-    cluster.cluster.as_ref()?.proxy_url.clone()
 }
 
 /// The kinds that commands work on.

@@ -6,8 +6,9 @@
 use std::net::IpAddr;
 
 use http::Uri;
-use http::uri::{Authority, InvalidUri};
+use http::uri::InvalidUri;
 use ipnet::IpNet;
+use kube::config::Kubeconfig;
 
 /// Returns the proxy for `server`: the `proxy-url` of the kubeconfig, or else the one that the
 /// environment variables select. `env` looks up a variable.
@@ -45,14 +46,49 @@ pub fn select(
     }
 }
 
+/// Returns the `proxy-url` of the cluster that `context` uses.
+pub fn proxy_url(kubeconfig: &Kubeconfig, context: Option<&String>) -> Option<String> {
+    let context = kubeconfig
+        .contexts
+        .iter()
+        .find(|named| Some(&named.name) == context)?;
+    let name = &context.context.as_ref()?.cluster;
+    let cluster = kubeconfig
+        .clusters
+        .iter()
+        .find(|named| named.name == *name)?;
+    cluster.cluster.as_ref()?.proxy_url.clone()
+}
+
+/// Re-executes this binary if `NO_PROXY` has entries that kube rejects, such as the empty one
+/// after a trailing comma. Changing the environment in place would need unsafe code.
+#[cfg(unix)]
+pub fn sanitize_no_proxy() {
+    use std::env;
+    use std::os::unix::process::CommandExt as _;
+
+    if let Some(list) = sanitized_no_proxy(|name| env::var(name).ok())
+        && let Ok(program) = env::current_exe()
+    {
+        let mut arguments = env::args_os();
+        // If this fails, loading the kubeconfig reports the malformed variable.
+        let _ = std::process::Command::new(program)
+            .arg0(arguments.next().unwrap_or_default())
+            .args(arguments)
+            .envs([("NO_PROXY", &list), ("no_proxy", &list)])
+            .exec();
+    }
+}
+
 /// Returns `NO_PROXY` without its empty and malformed entries, if it has any. kubectl ignores
 /// such entries, but kube fails to load a kubeconfig while they are in the environment.
-pub fn sanitized_no_proxy(env: impl Fn(&str) -> Option<String>) -> Option<String> {
+#[cfg(any(unix, test))]
+fn sanitized_no_proxy(env: impl Fn(&str) -> Option<String>) -> Option<String> {
     let list = variable(&env, "NO_PROXY").filter(|list| list != "*")?;
     let (valid, invalid): (Vec<_>, Vec<_>) = list.split(',').map(str::trim).partition(|entry| {
         entry.parse::<IpNet>().is_ok()
             || entry.parse::<IpAddr>().is_ok()
-            || entry.parse::<Authority>().is_ok()
+            || entry.parse::<http::uri::Authority>().is_ok()
     });
     if valid.contains(&"*") {
         return Some("*".to_owned());
