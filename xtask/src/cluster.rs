@@ -30,7 +30,7 @@ pub struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Starts a cluster; does nothing if a healthy one of that name runs.
+    /// Starts a cluster, unless it is already running and healthy.
     #[command(after_help = "Example:\n  cargo xtask cluster up --name second --nodes 8")]
     Up {
         #[command(flatten)]
@@ -41,11 +41,12 @@ enum Command {
         /// Number of fake nodes.
         #[arg(long, default_value_t = 3)]
         nodes: usize,
-        /// Add a real node, which runs containers: needs Linux, root and Debian's packages. Pods get there with
-        /// `nodeSelector: {type: real}` and a toleration of the taint `type=real:NoSchedule`, which it has beside fake nodes.
+        /// Add a node that runs real containers. Needs root on Linux and Debian packages. Select it
+        /// with `nodeSelector: {type: real}`. If there are also fake nodes, pods must tolerate
+        /// `type=real:NoSchedule`.
         #[arg(long)]
         real_node: bool,
-        /// Leave the native gang scheduling API (Workload, PodGroup) switched off.
+        /// Disable the native gang scheduling API (Workload, PodGroup).
         #[arg(long)]
         no_gang_scheduling: bool,
     },
@@ -68,7 +69,7 @@ enum Command {
         after_help = "Example:\n  export KUBECONFIG=\"$(cargo xtask cluster kubeconfig --name second)\""
     )]
     Kubeconfig(Name),
-    /// Prints what makes a shell use a cluster: KUBECONFIG, and a PATH with kubectl and the plugin.
+    /// Prints shell commands that set KUBECONFIG and add kubectl and the plugin to PATH.
     #[command(after_help = "Example:\n  eval \"$(cargo xtask cluster env --name demo)\"")]
     Env(Name),
 }
@@ -111,7 +112,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 fn kubernetes(name: &str) -> Result<Kubernetes, String> {
     Kubernetes::named(name).ok_or_else(|| {
         let names = Kubernetes::ALL.map(Kubernetes::name).join(", ");
-        format!("there are only these: {names}")
+        format!("supported versions: {names}")
     })
 }
 
@@ -120,19 +121,23 @@ fn up(mut options: Options) -> Result<()> {
     options.interrupt = Interrupt::on_signal()?;
     let cluster = Cluster::up(&options)?;
     let (name, kubeconfig) = (cluster.name(), cluster.kubeconfig().display());
-    println!("cluster {name} runs (kubeconfig: {kubeconfig}); talk to it with\n");
+    println!("cluster {name} is running (kubeconfig: {kubeconfig}); to use it, run\n");
     println!("  eval \"$(cargo xtask cluster env --name {name})\"");
     println!("  kubectl get nodes");
     Ok(())
 }
 
-/// Nothing but the lines that a shell evaluates goes to stdout.
+/// Prints the exports. A shell evaluates stdout, so all other output must use stderr.
 fn env(name: &str) -> Result<()> {
     let cluster = Cluster::get(name)?;
     let kubectl = cluster.kubectl_path();
-    let tools = kubectl.parent().context("kubectl has no folder")?;
+    let tools = kubectl
+        .parent()
+        .context("kubectl has no parent directory")?;
     let plugin = repository::build_plugin()?;
-    let plugins = plugin.parent().context("the plugin has no folder")?;
+    let plugins = plugin
+        .parent()
+        .context("the plugin has no parent directory")?;
     println!("export KUBECONFIG='{}'", cluster.kubeconfig().display());
     println!(
         "export PATH='{}:{}':\"$PATH\"",
@@ -163,7 +168,7 @@ fn status() -> Result<()> {
     let mut broken = Vec::new();
     let clusters = Cluster::list()?;
     if clusters.is_empty() {
-        println!("no cluster runs; `cargo xtask cluster up` starts one");
+        println!("no cluster is running; `cargo xtask cluster up` starts one");
     }
     for cluster in &clusters {
         let name = cluster.name();
@@ -176,7 +181,7 @@ fn status() -> Result<()> {
             }
         }
         for (component, pid, runs) in cluster.processes().unwrap_or_default() {
-            let state = if runs { "runs" } else { "stopped" };
+            let state = if runs { "running" } else { "stopped" };
             println!(
                 "  {:<24} {pid:>8}  {state:<8} {}",
                 component.name(),

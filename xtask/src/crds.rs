@@ -1,5 +1,5 @@
-//! `cargo xtask crds`: writes what `lws_api::crd` assembles into `crds/` and into the chart, compares it with what is committed, or derives anew
-//! the fragments of Kubernetes' own schema that the assembly embeds.
+//! `cargo xtask crds`: generates or checks the CRDs in `crds/` and in the chart, or regenerates the
+//! Kubernetes schemas that they embed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -39,13 +39,13 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     }
 }
 
-/// Fails when a committed file differs from what would be written.
+/// Fails if a committed CRD is out of date.
 pub fn check_committed() -> Result<()> {
     let root = repository::root();
     check(&crds(&root)?, &root)
 }
 
-/// CRD-10: one file for each CRD, and the list of them that kustomize reads. HELM-1: the chart has copies.
+/// Generates the CRD files, their kustomization and their copies in the chart.
 fn crds(root: &Path) -> Result<Vec<Output>> {
     let folder = root.join("crds");
     let mut outputs = Vec::new();
@@ -77,7 +77,7 @@ fn write(outputs: &[Output]) -> Result<()> {
     for Output { path, content } in outputs {
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder)
-                .with_context(|| format!("failed to make {}", folder.display()))?;
+                .with_context(|| format!("failed to create {}", folder.display()))?;
         }
         fs::write(path, content).with_context(|| format!("failed to write {}", path.display()))?;
     }
@@ -113,12 +113,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn crd_11_committed_files_are_up_to_date() {
+    fn committed_files_are_up_to_date() {
         check_committed().unwrap();
     }
 
     #[test]
-    fn crd_11_the_yaml_reads_back_as_the_definition() {
+    fn yaml_round_trips() {
         for crd in lws_api::crd::all().unwrap() {
             let read: Value = serde_saphyr::from_str(&yaml(&crd.definition).unwrap()).unwrap();
             assert!(read == crd.definition, "{} differs", crd.file);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn crd_11_a_differing_file_is_named() {
+    fn error_names_the_stale_file() {
         let root = Path::new("/nowhere");
         let outputs = [Output {
             path: root.join("crds/a.yaml"),

@@ -20,12 +20,13 @@ mod uids;
 
 const EXAMPLES: &str = "Examples:
   cargo xtask demo                      on a local cluster; stays up until Ctrl-C
-  cargo xtask demo --exit               the same, ends when everything was shown
-  cargo xtask demo --context my-kind    on a cluster of yours
+  cargo xtask demo --exit               exits after the last step
+  cargo xtask demo --context my-kind    on an existing cluster
 
-Without --kubeconfig or --context the demo uses its own local cluster, whatever KUBECONFIG says. On a cluster of yours
-it refuses to start if LeaderWorkerSet is already installed there, and removes everything it made when it ends. The
-manager runs on this machine, so that cluster's API server must reach this machine: see --webhook-host.";
+Without --kubeconfig or --context, the demo ignores KUBECONFIG and starts a local cluster. On an
+existing cluster, it fails if LeaderWorkerSet is already installed, and removes everything it
+created when it exits. The manager runs on this machine, so the API server must be able to reach
+it: see --webhook-host.";
 
 /// Name of the local cluster.
 const CLUSTER: &str = "demo";
@@ -40,7 +41,7 @@ const READY_LIMIT: Duration = Duration::from_secs(300);
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// End when everything was shown, instead of staying up.
+    /// Exit after the last step instead of waiting for Ctrl-C.
     #[arg(long)]
     exit: bool,
     /// Use the cluster of this kubeconfig instead of a local one.
@@ -49,7 +50,7 @@ pub struct Arguments {
     /// Use the cluster of this context instead of a local one.
     #[arg(long)]
     context: Option<String>,
-    /// Host or address under which the API server of your cluster reaches this machine.
+    /// Host name or address at which the API server can reach this machine.
     #[arg(long, default_value = "127.0.0.1")]
     webhook_host: String,
 }
@@ -70,13 +71,13 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         on_local_cluster(arguments, &interrupt)
     };
     match outcome {
-        // Ctrl-C while it stays up is how the demo is meant to end; before that it is a failure.
+        // Ctrl-C after the last step is a normal exit. Before that, it is an error.
         Err(error) if interrupt.is_set() => Err(error.context("stopped")),
         outcome => outcome,
     }
 }
 
-/// The local cluster ends with the demo.
+/// Runs the demo on a temporary cluster.
 fn on_local_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
     heading("1. A control plane on this machine");
     let mut options = Options::new(CLUSTER);
@@ -95,7 +96,7 @@ fn on_local_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
     Ok(())
 }
 
-/// Someone's cluster is left as it was found.
+/// Runs the demo on the user's cluster and removes everything that it installed.
 fn on_guest_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
     heading("1. Your cluster");
     let target = Target::external(
@@ -113,12 +114,10 @@ fn on_guest_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
     ])?;
     println!("API server: {server}");
     let outcome = play(&target, &repository::build_manager()?, arguments, interrupt);
-    println!("\nRemoving from your cluster what the demo made there.");
+    println!("\nRemoving the demo's objects from your cluster.");
     let removed = Installation::remove_from(&target);
     outcome?;
-    removed.context(
-        "the cluster could not be cleaned up; start the demo once more with the same cluster",
-    )
+    removed.context("failed to clean up; run the demo again on the same cluster")
 }
 
 fn play(
@@ -215,7 +214,7 @@ fn wait_until_replaced(
     Ok(())
 }
 
-/// Prints what kubectl shows of some kinds.
+/// Prints the output of `kubectl get`.
 fn show(target: &Target, kinds: &str) -> Result<()> {
     println!("\n$ kubectl get {kinds}");
     print!("{}", target.kubectl(&["get", kinds])?);
@@ -233,7 +232,7 @@ fn show_status(target: &Target, plugin: &Path, name: &str) -> Result<()> {
     )
 }
 
-/// Says how to talk to the cluster and waits for Ctrl-C.
+/// Prints commands to try and waits for Ctrl-C.
 fn stay(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()> {
     heading("6. Your turn");
     println!("In another terminal:\n");
@@ -247,7 +246,7 @@ fn stay(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()>
     println!("Ctrl-C here stops everything.");
     while !interrupt.is_set() {
         if !manager.is_running() {
-            bail!("the manager ended; see {}", manager.log().display());
+            bail!("the manager exited; see {}", manager.log().display());
         }
         thread::sleep(Duration::from_millis(200));
     }
@@ -255,7 +254,7 @@ fn stay(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()>
     Ok(())
 }
 
-/// What makes a shell talk to the cluster.
+/// Returns the commands that point a shell at the cluster.
 fn shell(target: &Target) -> Vec<String> {
     if Cluster::get(CLUSTER).is_ok_and(|cluster| cluster.kubeconfig() == target.kubeconfig()) {
         return vec![format!(

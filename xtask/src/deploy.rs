@@ -31,7 +31,7 @@ pub struct Arguments {
     /// The image name and tag. Required unless the context is a kind cluster.
     #[arg(long, value_name = "REF", value_parser = qualify)]
     image: Option<String>,
-    /// How long to wait for the manager to become available.
+    /// Time to wait for the manager to become available.
     #[arg(long, value_name = "DURATION", default_value = "5m")]
     timeout: String,
 }

@@ -1,5 +1,5 @@
-//! `cargo xtask docs`: the pages and pictures that are made from the code; and checks of the documentation: its links lead somewhere, its commands
-//! can be typed, and it lists every name that others may read.
+//! `cargo xtask docs`: generates the API reference and the diagrams, and checks the links, commands
+//! and names in the handwritten pages.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,13 +12,13 @@ use crate::repository;
 mod api;
 mod commands;
 mod objects;
-mod pictures;
+mod rollouts;
 mod svg;
 
 /// Arguments of `cargo xtask docs`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
-  cargo xtask docs            writes docs/reference/api.md and the pictures of objects and rollouts
+  cargo xtask docs            writes docs/reference/api.md and the diagrams
   cargo xtask docs --check    fails when a committed file differs")]
 pub struct Arguments {
     /// Writes nothing and fails when a committed file differs.
@@ -26,18 +26,17 @@ pub struct Arguments {
     check: bool,
 }
 
-/// A file that is made, and how.
+/// The path of a generated file and its generator.
 type Made = (&'static str, fn() -> Result<String>);
 
-/// All of them.
 const MADE: [Made; 4] = [
     ("docs/reference/api.md", api::page),
     ("docs/images/objects.svg", objects::picture),
-    ("docs/images/rollout.svg", pictures::rollout),
-    ("docs/images/disaggregatedset-rollout.svg", pictures::roles),
+    ("docs/images/rollout.svg", rollouts::rollout),
+    ("docs/images/disaggregatedset-rollout.svg", rollouts::roles),
 ];
 
-/// Folders with documentation, below the top of the checkout.
+/// Directories with documentation, relative to the repository root.
 const FOLDERS: [&str; 2] = ["docs", "examples"];
 /// Prefixes that docs/reference/names.md abbreviates.
 const SHORT: [(&str, &str); 2] = [
@@ -45,7 +44,7 @@ const SHORT: [(&str, &str); 2] = [
     ("disaggregatedset.x-k8s.io/", "ds/"),
 ];
 
-/// Variables of our own tests, which no pod has.
+/// Variables that configure the tests and are not injected into pods.
 const SWITCHES: [&str; 3] = ["LWS_CACHE_DIR", "LWS_TEST_LEVEL", "LWS_TRACE"];
 
 /// Runs the command.
@@ -60,7 +59,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Fails when a file is not as it would be made.
+/// Fails if a generated file is out of date.
 pub fn check_committed() -> Result<()> {
     let mut stale = Vec::new();
     for (file, make) in MADE {
@@ -78,7 +77,7 @@ pub fn check_committed() -> Result<()> {
     Ok(())
 }
 
-/// Runs the checks of what is written by hand.
+/// Checks the handwritten pages.
 pub fn check() -> Result<()> {
     let root = repository::root();
     let names = read(&root, "docs/reference/names.md")?;
@@ -88,7 +87,7 @@ pub fn check() -> Result<()> {
         faults.extend(dead_links(file)?);
         faults.extend(commands::faults(file)?);
         for name in unknown_names(&fs::read_to_string(file)?, &names) {
-            faults.push(format!("{}: there is no {name}", file.display()));
+            faults.push(format!("{}: unknown name {name}", file.display()));
         }
     }
     let source = read(&root, "crates/api/src/names.rs")?;
@@ -114,7 +113,7 @@ fn read(root: &Path, file: &str) -> Result<String> {
     fs::read_to_string(root.join(file)).with_context(|| format!("failed to read {file}"))
 }
 
-/// The sources of all decisions, without their tests.
+/// Concatenates the sources of `lws-core`, without inline test modules.
 fn decisions(root: &Path) -> Result<String> {
     let mut files = Vec::new();
     collect(&root.join("crates/core/src"), "rs", &mut files)?;
@@ -126,7 +125,7 @@ fn decisions(root: &Path) -> Result<String> {
     Ok(text)
 }
 
-/// Pages beside the index that it does not link to.
+/// Returns the pages in `docs/` that the index does not link to.
 fn missing_pages(root: &Path, pages: &[PathBuf], index: &str) -> BTreeSet<String> {
     let beside = pages.iter().filter_map(|page| {
         let name = page.strip_prefix(root.join("docs")).ok()?;
@@ -154,7 +153,7 @@ fn pages(root: &Path) -> Result<Vec<PathBuf>> {
     Ok(pages)
 }
 
-/// Files below a folder whose names end like this.
+/// Recursively collects the files with the given extension.
 fn collect(folder: &Path, ending: &str, files: &mut Vec<PathBuf>) -> Result<()> {
     let entries =
         fs::read_dir(folder).with_context(|| format!("failed to read {}", folder.display()))?;
@@ -181,7 +180,7 @@ fn dead_links(page: &Path) -> Result<Vec<String>> {
         .collect())
 }
 
-/// Targets of links to files and headings of the checkout.
+/// Returns the targets of relative links.
 fn links(text: &str) -> impl Iterator<Item = &str> {
     let targets = text
         .split("](")
@@ -203,7 +202,7 @@ fn leads_somewhere(page: &Path, folder: &Path, link: &str) -> bool {
     fs::read_to_string(target).is_ok_and(|text| headings(&text).contains(heading))
 }
 
-/// Headings as GitHub makes anchors of them.
+/// Returns the anchors that GitHub generates for the headings.
 fn headings(text: &str) -> BTreeSet<String> {
     let lines = text.lines().filter(|line| line.starts_with('#'));
     lines
@@ -219,7 +218,7 @@ fn anchor(heading: &str) -> String {
     kept.map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
-/// Names of labels, annotations, variables, gates and finalizers that the page lacks.
+/// Returns the labels, annotations, variables, gates and finalizers that `page` omits.
 fn missing_names(source: &str, page: &str) -> BTreeSet<String> {
     let source = source.split("#[cfg(test)]").next().unwrap_or_default();
     let values = source.split('"').skip(1).step_by(2);
@@ -236,9 +235,9 @@ fn missing_names(source: &str, page: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Reasons of events that a source posts and the page lacks, as far as they are written where they are posted.
+/// Returns the event reasons that `page` omits. Finds only literals passed to a constructor.
 fn missing_events(source: &str, page: &str) -> BTreeSet<String> {
-    let calls = ["Notice::normal(", "Notice::warning("];
+    let calls = ["::normal(", "::warning("];
     let posts = calls.iter().flat_map(|call| source.split(call).skip(1));
     let reasons = posts.filter_map(|post| {
         let reason = post.split(',').nth(1)?.trim();
@@ -250,7 +249,7 @@ fn missing_events(source: &str, page: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Labels, annotations and variables that a text speaks of and the page of names does not know.
+/// Returns the labels, annotations and variables in `text` that the reference `page` omits.
 fn unknown_names(text: &str, page: &str) -> BTreeSet<String> {
     let is_part = |c: char| c.is_ascii_alphanumeric() || "._-/".contains(c);
     let words = text.split(|c| !is_part(c));
@@ -302,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_the_page_lacks() {
+    fn reports_undocumented_names() {
         let source = "pub const A: &str = \"leaderworkerset.sigs.k8s.io/name\";\npub const B: &str =\n    \"LWS_GROUP_SIZE\";\npub const C: &str = \"Pod\";\n#[cfg(test)]\n\"LWS_X\"";
         let found = missing_names(source, "`lws/name`");
         assert_eq!(found.iter().collect::<Vec<_>>(), ["LWS_GROUP_SIZE"]);
@@ -310,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_that_the_index_lacks() {
+    fn reports_pages_missing_from_the_index() {
         let root = Path::new("/x");
         let pages = ["README.md", "docs/SUMMARY.md", "docs/a.md", "docs/b.md"];
         let pages = pages.map(|page| root.join(page));
@@ -319,14 +318,14 @@ mod tests {
     }
 
     #[test]
-    fn events_that_the_page_lacks() {
-        let source = "Notice::normal(set, \"ScalerCreated\", a)\nNotice::warning(\n  x(),\n  \"FailedCreate\",\n)\nNotice::normal(set, reason, a)";
+    fn reports_undocumented_events() {
+        let source = "Event::normal(set, \"ScalerCreated\", a)\nEvent::warning(\n  x(),\n  \"FailedCreate\",\n)\nEvent::normal(set, reason, a)";
         let found = missing_events(source, "`ScalerCreated`");
         assert_eq!(found.iter().collect::<Vec<_>>(), ["FailedCreate"]);
     }
 
     #[test]
-    fn names_that_do_not_exist() {
+    fn reports_unknown_names() {
         let text = "`LWS_GROUP_SIZE`, LWS_GROUP_INDEX; leaderworkerset.sigs.k8s.io/name: disaggregatedset.x-k8s.io/v1, disaggregatedset.x-k8s.io/part, LWS_*";
         let found = unknown_names(text, "`lws/name` `LWS_GROUP_SIZE`");
         assert_eq!(
@@ -336,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn documentation_is_sound() {
+    fn committed_documentation_passes_the_checks() {
         check().unwrap();
     }
 }

@@ -28,9 +28,9 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Shows a LeaderWorkerSet at work on a control plane of its own.
+    /// Demonstrates group recreation and a rollout on a local control plane.
     Demo(demo::Arguments),
-    /// Runs all checks and tests; `.ci/run` calls exactly this.
+    /// Runs the default test suites, or the selected ones.
     Test(test::Arguments),
     /// Measures the manager on a local cluster and compares it with plain StatefulSets.
     Bench(bench::Arguments),
@@ -38,25 +38,25 @@ enum Command {
     Cluster(cluster::Arguments),
     /// Writes the CRDs into crds/, or checks that they are up to date.
     Crds(crds::Arguments),
-    /// Renders manifests.yaml, the single file that installs everything, or checks that it is up to date.
+    /// Renders manifests.yaml, or checks that it is up to date.
     Manifests(manifests::Arguments),
-    /// Writes the pages and pictures of docs/ that are made from the code, or checks that they are up to date.
+    /// Generates the API reference and diagrams, or checks that they are up to date.
     Docs(docs::Arguments),
     /// Builds the image and installs the manager in a cluster.
     Deploy(deploy::Arguments),
-    /// Sets a version, and makes manifests, chart archive, binaries, checksums and notes of it.
+    /// Sets the version and builds the release artifacts.
     Release(release::Arguments),
     /// Runs the quick checks: format, clippy, generated files.
     Check(check::Arguments),
-    /// Runs the simulated cluster from ever new seeds for a time, or a local one under users and faults.
+    /// Runs a long fault-injection test in the simulator or on a local cluster.
     Soak(simulate::Soak),
-    /// Runs one run of the simulated cluster again.
+    /// Replays a simulator run.
     Replay(simulate::Replay),
-    /// Looks for inputs that break what admission, controllers and configuration promise.
+    /// Fuzzes admission, the controllers and configuration parsing.
     Fuzz(fuzz::Arguments),
 }
 
-/// Whether somebody could type this after `cargo xtask`.
+/// Returns whether `line` parses as the arguments of `cargo xtask`.
 fn can_be_typed(line: &str) -> bool {
     let words = std::iter::once("xtask").chain(line.split_whitespace());
     match Arguments::try_parse_from(words) {

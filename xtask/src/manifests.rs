@@ -1,5 +1,5 @@
-//! `cargo xtask manifests`: renders `config/default` into `manifests.yaml`, the single file that installs everything, or
-//! compares it with what is committed (KUS-5, KUS-6).
+//! `cargo xtask manifests`: renders `config/default` into `manifests.yaml`, or checks that the
+//! committed file is up to date.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,10 +11,10 @@ use serde_json::Value;
 
 use crate::repository;
 
-/// The rendered file, at the top of the checkout.
+/// The rendered file, relative to the repository root.
 pub const FILE: &str = "manifests.yaml";
 const SOURCE: &str = "config/default";
-/// DEP-6: client-side apply stores a whole object in an annotation, which has room for 262144 bytes.
+/// Client-side apply stores the whole object in an annotation, which is limited to 256 KiB.
 const CRD_LIMIT: usize = 200_000;
 
 /// Arguments of `cargo xtask manifests`.
@@ -34,13 +34,13 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     write()
 }
 
-/// Renders the file anew.
+/// Regenerates the file.
 pub fn write() -> Result<()> {
     let rendered = render(&repository::root().join(SOURCE))?;
     fs::write(path(), rendered).with_context(|| format!("failed to write {FILE}"))
 }
 
-/// Fails when the committed file is not what would be written, or a CRD in it is too large to be applied client-side.
+/// Fails if the file is out of date or has a CRD that is too large for client-side apply.
 pub fn check_committed() -> Result<()> {
     let committed = fs::read_to_string(path()).unwrap_or_default();
     if committed != render(&repository::root().join(SOURCE))? {
@@ -49,7 +49,6 @@ pub fn check_committed() -> Result<()> {
     check_sizes(&committed)
 }
 
-/// What kustomize makes of a folder.
 fn render(folder: &Path) -> Result<String> {
     let kubectl = Tools::ensure_one(Tool::Kubectl, Progress::stderr())?;
     let mut command = Command::new(kubectl);
@@ -60,12 +59,12 @@ fn render(folder: &Path) -> Result<String> {
 fn check_sizes(manifests: &str) -> Result<()> {
     for document in definitions(manifests) {
         let definition: Value = serde_saphyr::from_str(document)
-            .with_context(|| format!("a CRD in {FILE} is no YAML"))?;
+            .with_context(|| format!("a CRD in {FILE} is not valid YAML"))?;
         let size = definition.to_string().len();
         let name = definition.pointer("/metadata/name").and_then(Value::as_str);
         if size >= CRD_LIMIT {
             bail!(
-                "CRD {} has {size} bytes, {CRD_LIMIT} are too many",
+                "CRD {} has {size} bytes, but must have fewer than {CRD_LIMIT}",
                 name.unwrap_or_default()
             );
         }
@@ -87,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ops_dep_6_too_large_a_definition_is_refused() {
+    fn rejects_an_oversized_crd() {
         let of_size = |size: usize| {
             let filler = "x".repeat(size);
             format!(
@@ -100,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn ops_dep_6_committed_definitions_are_small() {
+    fn committed_crds_fit_client_side_apply() {
         let committed = fs::read_to_string(path()).unwrap();
         assert_eq!(definitions(&committed).count(), 3);
         check_sizes(&committed).unwrap();

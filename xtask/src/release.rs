@@ -1,4 +1,4 @@
-//! `cargo xtask release`: sets the version everywhere, and makes what a release consists of. Nothing is published.
+//! `cargo xtask release`: sets the version and builds the artifacts, without publishing them.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Where this checkout is, and running cargo in it.
+//! Repository paths and helpers that run commands.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ pub const OPTIMIZED: [&str; 2] = [
     "--config=profile.dev.package.lws-core.debug-assertions=false",
 ];
 
-/// Top of the checkout.
+/// Returns the repository root.
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
@@ -40,7 +40,7 @@ pub fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Runs a command and returns what it printed.
+/// Runs a command and returns its stdout.
 pub fn output(command: &mut Command) -> Result<String> {
     let text = words(command);
     let output = command
@@ -50,10 +50,10 @@ pub fn output(command: &mut Command) -> Result<String> {
         let message = String::from_utf8_lossy(&output.stderr);
         bail!("{text} failed: {}", message.trim());
     }
-    String::from_utf8(output.stdout).with_context(|| format!("{text} printed no text"))
+    String::from_utf8(output.stdout).with_context(|| format!("{text} printed invalid UTF-8"))
 }
 
-/// The command as one would type it.
+/// Formats a command line for messages.
 pub fn words(command: &Command) -> String {
     let program = Path::new(command.get_program())
         .file_name()
@@ -70,24 +70,24 @@ pub fn build_manager() -> Result<PathBuf> {
     build_programs().map(|folder| folder.join("lws-manager"))
 }
 
-/// Builds the plugin of kubectl and returns the path of its binary.
+/// Builds the kubectl plugin and returns the path of its binary.
 pub fn build_plugin() -> Result<PathBuf> {
     build_programs().map(|folder| folder.join("kubectl-lws"))
 }
 
-/// Builds both, and returns their folder.
+/// Builds the manager and the plugin, and returns their directory.
 fn build_programs() -> Result<PathBuf> {
     run(&mut lws_testenv::build_binaries())?;
     Ok(target_folder()?.join("debug"))
 }
 
-/// Cargo's target folder: this binary was built into `<target>/<profile>`.
+/// Returns Cargo's target directory, assuming that this binary is in `<target>/<profile>`.
 pub fn target_folder() -> Result<PathBuf> {
-    let this = std::env::current_exe().context("cannot find this program")?;
+    let this = std::env::current_exe().context("failed to locate the xtask binary")?;
     let folder = this
         .parent()
         .and_then(Path::parent)
-        .context("this program has no folder")?;
+        .context("the xtask binary is not in a target directory")?;
     Ok(folder.to_path_buf())
 }
 
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_what_one_would_type() {
+    fn command_line_omits_the_directory() {
         let mut command = Command::new("/usr/bin/cargo");
         command.args(["fmt", "--check"]);
         assert_eq!(words(&command), "cargo fmt --check");

@@ -1,4 +1,4 @@
-//! `cargo xtask soak` and `cargo xtask replay`: the simulated cluster by the hour, or a local one, and one run of the simulated one again.
+//! `cargo xtask soak` and `cargo xtask replay`: long fault-injection tests and simulator replays.
 
 use std::process::Command;
 
@@ -11,19 +11,21 @@ use crate::repository::{self, cargo};
 pub const LEVEL: &str = "LWS_TEST_LEVEL";
 
 const EXAMPLES: &str = "Examples:
-  cargo xtask soak --minutes 60 --first 100000    the simulated cluster, from ever new seeds
+  cargo xtask soak --minutes 60 --first 100000    the simulator, with consecutive seeds
   cargo xtask soak --cluster                      a local cluster of 4,000 pods, for half an hour
   cargo xtask soak --cluster --sets 10 --minutes 3
 
-With --cluster the manager runs as it is released, on a control plane of its own with fake nodes. Five times a second a user changes a set or a pod is
-lost; meanwhile the manager and the API server are killed now and then, and a proxy between them cuts watches, refuses or delays requests and loses
-answers. Then all must get ready and silent. What does not hold is told in the report, and the command fails.";
+With --cluster, the release build of the manager runs on a local control plane with fake nodes.
+Five times a second, an object is updated or a pod fails. The manager and the API server are
+killed periodically, and a proxy between them closes watches, rejects or delays requests and
+drops responses. The command fails unless all objects then become ready and the manager stops
+writing.";
 
 /// Arguments of `cargo xtask soak`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Soak {
-    /// For how long.
+    /// Duration of the test.
     #[arg(long, default_value_t = 30)]
     minutes: u64,
     /// First seed of the simulated cluster.
@@ -32,7 +34,8 @@ pub struct Soak {
     /// Use a local cluster with real processes, not the simulated one.
     #[arg(long)]
     cluster: bool,
-    /// LeaderWorkerSets of 5 groups × 4 pods; there are a tenth as many DisaggregatedSets.
+    /// Number of LeaderWorkerSets, each with 5 groups of 4 pods. One DisaggregatedSet is added for
+    /// every ten.
     #[arg(long, default_value_t = 200, requires = "cluster")]
     sets: u64,
     /// Seed of operations and faults.
@@ -71,7 +74,7 @@ fn scenario(case: &str) -> Command {
     command
 }
 
-/// Prints the objects of a set that runs in the simulated cluster. Built as its tests are, which saves a build.
+/// Returns the command that prints the objects of a simulated LeaderWorkerSet as JSON.
 pub fn objects() -> Command {
     cargo(&["run", "--quiet", "--example", "objects"])
 }

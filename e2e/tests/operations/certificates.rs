@@ -1,4 +1,4 @@
-//! Certificates that the managers make, serve and announce by themselves.
+//! Generation, rotation and CA injection of the webhook certificates.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -41,7 +41,7 @@ async fn store(ctx: &TestContext, data: Value) -> Result<()> {
     Ok(())
 }
 
-/// What the entries of both configurations announce.
+/// Returns the `caBundle` of every mutating and validating webhook.
 async fn bundles(ctx: &TestContext) -> Result<Vec<Vec<u8>>> {
     let mutating: Api<MutatingWebhookConfiguration> = Api::all(ctx.client());
     let validating: Api<ValidatingWebhookConfiguration> = Api::all(ctx.client());
@@ -59,7 +59,7 @@ async fn bundles(ctx: &TestContext) -> Result<Vec<Vec<u8>>> {
         .collect())
 }
 
-/// Whether a server shows the certificate of the Secret, and all configurations announce its ca.
+/// Returns whether `port` serves the Secret's certificate and every webhook trusts its CA.
 async fn is_current(ctx: &TestContext, port: u16) -> Result<bool> {
     let certs = stored(ctx).await?;
     let Ok(shown) = served_certificate(port, SERVER, &certs.ca).await else {
@@ -74,13 +74,12 @@ async fn is_current(ctx: &TestContext, port: u16) -> Result<bool> {
 
 fn pem_of(der: &[u8]) -> Result<Vec<u8>> {
     let encoded = serde_json::to_value(ByteString(der.to_vec()))?;
-    let encoded = encoded.as_str().context("a text")?;
+    let encoded = encoded.as_str().context("base64 is not a string")?;
     Ok(format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n").into_bytes())
 }
 
 #[tokio::test]
-async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announced() -> Result<()>
-{
+async fn certificates_are_generated_served_injected_and_repaired() -> Result<()> {
     on_new_installation("certificates", async |ctx| {
         let env = ctx.env();
         assert_eq!(stored(ctx).await?, CertBundle::default());
@@ -102,13 +101,13 @@ async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announ
         };
         let first = stored(ctx).await?;
         assert_eq!(bundles(ctx).await?, vec![first.ca.clone(); 5]);
-        all_current("both serve").await?;
+        all_current("both replicas serve the certificate").await?;
 
         for (what, data, authority_stays) in [
             ("tls.key damaged", json!({"tls.key": "eA=="}), true),
-            ("server certificate gone", json!({"tls.crt": null}), true),
-            ("ca damaged", json!({"ca.crt": "eA=="}), false),
-            ("key of the ca damaged", json!({"ca.key": "eA=="}), false),
+            ("tls.crt missing", json!({"tls.crt": null}), true),
+            ("ca.crt damaged", json!({"ca.crt": "eA=="}), false),
+            ("ca.key damaged", json!({"ca.key": "eA=="}), false),
         ] {
             let before = stored(ctx).await?;
             store(ctx, data).await?;
@@ -136,13 +135,17 @@ async fn ops_8_9_10_19_whk_2_crt_4_to_6_crt_8_secret_is_filled_served_and_announ
 
         let service = json!({"name": "lws-webhook-service", "namespace": "elsewhere"});
         let ours = redirect(ctx, json!({"service": service})).await?;
-        wait_for("another installation is told of", async || {
+        wait_for("the conflicting installation is reported", async || {
             let log = env.manager_log();
             Ok(log.contains("point to another installation") && !standby.is_ready())
         })
         .await?;
         redirect(ctx, ours).await?;
-        wait_for("the only one again", async || Ok(standby.is_ready())).await?;
+        wait_for(
+            "the standby is ready again",
+            async || Ok(standby.is_ready()),
+        )
+        .await?;
         env.terminate_manager()
     })
     .await
@@ -152,16 +155,16 @@ async fn reset_bundles(ctx: &TestContext) -> Result<()> {
     replace(ctx, "/webhooks/0/clientConfig/caBundle", json!("")).await
 }
 
-/// Lets the first mutating webhook send to somewhere else, and returns where it sent to.
+/// Replaces the `clientConfig` of the first mutating webhook and returns the previous one.
 async fn redirect(ctx: &TestContext, to: Value) -> Result<Value> {
     let mutating: Api<MutatingWebhookConfiguration> = Api::all(ctx.client());
     let before = mutating.get(MUTATING).await?.webhooks.unwrap_or_default();
-    let before = before.first().context("a webhook")?;
+    let before = before.first().context("no webhooks")?;
     replace(ctx, "/webhooks/0/clientConfig", to).await?;
     Ok(serde_json::to_value(&before.client_config)?)
 }
 
-/// Replaces a member of the configuration of mutating webhooks.
+/// Replaces a field of the MutatingWebhookConfiguration.
 async fn replace(ctx: &TestContext, path: &str, value: Value) -> Result<()> {
     let patch = json!([{"op": "replace", "path": path, "value": value}]);
     let patch = Patch::Json::<()>(serde_json::from_value(patch)?);
@@ -173,8 +176,7 @@ async fn replace(ctx: &TestContext, path: &str, value: Value) -> Result<()> {
 }
 
 #[tokio::test]
-async fn ops_13_certificates_of_upstream_are_kept_and_missing_secret_ends_the_start() -> Result<()>
-{
+async fn keeps_upstream_certificates_and_exits_without_the_secret() -> Result<()> {
     on_new_installation("adoption", async |ctx| {
         let env = ctx.env();
         let folder = concat!(
@@ -199,7 +201,7 @@ async fn ops_13_certificates_of_upstream_are_kept_and_missing_secret_ends_the_st
         let secrets: Api<Secret> = Api::namespaced(ctx.client(), NAMESPACE);
         secrets.delete(SECRET, &Default::default()).await?;
         let manager = env.spawn_manager()?;
-        wait_for("the manager ends", async || Ok(!manager.is_running())).await?;
+        wait_for("the manager exits", async || Ok(!manager.is_running())).await?;
         let log = env.manager_log();
         ensure!(
             log.contains("acquiring secret to update certificates"),
@@ -214,7 +216,7 @@ fn metrics() -> Result<Arc<Metrics>> {
     Ok(Arc::new(Metrics::new()?))
 }
 
-/// A server in this process, which renews everything every few seconds.
+/// Returns an in-process webhook server that rotates its certificates every few seconds.
 fn fast(port: u16) -> Webhooks {
     let seconds = Duration::from_secs;
     let lifetimes = Lifetimes {
@@ -240,13 +242,13 @@ fn fast(port: u16) -> Webhooks {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ops_crt_5_crt_6_whk_5_rotation_under_load_fails_no_admission() -> Result<()> {
+async fn rotation_under_load_fails_no_request() -> Result<()> {
     on_new_installation("rotation", async |ctx| {
         let (health, other) = (Health::default(), Health::default());
         let client = ctx.client();
         let other_port = free_port()?;
         let serving = fast(ctx.env().installation().webhook_port());
-        // A second replica, which no request reaches, takes part in renewing.
+        // The second replica receives no requests, but races the first to rotate the Secret.
         let serve = async {
             tokio::try_join!(
                 serving.serve(&client, &health, metrics()?, std::future::pending()),
@@ -290,7 +292,7 @@ async fn under_load(ctx: &TestContext) -> Result<()> {
             }
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
-        wait_for("the last one is served", async || {
+        wait_for("the latest certificate is served", async || {
             is_current(ctx, ctx.env().installation().webhook_port()).await
         })
         .await?;

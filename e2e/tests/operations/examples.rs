@@ -1,4 +1,4 @@
-//! Every manifest below examples/, applied as it is: the groups come up, and the launch commands get what they need.
+//! Applies every manifest in `examples/` and checks its groups and launch commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use lws_api::names::{ds_label, label};
 use lws_e2e::{Kind, NamespaceState, Object, TestContext, on_shared_cluster};
 
-/// Sets of inference servers and their like, by file.
+/// The file and object name of each example whose launch command is checked.
 const SERVERS: [(&str, &str); 5] = [
     ("rendezvous/lws.yaml", "rendezvous"),
     ("vllm/gpu.yaml", "vllm"),
@@ -16,9 +16,9 @@ const SERVERS: [(&str, &str); 5] = [
     ("sglang/lws.yaml", "sglang"),
     ("tensorrt-llm/lws.yaml", "tensorrt"),
 ];
-/// An inference server whose groups let no other group near them.
+/// An inference server with exclusive placement, which must run alone.
 const ALONE: (&str, &str) = ("vllm/tpu.yaml", "vllm-tpu");
-/// Other sets whose names and needs are their own.
+/// Other examples that can run concurrently.
 const SETS: [(&str, &str); 7] = [
     ("hpa/lws.yaml", "scaled"),
     ("kueue/lws.yaml", "queued"),
@@ -28,7 +28,7 @@ const SETS: [(&str, &str); 7] = [
     ("rollout-strategies/fast.yaml", "fast"),
     ("rollout-strategies/surge.yaml", "no-gap"),
 ];
-/// Sets that need what others have: they run one after the other.
+/// Examples that share a name or need the same nodes, and so run sequentially.
 const IN_TURN: [(&str, &str); 5] = [
     ("exclusive-placement/groups.yaml", "rack-each"),
     ("exclusive-placement/subgroups.yaml", "rack-halves"),
@@ -36,9 +36,9 @@ const IN_TURN: [(&str, &str); 5] = [
     ("gang/whole-set.yaml", "llm"),
     ("hash/autoscaled.yaml", "llm"),
 ];
-/// A set that the cluster is not prepared for, as its first line says.
+/// An example that needs a feature gate which the test cluster does not enable.
 const ONE_RACK: &str = "gang/one-rack.yaml";
-/// Sets whose pods wait for disks that no fake node has.
+/// Examples whose pods stay pending because no volumes are provisioned, with their pod counts.
 const WITH_DISKS: [(&str, &str, usize); 2] = [
     ("llamacpp/lws.yaml", "llamacpp-llama3-8b", 5),
     ("volume-claims/lws.yaml", "with-disks", 4),
@@ -91,7 +91,7 @@ async fn delete(ctx: &TestContext, file: &str, set: &str) -> Result<()> {
 }
 
 #[test]
-fn kc_every_example_is_applied() {
+fn every_example_is_covered() {
     let listed: BTreeSet<String> = SERVERS
         .iter()
         .chain([&ALONE])
@@ -120,7 +120,7 @@ fn kc_every_example_is_applied() {
     assert_eq!(listed, there);
 }
 
-/// What a launch command is told, as it should be.
+/// The values that a pod's launch command must receive.
 struct Truth {
     size: String,
     rank: String,
@@ -128,16 +128,18 @@ struct Truth {
 }
 
 impl Truth {
-    /// Taken from the pods and the Service, not from variables.
+    /// Derives the values from the pods and the Service, independently of the injected variables.
     fn of(state: &NamespaceState, pod: &Object) -> Result<Self> {
         let group = |pod: &Object| pod.label(label::GROUP_KEY).map(str::to_owned);
-        let set = pod.label(label::NAME).context("a set")?;
+        let set = pod
+            .label(label::NAME)
+            .context("the pod has no name label")?;
         let pods = state
             .pods_of(set)
             .filter(|other| group(other) == group(pod));
         let pods: Vec<&Object> = pods.collect();
         let leader = pods.iter().find(|pod| pod.is_leader());
-        let leader = leader.context("a group without leader")?;
+        let leader = leader.context("the group has no leader")?;
         let service = state.get(Kind::Service, leader.str_at("/spec/subdomain"));
         assert_eq!(service.at("/spec/clusterIP"), "None");
         assert_eq!(service.at("/spec/publishNotReadyAddresses"), true);
@@ -156,7 +158,7 @@ impl Truth {
         })
     }
 
-    /// Parts that the command line of a pod must have.
+    /// Returns the substrings that the pod's command line must contain.
     fn wanted(&self, file: &str, is_leader: bool) -> Vec<String> {
         let Self { size, rank, leader } = self;
         match (file, is_leader) {
@@ -185,7 +187,8 @@ impl Truth {
     }
 }
 
-/// The command line of the first container as the kubelet would start it: a variable knows those before it.
+/// Returns the first container's command line with `$(VAR)` expanded. As in the kubelet, a variable
+/// can refer only to earlier ones.
 fn command(pod: &Object) -> String {
     let container = pod.at("/spec/containers/0");
     let variables = container["env"].as_array().into_iter().flatten();
@@ -228,9 +231,8 @@ fn check_commands(state: &NamespaceState, file: &str, set: &str) -> Result<()> {
     Ok(())
 }
 
-/// IM-1 … IM-6.
 #[tokio::test]
-async fn kue_usr_2_inference_servers_are_told_size_rank_and_leader() -> Result<()> {
+async fn inference_servers_receive_size_rank_and_leader_address() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let (file, set) = ALONE;
         apply(ctx, file).await?;
@@ -263,7 +265,7 @@ async fn kue_usr_2_inference_servers_are_told_size_rank_and_leader() -> Result<(
 }
 
 #[tokio::test]
-async fn kc_examples_of_sets_come_up() -> Result<()> {
+async fn lws_examples_become_available() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for (file, _) in SETS {
             apply(ctx, file).await?;
@@ -281,7 +283,7 @@ async fn kc_examples_of_sets_come_up() -> Result<()> {
         }
         apply(ctx, ONE_RACK).await?;
         let gate = "the Kubernetes feature gate TopologyAwareWorkloadScheduling is off";
-        ctx.wait_for("llm tells of the gate", |state| {
+        ctx.wait_for("the disabled feature gate is reported", |state| {
             state.has_event("Warning", "InvalidSchedulingConfiguration", gate)
         })
         .await
@@ -289,7 +291,7 @@ async fn kc_examples_of_sets_come_up() -> Result<()> {
     .await
 }
 
-/// Every container of every pod knows where it belongs.
+/// Checks that every role has pods and that their environment identifies their role and group.
 fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> {
     let pods = state.all(Kind::Pod);
     let pods = pods.filter(|pod| pod.label(ds_label::NAME) == Some(set));
@@ -327,7 +329,7 @@ fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> 
 }
 
 #[tokio::test]
-async fn kc_examples_of_disaggregated_sets_come_up() -> Result<()> {
+async fn ds_examples_become_available() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for (file, ..) in ROLES {
             apply(ctx, file).await?;
@@ -342,7 +344,7 @@ async fn kc_examples_of_disaggregated_sets_come_up() -> Result<()> {
             "--replicas=3",
         ];
         ctx.kubectl(&scaler).await?;
-        ctx.wait_for("decode is scaled from outside", |state| {
+        ctx.wait_for("decode follows its scaler", |state| {
             state.role_status("autoscaled", "decode") == [3, 3, 3, 3]
         })
         .await

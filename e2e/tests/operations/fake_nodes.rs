@@ -1,11 +1,11 @@
-//! What fake nodes must not do: it would look like a fault of the controller.
+//! Guards against KWOK behavior that other tests would mistake for a controller bug.
 
 use anyhow::Result;
 use lws_e2e::on_shared_cluster;
 use serde_json::json;
 
 #[tokio::test]
-async fn kwok_cannot_delete_a_pod_that_nobody_deleted() -> Result<()> {
+async fn kwok_can_delete_only_terminating_pods() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let pod = json!({
             "apiVersion": "v1",
@@ -21,7 +21,12 @@ async fn kwok_cannot_delete_a_pod_that_nobody_deleted() -> Result<()> {
             "--as=kwok",
             "--as-group=system:masters",
         ];
-        let refusal = format!("{:#}", ctx.kubectl(&late).await.expect_err("refused"));
+        let refusal = format!(
+            "{:#}",
+            ctx.kubectl(&late)
+                .await
+                .expect_err("the deletion is denied")
+        );
         assert!(refusal.contains("the pod is not terminating"), "{refusal}");
         ctx.kubectl(&["delete", "pod", "new"]).await?;
         Ok(())

@@ -1,8 +1,13 @@
-//! A newcomer's way, word by word: the commands of the README and of docs/getting-started/first-steps.md are run, and print what the pages say.
+//! Runs the commands of the README and `docs/getting-started/first-steps.md`, and compares their
+//! output with the pages.
 //!
-//! A fenced block whose first line says `walk` belongs to the way. `sh walk` must succeed, `sh walk fails` must not, `sh walk may fail` may do either,
-//! `sh walk demo` runs in a terminal of its own, and `yaml walk FILE` is a file that is written. A block without any word after it is what the last
-//! command prints, where `…` stands for anything: within a line, or for lines if it stands alone.
+//! The info string of a code block determines how it is used:
+//!
+//! - `sh walk` must succeed, `sh walk fails` must fail, and `sh walk may fail` may do either.
+//! - `sh walk demo` runs in the background.
+//! - `yaml walk FILE` is written to `FILE`.
+//! - A block without an info string is the expected output of the preceding command. `…` matches
+//!   any text within a line, or any number of lines if it is on a line of its own.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -19,7 +24,7 @@ const MARK: &str = "== walk ";
 
 /// A fenced block of a page.
 struct Block {
-    /// What stands behind the fence.
+    /// The info string after the opening fence.
     info: String,
     text: String,
 }
@@ -39,11 +44,11 @@ fn blocks(page: &str) -> Vec<Block> {
     blocks
 }
 
-/// What is done in the second terminal, and what it prints.
+/// The commands of a page and their expected output.
 #[derive(Default)]
 struct Walk {
     script: String,
-    /// By step; `None` where the page shows nothing.
+    /// The output of each step, or `None` if the page does not show it.
     printed: Vec<Option<String>>,
 }
 
@@ -66,10 +71,13 @@ impl Walk {
                     ));
                 }
                 [] if follows_walk => {
-                    let last = walk.printed.last_mut().context("a command")?;
+                    let last = walk
+                        .printed
+                        .last_mut()
+                        .context("output without a command")?;
                     *last = Some(text);
                 }
-                [_, "walk", ..] => bail!("a block of kind {info:?}"),
+                [_, "walk", ..] => bail!("unknown info string {info:?}"),
                 _ => {}
             }
             follows_walk = words.contains(&"walk");
@@ -84,12 +92,12 @@ impl Walk {
         self.printed.push(None);
     }
 
-    /// Compares with what the script printed.
+    /// Compares the script's output with the page.
     fn check(&self, output: &str) -> Result<()> {
         let parts: Vec<&str> = output.split(MARK).skip(1).collect();
         ensure!(
             parts.len() == self.printed.len(),
-            "{} of {} steps were taken:\n{output}",
+            "{} of {} steps ran:\n{output}",
             parts.len(),
             self.printed.len()
         );
@@ -98,14 +106,14 @@ impl Walk {
             let Some(wanted) = wanted else { continue };
             ensure!(
                 is_as_shown(part, wanted),
-                "the page shows\n{wanted}\nbut this is printed:\n{part}"
+                "expected:\n{wanted}\nactual:\n{part}"
             );
         }
         Ok(())
     }
 }
 
-/// Whether the lines are those of the page. Spaces at ends of lines and how many there are between columns do not matter.
+/// Returns whether the output matches the page, ignoring differences in spacing.
 fn is_as_shown(printed: &str, page: &str) -> bool {
     let lines: Vec<&str> = page.lines().collect();
     let printed: Vec<&str> = printed.lines().collect();
@@ -143,18 +151,18 @@ fn is_line(printed: &str, page: &str) -> bool {
     rest.is_empty() || page.ends_with('…')
 }
 
-/// The first terminal. Ends with the value, as Ctrl-C would end it.
+/// The running demo, which receives SIGINT on drop.
 struct Demo {
     child: Child,
-    /// Who prints to nobody, fails.
+    /// Kept open so that the demo does not fail on a broken pipe.
     output: BufReader<ChildStdout>,
 }
 
 impl Demo {
-    /// Starts what the README says, and waits until it is the user's turn.
+    /// Starts the demo and waits until it prompts the user.
     fn start(commands: &str, cache: &Path) -> Result<Self> {
         let mut child = bash(commands, cache).process_group(0).spawn()?;
-        let output = child.stdout.take().context("the demo prints")?;
+        let output = child.stdout.take().context("the demo has no stdout")?;
         let mut demo = Self {
             child,
             output: BufReader::new(output),
@@ -165,13 +173,13 @@ impl Demo {
                 return Ok(demo);
             }
         }
-        bail!("the demo ended:\n{seen}")
+        bail!("the demo exited:\n{seen}")
     }
 
     fn end(mut self) -> Result<()> {
         self.interrupt()?;
         let status = self.child.wait()?;
-        ensure!(status.success(), "the demo ended with {status}");
+        ensure!(status.success(), "the demo exited with {status}");
         Ok(())
     }
 
@@ -185,13 +193,13 @@ impl Demo {
 impl Drop for Demo {
     fn drop(&mut self) {
         if self.child.try_wait().is_ok_and(|ended| ended.is_none()) && self.interrupt().is_ok() {
-            // A test that failed has told why; nothing is left of the cluster either way.
+            // The test has already failed. Wait only so that the demo can stop its cluster.
             let _ = self.child.wait();
         }
     }
 }
 
-/// Clusters are kept below `cache`, so that no other demo of this machine is met.
+/// Returns a shell that keeps clusters in `cache`, apart from other demos on this machine.
 fn bash(commands: &str, cache: &Path) -> Command {
     let mut command = Command::new("bash");
     command
@@ -210,7 +218,7 @@ fn own_cache() -> Result<PathBuf> {
     let folder = std::env::temp_dir().join(format!("lws-walk-{}", std::process::id()));
     fs::create_dir_all(&folder)?;
     let clusters = Cache::from_env()?.clusters();
-    let cache = clusters.parent().context("a cache folder")?;
+    let cache = clusters.parent().context("no cache directory")?;
     symlink(cache.join("bin"), folder.join("bin"))?;
     Ok(folder)
 }
@@ -227,7 +235,10 @@ fn walk() -> Result<()> {
         .stderr(Stdio::inherit())
         .output()?;
     let text = String::from_utf8_lossy(&output.stdout);
-    ensure!(output.status.success(), "the walk ends early:\n{text}");
+    ensure!(
+        output.status.success(),
+        "a tutorial command failed:\n{text}"
+    );
     walk.check(&text)?;
     demo.end()?;
     fs::remove_dir_all(&cache)?;
@@ -235,12 +246,12 @@ fn walk() -> Result<()> {
 }
 
 #[tokio::test]
-async fn kc_newcomer_gets_from_the_readme_to_a_repaired_set() -> Result<()> {
+async fn tutorial_commands_print_the_documented_output() -> Result<()> {
     run_exclusively(walk).await
 }
 
 #[test]
-fn kc_pages_are_compared_with_what_is_printed() {
+fn output_matching_supports_wildcards() {
     for (printed, page, fits) in [
         ("a  b\n", "a b\n", true),
         ("a b\n", "a c\n", false),

@@ -1,4 +1,4 @@
-//! What operators apply, on a real API server. No manager runs: pods of the Deployment are fake, too.
+//! Applies the release manifests to a real API server. The nodes are fake, so no manager runs.
 
 use anyhow::{Result, ensure};
 use lws_testenv::{Cluster, Options, Progress, Target, Tool, Tools, workspace_root};
@@ -11,7 +11,7 @@ fn kubectl(target: &Target, arguments: &[&str], file: &str) -> Result<String> {
     target.kubectl(&[arguments, &[file]].concat())
 }
 
-/// The installed objects without what their controllers write.
+/// Returns the installed objects without the fields that controllers write.
 fn installed(target: &Target, file: &str) -> Result<Vec<Value>> {
     let mut list = target.kubectl_json(&["get", "--filename", file])?;
     let items = list["items"].as_array_mut().map(std::mem::take);
@@ -33,20 +33,20 @@ fn installed(target: &Target, file: &str) -> Result<Vec<Value>> {
     Ok(items)
 }
 
-/// Applies the file twice; the second time must change nothing. What kubectl says is no measure: it calls an object configured when
-/// it sent a patch, even if that changed nothing.
+/// Checks that a second apply changes nothing. Compares the objects, because kubectl prints
+/// "configured" even for a no-op patch.
 fn apply_twice(target: &Target, arguments: &[&str], file: &str) -> Result<()> {
     kubectl(target, arguments, file)?;
     let before = installed(target, file)?;
     let printed = kubectl(target, arguments, file)?;
     ensure!(
         installed(target, file)? == before,
-        "changed by {arguments:?} again: {printed}"
+        "repeating {arguments:?} changed objects: {printed}"
     );
     Ok(())
 }
 
-/// OPS-16: what Helm renders is valid for the API server.
+/// Checks that the API server accepts the rendered chart.
 fn chart_is_valid(target: &Target) -> Result<()> {
     let helm = Tools::ensure_one(Tool::Helm, Progress::Quiet)?;
     let rendered = std::process::Command::new(helm)
@@ -92,6 +92,6 @@ fn manifests_apply_in_both_ways() -> Result<()> {
 }
 
 #[tokio::test]
-async fn ops_20_dep_6_kus_5_manifests_apply_in_both_ways_and_orders() -> Result<()> {
+async fn client_and_server_side_apply_work_in_either_order() -> Result<()> {
     lws_e2e::run_exclusively(manifests_apply_in_both_ways).await
 }

@@ -1,4 +1,4 @@
-//! Two managers: who leads, and what happens when the one that does is gone.
+//! Leader election and failover between two managers.
 
 use std::fs;
 use std::time::Duration;
@@ -19,19 +19,20 @@ const MAX_UNAVAILABLE: i64 = 10;
 const NEW: &str = "nginx:1.28";
 const LOST: &str = "leader election lost";
 
-/// What the Lease says; nothing while there is none.
+/// Returns the Lease's spec, which is empty if the Lease does not exist.
 async fn record(ctx: &TestContext) -> Result<LeaseSpec> {
     let leases: Api<Lease> = Api::namespaced(ctx.client(), NAMESPACE);
     let lease = leases.get_opt(LEASE).await?;
     Ok(lease.and_then(|lease| lease.spec).unwrap_or_default())
 }
 
-/// Who holds the Lease; empty when nobody does.
+/// Returns the Lease's holder, or an empty string if it has none.
 async fn holder(ctx: &TestContext) -> Result<String> {
     Ok(record(ctx).await?.holder_identity.unwrap_or_default())
 }
 
-/// A manager that leads, and another one that serves the admission of the cluster, so that it goes on when the leader is gone.
+/// Starts a leader and a standby. The standby serves the webhooks, so that admission keeps working
+/// when the leader stops.
 async fn leader_and_standby(ctx: &TestContext, election: Value) -> Result<(Manager, Manager)> {
     let env = ctx.env();
     env.terminate_manager()?;
@@ -63,7 +64,7 @@ fn log(manager: &Manager) -> Result<String> {
 }
 
 async fn wait_for_exit(manager: &Manager) -> Result<()> {
-    wait_for("the manager ends", async || Ok(!manager.is_running())).await
+    wait_for("the manager exits", async || Ok(!manager.is_running())).await
 }
 
 async fn wait_for_taken_over(ctx: &TestContext, from: &str) -> Result<()> {
@@ -74,24 +75,24 @@ async fn wait_for_taken_over(ctx: &TestContext, from: &str) -> Result<()> {
     .await
 }
 
-/// LE-6: the standby of a leader that just fell silent waits until the Lease has expired, and not much longer.
+/// Checks that the standby takes over shortly after the 15 s Lease expires, and not before.
 async fn wait_for_expired_and_taken_over(ctx: &TestContext, from: &str) -> Result<()> {
-    let renewed = record(ctx).await?.renew_time.context("a renewal")?;
+    let renewed = record(ctx).await?.renew_time.context("no renewTime")?;
     wait_for_taken_over(ctx, from).await?;
-    let taken = record(ctx).await?.acquire_time.context("a claim")?;
+    let taken = record(ctx).await?.acquire_time.context("no acquireTime")?;
     let silence = taken.0.duration_since(renewed.0).as_secs_f64();
     assert!((15.0..20.0).contains(&silence), "{silence} s");
     Ok(())
 }
 
-/// Pods of the new template.
+/// Counts the pods with the new image.
 fn updated(state: &NamespaceState) -> usize {
     let pods = state.pods_of("demo");
     pods.filter(|pod| pod.container("c")["image"] == NEW)
         .count()
 }
 
-/// Starts a rollout of many groups and waits until it is under way.
+/// Starts a large rollout and waits until it is in progress.
 async fn start_rollout(ctx: &TestContext) -> Result<()> {
     let set = LwsBuilder::new("demo", GROUPS, SIZE);
     ctx.create_and_wait(set.budget(json!(0), json!(MAX_UNAVAILABLE)))
@@ -100,18 +101,20 @@ async fn start_rollout(ctx: &TestContext) -> Result<()> {
     goes_on(ctx, 0).await
 }
 
-/// Waits until more pods than `before` are new.
+/// Waits until several more pods than `before` are updated.
 async fn goes_on(ctx: &TestContext, before: usize) -> Result<()> {
-    let what = format!("the rollout goes on after {before} pods");
+    let what = format!("the rollout continues after {before} pods");
     ctx.wait_for(&what, |state| updated(state) > before + 5)
         .await
 }
 
-/// The rollout ends well: every pod was replaced once, and no more groups than allowed were missing at a time.
+/// Waits for the rollout and checks that it replaced each pod once, within `maxUnavailable`.
 async fn rollout_ends(ctx: &TestContext) -> Result<()> {
-    ctx.wait_for_within(Duration::from_secs(300), "the rollout is over", |state| {
-        state.is_available("demo") && i64::try_from(updated(state)) == Ok(GROUPS * SIZE)
-    })
+    ctx.wait_for_within(
+        Duration::from_secs(300),
+        "the rollout is complete",
+        |state| state.is_available("demo") && i64::try_from(updated(state)) == Ok(GROUPS * SIZE),
+    )
     .await?;
     ctx.wait_for_steady_state().await?;
     let state = ctx.state();
@@ -119,7 +122,7 @@ async fn rollout_ends(ctx: &TestContext) -> Result<()> {
     let began = state.history().iter().position(|change| {
         change.kind == Kind::Lws && change.object.int_at("/metadata/generation") == 2
     });
-    let fewest = state.min_ready_groups("demo", began.context("an update")?);
+    let fewest = state.min_ready_groups("demo", began.context("no update")?);
     assert!(
         i64::try_from(fewest)? >= GROUPS - MAX_UNAVAILABLE,
         "{fewest}"
@@ -131,17 +134,19 @@ async fn rollout_ends(ctx: &TestContext) -> Result<()> {
     Ok(())
 }
 
-/// What the first holder of the Lease changed in the namespace after another one had claimed it. A request that was under way as its process was
-/// stopped arrives late, too, and is refused, as the other has done the same by then; only an event has nothing that it could be refused for.
+/// Returns the first leader's successful writes in `namespace` after the takeover.
+///
+/// A request that was in flight when the process paused also arrives late. It fails its
+/// precondition, because the new leader has made the same change. Only events have no precondition.
 fn late_writes<'a>(requests: &'a [Request], namespace: &str) -> Result<Vec<&'a Request>> {
     let is_done = |request: &&Request| request.is_write() && request.code < 400;
     let mut claims = requests
         .iter()
         .filter(|request| request.resource == "leases" && request.namespace == NAMESPACE)
         .filter(is_done);
-    let first = claims.next().context("a renewal")?;
+    let first = claims.next().context("the Lease was never renewed")?;
     let next = claims.find(|claim| claim.token != first.token);
-    let next = next.context("a takeover")?;
+    let next = next.context("the Lease was never taken over")?;
     let late = requests
         .iter()
         .filter(|request| request.token == first.token && request.received > next.received);
@@ -151,7 +156,7 @@ fn late_writes<'a>(requests: &'a [Request], namespace: &str) -> Result<Vec<&'a R
 
 #[tokio::test]
 #[ignore = "suite failover: waits for the Lease to expire"]
-async fn ops_5_leader_killed_during_a_rollout() -> Result<()> {
+async fn standby_finishes_the_rollout_of_a_killed_leader() -> Result<()> {
     on_own_cluster("killed", async |ctx| {
         let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
         start_rollout(ctx).await?;
@@ -167,7 +172,7 @@ async fn ops_5_leader_killed_during_a_rollout() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "suite failover: waits for the Lease to expire"]
-async fn ops_le_7_leader_paused_during_a_rollout_decides_nothing_afterwards() -> Result<()> {
+async fn paused_leader_does_not_write_after_a_takeover() -> Result<()> {
     on_own_cluster("paused", async |ctx| {
         let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
         let start = ctx.env().audit_log().position()?;
@@ -187,7 +192,7 @@ async fn ops_le_7_leader_paused_during_a_rollout_decides_nothing_afterwards() ->
             .into_iter()
             .partition(|request| request.resource == "events");
         assert!(others.is_empty(), "{others:#?}");
-        // Events are posted one at a time, so one at most was under way.
+        // Events are sent one at a time, so at most one was in flight.
         assert!(events.len() <= 1, "{events:#?}");
         standby.terminate()
     })
@@ -195,12 +200,12 @@ async fn ops_le_7_leader_paused_during_a_rollout_decides_nothing_afterwards() ->
 }
 
 #[tokio::test]
-async fn ops_6_le_3_le_8_leader_asked_to_stop_hands_over() -> Result<()> {
+async fn leader_releases_the_lease_on_shutdown() -> Result<()> {
     on_own_cluster("stopped", async |ctx| {
         let (leader, standby) = leader_and_standby(ctx, json!({})).await?;
         let stopped = holder(ctx).await?;
         leader.terminate()?;
-        // Without a hand-over this would take the lease's 15 s; the release is in the log of who gave it back.
+        // The "stopped leading" event below shows that the Lease was released and did not expire.
         wait_for_taken_over(ctx, &stopped).await?;
         let events: Api<Event> = Api::namespaced(ctx.client(), NAMESPACE);
         let next = holder(ctx).await?;
@@ -229,7 +234,7 @@ async fn ops_6_le_3_le_8_leader_asked_to_stop_hands_over() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "suite failover: waits for the Lease to expire"]
-async fn ops_7_le_7_leader_without_api_server_ends() -> Result<()> {
+async fn leader_exits_when_the_api_server_is_unreachable() -> Result<()> {
     on_own_cluster("unreachable", async |ctx| {
         let election = json!({"leaseDuration": "9s", "renewDeadline": "6s", "retryPeriod": "1s"});
         let (leader, standby) = leader_and_standby(ctx, election).await?;
@@ -246,7 +251,7 @@ async fn ops_7_le_7_leader_without_api_server_ends() -> Result<()> {
 }
 
 #[tokio::test]
-async fn ops_17_18_flg_4_what_is_switched_off_does_not_listen() -> Result<()> {
+async fn disabled_servers_do_not_listen() -> Result<()> {
     on_own_cluster("silent", async |ctx| {
         let env = ctx.env();
         env.terminate_manager()?;

@@ -1,4 +1,4 @@
-//! Managers that are killed in the middle of work.
+//! Kills the manager repeatedly during rollouts.
 
 use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster, wait_for};

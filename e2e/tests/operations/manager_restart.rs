@@ -1,4 +1,4 @@
-//! What a new manager makes of what it finds.
+//! A restarted manager keeps healthy groups and handles failures that happened while it was down.
 
 use anyhow::{Context, Result};
 use kube::api::{DynamicObject, PostParams};
@@ -6,7 +6,7 @@ use lws_e2e::{Kind, LwsBuilder, on_own_cluster};
 use serde_json::{Value, json};
 
 #[tokio::test]
-async fn c16_restart_and_reencoded_revision_roll_nothing() -> Result<()> {
+async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
     on_own_cluster("restart", async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.wait_for_steady_state().await?;
@@ -54,12 +54,12 @@ async fn c16_restart_and_reencoded_revision_roll_nothing() -> Result<()> {
     .await
 }
 
-/// The same revision as another serializer would have written it.
+/// Returns the revision as another serializer would have written it.
 fn reencoded(revision: &Value) -> Result<DynamicObject> {
     let mut data = revision["data"].clone();
     let template = data
         .pointer_mut("/spec/leaderWorkerTemplate/workerTemplate")
-        .context("a revision holds a template")?;
+        .context("the revision has no worker template")?;
     template["metadata"]["creationTimestamp"] = Value::Null;
     template["spec"]["containers"][0]["resources"] = json!({});
     Ok(serde_json::from_value(json!({
@@ -107,7 +107,7 @@ async fn failure_after_a_restart_recreates_the_group() -> Result<()> {
         ctx.restart("demo-0-1", "c").await?;
         let before = ctx.state().uids("demo", 0);
         ctx.env().start_manager()?;
-        ctx.wait_for("the restart is found", |state| {
+        ctx.wait_for("the group is recreated", |state| {
             state.is_replaced("demo", 0, &before)
         })
         .await?;

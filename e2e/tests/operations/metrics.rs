@@ -1,4 +1,4 @@
-//! What a scrape shows, and to whom.
+//! Content and authorization of the metrics endpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use lws_e2e::{
 };
 use serde_json::json;
 
-/// A name, and the labels that its samples have.
+/// A metric name and its label names.
 type Family = (&'static str, &'static [&'static str]);
 
 const CONTROLLER: &[&str] = &["controller"];
@@ -100,7 +100,7 @@ const FAMILIES: [Family; 56] = [
 
 type Samples = BTreeMap<String, f64>;
 
-/// The labels of the samples of a name; `None` if there is none.
+/// Returns the label names of a metric, or `None` if it has no samples.
 fn labels(samples: &Samples, name: &str) -> Option<Vec<String>> {
     let mut found = samples.keys().filter_map(|sample| {
         let rest = sample.strip_prefix(name)?;
@@ -118,7 +118,7 @@ fn labels(samples: &Samples, name: &str) -> Option<Vec<String>> {
     Some(labels)
 }
 
-/// The families that are not there, or have other labels.
+/// Returns the families that are missing or have unexpected labels.
 fn others(samples: &Samples) -> Vec<(&'static str, Option<Vec<String>>)> {
     let found = FAMILIES
         .iter()
@@ -130,12 +130,12 @@ fn others(samples: &Samples) -> Vec<(&'static str, Option<Vec<String>>)> {
         .collect()
 }
 
-/// Things happen, so that every family has something to tell.
+/// Exercises the manager so that every family has a sample.
 async fn live(ctx: &TestContext) -> Result<()> {
     ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
     let before = ctx.state().uids("demo", 0);
     ctx.restart("demo-0-1", "c").await?;
-    ctx.wait_for("the group is made anew", |state| {
+    ctx.wait_for("the group is recreated", |state| {
         state.is_replaced("demo", 0, &before)
     })
     .await?;
@@ -148,14 +148,14 @@ async fn live(ctx: &TestContext) -> Result<()> {
     ctx.expect_create_denied(stuck).await?;
     ctx.create(DsBuilder::new("split", &[("prefill", 1), ("decode", 1)]))
         .await?;
-    ctx.wait_for("the roles have sets", |state| {
+    ctx.wait_for("the child LeaderWorkerSets exist", |state| {
         state.names(Kind::Lws).len() >= 3
     })
     .await
 }
 
 #[tokio::test]
-async fn ops_11_12_met_4_met_5_met_7_scrape() -> Result<()> {
+async fn authorized_scrape_returns_every_metric_family() -> Result<()> {
     on_own_cluster("metrics", async |ctx| {
         let (target, port) = (ctx.env().target(), ctx.env().metrics_port()?);
         let (bound, unbound) = (Scraper::bound(target)?, Scraper::unbound(target, "nobody")?);
@@ -165,12 +165,12 @@ async fn ops_11_12_met_4_met_5_met_7_scrape() -> Result<()> {
 
         live(ctx).await?;
         let mut missing = Vec::new();
-        wait_for("every family is there", async || {
+        wait_for("every family is exported", async || {
             missing = others(&bound.samples(port).await?);
             Ok(missing.is_empty())
         })
         .await
-        .with_context(|| format!("not as they should be: {missing:?}"))?;
+        .with_context(|| format!("missing or mislabeled: {missing:?}"))?;
         let samples = bound.samples(port).await?;
         let of_demo = format!("{{name=\"demo\",namespace=\"{}\"}}", ctx.namespace());
         assert_eq!(
@@ -190,7 +190,7 @@ async fn ops_11_12_met_4_met_5_met_7_scrape() -> Result<()> {
 
         ctx.delete(Kind::Lws, "demo").await?;
         ctx.wait_for_deletion("demo").await?;
-        wait_for("series of what is deleted vanish", async || {
+        wait_for("the deleted object has no series", async || {
             let samples = bound.samples(port).await?;
             Ok(!samples.keys().any(|sample| sample.contains("name=\"demo\"")))
         })
@@ -199,7 +199,7 @@ async fn ops_11_12_met_4_met_5_met_7_scrape() -> Result<()> {
     .await
 }
 
-/// Name and labels of every row of docs/reference/metrics.md.
+/// Returns the name and labels in each row of `docs/reference/metrics.md`.
 fn documented() -> BTreeSet<(String, Vec<String>)> {
     let page = include_str!("../../../docs/reference/metrics.md");
     let rows = page.lines().filter(|line| line.starts_with("| `"));
@@ -215,7 +215,7 @@ fn documented() -> BTreeSet<(String, Vec<String>)> {
 }
 
 #[test]
-fn doc_metrics_page_lists_every_family_with_its_labels() {
+fn reference_lists_every_family_with_its_labels() {
     let names = FAMILIES
         .iter()
         .filter(|(name, _)| !name.ends_with("_seconds_sum"));

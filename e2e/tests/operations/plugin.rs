@@ -1,11 +1,11 @@
-//! `kubectl lws`: what it says is so, and what it is asked to do is done.
+//! Runs `kubectl lws` against a real cluster.
 
 use anyhow::{Context, Result};
 use lws_e2e::{Kind, LwsBuilder, on_shared_cluster};
 use serde_json::{Value, json};
 
 #[tokio::test]
-async fn kc_status_of_a_broken_set_says_why() -> Result<()> {
+async fn status_explains_why_groups_are_not_ready() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let nowhere = LwsBuilder::new("nowhere", 1, 2).pod(json!({"spec": {"nodeSelector": {"no": "such-node"}}}));
         ctx.create(nowhere).await?;
@@ -13,7 +13,7 @@ async fn kc_status_of_a_broken_set_says_why() -> Result<()> {
         ctx.create(blocked).await?;
         ctx.create(LwsBuilder::new("blocked", 1, 1)).await?;
         ctx
-            .wait_for("the scheduler has spoken", |state| {
+            .wait_for("the pods are unschedulable", |state| {
                 state.pods_of("nowhere").count() == 2
                     && state.pods_of("nowhere").all(|pod| pod.json()["status"]["conditions"].to_string().contains("didn't match"))
             })
@@ -33,7 +33,7 @@ async fn kc_status_of_a_broken_set_says_why() -> Result<()> {
 }
 
 #[tokio::test]
-async fn kc_rollout_pause_and_resume() -> Result<()> {
+async fn rollout_can_be_paused_and_resumed() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 3, 1))
             .await?;
@@ -92,7 +92,7 @@ async fn kc_rollout_pause_and_resume() -> Result<()> {
 }
 
 #[tokio::test]
-async fn fail_74_recover_brings_a_group_back() -> Result<()> {
+async fn recover_recreates_an_exhausted_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 1).group(json!({"maxGroupRestarts": 0}));
         ctx.create_and_make_ready(set).await?;
@@ -124,7 +124,7 @@ async fn fail_74_recover_brings_a_group_back() -> Result<()> {
             "{}",
             said.stderr
         );
-        ctx.wait_for("group 1 is made anew", |state| {
+        ctx.wait_for("group 1 is recreated", |state| {
             state.is_replaced("demo", 1, &before)
         })
         .await
@@ -132,9 +132,8 @@ async fn fail_74_recover_brings_a_group_back() -> Result<()> {
     .await
 }
 
-/// What `validate` says of a manifest without a cluster is part of what a cluster says.
 #[tokio::test]
-async fn adm_adm_4_validate_speaks_as_the_cluster_does() -> Result<()> {
+async fn offline_validation_messages_match_the_api_server() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let group = |members: Value| json!({"leaderWorkerTemplate": members});
         let container =
@@ -169,7 +168,7 @@ async fn adm_adm_4_validate_speaks_as_the_cluster_does() -> Result<()> {
 }
 
 #[tokio::test]
-async fn kc_kubectl_completes_names_of_sets() -> Result<()> {
+async fn kubectl_completes_object_names_and_subcommands() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(LwsBuilder::new("demo", 0, 1)).await?;
         let offered = ctx.completions(&["rollout", "status", "de"]).await?;
@@ -182,7 +181,7 @@ async fn kc_kubectl_completes_names_of_sets() -> Result<()> {
 }
 
 #[tokio::test]
-async fn kc_doctor_tries_the_webhooks() -> Result<()> {
+async fn doctor_probes_the_webhooks() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let said = ctx.plugin(&["doctor", "-o", "json"]).await?;
         let checks: Value = serde_json::from_str(&said.stdout).context(said.stderr)?;

@@ -1,7 +1,7 @@
-//! `kubectl lws preview`: what it foretells is what then happens, for LeaderWorkerSets step by step. Rollouts of roles end as foretold and sink no lower;
-//! where a write meets a conflict, steps differ.
+//! Compares `kubectl lws preview` with the rollout that follows.
 //!
-//! The sets are drawn from a fixed number, so that every run has the same ones. All of them roll at once, in H order.
+//! A LeaderWorkerSet must match step by step. A DisaggregatedSet must reach the predicted state and
+//! keep the predicted availability, but a write conflict can change its intermediate steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 const ARGUMENTS: [&str; 5] = ["preview", "-f", "-", "-o", "json"];
 const IMAGE: &str = "nginx:1.28";
-/// More settled points than any of the rollouts has.
+/// An upper bound on the number of times that a rollout waits for readiness.
 const MAX_ROUNDS: usize = 40;
 
 /// Returns `maxSurge` and `maxUnavailable`, which are not both 0.
@@ -58,12 +58,12 @@ const CASES: [Case; 20] = [
     ([2, 1], [2, 1], true, [1, 0, 0], Some(1)),
 ];
 
-/// A set before and after a change.
+/// A LeaderWorkerSet before and after an update.
 struct Change {
     name: String,
     before: LwsBuilder,
     after: LwsBuilder,
-    /// A group that is not ready when the change comes.
+    /// A group that is unready at the time of the update.
     broken: Option<i64>,
 }
 
@@ -88,7 +88,7 @@ impl Change {
     }
 }
 
-/// Starts all sets with every group ready but the broken ones.
+/// Creates the objects and marks all groups ready, except the broken ones.
 async fn start_all(ctx: &TestContext, sets: &[Change]) -> Result<()> {
     for set in sets {
         ctx.create(set.before.clone()).await?;
@@ -103,7 +103,8 @@ async fn start_all(ctx: &TestContext, sets: &[Change]) -> Result<()> {
     Ok(())
 }
 
-/// H order in all sets at once, starting with what is not ready when nothing changes any more. Returns the settled points.
+/// Marks the highest unready group of each object ready whenever the cluster is idle, as the
+/// preview assumes. Returns the history positions at which it was idle.
 async fn play_all(
     ctx: &TestContext,
     sets: &[Change],
@@ -130,10 +131,10 @@ async fn play_all(
             ctx.make_group_ready(set, group).await?;
         }
     }
-    bail!("the rollouts do not end")
+    bail!("the rollouts did not complete")
 }
 
-/// What goes up whenever somebody changes a spec.
+/// Returns the generations of all workloads, to detect spec changes.
 fn generations(ctx: &TestContext) -> Vec<i64> {
     let state = ctx.state();
     let kinds = [Kind::Lws, Kind::DisaggregatedSet, Kind::StatefulSet];
@@ -143,7 +144,7 @@ fn generations(ctx: &TestContext) -> Vec<i64> {
         .collect()
 }
 
-/// The steps that a preview lists.
+/// Parses the steps of a preview.
 fn foretold(report: &Value) -> Result<Vec<GroupStep>> {
     let steps = report[0]["groups"]["steps"].as_array();
     let steps = steps.with_context(|| format!("no steps: {report}"))?;
@@ -162,7 +163,7 @@ fn foretold(report: &Value) -> Result<Vec<GroupStep>> {
     Ok(steps.iter().map(step).collect())
 }
 
-/// Puts those steps together that were taken without waiting for a group in between.
+/// Merges the steps that `like` took without waiting for a group in between.
 fn joined(steps: Vec<GroupStep>, like: &[GroupStep]) -> Vec<GroupStep> {
     let mut steps = steps.into_iter();
     let mut all: Vec<GroupStep> = like
@@ -179,7 +180,7 @@ fn joined(steps: Vec<GroupStep>, like: &[GroupStep]) -> Vec<GroupStep> {
 }
 
 #[tokio::test]
-async fn ord_50_preview_of_twenty_sets_equals_what_then_happens() -> Result<()> {
+async fn lws_preview_matches_the_rollout_step_by_step() -> Result<()> {
     compare_with_preview(&CASES, 51).await
 }
 
@@ -217,7 +218,7 @@ async fn compare_with_preview(cases: &[Case], min_steps: usize) -> Result<()> {
     .await
 }
 
-/// A DisaggregatedSet before and after a change.
+/// Returns a DisaggregatedSet before and after an update.
 fn random_ds(rng: &mut Rng, at: u64) -> (DsBuilder, DsBuilder) {
     let names = ["prefill", "decode", "encode"];
     let count = 2 + usize::from(rng.bool());
@@ -239,7 +240,7 @@ fn random_ds(rng: &mut Rng, at: u64) -> (DsBuilder, DsBuilder) {
     (before.manual(), after.manual().image(IMAGE))
 }
 
-/// Makes all pods ready whenever nothing changes any more, until all are.
+/// Marks all pods ready whenever the cluster is idle, until no new pods appear.
 async fn run_all(ctx: &TestContext) -> Result<()> {
     for _ in 0..MAX_ROUNDS {
         ctx.wait_for_steady_state().await?;
@@ -257,10 +258,11 @@ async fn run_all(ctx: &TestContext) -> Result<()> {
             ctx.make_ready(&pod).await?;
         }
     }
-    bail!("the rollouts do not end")
+    bail!("the rollouts did not complete")
 }
 
-/// The start and the steps that a preview lists, and the fewest serving groups.
+/// Parses a preview into its states, including the initial one, and each role's minimum
+/// availability.
 fn foretold_roles(report: &Value) -> Result<(Vec<RoleCounts>, BTreeMap<String, i64>)> {
     let slice = &report[0]["slices"][0];
     assert_eq!(slice["course"], "rolled", "{report}");
@@ -282,8 +284,8 @@ fn foretold_roles(report: &Value) -> Result<(Vec<RoleCounts>, BTreeMap<String, i
     Ok((start.chain(steps).collect(), fewest))
 }
 
-/// Asserts that the rollout goes one way and ends as foretold, and returns how many steps were seen as foretold. The others are those of which a
-/// write met a conflict: the rest is planned anew from what is there then (ROL-12).
+/// Asserts that the rollout is monotonic and reaches the predicted state. Returns the number of
+/// predicted steps that occurred; after a write conflict, the controller replans and may skip some.
 fn follow(name: &str, seen: &[RoleCounts], steps: &[RoleCounts]) -> usize {
     assert_eq!(seen.last(), steps.last(), "{name}");
     for (before, after) in seen.iter().zip(&seen[1..]) {
@@ -301,7 +303,7 @@ fn follow(name: &str, seen: &[RoleCounts], steps: &[RoleCounts]) -> usize {
 }
 
 #[tokio::test]
-async fn dsr_preview_of_six_sets_tells_where_they_lead_and_how_low() -> Result<()> {
+async fn ds_preview_predicts_final_state_and_minimum_availability() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let mut rng = Rng::with_seed(4);
         let sets: Vec<(DsBuilder, DsBuilder)> = (0..6).map(|at| random_ds(&mut rng, at)).collect();
@@ -344,7 +346,7 @@ async fn dsr_preview_of_six_sets_tells_where_they_lead_and_how_low() -> Result<(
         }
         assert!(
             foretold > 20 && 2 * as_foretold > foretold,
-            "{as_foretold} of {foretold} steps came as foretold"
+            "{as_foretold} of {foretold} predicted steps occurred"
         );
         Ok(())
     })

@@ -1,4 +1,4 @@
-//! Compares the verdicts of the plugin with those of the API server.
+//! Checks that the plugin and the API server accept and reject the same manifests.
 
 use std::fs;
 
@@ -104,7 +104,7 @@ fn cases() -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn verdicts_match_the_api_server() -> Result<()> {
+async fn validation_matches_the_api_server() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let target = ctx.env().target();
         let directory = target.dir().join(ctx.namespace()).display().to_string();

@@ -1,4 +1,4 @@
-//! A right that the manager lacks: what needs it fails and says so, all else goes on, and nothing is lost once the right is there.
+//! A missing RBAC permission is logged and blocks only the work that needs it, until it is granted.
 
 use anyhow::{Context, Result};
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
@@ -11,10 +11,9 @@ use serde_json::{Value, json};
 
 const ROLE: &str = "lws-manager-role";
 
-/// Something that the manager may do.
 struct Right {
     group: &'static str,
-    /// With its subresource.
+    /// The resource, or `resource/subresource`.
     resource: &'static str,
     verb: &'static str,
 }
@@ -30,7 +29,8 @@ const fn right(group: &'static str, resource: &'static str, verb: &'static str) 
 const SETS: &str = "leaderworkerset.x-k8s.io";
 const ROLES: &str = "disaggregatedset.x-k8s.io";
 const SCHEDULING: &str = "scheduling.k8s.io";
-/// What a new set needs until it is available, by identity; one that is scheduled in gangs; and a new DisaggregatedSet.
+/// The permissions needed to bring up an Ordinal LeaderWorkerSet. The following lists add those for
+/// Hash identity, gang scheduling and a DisaggregatedSet.
 const ORDINAL: [Right; 4] = [
     right("apps", "controllerrevisions", "create"),
     right("apps", "statefulsets", "create"),
@@ -62,7 +62,7 @@ impl Right {
             && rule.verbs.iter().any(|verb| verb == self.verb)
     }
 
-    /// The rules without this right and with all others.
+    /// Returns `rules` with only this permission removed.
     fn taken_from(&self, rules: &[PolicyRule]) -> Vec<PolicyRule> {
         let (with, mut left): (Vec<_>, Vec<_>) =
             rules.iter().cloned().partition(|rule| self.is_in(rule));
@@ -89,7 +89,7 @@ impl Right {
         left
     }
 
-    /// How the API server refuses it, and how that stands in the manager's log.
+    /// Returns the API server's Forbidden message, escaped as in the manager's log.
     fn refusal(&self) -> String {
         format!(r#"cannot {} resource \"{}\""#, self.verb, self.resource)
     }
@@ -107,11 +107,11 @@ impl Right {
         let review = reviews
             .create(&PostParams::default(), &serde_json::from_value(review)?)
             .await?;
-        Ok(review.status.context("an answer")?.allowed)
+        Ok(review.status.context("the review has no status")?.allowed)
     }
 }
 
-/// Gives the manager's role these rules.
+/// Replaces the rules of the manager's ClusterRole.
 async fn allow(ctx: &TestContext, rules: &[PolicyRule]) -> Result<()> {
     let roles: Api<ClusterRole> = Api::all(ctx.client());
     let mut role = roles.get(ROLE).await?;
@@ -120,36 +120,39 @@ async fn allow(ctx: &TestContext, rules: &[PolicyRule]) -> Result<()> {
     Ok(())
 }
 
-/// Takes a right away, and returns the rules as they were.
+/// Revokes a permission and returns the previous rules.
 async fn take_away(ctx: &TestContext, lost: &Right) -> Result<Vec<PolicyRule>> {
     let roles: Api<ClusterRole> = Api::all(ctx.client());
     let rules = roles.get(ROLE).await?.rules.context("rules")?;
     allow(ctx, &lost.taken_from(&rules)).await?;
-    wait_for("the right is gone", async || Ok(!lost.is_held(ctx).await?)).await?;
+    wait_for("the permission is revoked", async || {
+        Ok(!lost.is_held(ctx).await?)
+    })
+    .await?;
     Ok(rules)
 }
 
-/// Takes a right away, does something that needs it, and waits until the manager has told of it; gives it back then.
+/// Creates `object` while a permission is revoked, waits for the logged error, and restores it.
 async fn lacking(ctx: &TestContext, lost: &Right, object: Value) -> Result<()> {
     let rules = take_away(ctx, lost).await?;
     let what = lost.refusal();
     let told = ctx.manager_log().len();
     ctx.create(object).await?;
-    wait_for(&format!("told: {what}"), async || {
+    wait_for(&format!("the manager logs: {what}"), async || {
         let log = ctx.manager_log();
         Ok(log.iter().skip(told).any(|line| line.contains(&what)))
     })
     .await?;
     assert!(
         ctx.state().is_available("before"),
-        "{what}: all else goes on"
+        "{what}: an unrelated object became unavailable"
     );
     allow(ctx, &rules).await
 }
 
 #[tokio::test]
-async fn ops_15_a_missing_right_is_told_and_costs_nothing_else() -> Result<()> {
-    on_own_cluster("rights", async |ctx| {
+async fn missing_permission_is_logged_and_affects_nothing_else() -> Result<()> {
+    on_own_cluster("rbac", async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("before", 1, 2)).await?;
         let before = ctx.state().all_uids("before");
         for (number, lost) in ORDINAL.iter().enumerate() {
@@ -186,8 +189,8 @@ async fn ops_15_a_missing_right_is_told_and_costs_nothing_else() -> Result<()> {
 }
 
 #[tokio::test]
-async fn ops_15_what_waits_for_a_right_goes_on_once_it_is_there() -> Result<()> {
-    on_own_cluster("late-rights", async |ctx| {
+async fn blocked_work_resumes_when_the_permission_is_granted() -> Result<()> {
+    on_own_cluster("late-rbac", async |ctx| {
         a_failed_group_is_made_anew(ctx).await?;
         manager_is_unready_until_it_may_list(ctx).await
     })
@@ -200,13 +203,13 @@ async fn a_failed_group_is_made_anew(ctx: &TestContext) -> Result<()> {
     let old = ctx.state().uids("demo", 0);
     let rules = take_away(ctx, &lost).await?;
     ctx.delete(Kind::Pod, "demo-0-1").await?;
-    wait_for("the refusal is told", async || {
+    wait_for("the denial is logged", async || {
         let what = lost.refusal();
         Ok(ctx.manager_log().iter().any(|line| line.contains(&what)))
     })
     .await?;
     allow(ctx, &rules).await?;
-    ctx.wait_for("the whole group is new", |state| {
+    ctx.wait_for("the group is recreated", |state| {
         state.is_replaced("demo", 0, &old)
     })
     .await?;
@@ -218,13 +221,13 @@ async fn manager_is_unready_until_it_may_list(ctx: &TestContext) -> Result<()> {
     let rules = take_away(ctx, &lost).await?;
     ctx.env().terminate_manager()?;
     let manager = ctx.env().spawn_manager()?;
-    wait_for("the refusal is told", async || {
+    wait_for("the denial is logged", async || {
         Ok(ctx.env().manager_log().contains(&lost.refusal()))
     })
     .await?;
     assert!(manager.is_running() && !manager.is_ready());
     allow(ctx, &rules).await?;
-    wait_for("it is ready", async || Ok(manager.is_ready())).await
+    wait_for("the manager is ready", async || Ok(manager.is_ready())).await
 }
 
 #[tokio::test]

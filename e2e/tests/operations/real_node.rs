@@ -1,4 +1,4 @@
-//! Real containers on a real node: the manager installed as operators install it, and groups whose members talk to each other.
+//! Runs the release image and distributed workloads in real containers.
 
 mod host;
 
@@ -14,18 +14,18 @@ use lws_testenv::{
 };
 use serde_json::{Value, json};
 
-/// A container starts within seconds; the machine may be busy.
+/// Containers start within seconds, but the machine may be busy.
 const LIMIT: Duration = Duration::from_secs(300);
 const WAIT: &str = "--timeout=300s";
 const PYTHON: &str = "python:3.13-alpine";
 const RAY: &str = "lws.example/ray:local";
-/// Where Debian's Python looks for packages.
+/// The package directory of Debian's Python.
 const PYTHON_PACKAGES: &str = "/usr/lib/python3/dist-packages";
-/// Stands in for nginx: answers each request with the name of the pod.
+/// A replacement for nginx that responds with the pod's name.
 const WEB_SERVER: &str =
     "trap exit TERM; mkdir /www; hostname >/www/index.html; httpd -f -p 80 -h /www & wait $!";
 
-/// Applies a file or folder of the project as people do.
+/// Applies a file or directory of the repository.
 fn apply(cluster: &Cluster, path: &str) -> Result<()> {
     let path = workspace_root().join(path).display().to_string();
     cluster.kubectl(&["apply", "--server-side", "--filename", &path])?;
@@ -80,7 +80,7 @@ fn python_image(name: &str) -> Result<Image> {
         .with_shell())
 }
 
-/// `wheels` is the folder of Ray and all that it depends on.
+/// Builds an image from `wheels`, the directory with Ray and its dependencies.
 fn ray_image(wheels: &Path) -> Result<Image> {
     Ok(python_image(RAY)?
         .with(wheels, PYTHON_PACKAGES)
@@ -98,7 +98,7 @@ fn selector(set: &str, index: usize) -> String {
     )
 }
 
-/// Names and UIDs of the pods of a group.
+/// Returns the UIDs of a group's pods by name.
 fn group(cluster: &Cluster, set: &str, index: usize) -> Result<BTreeMap<String, String>> {
     let list = cluster.kubectl_json(&["get", "pods", "--selector", &selector(set, index)])?;
     let pods = list["items"].as_array().into_iter().flatten();
@@ -109,14 +109,14 @@ fn group(cluster: &Cluster, set: &str, index: usize) -> Result<BTreeMap<String, 
         .collect())
 }
 
-/// Waits until each pod of a group is another one than before, and ready.
+/// Waits until every pod of a group is replaced and ready.
 fn wait_for_new_group(
     cluster: &Cluster,
     set: &str,
     index: usize,
     before: &BTreeMap<String, String>,
 ) -> Result<()> {
-    wait_for(&format!("group {index} of {set} is made anew"), || {
+    wait_for(&format!("group {index} of {set} is recreated"), || {
         let now = group(cluster, set, index)?;
         let same_names = now.keys().eq(before.keys());
         Ok(same_names && now.iter().all(|(name, uid)| before.get(name) != Some(uid)))
@@ -137,7 +137,7 @@ fn in_shell(cluster: &Cluster, pod: &str, script: &str) -> Result<String> {
     cluster.kubectl(&["exec", pod, "--", "/bin/sh", "-c", script])
 }
 
-/// `kubectl apply` and `kubectl wait`, as the installation guide says; the webhooks answer through their Service.
+/// Follows the installation guide. The API server reaches the webhooks through their Service.
 fn install(cluster: &Cluster, manager: &Image) -> Result<()> {
     cluster.import_image(manager)?;
     apply(cluster, "manifests.yaml")?;
@@ -151,7 +151,7 @@ fn install(cluster: &Cluster, manager: &Image) -> Result<()> {
     Ok(())
 }
 
-/// The first sample: members reach their leader by its address, and a group whose worker ends is made anew as a whole.
+/// Checks that workers can reach their leader, and that a worker's exit recreates its group.
 fn first_sample(cluster: &Cluster) -> Result<()> {
     let set = "leaderworkerset-sample";
     cluster.import_image(&web_server_image()?)?;
@@ -164,18 +164,18 @@ fn first_sample(cluster: &Cluster) -> Result<()> {
     )?;
     ensure!(
         page.trim() == format!("{set}-1"),
-        "the leader answers {page:?}"
+        "the leader responded with {page:?}"
     );
 
     let (before, other) = (group(cluster, set, 0)?, group(cluster, set, 1)?);
     in_shell(cluster, &format!("{set}-0-2"), "killall httpd")?;
     wait_for_new_group(cluster, set, 0, &before)?;
-    ensure!(group(cluster, set, 1)? == other, "group 1 was touched");
+    ensure!(group(cluster, set, 1)? == other, "group 1 was recreated");
     cluster.kubectl(&["delete", "leaderworkerset", set])?;
     Ok(())
 }
 
-/// Asks the leader to count on all nodes of its Ray cluster.
+/// Requests a prime count that the leader distributes across its Ray cluster.
 fn primes(cluster: &Cluster) -> Result<Value> {
     let path = "/api/v1/namespaces/default/pods/primes-0:8080/proxy/primes/10000";
     Ok(serde_json::from_str(
@@ -196,8 +196,7 @@ fn check_primes(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// A Ray cluster of three that meets by the environment of its pods, and that one lost process brings down and back as a
-/// whole.
+/// Checks that a Ray cluster forms from the injected variables and recovers from a killed raylet.
 fn job_that_meets_by_environment(cluster: &Cluster) -> Result<()> {
     let wheels = Wheels::RAY.ensure(&Cache::from_env()?, Progress::Quiet)?;
     cluster.import_image(&ray_image(&wheels)?)?;
@@ -211,7 +210,7 @@ fn job_that_meets_by_environment(cluster: &Cluster) -> Result<()> {
     check_primes(cluster)
 }
 
-/// The example whose members are given master address, number of nodes and node rank. They notice when one is lost.
+/// Checks that ranks rendezvous at the leader's address, both initially and after a failure.
 fn job_that_meets_at_a_master(cluster: &Cluster) -> Result<()> {
     let set = "rendezvous";
     apply(cluster, "examples/rendezvous")?;
@@ -221,15 +220,15 @@ fn job_that_meets_at_a_master(cluster: &Cluster) -> Result<()> {
     in_shell(cluster, "rendezvous-0-1", "kill 1")?;
     wait_for_new_group(cluster, set, 0, &before)?;
     wait_for_sums(cluster, &before)?;
-    ensure!(group(cluster, set, 1)? == other, "group 1 was touched");
+    ensure!(group(cluster, set, 1)? == other, "group 1 was recreated");
     Ok(())
 }
 
-/// Waits until every member of a group knows what all of them brought. Names in order are ranks in order.
+/// Waits until every pod logs the sum over all ranks. Pod names sort in rank order.
 fn wait_for_sums(cluster: &Cluster, group: &BTreeMap<String, String>) -> Result<()> {
     for (rank, pod) in group.keys().enumerate() {
         let wanted = format!("rank {rank} of 3: sum 111");
-        wait_for(&format!("{pod} says {wanted:?}"), || {
+        wait_for(&format!("{pod} logs {wanted:?}"), || {
             let said = cluster.kubectl(&["logs", pod]);
             Ok(said.is_ok_and(|said| said.trim() == wanted))
         })?;

@@ -1,4 +1,4 @@
-//! What a settled set costs.
+//! The manager sends no requests for converged objects.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use lws_e2e::{LwsBuilder, TestContext, on_own_cluster};
 use serde_json::json;
 
 #[tokio::test]
-async fn settled_sets_cost_no_requests() -> Result<()> {
+async fn converged_objects_cause_no_requests() -> Result<()> {
     on_own_cluster("idle", async |ctx| {
         ctx.create(LwsBuilder::new("demo", 2, 3)).await?;
         ctx.create(LwsBuilder::new("solo", 2, 1)).await?;
@@ -23,7 +23,7 @@ async fn settled_sets_cost_no_requests() -> Result<()> {
 }
 
 #[tokio::test]
-async fn ops_upg_6_what_an_older_crd_does_not_keep_is_not_written_again_and_again() -> Result<()> {
+async fn status_field_pruned_by_an_older_crd_causes_no_write_loop() -> Result<()> {
     on_own_cluster("older-crd", async |ctx| {
         let crds: Api<CustomResourceDefinition> = Api::all(ctx.client());
         let name = "leaderworkersets.leaderworkerset.x-k8s.io";
@@ -40,7 +40,7 @@ async fn ops_upg_6_what_an_older_crd_does_not_keep_is_not_written_again_and_agai
     .await
 }
 
-/// Asserts that the manager asks for nothing but its Lease.
+/// Asserts that the manager only watches and renews its Lease for the given time.
 async fn silent_for(ctx: &TestContext, time: Duration) -> Result<()> {
     ctx.wait_for_steady_state().await?;
     let log = ctx.env().audit_log();
@@ -53,7 +53,7 @@ async fn silent_for(ctx: &TestContext, time: Duration) -> Result<()> {
         .collect();
     assert!(
         requests.iter().any(|request| request.resource == "leases"),
-        "the manager is at work and holds its Lease"
+        "the manager did not renew its Lease"
     );
     let others: Vec<_> = requests
         .iter()

@@ -1,4 +1,4 @@
-//! Objects that are no business of ours.
+//! The manager ignores objects that belong to no LeaderWorkerSet.
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 const OTHERS: usize = 20;
 const CHANGES: usize = 10;
-/// Counters of errors; and what was done at all.
+/// Counters that must not increase.
 const FLAT: [&str; 4] = [
     "controller_runtime_reconcile_errors_total",
     "controller_runtime_terminal_reconcile_errors_total",
@@ -27,6 +27,7 @@ fn workload(kind: &str, name: &str) -> Value {
     })
 }
 
+/// Returns a pod that is labeled for a LeaderWorkerSet that does not exist.
 fn ghost() -> Value {
     let labels = json!({label::NAME: "ghost", label::WORKER_INDEX: "0"});
     json!({
@@ -38,7 +39,7 @@ fn ghost() -> Value {
 }
 
 #[tokio::test]
-async fn c36_unlabelled_and_foreign_objects_cause_no_errors() -> Result<()> {
+async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
     on_own_cluster("unlabelled", async |ctx| {
         let (target, port) = (ctx.env().target(), ctx.env().metrics_port()?);
         let scraper = Scraper::bound(target)?;
@@ -76,7 +77,7 @@ async fn c36_unlabelled_and_foreign_objects_cause_no_errors() -> Result<()> {
         }
         let log = ctx.env().manager_log()[log..].to_owned();
         for line in log.lines() {
-            // Pods with our label pass our admission, whoever makes them.
+            // The webhook sees every pod with the name label, regardless of its creator.
             let is_reconciled = line.contains("ghost") && !line.contains("lws_webhook");
             let is_told = line.contains("ERROR") || line.contains("WARN") || is_reconciled;
             assert!(!is_told, "{line}");

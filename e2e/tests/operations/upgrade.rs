@@ -1,4 +1,4 @@
-//! Sets of earlier releases of ours, taken over as they run (UPG-2).
+//! Upgrades from earlier releases of this controller while their workloads run.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,9 +10,9 @@ use serde_json::json;
 use super::stored_objects::set_field;
 use super::upstream_takeover::{fixed, restore};
 
-/// What each release made, recorded by `record_what_this_release_makes`.
+/// The objects of each release, as recorded by `record_golden_objects`.
 const RELEASES: [(&str, &str); 1] = [("0.1.0", include_str!("../../golden/lws-0.1.0.jsonl"))];
-/// The namespace stands in addresses of the recorded pods.
+/// Fixed, because the recorded pods have it in their DNS names.
 const NAMESPACE: &str = "golden";
 const SETS: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
 const ROLES: &str = "pd";
@@ -36,10 +36,10 @@ async fn wait_for_all_available(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_ds_available(ROLES).await
 }
 
-/// Writes into the file that `LWS_RECORD` names, once for each release.
+/// Writes this release's objects to the file named by `LWS_RECORD`.
 #[tokio::test]
 #[ignore = "records golden objects; run by hand with LWS_RECORD=FILE"]
-async fn record_what_this_release_makes() -> Result<()> {
+async fn record_golden_objects() -> Result<()> {
     let path = std::env::var_os("LWS_RECORD").context("LWS_RECORD must name the output file")?;
     on_own_cluster_in(NAMESPACE, "record", async |ctx| {
         for manifest in manifests() {
@@ -70,7 +70,7 @@ async fn allow_termination_policies(ctx: &TestContext, values: &[&str]) -> Resul
 }
 
 #[tokio::test]
-async fn ops_upg_2_sets_of_earlier_releases_are_taken_over_without_a_restart() -> Result<()> {
+async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
     for (release, recorded) in RELEASES {
         on_own_cluster_in(NAMESPACE, "release", async |ctx| {
             // Release 0.1.0 stored a value that the current CRDs no longer accept.
@@ -114,7 +114,7 @@ async fn ops_upg_2_sets_of_earlier_releases_are_taken_over_without_a_restart() -
                     *made.entry(change.kind).or_default() += 1;
                 }
             }
-            assert_eq!(made, BTreeMap::new(), "{release}: nothing is made anew");
+            assert_eq!(made, BTreeMap::new(), "{release}: objects were created");
             for set in SETS {
                 assert!(!state.lws(set).is("UpdateInProgress"), "{release}: {set}");
             }

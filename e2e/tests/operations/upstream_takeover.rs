@@ -1,4 +1,4 @@
-//! Sets of another controller, taken over as they run.
+//! Takes over running workloads that the upstream controller created.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use serde_json::{Value, json};
 
 const RECORDED: &str = include_str!("../../golden/upstream-2026-08.jsonl");
 const ROLES: &str = include_str!("../../golden/upstream-2026-08-roles.jsonl");
-/// The namespace stands in addresses and keys of the recorded pods.
+/// Fixed, because the DNS names and group keys of the recorded pods depend on it.
 const NAMESPACE: &str = "golden";
-/// All but `volumes`, whose pods wait for volumes.
+/// Every recorded LeaderWorkerSet except `volumes`, whose claims are never bound.
 const RUNNING: [&str; 5] = ["perreplica", "plain", "single", "subgroups", "tpu"];
 const NODES: usize = 5;
-/// How long nothing may change after a take-over.
+/// The period after a takeover in which nothing may change.
 const UNCHANGED: Duration = Duration::from_secs(30);
 
-/// What must stay: pods by UID, templates and revisions of the StatefulSets, revisions of the sets.
+/// The state that a takeover must preserve: pods, StatefulSet templates and revisions.
 #[derive(Debug, PartialEq)]
 pub struct Fixed {
     pub pods: BTreeMap<String, String>,
@@ -53,7 +53,7 @@ pub fn fixed(ctx: &TestContext) -> Fixed {
     }
 }
 
-/// Puts the recorded objects into the cluster while nobody acts on them.
+/// Restores recorded objects while all controllers are stopped. Leaves the manager stopped.
 pub async fn restore(ctx: &TestContext, recorded: &str) -> Result<()> {
     let env = ctx.env();
     ctx.wait_for_default_service_account().await?;
@@ -70,7 +70,7 @@ pub async fn restore(ctx: &TestContext, recorded: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn ops_14_upg_2_sets_of_upstream_are_taken_over_without_a_restart() -> Result<()> {
+async fn lws_takeover_restarts_no_pod() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "upgrade", async |ctx| {
         restore(ctx, RECORDED).await?;
         let (before, mark) = (fixed(ctx), ctx.mark());
@@ -78,7 +78,7 @@ async fn ops_14_upg_2_sets_of_upstream_are_taken_over_without_a_restart() -> Res
 
         ctx.env().installation().add_webhooks()?;
         ctx.env().start_manager()?;
-        ctx.wait_for("all leader sets are ours", |state| {
+        ctx.wait_for("all leader StatefulSets are reconciled", |state| {
             let sets = state.all(Kind::Lws).map(|set| set.name());
             sets.filter_map(|set| state.find(Kind::StatefulSet, set))
                 .all(|leaders| leaders.label(label::ROLE) == Some(role::LEADER))
@@ -144,18 +144,18 @@ async fn change_placement(ctx: &TestContext) -> Result<()> {
     .await
 }
 
-/// What was taken over is managed: a label goes, a group fails, a set grows, a template changes.
+/// Checks that label removal, recreation, scaling and rollouts work after the takeover.
 async fn works(ctx: &TestContext) -> Result<()> {
     let before = ctx.state().uids("plain", 1);
     let unlabelled = json!({"metadata": {"labels": {"team": null}}});
     ctx.patch(Kind::Lws, "plain", unlabelled).await?;
-    ctx.wait_for("the label is gone from the leader set too", |state| {
+    ctx.wait_for("the leader StatefulSet loses the label", |state| {
         state.stateful_set("plain").label("team").is_none()
     })
     .await?;
     let failing = ctx.state().uids("plain", 0);
     ctx.restart("plain-0-1", "worker").await?;
-    ctx.wait_for("the group is made anew", |state| {
+    ctx.wait_for("the group is recreated", |state| {
         state.is_replaced("plain", 0, &failing)
     })
     .await?;
@@ -172,9 +172,9 @@ async fn works(ctx: &TestContext) -> Result<()> {
     Ok(())
 }
 
-/// REV-7: children keep their names, and only our annotations are added to them.
+/// The children keep their names and specs, and only gain annotations.
 #[tokio::test]
-async fn ops_14_upg_2_roles_of_upstream_are_taken_over_without_a_restart() -> Result<()> {
+async fn ds_takeover_restarts_no_pod() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "upgrade-roles", async |ctx| {
         restore(ctx, ROLES).await?;
         let (before, mark) = (fixed(ctx), ctx.mark());
@@ -186,7 +186,7 @@ async fn ops_14_upg_2_roles_of_upstream_are_taken_over_without_a_restart() -> Re
         ctx.env().installation().add_webhooks()?;
         ctx.env().start_manager()?;
         ctx
-            .wait_for("the children are marked", |state| {
+            .wait_for("the children are annotated", |state| {
                 state.child_names("nginx-disagg") == children
                     && state.children("nginx-disagg").iter().all(|child| {
                         child.annotation(ds_annotation::CONTENT_HASH).is_some()
@@ -200,17 +200,17 @@ async fn ops_14_upg_2_roles_of_upstream_are_taken_over_without_a_restart() -> Re
         {
             let state = ctx.state();
             let set = state.get(Kind::DisaggregatedSet, "nginx-disagg");
-            assert_eq!(set.annotation(ds_annotation::REVISION_HASH_VERSION), None, "not yet a set of ours");
+            assert_eq!(set.annotation(ds_annotation::REVISION_HASH_VERSION), None, "the takeover set a hash version");
             for change in state.history()[mark..].iter() {
                 let is_child = change.kind == Kind::Lws;
                 assert!(!(is_child && change.verb == Verb::Added), "{}", change.object.name());
-                assert!(!is_child || change.object.int_at("/metadata/generation") == 1, "no spec was written");
+                assert!(!is_child || change.object.int_at("/metadata/generation") == 1, "a child's spec changed");
             }
         }
         let image = json!([{"op": "replace", "path": "/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image", "value": "nginx:1.28"}]);
         ctx.kubectl(&["patch", "disaggregatedset", "nginx-disagg", "--type=json", "-p", &image.to_string()]).await?;
         ctx
-            .wait_for("the next change rolls", |state| {
+            .wait_for("the update is rolled out", |state| {
                 let is_new = |name: &&str| !children.contains(name);
                 state.child_names("nginx-disagg").iter().all(is_new) && state.is_ds_available("nginx-disagg")
             })

@@ -1,4 +1,4 @@
-//! HELM-1 to HELM-7: the chart, value by value.
+//! Renders the Helm chart with each of its values.
 
 use lws_testenv::workspace_root;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ fn deployment(documents: &Documents) -> &Value {
 }
 
 #[test]
-fn ops_helm_1_names_follow_release_and_overrides() {
+fn names_follow_the_release_and_overrides() {
     let long = "x".repeat(80);
     let table = [
         (vec![], "lws", "lws"),
@@ -46,7 +46,7 @@ fn ops_helm_1_names_follow_release_and_overrides() {
 }
 
 #[test]
-fn ops_helm_1_the_chart_has_the_definitions_of_the_tree() {
+fn chart_contains_the_generated_crds() {
     let chart = std::fs::read_to_string(workspace_root().join("charts/lws/Chart.yaml")).unwrap();
     let chart: Value = serde_saphyr::from_str(&chart).unwrap();
     assert_eq!(
@@ -74,7 +74,7 @@ fn ops_helm_1_the_chart_has_the_definitions_of_the_tree() {
 }
 
 #[test]
-fn ops_helm_2_configuration_file() {
+fn renders_the_default_configuration() {
     assert_eq!(
         default().config(),
         json!({
@@ -87,7 +87,7 @@ fn ops_helm_2_configuration_file() {
 }
 
 #[test]
-fn ops_helm_3_labels_and_fixed_names() {
+fn sets_standard_labels_and_keeps_fixed_names() {
     let documents = template("serving", &["--set=enablePrometheus=true,replicaCount=2"]);
     for document in &documents.0 {
         let labels = &document["metadata"]["labels"];
@@ -128,7 +128,7 @@ fn ops_helm_3_labels_and_fixed_names() {
 }
 
 #[test]
-fn ops_helm_4_disaggregated_sets_are_validated_unless_switched_off() {
+fn ds_webhook_and_roles_can_be_disabled() {
     let configuration = "lws-validating-webhook-configuration";
     let roles = ["admin", "editor", "viewer"].map(|who| format!("lws-disaggregatedset-{who}-role"));
     for (documents, entries) in [(default(), 2), (&with("enableDisaggregatedSet=false"), 1)] {
@@ -147,7 +147,7 @@ fn ops_helm_4_disaggregated_sets_are_validated_unless_switched_off() {
 }
 
 #[test]
-fn ops_helm_5_monitor_and_its_certificate() {
+fn service_monitor_verifies_tls_with_cert_manager() {
     let monitor = "lws-controller-manager-metrics-monitor";
     let documents = with("enablePrometheus=true");
     let endpoint = &documents.get("ServiceMonitor", monitor)["spec"]["endpoints"][0];
@@ -168,7 +168,7 @@ fn ops_helm_5_monitor_and_its_certificate() {
 }
 
 #[test]
-fn ops_helm_1_enable_prometheus() {
+fn enable_prometheus_adds_monitoring_objects() {
     let kinds = [
         "ServiceMonitor/lws-system/lws-controller-manager-metrics-monitor",
         "Service/lws-system/lws-controller-manager-metrics-service",
@@ -191,7 +191,7 @@ fn ops_helm_1_enable_prometheus() {
 }
 
 #[test]
-fn ops_helm_1_service_monitor_extra_labels() {
+fn service_monitor_accepts_extra_labels() {
     let documents = template(
         "lws",
         &["--set=enablePrometheus=true,serviceMonitor.extraLabels.team=ml"],
@@ -201,13 +201,14 @@ fn ops_helm_1_service_monitor_extra_labels() {
 }
 
 #[test]
-fn ops_crt_9_crt_10_enable_cert_manager() {
+fn cert_manager_replaces_internal_certificates() {
     let documents = with("enableCertManager=true");
     assert_eq!(
         documents.config()["internalCertManagement"],
         json!({"enable": false})
     );
-    // Without it, a release could not go back: Helm takes over no Secret that cert-manager made.
+    // The chart keeps the Secret so that cert-manager can be disabled again: Helm does not adopt a
+    // Secret that cert-manager created.
     let secret = documents.get("Secret", "lws-webhook-server-cert");
     assert_eq!(secret.get("data"), None);
     for kind in ["Mutating", "Validating"] {
@@ -240,9 +241,9 @@ fn ops_crt_9_crt_10_enable_cert_manager() {
     assert_eq!(metrics["secret"].get("optional"), None);
 }
 
-/// Values that are copied to one place: the value, the place in the Deployment, what is there then.
+/// Each case has a Helm value, a JSON pointer into the Deployment and the expected content.
 #[test]
-fn ops_helm_1_helm_7_values_of_the_deployment() {
+fn values_reach_the_deployment() {
     let table = [
         ("replicaCount=3", "/spec/replicas", json!(3)),
         (
@@ -336,7 +337,7 @@ fn ops_helm_1_helm_7_values_of_the_deployment() {
 }
 
 #[test]
-fn ops_helm_1_pod_annotations_stand_beside_ours() {
+fn pod_annotations_are_merged_with_the_defaults() {
     let documents = with(r#"podAnnotations={"a":"b"}"#);
     let annotations = &documents.pod()["metadata"]["annotations"];
     assert_eq!(
@@ -347,7 +348,7 @@ fn ops_helm_1_pod_annotations_stand_beside_ours() {
 }
 
 #[test]
-fn ops_helm_1_metrics_service_type() {
+fn service_type_applies_only_to_metrics() {
     let documents = template(
         "lws",
         &["--set=enablePrometheus=true,service.type=NodePort"],
@@ -361,7 +362,7 @@ fn ops_helm_1_metrics_service_type() {
 }
 
 #[test]
-fn ops_helm_1_gang_scheduling_and_feature_gates() {
+fn configures_gang_scheduling_and_feature_gates() {
     let rule = |documents: &Documents| {
         let role = documents.get("ClusterRole", "lws-manager-role");
         role["rules"].to_string().contains("scheduling.volcano.sh")
@@ -384,7 +385,7 @@ fn ops_helm_1_gang_scheduling_and_feature_gates() {
 }
 
 #[test]
-fn ops_helm_7_config_is_put_over_the_file() {
+fn config_value_is_merged_over_the_defaults() {
     let documents =
         with(r#"config={"webhook":{"port":9444},"leaderElection":{"leaseDuration":"30s"}}"#);
     let config = documents.config();
@@ -397,9 +398,9 @@ fn ops_helm_7_config_is_put_over_the_file() {
     assert_eq!(service["spec"]["ports"][0]["targetPort"], 9444);
 }
 
-/// DEP-3: a mounted single file does not change in a running pod.
+/// The file is mounted with `subPath`, so a running pod never sees an update.
 #[test]
-fn ops_helm_7_dep_3_changed_configuration_restarts_pods() {
+fn changed_configuration_restarts_pods() {
     let checksum = |documents: &Documents| {
         documents.pod()["metadata"]["annotations"]["checksum/config"].clone()
     };
@@ -410,7 +411,7 @@ fn ops_helm_7_dep_3_changed_configuration_restarts_pods() {
 }
 
 #[test]
-fn ops_helm_7_dep_4_pod_disruption_budget() {
+fn disruption_budget_requires_multiple_replicas() {
     let table = [
         ("replicaCount=1", false),
         ("replicaCount=2", true),
@@ -427,7 +428,7 @@ fn ops_helm_7_dep_4_pod_disruption_budget() {
 }
 
 #[test]
-fn ops_helm_7_service_account_annotations_and_webhook_timeout() {
+fn configures_service_account_annotations_and_webhook_timeout() {
     let documents = with(r#"serviceAccount.annotations={"a":"b"}"#);
     let account = documents.get("ServiceAccount", DEPLOYMENT);
     assert_eq!(account["metadata"]["annotations"], json!({"a": "b"}));

@@ -1,4 +1,4 @@
-//! OPS-21: the chart, the kustomize tree and the single file install the same.
+//! The chart, the kustomization and `manifests.yaml` install the same objects.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use crate::documents::{Documents, kustomize, template};
 
-/// The chart as the kustomize tree has it: two replicas, metrics, in the namespace that Helm is told to create.
+/// Renders the chart with the metrics Service, which the kustomization always includes.
 fn chart() -> Documents {
     let mut documents = template("lws", &["--set=enablePrometheus=true"]);
-    // What only the Prometheus operator understands is a switch in the tree.
+    // In the kustomization, the Prometheus Operator's objects are opt-in.
     documents.0.retain(|document| {
         let name = document["metadata"]["name"].as_str().unwrap_or_default();
         document["kind"] != "ServiceMonitor" && !name.contains("prometheus")
@@ -18,7 +18,7 @@ fn chart() -> Documents {
     documents
 }
 
-/// What must be equal in both: everything but labels, which tell the tools apart, and what the API server fills in.
+/// Indexes documents by kind and name, without tool-specific metadata and explicit defaults.
 fn essence(documents: &Documents) -> BTreeMap<(String, String), Value> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let entry = |document: &Value| {
@@ -67,13 +67,13 @@ fn without_incidentals(mut document: Value) -> Value {
 }
 
 #[test]
-fn ops_21_chart_tree_and_single_file_install_the_same() {
+fn chart_kustomization_and_manifests_are_equivalent() {
     let file = std::fs::read_to_string(workspace_root().join("manifests.yaml")).unwrap();
     let file = essence(&Documents::parse(&file));
     let tree = essence(&kustomize(&workspace_root().join("config/default")));
     assert!(file == tree, "manifests.yaml is not config/default");
     let mut chart = essence(&chart());
-    // Helm does not make the namespace of its release from a template.
+    // The chart has no Namespace, because Helm creates it with `--create-namespace`.
     let namespace = ("Namespace".to_owned(), "lws-system".to_owned());
     chart.insert(namespace.clone(), tree[&namespace].clone());
     assert_eq!(
@@ -85,9 +85,8 @@ fn ops_21_chart_tree_and_single_file_install_the_same() {
     }
 }
 
-/// The release sets version and image in one go; in the tree they are those of the workspace.
 #[test]
-fn ops_dep_1_version_and_image_are_the_same_everywhere() {
+fn chart_and_image_versions_match_the_workspace() {
     let version = env!("CARGO_PKG_VERSION");
     let chart = std::fs::read_to_string(workspace_root().join("charts/lws/Chart.yaml")).unwrap();
     let chart: Value = serde_saphyr::from_str(&chart).unwrap();

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use lws_testenv::{Progress, Tool, Tools, workspace_root};
 use serde_json::Value;
 
-/// Documents of one installation, without the CRDs: these are long, and compared byte for byte.
+/// The manifests of an installation. The large CRDs are omitted and compared separately.
 pub struct Documents(pub Vec<Value>);
 
 impl Documents {
@@ -29,25 +29,25 @@ impl Documents {
         )
     }
 
-    /// The document of this kind and name, if there is one.
+    /// Looks up a document by kind and name.
     pub fn find(&self, kind: &str, name: &str) -> Option<&Value> {
         self.0
             .iter()
             .find(|document| document["kind"] == kind && document["metadata"]["name"] == name)
     }
 
-    /// The document of this kind and name.
+    /// Looks up a document by kind and name, and panics if it is missing.
     pub fn get(&self, kind: &str, name: &str) -> &Value {
         self.find(kind, name)
             .unwrap_or_else(|| panic!("no {kind} {name} among {:#?}", self.names()))
     }
 
-    /// Kind, namespace and name of each.
+    /// Returns `kind/namespace/name` for each document.
     pub fn names(&self) -> BTreeSet<String> {
         self.0.iter().map(name).collect()
     }
 
-    /// The pod that the Deployment runs.
+    /// Returns the Deployment's pod template.
     pub fn pod(&self) -> &Value {
         let deployment = self
             .0
@@ -56,12 +56,12 @@ impl Documents {
         &deployment.expect("a Deployment")["spec"]["template"]
     }
 
-    /// The manager's container.
+    /// Returns the manager's container.
     pub fn container(&self) -> &Value {
         &self.pod()["spec"]["containers"][0]
     }
 
-    /// The manager's configuration.
+    /// Parses the manager's configuration file.
     pub fn config(&self) -> Value {
         let config = self
             .0
@@ -79,14 +79,14 @@ fn name(document: &Value) -> String {
     parts.map(text).join("/")
 }
 
-/// What kustomize makes of a folder.
+/// Renders a kustomization.
 pub fn kustomize(folder: &Path) -> Documents {
     Documents::parse(&run(Command::new(tool(Tool::Kubectl))
         .arg("kustomize")
         .arg(folder)))
 }
 
-/// What Helm makes of the chart, as a release in lws-system.
+/// Renders the chart in the namespace `lws-system`.
 pub fn template(release: &str, arguments: &[&str]) -> Documents {
     let mut command = Command::new(tool(Tool::Helm));
     command.args(["template", release, "charts/lws", "--namespace=lws-system"]);
@@ -94,25 +94,25 @@ pub fn template(release: &str, arguments: &[&str]) -> Documents {
     Documents::parse(&run(command.current_dir(workspace_root())))
 }
 
-/// The chart as a release named lws, with one value set.
+/// Renders the release `lws` with one `--set-json` value.
 pub fn with(value: &str) -> Documents {
     template("lws", &["--set-json", value])
 }
 
-/// The chart as a release named lws, with no value set. Rendered once.
+/// Returns the release `lws` with default values.
 pub fn default() -> &'static Documents {
     static DEFAULT: OnceLock<Documents> = OnceLock::new();
     DEFAULT.get_or_init(|| template("lws", &[]))
 }
 
-/// Path of a tool, which is built if it is missing.
+/// Returns the path of a tool, installing it if necessary.
 pub fn tool(tool: Tool) -> PathBuf {
     Tools::ensure_one(tool, Progress::stderr()).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// What a command printed. It must succeed.
+/// Runs a command and returns its stdout. Panics if it fails.
 pub fn run(command: &mut Command) -> String {
-    // Neither plugins nor repositories nor a cluster of the user's play a part.
+    // Isolate the command from the user's Helm plugins and cluster.
     let output = command
         .env("HELM_NO_PLUGINS", "1")
         .env_remove("KUBECONFIG")

@@ -13,7 +13,7 @@ fn dockerfile() -> String {
     fs::read_to_string(workspace_root().join("Dockerfile")).expect("a Dockerfile")
 }
 
-/// The arguments of an instruction, in order.
+/// Returns the arguments of each occurrence of an instruction.
 fn instructions<'a>(text: &'a str, name: &str) -> Vec<&'a str> {
     let prefix = format!("{name} ");
     text.lines()

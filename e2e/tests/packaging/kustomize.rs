@@ -1,4 +1,4 @@
-//! DEP, RBAC, KUS and WHK-2: what `config/` renders to, as it is and with its switches turned.
+//! Renders `config/` with and without its optional components.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,15 +11,15 @@ use serde_json::{Value, json};
 
 use crate::documents::{Documents, kustomize, run};
 
-/// `config/default` as it is. Rendered once.
+/// Returns the unmodified `config/default`.
 fn tree() -> &'static Documents {
     static TREE: OnceLock<Documents> = OnceLock::new();
     TREE.get_or_init(|| kustomize(&workspace_root().join("config/default")))
 }
 
-/// A copy of the tree whose `config/default/kustomization.yaml` was edited as its comments say.
+/// Renders a copy of `config/default` after editing its `kustomization.yaml`.
 fn switched(edit: impl FnOnce(String) -> String) -> Documents {
-    let copy = tempfile::tempdir().expect("a folder");
+    let copy = tempfile::tempdir().expect("a temporary directory");
     let folders = ["config", "crds"].map(|folder| workspace_root().join(folder));
     run(Command::new("cp").arg("-r").args(folders).arg(copy.path()));
     let folder = copy.path().join("config/default");
@@ -29,7 +29,7 @@ fn switched(edit: impl FnOnce(String) -> String) -> Documents {
     kustomize(&folder)
 }
 
-/// Takes the comment signs from the lines of a block, whose first line is `start`.
+/// Uncomments the block whose first line is `start`.
 fn enabled(text: String, start: &str) -> String {
     assert!(text.contains(start), "{start} is not in {text}");
     let mut is_inside = false;
@@ -42,7 +42,7 @@ fn enabled(text: String, start: &str) -> String {
 }
 
 #[test]
-fn ops_dep_5_objects_of_an_installation() {
+fn installs_the_expected_objects() {
     let roles = |kind: &str| {
         ["admin", "editor", "viewer"].map(|who| format!("ClusterRole//lws-{kind}-{who}-role"))
     };
@@ -93,7 +93,7 @@ fn ops_dep_5_objects_of_an_installation() {
 }
 
 #[test]
-fn ops_dep_2_deployment() {
+fn deployment_has_the_expected_settings() {
     let deployment = tree().get("Deployment", "lws-controller-manager");
     let labels = json!({
         "control-plane": "controller-manager",
@@ -184,9 +184,8 @@ fn ops_dep_2_deployment() {
     assert_eq!(tree().pod()["spec"].get("priorityClassName"), None);
 }
 
-/// KUS-3: selectors have the labels, so the budget and the Services choose the pods of this installation only.
 #[test]
-fn ops_dep_4_kus_3_selectors() {
+fn selectors_match_only_this_installation() {
     let labels = &tree().pod()["metadata"]["labels"];
     let budget = tree().get("PodDisruptionBudget", "lws-controller-manager");
     assert_eq!(budget["spec"]["minAvailable"], 1);
@@ -199,10 +198,10 @@ fn ops_dep_4_kus_3_selectors() {
     }
 }
 
-/// A rule in the words of the specification: groups, resources, initials of verbs.
+/// An RBAC rule: space-separated API groups, space-separated resources, and initials of verbs.
 type Row = (&'static str, &'static str, &'static str);
 
-/// Every single permission of a list of rows.
+/// Expands rules into `group/resource verb` entries.
 fn granted(rows: &[Row]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for (groups, resources, verbs) in rows {
@@ -232,7 +231,7 @@ fn word(initial: char) -> &'static str {
     }
 }
 
-/// Every single permission of a role.
+/// Expands a role into `group/resource verb` entries.
 fn permissions(role: &Value) -> BTreeSet<String> {
     let strings = |value: &Value| -> Vec<String> {
         let list = value.as_array().into_iter().flatten();
@@ -304,7 +303,7 @@ const MANAGER: [Row; 21] = [
 ];
 
 #[test]
-fn ops_rbac_1_rbac_8_rights_of_the_manager() {
+fn manager_has_exactly_the_expected_permissions() {
     let role = tree().get("ClusterRole", "lws-manager-role");
     assert_eq!(permissions(role), granted(&MANAGER));
     let certificates = tree().get("Role", "lws-certificates-role");
@@ -319,7 +318,7 @@ fn ops_rbac_1_rbac_8_rights_of_the_manager() {
 }
 
 #[test]
-fn ops_rbac_2_rbac_3_rbac_4_other_roles_and_bindings() {
+fn auxiliary_roles_are_bound_to_the_manager() {
     let reviews = [
         ("authentication.k8s.io", "tokenreviews", "C"),
         ("authorization.k8s.io", "subjectaccessreviews", "C"),
@@ -377,7 +376,7 @@ fn ops_rbac_2_rbac_3_rbac_4_other_roles_and_bindings() {
 }
 
 #[test]
-fn ops_rbac_6_roles_for_people_are_aggregated() {
+fn user_facing_roles_are_aggregated() {
     for (set, group, resources) in [
         (
             "leaderworkerset",
@@ -420,7 +419,7 @@ fn ops_rbac_6_roles_for_people_are_aggregated() {
 }
 
 #[test]
-fn ops_whk_2_webhook_configurations_lead_to_the_service() {
+fn webhooks_point_to_the_service() {
     let table = [
         (
             "Mutating",
@@ -495,7 +494,7 @@ fn ops_whk_2_webhook_configurations_lead_to_the_service() {
 }
 
 #[test]
-fn ops_kus_1_directories() {
+fn provides_the_directories_that_overlays_refer_to() {
     for folder in [
         "default",
         "rbac",
@@ -524,7 +523,7 @@ fn ops_kus_1_directories() {
 }
 
 #[test]
-fn ops_kus_2_crt_9_switch_to_cert_manager() {
+fn cert_manager_can_be_enabled() {
     let documents = switched(|text| {
         let text = text.replace("- ../internalcert", "- ../certmanager");
         enabled(text, "# [CERTMANAGER]")
@@ -576,7 +575,7 @@ fn ops_kus_2_crt_9_switch_to_cert_manager() {
 }
 
 #[test]
-fn ops_kus_2_other_namespace() {
+fn namespace_can_be_changed() {
     let documents = switched(|text| text.replace("namespace: lws-system", "namespace: tenant"));
     documents.get("Namespace", "tenant");
     let text = serde_json::to_string(&documents.0).unwrap();
@@ -584,7 +583,7 @@ fn ops_kus_2_other_namespace() {
 }
 
 #[test]
-fn ops_kus_2_switch_to_volcano() {
+fn volcano_component_adds_its_permissions() {
     let documents = switched(|text| enabled(text, "# components:"));
     let mut rows = MANAGER.to_vec();
     rows.push(("scheduling.volcano.sh", "podgroups", "CDGLPW"));
@@ -595,7 +594,7 @@ fn ops_kus_2_switch_to_volcano() {
 }
 
 #[test]
-fn ops_kus_2_kus_4_switch_to_prometheus() {
+fn prometheus_can_be_enabled() {
     let documents = switched(|text| text.replace("# - ../prometheus", "- ../prometheus"));
     let monitor =
         &documents.get("ServiceMonitor", "lws-controller-manager-metrics-monitor")["spec"];
@@ -627,9 +626,9 @@ fn ops_kus_2_kus_4_switch_to_prometheus() {
     }
 }
 
-/// Without cert-manager and Prometheus no object of theirs is installed: their kinds may not exist in the cluster.
+/// The CRDs of cert-manager and the Prometheus Operator may not be installed.
 #[test]
-fn ops_kus_5_the_single_file_needs_no_other_project() {
+fn default_installation_uses_only_built_in_apis() {
     let groups: BTreeSet<_> = tree()
         .0
         .iter()

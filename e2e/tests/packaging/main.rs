@@ -1,4 +1,4 @@
-//! What operators install, rendered by the tools that they use: kustomize (of kubectl) and Helm.
+//! Tests of the Helm chart, the kustomization, the image and `cargo xtask deploy`.
 
 mod chart;
 mod chart_parity;

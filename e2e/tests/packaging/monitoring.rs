@@ -1,4 +1,4 @@
-//! MET-4, MET-7: alerts, dashboard and the file for kube-state-metrics name only what there is.
+//! Alerts, the dashboard and the kube-state-metrics configuration use existing metrics and fields.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -63,7 +63,7 @@ const METRICS: [(&str, &str); 32] = [
 const OF_TARGET: [&str; 2] = ["job", "pod"];
 const FUNCTIONS: [&str; 3] = ["histogram_quantile", "min_over_time", "__rate_interval"];
 
-/// The words of an expression outside of quotes.
+/// Returns the unquoted tokens of a PromQL expression.
 fn words(expression: &str) -> BTreeSet<String> {
     let unquoted: String = expression
         .split('"')
@@ -77,7 +77,7 @@ fn words(expression: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// The words between each pair of the brackets.
+/// Returns the tokens between each `open` and the next `close`.
 fn inside(expression: &str, open: &str, close: char) -> BTreeSet<String> {
     let parts = expression.split(open).skip(1);
     let parts = parts.filter_map(|part| part.split_once(close));
@@ -117,7 +117,7 @@ fn yaml(path: &str) -> Value {
 }
 
 #[test]
-fn ops_met_4_met_7_alerts_use_metrics_that_exist() {
+fn alerts_use_existing_metrics() {
     let rules = yaml("config/components/prometheus/rules.yaml");
     let groups = rules["spec"]["groups"].as_array().expect("groups");
     let rules: Vec<_> = groups
@@ -144,7 +144,7 @@ fn ops_met_4_met_7_alerts_use_metrics_that_exist() {
 }
 
 #[test]
-fn ops_met_4_met_7_dashboard_uses_metrics_that_exist() {
+fn dashboard_uses_existing_metrics() {
     let text =
         fs::read_to_string(workspace_root().join("config/components/prometheus/dashboard.json"))
             .expect("a dashboard");
@@ -177,9 +177,8 @@ fn ops_met_4_met_7_dashboard_uses_metrics_that_exist() {
     }
 }
 
-/// The paths of the file exist in the CRDs.
 #[test]
-fn ops_kube_state_metrics_reads_fields_that_exist() {
+fn kube_state_metrics_reads_existing_fields() {
     let file = yaml("config/kube-state-metrics/custom-resource-state.yaml");
     let resources = file["spec"]["resources"].as_array().expect("resources");
     assert_eq!(resources.len(), 2);
@@ -207,7 +206,7 @@ fn ops_kube_state_metrics_reads_fields_that_exist() {
     }
 }
 
-/// The expressions of the dashboard, as recording rules: promtool reads nothing else of a file.
+/// Wraps the dashboard's queries in recording rules, so that promtool can check them.
 fn recorded(dashboard: &Value) -> Vec<Value> {
     let panels = dashboard["panels"].as_array().expect("panels");
     let targets = panels
@@ -222,11 +221,11 @@ fn recorded(dashboard: &Value) -> Vec<Value> {
         .collect()
 }
 
-/// Prometheus itself reads the alerts and the dashboard, and fires when it should.
+/// Checks the syntax of all queries and runs the alert tests in `alerts.yaml`.
 #[test]
 #[ignore = "suite monitoring: promtool takes minutes to build"]
-fn prometheus_understands_alerts_and_dashboard() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn alerts_and_dashboard_pass_promtool() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let text =
         fs::read_to_string(workspace_root().join("config/components/prometheus/dashboard.json"));
     let dashboard: Value = serde_json::from_str(&text.expect("a dashboard")).expect("JSON");

@@ -1,6 +1,7 @@
-//! Derives the schemas of embedded templates from Kubernetes' published OpenAPI v3 (CRD-10): references are followed, so that
-//! each fragment stands by itself, and what a CRD cannot say or does not need is left out. Its output is committed; this runs
-//! again only when the pinned minor of Kubernetes moves.
+//! Derives self-contained pod and claim template schemas from the Kubernetes OpenAPI v3 document.
+//!
+//! References are inlined, and keywords that a CRD does not support or need are dropped. The output
+//! is committed, and is regenerated only when the pinned Kubernetes minor version changes.
 
 use std::fs;
 use std::path::Path;
@@ -14,10 +15,10 @@ const PREFIX: &str = "#/components/schemas/";
 const POD_TEMPLATE: &str = "#/components/schemas/io.k8s.api.core.v1.PodTemplateSpec";
 const CLAIM: &str = "#/components/schemas/io.k8s.api.core.v1.PersistentVolumeClaim";
 
-/// What a quantity looks like as a text.
+/// The pattern of a quantity string.
 const QUANTITY: &str = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$";
 
-/// Every keyword that may occur in the source, and whether a fragment keeps it as it is.
+/// Keywords that are copied unchanged.
 const KEPT: [&str; 7] = [
     "type",
     "format",
@@ -35,7 +36,7 @@ const DROPPED: [&str; 5] = [
     "x-kubernetes-unions",
 ];
 
-/// The files under `crates/api/schema`.
+/// Generates the files in `crates/api/schema`.
 pub fn derive(source: &Path, root: &Path) -> Result<Vec<Output>> {
     let text = fs::read_to_string(source)
         .with_context(|| format!("failed to read {}", source.display()))?;
@@ -62,7 +63,7 @@ pub fn derive(source: &Path, root: &Path) -> Result<Vec<Output>> {
     .collect()
 }
 
-/// The fragment of a named schema.
+/// Converts the schema that `reference` names.
 fn resolve(schemas: &Map<String, Value>, reference: &str) -> Result<Value> {
     match reference.strip_prefix(PREFIX).unwrap_or(reference) {
         "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta" => Ok(embedded_metadata()),
@@ -77,10 +78,12 @@ fn resolve(schemas: &Map<String, Value>, reference: &str) -> Result<Value> {
     }
 }
 
-/// One schema with everything that it refers to. Descriptions go (CRD-8); an unknown keyword is an error, so that a new
-/// Kubernetes cannot slip in what nobody looked at.
+/// Converts a schema and inlines its references.
+///
+/// Descriptions are dropped to keep the CRDs small enough for client-side apply. An unknown keyword
+/// is an error, so that additions in a new Kubernetes version are reviewed.
 fn convert(schemas: &Map<String, Value>, schema: &Value) -> Result<Value> {
-    let schema = schema.as_object().context("a schema is no object")?;
+    let schema = schema.as_object().context("a schema is not an object")?;
     if let Some(reference) = reference(schema) {
         return resolve(schemas, reference);
     }
@@ -90,7 +93,7 @@ fn convert(schemas: &Map<String, Value>, schema: &Value) -> Result<Value> {
         let converted = match keyword.as_str() {
             "items" | "additionalProperties" => convert(schemas, value)?,
             "properties" => properties(schemas, value, required)?,
-            // A default counts on an optional property only, and there `properties` sees to it.
+            // `properties` restores the defaults of optional fields.
             "default" => continue,
             kept if KEPT.contains(&kept) => value.clone(),
             dropped if DROPPED.contains(&dropped) => continue,
@@ -101,7 +104,7 @@ fn convert(schemas: &Map<String, Value>, schema: &Value) -> Result<Value> {
     Ok(Value::Object(fragment))
 }
 
-/// The reference of a schema that is one, bare or as the single part of `allOf`.
+/// Returns the schema's `$ref`, which may be wrapped in a single-element `allOf`.
 fn reference(schema: &Map<String, Value>) -> Option<&str> {
     let direct = schema.get("$ref");
     let wrapped = || match schema.get("allOf")?.as_array()?.as_slice() {
@@ -111,8 +114,10 @@ fn reference(schema: &Map<String, Value>) -> Option<&str> {
     direct.or_else(wrapped)?.as_str()
 }
 
-/// The properties of an object. Required ones carry the zero value as default and objects carry `{}`; neither may reach a
-/// CRD. The others are defaults that Kubernetes applies as well.
+/// Converts the properties of an object.
+///
+/// The source lists Go zero values as the defaults of required fields and objects. A CRD would
+/// apply them, so they are dropped. The remaining defaults are ones that Kubernetes applies too.
 fn properties(
     schemas: &Map<String, Value>,
     properties: &Value,
@@ -122,7 +127,10 @@ fn properties(
     let is_required =
         |name: &str| required.is_some_and(|names| names.iter().any(|required| required == name));
     let mut fragments = Map::new();
-    for (name, schema) in properties.as_object().context("properties is no object")? {
+    for (name, schema) in properties
+        .as_object()
+        .context("properties is not an object")?
+    {
         let mut fragment =
             convert(schemas, schema).with_context(|| format!("in property {name}"))?;
         let default = schema
@@ -136,7 +144,7 @@ fn properties(
     Ok(Value::Object(fragments))
 }
 
-/// CRD-5: the metadata of something that is embedded.
+/// Returns the schema of a template's metadata. The API server prunes unlisted fields.
 fn embedded_metadata() -> Value {
     let text = json!({"type": "string"});
     let texts = json!({"type": "object", "additionalProperties": text});
@@ -152,7 +160,7 @@ fn embedded_metadata() -> Value {
     })
 }
 
-/// CRD-6: a number or a text such as `100m`.
+/// Returns the schema of an integer or a string such as `100m`.
 fn quantity() -> Value {
     json!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
@@ -161,7 +169,7 @@ fn quantity() -> Value {
     })
 }
 
-/// CRD-6: a number or a text such as `25%`.
+/// Returns the schema of an integer or a string such as `25%`.
 fn int_or_string() -> Value {
     json!({"anyOf": [{"type": "integer"}, {"type": "string"}], "x-kubernetes-int-or-string": true})
 }
@@ -175,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn crd_10_references_are_followed_and_descriptions_left_out() {
+    fn inlines_references_and_drops_descriptions() {
         let schemas = schemas(json!({
             "Outer": {
                 "type": "object",
@@ -192,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn crd_10_defaults_stay_on_optional_properties_only() {
+    fn keeps_only_defaults_of_optional_properties() {
         let schemas = schemas(json!({
             "Port": {
                 "type": "object",
@@ -220,13 +228,13 @@ mod tests {
     }
 
     #[test]
-    fn crd_10_an_unknown_keyword_is_an_error() {
+    fn rejects_unknown_keywords() {
         let schemas = schemas(json!({"A": {"type": "string", "x-kubernetes-new": true}}));
         assert!(format!("{:#}", resolve(&schemas, "A").unwrap_err()).contains("x-kubernetes-new"));
     }
 
     #[test]
-    fn crd_6_quantities_have_both_types_and_a_pattern() {
+    fn quantities_have_both_types_and_a_pattern() {
         let schema = resolve(&Map::new(), "io.k8s.apimachinery.pkg.api.resource.Quantity").unwrap();
         assert_eq!(schema["x-kubernetes-int-or-string"], true);
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Which pods a LeaderWorkerSet has, by UID, to show which were replaced.
+//! Snapshots of pod UIDs, which show the pods that were replaced.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use lws_testenv::Target;
 use serde_json::Value;
 
-/// Label with the number of a pod's group.
+/// The label with a pod's group index.
 pub const GROUP_LABEL: &str = "leaderworkerset.sigs.k8s.io/group-index";
 const NAME_LABEL: &str = "leaderworkerset.sigs.k8s.io/name";
 
@@ -16,7 +16,7 @@ const NAME_LABEL: &str = "leaderworkerset.sigs.k8s.io/name";
 pub struct Uids(BTreeMap<(String, String), String>);
 
 impl Uids {
-    /// The pods of a set as they are now, without those that are being deleted.
+    /// Lists the pods of a LeaderWorkerSet that are not terminating.
     pub fn read(target: &Target, set: &str) -> Result<Self> {
         let selector = format!("{NAME_LABEL}={set}");
         Ok(Self::of(
@@ -34,7 +34,7 @@ impl Uids {
         Self(rows.filter_map(row).collect())
     }
 
-    /// Whether group 0 has as many pods again, all of them new.
+    /// Returns whether every pod of group 0 has a replacement in `after`.
     pub fn is_replaced_by(&self, after: &Self) -> bool {
         let old = self.group("0");
         let new = after.group("0");
@@ -60,7 +60,7 @@ impl Uids {
             .collect()
     }
 
-    /// A table of both states.
+    /// Formats a table of old and new UIDs.
     pub fn compare(&self, after: &Self) -> String {
         let mut table = format!(
             "{:<6}{:<30}{:<38}{:<38}CHANGE\n",
@@ -105,13 +105,13 @@ mod tests {
     }
 
     #[test]
-    fn whole_group_new_and_the_other_same_is_what_is_wanted() {
+    fn accepts_recreation_of_only_the_first_group() {
         let after = uids(&[("0", "s-0", "x"), ("0", "s-0-1", "y"), ("1", "s-1", "c")]);
         assert!(before().check_recreated(&after).is_ok());
     }
 
     #[test]
-    fn anything_else_is_not() {
+    fn rejects_partial_or_additional_replacements() {
         let cases = [
             (
                 "leader kept",
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn table_tells_new_from_same() {
+    fn table_marks_replaced_pods() {
         let after = uids(&[("0", "s-0", "x"), ("0", "s-0-1", "y"), ("1", "s-1", "c")]);
         let table = before().compare(&after);
         let ends: Vec<&str> = table

@@ -1,28 +1,29 @@
-//! docs/reference/api.md: every member of the CRDs, as `lws_api::crd` assembles them.
+//! Generates `docs/reference/api.md` from the CRD schemas.
 
 use anyhow::{Context, Result};
 use serde_json::{Map, Value};
 
 const INTRODUCTION: &str = "# API reference
 
-Generated from the CRDs by `cargo xtask docs`. `[]` stands for every entry of a list. Members that must be given are **bold**. Conditions are told of
-in [events.md](events.md), labels, annotations and variables in [names.md](names.md), and which changes restart groups in [the FAQ](faq.md).
+Generated from the CRDs by `cargo xtask docs`. `[]` denotes the items of a list. Required fields
+are **bold**. See [events.md](events.md) for conditions, [names.md](names.md) for labels,
+annotations and environment variables, and the [FAQ](faq.md) for the changes that restart groups.
 ";
 
-/// Members whose own members are Kubernetes' or described elsewhere on the page, with what stands in their place.
+/// Fields that are documented elsewhere and not expanded, with the type name to show.
 const ELSEWHERE: [(&str, &str); 4] = [
-    ("leaderTemplate", "PodTemplateSpec of Kubernetes"),
-    ("workerTemplate", "PodTemplateSpec of Kubernetes"),
+    ("leaderTemplate", "PodTemplateSpec (core/v1)"),
+    ("workerTemplate", "PodTemplateSpec (core/v1)"),
     (
         "volumeClaimTemplates",
-        "list of PersistentVolumeClaim of Kubernetes",
+        "list of PersistentVolumeClaim (core/v1)",
     ),
     ("spec.roles[].spec", "spec of a LeaderWorkerSet"),
 ];
-/// What every object and every condition has.
+/// Standard Kubernetes fields, which are not expanded.
 const KNOWN: [&str; 4] = ["apiVersion", "kind", "metadata", "status.conditions[]"];
 
-/// The page.
+/// Renders the API reference as Markdown.
 pub fn page() -> Result<String> {
     let mut page = INTRODUCTION.to_owned();
     for crd in lws_api::crd::all().context("a fragment in crates/api/schema is not JSON")? {
@@ -34,7 +35,7 @@ pub fn page() -> Result<String> {
         page.push_str(&format!("\n{}\n", text(&schema["description"])));
         for part in ["spec", "status"] {
             page.push_str(&format!(
-                "\n### {part} of a {kind}\n\n| Member | Type | Meaning |\n|---|---|---|\n"
+                "\n### {kind} {part}\n\n| Field | Type | Description |\n|---|---|---|\n"
             ));
             members(part, at(schema, &format!("/properties/{part}")), &mut page);
         }
@@ -42,7 +43,7 @@ pub fn page() -> Result<String> {
     Ok(page)
 }
 
-/// Group, version, names and subresources.
+/// Describes a CRD's group, version, names, subresources and printer columns.
 fn served(spec: &Value) -> String {
     let names = &spec["names"];
     let version = at(spec, "/versions/0");
@@ -55,7 +56,7 @@ fn served(spec: &Value) -> String {
     let subresources = subresources.into_iter().flat_map(Map::keys);
     let subresources: Vec<String> = subresources.map(|name| format!("`{name}`")).collect();
     format!(
-        "`{}/{}`, `{}`{}. Subresources: {}. Columns of kubectl: {}.\n",
+        "`{}/{}`, `{}`{}. Subresources: {}. Printer columns: {}.\n",
         text(&spec["group"]),
         text(&version["name"]),
         text(&names["plural"]),
@@ -65,7 +66,7 @@ fn served(spec: &Value) -> String {
     )
 }
 
-/// Rows for the members of an object, depth first.
+/// Appends a table row for each field, depth first.
 fn members(path: &str, schema: &Value, page: &mut String) {
     let required = schema["required"].as_array();
     let properties = schema["properties"].as_object();
@@ -107,7 +108,7 @@ fn kind(schema: &Value) -> String {
     }
 }
 
-/// Description, default and limits.
+/// Formats a field's description, default and constraints.
 fn meaning(schema: &Value) -> String {
     let mut parts = vec![text(&schema["description"]).to_owned()];
     match &schema["default"] {
@@ -126,9 +127,9 @@ fn meaning(schema: &Value) -> String {
     for (limit, what) in [
         ("minimum", "At least"),
         ("maximum", "At most"),
-        ("minItems", "Entries: at least"),
-        ("maxItems", "Entries: at most"),
-        ("maxLength", "Characters: at most"),
+        ("minItems", "Minimum items:"),
+        ("maxItems", "Maximum items:"),
+        ("maxLength", "Maximum length:"),
     ] {
         if !schema[limit].is_null() {
             parts.push(format!("{what} {}.", schema[limit]));
@@ -142,7 +143,7 @@ fn meaning(schema: &Value) -> String {
     parts.join(" ").replace('|', "\\|")
 }
 
-/// What is there, or null.
+/// Returns the value at `pointer`, or null.
 fn at<'a>(value: &'a Value, pointer: &str) -> &'a Value {
     value.pointer(pointer).unwrap_or(&Value::Null)
 }
@@ -157,7 +158,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn doc_members_say_type_default_and_limits() {
+    fn rows_show_type_default_and_limits() {
         let schema = json!({"required": ["size"], "properties": {
             "size": {"type": "integer", "default": 1, "minimum": 1, "description": "Pods."},
             "policy": {"type": "string", "enum": ["A", "B"]},
@@ -171,7 +172,7 @@ mod tests {
             "| `spec.policy` | string | One of `A`, `B`. |",
             "| `spec.list` | list of object |  |",
             "| `spec.list[].name` | string |  |",
-            "| `spec.workerTemplate` | PodTemplateSpec of Kubernetes |  |",
+            "| `spec.workerTemplate` | PodTemplateSpec (core/v1) |  |",
         ] {
             assert!(page.lines().any(|line| line == row), "{row}\n{page}");
         }
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn doc_every_kind_has_its_members() {
+    fn page_covers_every_kind() {
         let page = page().unwrap();
         for part in [
             "## LeaderWorkerSet\n",

@@ -1,5 +1,7 @@
-//! Commands in the pages: every shell block is a script that bash can read, and every `cargo xtask` line is one that exists. Those of `kubectl lws`
-//! are checked by the tests of the plugin, and some blocks are run by e2e/tests/operations/getting_started.rs.
+//! Checks the syntax of shell blocks and the `cargo xtask` arguments in the documentation.
+//!
+//! The plugin's tests check `kubectl lws` commands, and `e2e/tests/operations/getting_started.rs`
+//! runs the tutorial.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +13,7 @@ use crate::can_be_typed;
 
 const SHELL: &str = "```sh";
 
-/// What is wrong with the commands of a page.
+/// Returns an error message for each invalid command in a page.
 pub fn faults(page: &Path) -> Result<Vec<String>> {
     let text = fs::read_to_string(page)?;
     let mut faults = Vec::new();
@@ -25,7 +27,7 @@ pub fn faults(page: &Path) -> Result<Vec<String>> {
     Ok(faults)
 }
 
-/// The shell blocks of a page.
+/// Extracts the shell blocks of a page.
 fn blocks(text: &str) -> Vec<String> {
     let mut blocks = Vec::new();
     let mut lines = text.lines().map(str::trim_start);
@@ -47,7 +49,7 @@ fn unreadable(script: &str) -> Result<Option<String>> {
     Ok((!output.status.success()).then_some(message))
 }
 
-/// What stands after `cargo xtask` in the lines of a block.
+/// Returns the arguments of each `cargo xtask` command in a block.
 fn xtask_lines(block: &str) -> impl Iterator<Item = &str> {
     let lines = block.lines().filter_map(|line| {
         let (_, rest) = line.split_once("cargo xtask ")?;
@@ -61,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn doc_shell_blocks_are_found_and_read() {
+    fn extracts_shell_blocks_and_checks_their_syntax() {
         let page = "text\n```sh walk\ncargo xtask demo --exit   # shown\n```\n```yaml\na: b\n```\n";
         let found = blocks(page);
         assert_eq!(found, ["cargo xtask demo --exit   # shown"]);
@@ -70,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn doc_commands_of_this_repository_exist() {
+    fn rejects_unknown_commands_and_flags() {
         for (line, exists) in [
             ("demo --exit", true),
             ("demo --context c --webhook-host ADDRESS", true),

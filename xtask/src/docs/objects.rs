@@ -1,4 +1,4 @@
-//! The picture of the objects that a set is made of: who controls whom, as it is in the simulated cluster once the set runs.
+//! Draws the ownership tree of a LeaderWorkerSet that runs in the simulator.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -9,28 +9,28 @@ use crate::simulate;
 
 const WIDTH: u32 = 150;
 const HEIGHT: u32 = 38;
-/// From one column to the next, and from one row to the next.
+/// The column and row pitch, in pixels.
 const STEP: (u32, u32) = (WIDTH + 40, HEIGHT + 18);
 const MARGIN: u32 = 20;
-/// What the simulated cluster calls its set, and what the picture does.
+/// The object's name in the simulator and in the diagram.
 const NAMES: (&str, &str) = ("demo", "llm");
 
-/// The picture.
+/// Renders the diagram as SVG.
 pub fn picture() -> Result<String> {
     let objects: Vec<Value> = serde_json::from_str(&repository::output(&mut simulate::objects())?)?;
     let root = objects
         .iter()
         .find(|object| object["kind"] == "LeaderWorkerSet")
-        .context("no set")?;
+        .context("the simulator printed no LeaderWorkerSet")?;
     let tree = Node::of(root, &objects);
-    let title = "A LeaderWorkerSet of two groups of three, and the objects that it is made of";
+    let title = "The objects of a LeaderWorkerSet with two groups of three pods";
     let width = tree.depth() * STEP.0 - (STEP.0 - WIDTH) + 2 * MARGIN;
     let mut picture = Picture::new(title, width, tree.rows() * STEP.1 + 2 * MARGIN);
     tree.draw(MARGIN, MARGIN + 8, &mut picture);
     Ok(picture.finish())
 }
 
-/// An object with those that it controls.
+/// An object and its dependents.
 struct Node {
     kind: String,
     name: String,
@@ -40,7 +40,7 @@ struct Node {
 impl Node {
     fn of(object: &Value, all: &[Value]) -> Self {
         let text = |member: &str| object[member].as_str().unwrap_or_default().to_owned();
-        // StatefulSets have revisions of their own, which are Kubernetes' business.
+        // Omit the ControllerRevisions that the StatefulSet controller creates.
         let is_ours = |other: &Value| {
             other["kind"] != "ControllerRevision" || object["kind"] == "LeaderWorkerSet"
         };
@@ -67,7 +67,7 @@ impl Node {
         1 + self.below.iter().map(Self::depth).max().unwrap_or_default()
     }
 
-    /// A leader, and thus the start of a group.
+    /// Returns whether this is a leader pod, whose subtree is a group.
     fn leads(&self) -> bool {
         self.kind == "Pod" && !self.below.is_empty()
     }

@@ -1,4 +1,4 @@
-//! Simple pictures: cells, cards, lines and text, on paper that follows the reader's colour scheme.
+//! A minimal SVG writer whose output follows the reader's light or dark color scheme.
 
 const STYLE: &str = "  <style>
     .paper { fill: #ffffff; }
@@ -23,7 +23,7 @@ const STYLE: &str = "  <style>
   </style>
 ";
 
-/// What a cell shows.
+/// The state of the group that a cell represents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
     Old,
@@ -41,11 +41,11 @@ impl Tone {
     }
 }
 
-/// A picture that is being drawn.
+/// An SVG document under construction. Coordinates are in pixels.
 pub struct Picture(String);
 
 impl Picture {
-    /// An empty one.
+    /// Creates an empty document.
     pub fn new(title: &str, width: u32, height: u32) -> Self {
         Self(format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" font-family=\"Helvetica, Arial, sans-serif\" font-size=\"14\" role=\"img\" aria-labelledby=\"title\">
@@ -55,7 +55,7 @@ impl Picture {
         ))
     }
 
-    /// A box with round corners.
+    /// Draws a box with rounded corners.
     pub fn cell(&mut self, x: u32, y: u32, width: u32, height: u32, tone: Tone) {
         self.rectangle(tone.class(), x, y, width, height);
     }
@@ -66,14 +66,14 @@ impl Picture {
         ));
     }
 
-    /// A horizontal line.
+    /// Draws a horizontal line.
     pub fn line(&mut self, from: u32, y: u32, to: u32) {
         self.0.push_str(&format!(
             "  <path class=\"line\" d=\"M{from} {y}H{to}\"/>\n"
         ));
     }
 
-    /// From the right side of a card to the left side of another one.
+    /// Connects the right edge of one card to the left edge of another.
     pub fn link(&mut self, from: (u32, u32), to: (u32, u32)) {
         let middle = from.0.midpoint(to.0);
         self.0.push_str(&format!(
@@ -82,7 +82,7 @@ impl Picture {
         ));
     }
 
-    /// A box with a name, below what kind of thing it is.
+    /// Draws a box with an object's kind and name.
     pub fn card(&mut self, x: u32, y: u32, (width, height): (u32, u32), kind: &str, name: &str) {
         self.rectangle("card", x, y, width, height);
         self.centered(x + width / 2, y + height / 2 - 4, kind);
@@ -93,26 +93,26 @@ impl Picture {
         ));
     }
 
-    /// Something around things that belong together.
+    /// Draws a dashed outline.
     pub fn frame(&mut self, x: u32, y: u32, width: u32, height: u32) {
         self.rectangle("frame", x, y, width, height);
     }
 
-    /// Text that starts at a point.
+    /// Draws left-aligned text.
     pub fn text(&mut self, x: u32, y: u32, text: &str, class: &str) {
         self.0.push_str(&format!(
             "  <text class=\"{class}\" x=\"{x}\" y=\"{y}\">{text}</text>\n"
         ));
     }
 
-    /// Small text around a point.
+    /// Draws small centered text.
     pub fn centered(&mut self, x: u32, y: u32, text: &str) {
         self.0.push_str(&format!(
             "  <text class=\"small\" x=\"{x}\" y=\"{y}\" text-anchor=\"middle\">{text}</text>\n"
         ));
     }
 
-    /// What the tones stand for, in a row.
+    /// Draws a horizontal legend.
     pub fn key(&mut self, y: u32, tones: &[(Tone, &str)]) {
         let mut x = 16;
         for (tone, meaning) in tones {
@@ -122,7 +122,7 @@ impl Picture {
         }
     }
 
-    /// The whole file.
+    /// Returns the complete document.
     pub fn finish(self) -> String {
         self.0 + "</svg>\n"
     }

@@ -14,7 +14,7 @@ use crate::repository;
 const PROGRAMS: [&str; 2] = ["lws-manager", "kubectl-lws"];
 const CHECKSUMS: &str = "checksums.txt";
 
-/// HELM-1: the chart as `lws-chart-<version>.tgz`.
+/// Packages the chart as `lws-chart-<version>.tgz`.
 pub fn package_chart(folder: &Path, version: &Version) -> Result<()> {
     let helm = Tools::ensure_one(Tool::Helm, Progress::stderr())?;
     let mut command = Command::new(helm);
@@ -26,10 +26,10 @@ pub fn package_chart(folder: &Path, version: &Version) -> Result<()> {
         format!("lws-{version}.tgz"),
         format!("lws-chart-{version}.tgz"),
     );
-    fs::rename(folder.join(made), folder.join(wanted)).context("Helm made no archive")
+    fs::rename(folder.join(made), folder.join(wanted)).context("failed to rename the chart archive")
 }
 
-/// Builds the programs with their version, commit and date.
+/// Builds the binaries with their version, commit and date.
 pub fn build(build: &ReleaseBuild, version: &Version) -> Result<()> {
     let git = |arguments: &[&str]| {
         repository::output(
@@ -39,7 +39,7 @@ pub fn build(build: &ReleaseBuild, version: &Version) -> Result<()> {
         )
     };
     let commit = git(&["rev-parse", "HEAD"])?;
-    // The date of the commit, so that building twice makes the same file.
+    // Use the commit date to keep the build reproducible.
     let date = git(&["log", "-1", "--format=%cI"])?;
     let mut command = build.command();
     command.env("LWS_GIT_VERSION", format!("v{version}"));
@@ -48,7 +48,7 @@ pub fn build(build: &ReleaseBuild, version: &Version) -> Result<()> {
     repository::run(&mut command)
 }
 
-/// Copies the built programs to `<program>-<target>`.
+/// Copies the built binaries to `<program>-<target>`.
 pub fn copy_binaries(build: &ReleaseBuild, directory: &Path) -> Result<()> {
     for program in PROGRAMS {
         let name = format!("{program}-{}", build.target);
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn checksums_are_in_the_order_of_names() {
+    fn checksums_are_sorted_by_file_name() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("b"), "").unwrap();
         fs::write(folder.path().join("a"), "abc").unwrap();

@@ -1,4 +1,4 @@
-//! Release notes: what the log says since the release before.
+//! Generates release notes from the commits since the previous release.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,16 +8,16 @@ use anyhow::Result;
 use super::version::Version;
 use crate::repository;
 
-/// What holds for every release (UPG-7).
+/// The section that is appended to the notes of every release.
 const STANDING: &str = "\
 ## Upgrade and downgrade
 
 Apply the CRDs first, then the manager: `kubectl apply --server-side -f manifests.yaml` does both in this order. Running groups are kept.
-A downgrade to upstream v1.0.0 keeps the groups of every LeaderWorkerSet; a DisaggregatedSet whose current revision was made by this
-controller is rolled once then, under its budgets. docs/getting-started/install.md tells more.
+A downgrade to upstream v1.0.0 keeps the groups of every LeaderWorkerSet; a DisaggregatedSet whose current revision was created by this
+controller is rolled out once, within its rollout limits. See docs/getting-started/install.md.
 ";
 
-/// The notes of this version.
+/// Returns the release notes as Markdown.
 pub fn write(root: &Path, version: &Version) -> Result<String> {
     let git = |arguments: &[&str]| {
         repository::output(Command::new("git").args(arguments).current_dir(root))
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ops_upg_7_notes_list_changes_and_what_a_downgrade_does() {
+    fn notes_list_changes_and_downgrade_effects() {
         let notes = text(&"1.2.3".parse().unwrap(), "Make a thing\nFix another\n");
         assert!(
             notes.starts_with(
@@ -52,7 +52,7 @@ mod tests {
             ),
             "{notes}"
         );
-        assert!(notes.contains("rolled once"));
+        assert!(notes.contains("rolled out once"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The version, and the files that carry it.
+//! Parses a version and writes it to the files that contain it.
 
 use std::fmt;
 use std::fs;
@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::repository;
 
-/// `MAJOR.MINOR.PATCH`, perhaps with `-PRERELEASE`.
+/// `MAJOR.MINOR.PATCH`, optionally with `-PRERELEASE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version(String);
 
@@ -44,7 +44,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// A line with the version: its file, how the line begins, how it goes on before and after the version.
+/// A line with the version: the file, the line's prefix, and the text before and after the version.
 type Place = (&'static str, &'static str, &'static str, &'static str);
 
 const PLACES: [Place; 4] = [
@@ -71,11 +71,11 @@ fn set_in_files(root: &Path, version: &Version) -> Result<()> {
     Ok(())
 }
 
-/// Replaces the one line that begins so.
+/// Replaces the line with the prefix `start`. Fails unless there is exactly one.
 fn replace(text: &str, start: &str, line: &str) -> Result<String> {
     let found = text.lines().filter(|line| line.starts_with(start)).count();
     if found != 1 {
-        bail!("{found} lines begin with {start:?}, not one");
+        bail!("expected one line that starts with {start:?}, found {found}");
     }
     let lines = text
         .lines()
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions() {
+    fn accepts_only_semantic_versions() {
         for text in ["0.1.0", "1.20.300", "1.0.0-rc.1", "1.0.0-alpha"] {
             assert_eq!(text.parse::<Version>().unwrap().to_string(), text);
         }
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn every_place_is_there_once() {
+    fn sets_the_version_in_every_file() {
         let copy = tempfile::tempdir().unwrap();
         for (file, ..) in PLACES {
             let target = copy.path().join(file);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn doubtful_lines_are_left_alone() {
+    fn rejects_missing_or_ambiguous_lines() {
         assert!(replace("a: 1\na: 2\n", "a: ", "a: 3").is_err());
         assert!(replace("b: 1\n", "a: ", "a: 3").is_err());
         assert_eq!(

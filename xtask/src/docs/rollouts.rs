@@ -1,4 +1,4 @@
-//! Pictures of rollouts. What they show is what `kubectl lws preview` foretells, thus what the planners decide.
+//! Draws rollouts from the output of `kubectl lws preview`, which runs the real planners.
 
 use std::fs;
 use std::path::Path;
@@ -11,12 +11,12 @@ use super::svg::{Picture, Tone};
 use crate::repository;
 
 const CELL: u32 = 34;
-/// Where columns begin.
+/// The left edge of the bar chart, in pixels.
 const LEFT: u32 = 96;
-/// The same of a timeline, whose rows have longer names.
+/// The left edge of a timeline, whose row labels are longer.
 const LABELS: u32 = 140;
 
-/// Groups of a set in a rollout, for three budgets.
+/// Renders a LeaderWorkerSet rollout for three settings of `maxSurge` and `maxUnavailable`.
 pub fn rollout() -> Result<String> {
     let budgets = [(1, 0), (0, 1), (1, 1)];
     let plugin = repository::build_plugin()?;
@@ -29,7 +29,7 @@ pub fn rollout() -> Result<String> {
     let width = panels.iter().map(|(.., timeline)| timeline.width()).max();
     let height: u32 = panels.iter().map(|(.., timeline)| timeline.height()).sum();
     let mut picture = Picture::new(
-        "Rollouts of a set of four groups, step by step, for three budgets",
+        "Rollouts of four groups with three settings of maxSurge and maxUnavailable",
         width.unwrap_or_default().max(560),
         height + 40,
     );
@@ -50,7 +50,7 @@ pub fn rollout() -> Result<String> {
     Ok(picture.finish())
 }
 
-/// Groups of the roles of a DisaggregatedSet in a rollout.
+/// Renders the group counts of each role during a DisaggregatedSet rollout.
 pub fn roles() -> Result<String> {
     let plugin = repository::build_plugin()?;
     let bars = Bars::of(&preview(&plugin, &pair)?)?;
@@ -98,7 +98,7 @@ impl Bars {
         Self::x(u32::try_from(self.columns.len()).unwrap_or_default())
     }
 
-    /// The most groups of a role at a time.
+    /// Returns a role's peak number of groups.
     fn most(&self, role: usize) -> u32 {
         let pairs = self.columns.iter().filter_map(|column| column.get(role));
         pairs.map(|(old, new)| old + new).max().unwrap_or_default()
@@ -141,7 +141,7 @@ fn numbers(list: &Value) -> Vec<u32> {
         .collect()
 }
 
-/// What the plugin foretells of an update of the image.
+/// Returns the plugin's JSON preview of an image update.
 fn preview(plugin: &Path, manifest: &dyn Fn(&str) -> String) -> Result<Value> {
     let folder = repository::target_folder()?.join("docs");
     fs::create_dir_all(&folder)?;
@@ -186,7 +186,7 @@ fn pair(image: &str) -> String {
     )
 }
 
-/// Groups by step.
+/// The state of each group at each step.
 struct Timeline {
     groups: u32,
     columns: Vec<Column>,
@@ -195,7 +195,7 @@ struct Timeline {
 struct Column {
     label: String,
     ready: u32,
-    /// By group, where it exists.
+    /// Indexed by group; `None` if the group does not exist.
     cells: Vec<Option<Tone>>,
 }
 
@@ -267,7 +267,7 @@ impl Timeline {
             picture.text(16, rows + group * (CELL - 8) + 17, &label, "small");
         }
         let below = rows + self.groups * (CELL - 8);
-        picture.text(16, below + 18, "ready at least", "small");
+        picture.text(16, below + 18, "minimum ready", "small");
         picture.text(16, rows - 8, "replicas, partition", "small");
         for (at, column) in (0..).zip(&self.columns) {
             let x = LABELS + at * (CELL + 24);
