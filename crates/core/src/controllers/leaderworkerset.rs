@@ -1,7 +1,11 @@
-//! The controller of LeaderWorkerSets (reconcile-ordinal sections 3 to 7, 10 and 11; reconcile-hash).
+//! The LeaderWorkerSet (LWS) controller.
 //!
-//! [`observe`] takes a set from the cache, [`plan`] says what to write, [`report`] what follows from how that went. What differs by identity is in
-//! `ordinal` with `rollout` and `groups`, and in `hash`; what a gang scheduler needs before there are leaders is in `scheduling`.
+//! A reconcile has three pure stages: [`observe`] takes a snapshot from the cache, [`plan()`]
+//! returns the writes, and [`report`] derives the status and cleanup from their outcome.
+//!
+//! The controller manages revisions, the shared Service and the *leader workload*: a StatefulSet
+//! with Ordinal identity (`ordinal`, `rollout`), or a Deployment with Hash identity (`hash`). The
+//! group controller creates the workers of each leader. See `docs/design/rollouts.md`.
 
 mod adoption;
 pub(crate) mod claims;

@@ -1,8 +1,7 @@
-//! What a change does to the groups of a set with Hash identity, before it is applied.
+//! Predicts the effect of a spec change on a LeaderWorkerSet with Hash identity.
 //!
-//! Decides from the set as it would be and from its leaders as they are. Which group goes when, is up to the Deployment; how many are made anew,
-//! and how far the ready ones sink meanwhile, follows from its rules: it takes away what is not ready first, and of what is ready no more
-//! than the budget allows, but all of that at once.
+//! The Deployment chooses the order of the groups, so only totals are predicted. It deletes unready
+//! groups first, and then as many ready ones as `maxUnavailable` allows.
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
@@ -15,32 +14,32 @@ use crate::controllers::leaderworkerset::plan_builder::current_revision;
 use crate::controllers::leaderworkerset::rollout::Budget;
 use crate::model::{Kind, Pod};
 
-/// How many groups a change touches.
+/// The numbers of groups that a change affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Exchange {
-    /// The template is another one than that of the Deployment.
+    /// The template differs from the Deployment's.
     pub template_changed: bool,
-    /// Groups that are made anew.
+    /// Groups that are recreated.
     pub replaced: u32,
-    /// Groups that come in addition.
+    /// Groups that are added.
     pub created: u32,
-    /// Groups that go, broken ones first.
+    /// Groups that are removed, unready ones first.
     pub removed: u32,
     /// Groups that are ready at the start.
     pub ready: u32,
-    /// The fewest groups that are ready at a time, if none of the others fails.
+    /// Minimum number of ready groups, assuming that none fails.
     pub lowest: u32,
-    /// The most groups at a time, without those that are ending.
+    /// Maximum number of groups, excluding terminating ones.
     pub highest: u32,
 }
 
 impl Exchange {
-    /// A set that does not exist yet.
+    /// Previews the creation of an LWS.
     pub fn of_nothing(budget: Budget) -> Self {
         Self::new(budget, false, Groups::default(), None)
     }
 
-    /// A set that runs `old` with every group ready, and gets `new`.
+    /// Previews a change from `old` to `new`, assuming that all groups are ready.
     pub fn from_rest(budget: Budget, old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> Self {
         let template_changed = is_new_template(old, new);
         let groups = u32::try_from(old.replicas()).unwrap_or_default();
@@ -52,10 +51,10 @@ impl Exchange {
         Self::new(budget, template_changed, groups, Some(groups.all))
     }
 
-    /// What runs now. The set of the snapshot may have another spec than the stored one.
+    /// Previews a change to a running LWS. `snapshot.lws` holds the proposed spec.
     ///
     /// # Errors
-    /// When the Deployment is not the set's, or the budget cannot be read.
+    /// Fails if the Deployment is foreign or being deleted, or if the rollout limits are invalid.
     pub fn of(snapshot: &Snapshot) -> Result<Self, Unclear> {
         let lws = &*snapshot.lws;
         let deployment = snapshot.deployment.as_deref().map(Workload::from);
@@ -98,7 +97,7 @@ impl Exchange {
     }
 }
 
-/// The groups that are not ending.
+/// Numbers of groups that are not terminating.
 #[derive(Clone, Copy, Debug, Default)]
 struct Groups {
     all: u32,
@@ -136,7 +135,6 @@ mod tests {
         }}))
     }
 
-    /// replaced, created, removed, lowest, highest
     fn numbers(exchange: Exchange) -> [u32; 5] {
         let Exchange {
             replaced,
@@ -150,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn hash_18_exchange_of_a_set_at_rest() {
+    fn previews_changes_from_steady_state() {
         for (before, after, is_new, limits, expected) in [
             (4, 4, true, (json!(0), json!(1)), [4, 0, 0, 3, 4]),
             (4, 4, true, (json!(1), json!(0)), [4, 0, 0, 4, 5]),
@@ -177,14 +175,14 @@ mod tests {
     }
 
     #[test]
-    fn hash_18_exchange_of_a_set_that_is_not_there() {
+    fn new_lws_only_creates_groups() {
         let set = set(3, 2, (json!(1), json!(0)));
         let exchange = Exchange::of(&bare(set)).unwrap();
         assert_eq!(numbers(exchange), [0, 3, 0, 0, 3]);
     }
 
     #[test]
-    fn hash_18_exchange_counts_the_leaders_that_stay() {
+    fn terminating_leaders_are_not_counted() {
         let set = set(3, 2, (json!(0), json!(1)));
         let key = key_of(&set);
         let pod = |revision: &str, is_ready: bool| {

@@ -1,8 +1,8 @@
-//! A rollout of a set with Ordinal identity played through in advance: every pair that the leader set gets, and the fewest groups that serve meanwhile.
+//! Simulates the rollout of a LeaderWorkerSet with Ordinal identity, using [`rollout`].
 //!
-//! Decides with the very table of [`rollout`]. Assumes that nobody changes the set on the way, that new groups become ready one after the other,
-//! the highest index first, and that Kubernetes and the controller have done all they can before the next one does. In a cluster several groups may
-//! become ready at once: then steps are skipped, and no more groups are missing than here.
+//! The simulation assumes that the spec does not change again, and that groups become ready one at
+//! a time, highest index first, with all controllers converging in between. In a cluster several
+//! groups can become ready together. That skips steps but does not lower availability.
 
 use std::collections::BTreeSet;
 
@@ -22,28 +22,28 @@ use crate::revision::normalize;
 /// The largest number of replicas whose rollout is simulated. The time is quadratic in it.
 const MAX_GROUPS: u32 = 1000;
 
-/// Where a rollout starts from.
+/// The initial state of a simulation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Start {
-    /// What the leader set has; `None` before it exists.
+    /// The state of the leader StatefulSet, if it exists.
     pub current: Option<Current>,
-    /// The template is another one than that of the leader set.
+    /// The template differs from the leader StatefulSet's.
     pub template_changed: bool,
     /// The groups that exist.
     pub groups: GroupStates,
 }
 
-/// Why nothing can be foretold.
+/// A reason why a change cannot be previewed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unclear {
-    /// The numbers of the rollout are none.
+    /// `maxUnavailable` or `maxSurge` is invalid.
     #[error(transparent)]
     Budget(#[from] BudgetError),
-    /// ORD-135: what has the name of the set is not the set's.
-    #[error("the StatefulSet of that name does not belong to the set")]
+    /// The LWS does not control the StatefulSet or Deployment with its name.
+    #[error("a workload with the same name is not controlled by the LeaderWorkerSet")]
     Foreign,
-    /// ORD-20 step 5: what has the name of the set is being deleted.
-    #[error("the StatefulSet of that name is being deleted")]
+    /// The leader workload is terminating or awaits garbage collection.
+    #[error("the leader StatefulSet or Deployment is being deleted")]
     Leftover,
     /// The simulation takes time and memory for each requested group.
     #[error("changes are previewed only for sets of up to {MAX_GROUPS} groups")]
@@ -51,23 +51,23 @@ pub enum Unclear {
 }
 
 impl Start {
-    /// A set that does not exist yet.
+    /// Returns the state before an LWS is created.
     pub fn nothing() -> Self {
         Self::default()
     }
 
-    /// A set that runs `old` with every group ready, and gets `new`.
+    /// Returns the state for a change from `old` to `new` while all groups are ready.
     ///
     /// # Errors
-    /// Fails if the set is too large to simulate.
+    /// Fails if the LWS is too large to simulate.
     pub fn at_rest(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> Result<Self, Unclear> {
         Self::healthy(old, is_new_template(old, new))
     }
 
-    /// A set that runs `spec` with every group ready, and gets another template.
+    /// Returns the state for a template change to `spec` while all groups are ready.
     ///
     /// # Errors
-    /// Fails if the set is too large to simulate.
+    /// Fails if the LWS is too large to simulate.
     pub fn new_template(spec: &LeaderWorkerSetSpec) -> Result<Self, Unclear> {
         Self::healthy(spec, true)
     }
@@ -92,10 +92,10 @@ impl Start {
         })
     }
 
-    /// What runs now. The set of the snapshot may have another spec than the stored one.
+    /// Returns the state of a running LWS. `snapshot.lws` holds the proposed spec.
     ///
     /// # Errors
-    /// When the leader set is not the set's, or the budget cannot be read.
+    /// Fails if the StatefulSet is foreign or being deleted, or if the rollout limits are invalid.
     pub fn of(snapshot: &Snapshot) -> Result<Self, Unclear> {
         let lws = &*snapshot.lws;
         let set = snapshot.leader_set.as_deref();
@@ -114,12 +114,12 @@ impl Start {
     }
 }
 
-/// Whether `new` has another template than `old` (ORD-37).
+/// Returns whether changing `old` to `new` starts a rollout.
 pub(super) fn is_new_template(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> bool {
     normalize(&revision_data(old)) != normalize(&revision_data(new))
 }
 
-/// The numbers of a rollout, and what runs the leaders; `None` before it exists.
+/// Returns the rollout limits, and the leader workload if it exists.
 pub(super) fn running<'a>(
     lws: &Lws,
     workload: Option<Workload<'a>>,
@@ -140,24 +140,24 @@ pub struct Rehearsal {
     pub scenes: Vec<Scene>,
     /// Groups that are ready at the start.
     pub ready: u32,
-    /// The fewest groups that are ready at a time, the start included.
+    /// Minimum number of ready groups, including at the start.
     pub lowest: u32,
 }
 
 impl Rehearsal {
-    /// Groups of the start that are made anew.
+    /// Returns the indexes of the groups that are recreated.
     pub fn rolled(&self) -> BTreeSet<u32> {
         let scenes = self.scenes.iter();
         scenes.flat_map(|scene| scene.replaced.clone()).collect()
     }
 }
 
-/// What a write to the leader set leads to, until the next one.
+/// One write to the leader StatefulSet and its effects until the next write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scene {
-    /// What the leader set gets.
+    /// The settings that are written.
     pub parameters: Parameters,
-    /// Groups that come into being.
+    /// Groups that are created.
     pub created: Vec<u32>,
     /// Groups that are removed.
     pub removed: Vec<u32>,
@@ -165,14 +165,14 @@ pub struct Scene {
     pub replaced: Vec<u32>,
     /// Groups that are not ready right after the write.
     pub waiting: Vec<u32>,
-    /// The fewest groups that are ready at a time.
+    /// Minimum number of ready groups during the step.
     pub ready: u32,
 }
 
-/// Plays a rollout to its end. One that stands still ends there.
+/// Simulates a rollout until it completes or can make no more progress.
 ///
 /// # Errors
-/// Fails if the set is too large to simulate.
+/// Fails if the LWS is too large to simulate.
 pub fn rehearse(budget: Budget, start: Start) -> Result<Rehearsal, Unclear> {
     check_size(budget.desired_replicas)?;
     let ready = ready(&start.groups);
@@ -208,8 +208,8 @@ struct Play {
 }
 
 impl Play {
-    /// One pass of the controller, or if it has nothing to do, one group that becomes ready. Every write lowers the partition or changes the
-    /// replicas towards the wanted ones, and every group becomes ready once: so this ends.
+    /// Runs one reconcile or, if that changes nothing, marks one group ready. Returns `false` when
+    /// done, which must happen because each group is replaced at most once.
     fn advance(&mut self) -> bool {
         let want = rollout::parameters(
             self.budget,
@@ -280,7 +280,7 @@ impl Play {
         found.is_some()
     }
 
-    /// What Kubernetes makes of the leader set.
+    /// Removes, creates and replaces groups as the controllers would after the step `current`.
     fn settle(&mut self, current: Parameters) {
         let removed: Vec<u32> = self
             .groups
@@ -369,9 +369,9 @@ mod tests {
         .unwrap()
     }
 
-    /// The sequences that e2e/tests/lws/rollout.rs sees on a control plane.
+    /// `e2e/tests/lws/rollout.rs` observes the same sequences on a real control plane.
     #[test]
-    fn ord_50_rehearsed_sequences_are_those_of_the_control_plane() {
+    fn steps_match_a_real_control_plane() {
         for (replicas, surge, unavailable, sequence, lowest) in [
             (4, 2, 2, vec![(6, 4), (6, 2), (6, 1), (6, 0), (4, 0)], 2),
             (1, 1, 0, vec![(2, 1), (2, 0), (1, 0)], 1),
@@ -401,14 +401,14 @@ mod tests {
     }
 
     #[test]
-    fn ord_50_rehearsed_partition_stops_there() {
+    fn rollout_stops_at_the_user_partition() {
         let rehearsal = update(&spec(4, (0, 1), 2));
         assert_eq!(pairs(&rehearsal), [(4, 4), (4, 3), (4, 2)]);
         assert_eq!(rehearsal.rolled(), [2, 3].into());
     }
 
     #[test]
-    fn ord_53_rehearsed_broken_groups_do_not_block() {
+    fn unready_groups_do_not_block_the_rollout() {
         for (budget, sequence) in [
             ((1, 0), vec![(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]),
             ((0, 1), vec![(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]),
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_50_rehearsed_scaling_with_and_without_an_update() {
+    fn previews_scaling_with_and_without_a_new_template() {
         let (two, three) = (spec(2, (1, 0), 0), spec(3, (1, 0), 0));
         let budget = Budget::of(&three).unwrap();
         let grown = rehearse(budget, Start::at_rest(&two, &three).unwrap()).unwrap();
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_37_rehearsed_at_rest_sees_what_carries_meaning() {
+    fn only_revisioned_fields_change_the_template() {
         let old = demo_with(json!({})).spec;
         assert!(!Start::at_rest(&old, &old).unwrap().template_changed);
         let size = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 7}}})).spec;
@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn ord_36_rehearsed_start_of_a_running_set() {
+    fn initial_state_reflects_the_running_groups() {
         let set = demo_with(json!({"spec": {"replicas": 2}}));
         assert_eq!(Start::of(&bare(set.clone())), Ok(Start::nothing()));
         let mut snapshot = running(set, (2, 0), "Nn");
@@ -479,9 +479,8 @@ mod tests {
     }
 
     proptest! {
-        /// ORD-53: whatever the budget, a rehearsal ends with all groups new, and never has fewer groups ready than allowed.
         #[test]
-        fn ord_53_rehearsals_end_within_the_budget(replicas in 0..12i32, surge in 0..5i32, unavailable in 0..5i32, before in 0..12i32) {
+        fn rollouts_complete_within_their_limits(replicas in 0..12i32, surge in 0..5i32, unavailable in 0..5i32, before in 0..12i32) {
             let new = spec(replicas, (surge, unavailable), 0);
             let budget = Budget::of(&new).unwrap();
             let old = spec(before, (0, 1), 0);

@@ -1,8 +1,8 @@
 //! Adopts or deletes the children that a restore or an orphaning deletion left without an owner.
 //!
-//! An orphan is ours only if its name, labels and selector are those that we would give it. A
-//! restore creates objects in any order, so nothing waits for a missing leader: the rest of its
-//! group is deleted, and is created again if the leader appears.
+//! An orphan belongs to the LWS only if its name, labels and selector are those that the controller
+//! would give it. A restore creates objects in any order, so nothing waits for a missing leader:
+//! the rest of its group is deleted, and is recreated if the leader appears.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::plan::ownership::{
 use crate::plan::{IfFailed, Step};
 use crate::resources::service::shared_selector;
 
-/// Objects that have the name label of a set and no controller.
+/// Objects that have the name label of an LWS and no controller.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Orphans {
     /// Excludes StatefulSets whose claims have to be protected first.
@@ -59,7 +59,7 @@ impl Orphans {
     }
 }
 
-/// Returns the writes that adopt or delete the orphans of a set.
+/// Returns the writes that adopt or delete the orphans of an LWS.
 ///
 /// The leader workload and the Workload are adopted where they would otherwise be created, and
 /// Kubernetes adopts pods.

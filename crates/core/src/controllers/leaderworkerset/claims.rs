@@ -1,12 +1,12 @@
 //! Enforces `persistentVolumeClaimRetentionPolicy` for leaders and workers.
 //!
-//! With `whenDeleted: Delete` the set owns the claims, and the garbage collector deletes them.
-//! With `whenScaled: Delete` the claims of desired groups are annotated with the set's UID, and
+//! With `whenDeleted: Delete` the LWS owns the claims, and the garbage collector deletes them.
+//! With `whenScaled: Delete` the claims of desired groups are annotated with the LWS's UID, and
 //! only annotated claims are deleted once their group is gone. Being beyond `replicas` is not
-//! enough: a claim may have been retained by an earlier policy or set, or belong to a surge group.
+//! enough: a claim may have been retained by an earlier policy or LWS, or belong to a surge group.
 //!
 //! A DisaggregatedSet scales down and deletes its children in every rollout. For a child, the
-//! policy therefore refers to the DisaggregatedSet, which takes the set's place as the owner.
+//! policy therefore refers to the DisaggregatedSet, which takes the LWS's place as the owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,7 +53,7 @@ impl Policy {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Retention {
     policy: Policy,
-    /// The DisaggregatedSet that the policy refers to, if the set is a child.
+    /// The DisaggregatedSet that the policy refers to, if the LWS is a child.
     parent: Option<Arc<Ds>>,
 }
 
@@ -76,7 +76,7 @@ impl Retention {
     }
 }
 
-/// Returns the writes that make the claims of a set match its retention policy.
+/// Returns the writes that make the claims of an LWS match its retention policy.
 pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
     let Some(retention) = &snapshot.retention else {
         return Vec::new();
@@ -124,13 +124,14 @@ fn reconcile(
         return None;
     }
 
-    // The previous count covers a scale-down that comes with the policy, or before its first reconcile.
+    // The previous count covers a scale-down that is applied together with the policy, or before
+    // the policy is first reconciled.
     let previous =
         leader_set.and_then(|set| set.meta.annotation(annotation::REPLICAS).parse().ok());
     let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
     let should_mark = when_scaled && (is_marked || i64::from(group) < i64::from(replicas));
     let controller = meta.owner.as_ref().map(|owner| &owner.uid);
-    // An ownerless claim of a group that this set does not run may be retained from an earlier set.
+    // An ownerless claim of a group that this LWS does not run may be left from an earlier LWS.
     let with_surge = replicas.max(leader_set.map_or(0, |set| set.replicas));
     if controller.is_none() && !is_marked && i64::from(group) >= i64::from(with_surge) {
         return None;
@@ -160,12 +161,12 @@ fn reconcile(
     Some(Step::new(Why::ClaimDiffers, intent).if_failed(if_failed))
 }
 
-/// Returns whether the set or one of its StatefulSets controls the claim.
+/// Returns whether the LWS or one of its StatefulSets controls the claim.
 pub(crate) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
     claim.meta.owner.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
 }
 
-/// Returns the group index of a claim that the set manages. `root` is the UID of the object that
+/// Returns the group index of a claim that the LWS manages. `root` is the UID of the object that
 /// the policy refers to.
 fn group_of(lws: &Lws, root: &Uid, claim: &VolumeClaim) -> Option<u32> {
     let (template, group) = claim.origin()?;
@@ -206,7 +207,7 @@ fn is_scaled_down(snapshot: &Snapshot, running: &BTreeSet<u32>, group: u32) -> b
 }
 
 /// Puts the stored claim templates into the desired leader StatefulSet, and returns a warning if
-/// they differ from the set's. They are immutable, so a change would block scaling and rollouts.
+/// they differ from the LWS's. They are immutable, so a change would block scaling and rollouts.
 pub(super) fn keep_templates(
     lws: &Lws,
     stored: &StatefulSet,
@@ -236,7 +237,7 @@ pub(super) fn keep_templates(
     ))
 }
 
-/// Returns the set with the claim templates that its leaders really get, so that a dry run rejects
+/// Returns the LWS with the claim templates that its leaders really get, so that a dry run rejects
 /// a mount of a template that was added after the leader StatefulSet was created.
 pub(super) fn with_stored_templates(snapshot: &Snapshot) -> Lws {
     let mut lws = Lws::clone(&snapshot.lws);

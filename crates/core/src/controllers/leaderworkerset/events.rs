@@ -1,4 +1,4 @@
-//! Events about a set, word for word (ORD-115, ORD-135).
+//! Events about a LeaderWorkerSet. Those that upstream also emits keep its exact wording.
 
 use super::revision::Occasion;
 use super::rollout::{Current, Parameters};
@@ -18,7 +18,7 @@ pub(super) fn revision_not_created(lws: &Lws) -> Notice {
     )
 }
 
-/// A revision was created.
+/// Reports that a ControllerRevision was created.
 pub(super) fn creating_revision(
     lws: &Lws,
     occasion: Occasion,
@@ -37,13 +37,13 @@ pub(super) fn creating_revision(
     Notice::normal(lws, "CreatingRevision", Action::Create, text).related(revision)
 }
 
-/// The leader workload was created.
+/// Reports that the leader workload was created.
 pub(super) fn created_leaders(lws: &Lws, kind: Kind, revision: Reference) -> Notice {
     let text = format!("Created leader {} {}", word(kind), lws.key().name);
     Notice::normal(lws, "GroupsProgressing", Action::Create, text).related(revision)
 }
 
-/// The leader workload could not be created; the reason is appended.
+/// Reports that the leader workload could not be created. The cause is appended.
 pub(super) fn leaders_not_created(lws: &Lws, kind: Kind) -> Notice {
     Notice::warning(
         lws,
@@ -53,7 +53,7 @@ pub(super) fn leaders_not_created(lws: &Lws, kind: Kind) -> Notice {
     )
 }
 
-/// The leader workload could not be updated; the reason is appended.
+/// Reports that the leader workload could not be updated. The cause is appended.
 pub(super) fn leaders_not_updated(lws: &Lws, kind: Kind) -> Notice {
     Notice::warning(
         lws,
@@ -63,17 +63,16 @@ pub(super) fn leaders_not_updated(lws: &Lws, kind: Kind) -> Notice {
     )
 }
 
-/// The kind as events write it.
 fn word(kind: Kind) -> String {
     kind.name().to_lowercase()
 }
 
-/// A Service could not be created; the reason is appended.
+/// Reports that the Service could not be written. The cause is appended.
 pub(super) fn service_not_created(lws: &Lws) -> Notice {
     Notice::warning(lws, "FailedCreate", Action::Create, SERVICE_NOT_CREATED)
 }
 
-/// ORD-135: why a foreign leader workload stands in the way.
+/// Describes a name conflict with a workload that the LWS does not control.
 pub(super) fn foreign_leaders(lws: &Lws, kind: Kind) -> String {
     let key = lws.key();
     format!(
@@ -83,7 +82,7 @@ pub(super) fn foreign_leaders(lws: &Lws, kind: Kind) -> String {
     )
 }
 
-/// ORD-135: why a foreign Service stands in the way.
+/// Describes a name conflict with a Service that the LWS does not control.
 pub(super) fn foreign_service(lws: &Lws) -> String {
     let key = lws.key();
     format!(
@@ -92,7 +91,7 @@ pub(super) fn foreign_service(lws: &Lws) -> String {
     )
 }
 
-/// The next groups are updated. A partition that rises, because the user raised his, updates nothing and is not told.
+/// Reports the groups that a lowered partition releases. Returns `None` if it was not lowered.
 pub(super) fn updating(
     lws: &Lws,
     current: Current,
@@ -117,7 +116,8 @@ pub(super) fn replacing(lws: &Lws, leader: &Pod, index: u32) -> Notice {
     Notice::normal(lws, "GroupsUpdating", Action::Delete, text).related(leader)
 }
 
-/// ORD-56: groups from the top are not wanted any more.
+/// Reports the groups that a lower replica count removes. Like upstream, it also calls them surge
+/// replicas in an ordinary scale-down.
 pub(super) fn reclaiming(lws: &Lws, current: Current, new: Parameters) -> Option<Notice> {
     let name = &lws.key().name;
     let last = current
@@ -138,9 +138,4 @@ pub(super) fn reclaiming(lws: &Lws, current: Current, new: Parameters) -> Option
         Action::Delete,
         text,
     ))
-}
-
-/// ORD-108: conditions changed.
-pub(super) fn conditions_changed(lws: &Lws, reason: &'static str, text: String) -> Notice {
-    Notice::normal(lws, reason, Action::Update, text)
 }

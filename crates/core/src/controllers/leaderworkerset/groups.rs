@@ -1,6 +1,7 @@
-//! The groups of a set as its leaders show them (ORD-45, ORD-46, ORD-103).
+//! Derives the state of each Ordinal group from its leader pod and worker StatefulSet.
 //!
-//! A group is judged by its leader pod and by the worker set that this very leader controls: a worker set of a predecessor says nothing about it.
+//! A recreated leader reuses its name, so a worker StatefulSet counts only if the current leader
+//! pod controls it.
 
 use lws_api::names::{annotation, label};
 
@@ -9,14 +10,14 @@ use super::snapshot::Snapshot;
 use crate::model::{Pod, StatefulSet};
 use crate::resources::group_size;
 
-/// One leader pod, and what it says about its group.
+/// The observed state of a group that has a leader pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Group {
-    /// Label `lws/group-index`.
+    /// The leader's `group-index` label.
     pub index: u32,
-    /// Leader and worker set are named after set and index, and carry that index.
+    /// The leader is named `<lws>-<index>`, and its worker StatefulSet has the same index.
     pub is_in_place: bool,
-    /// The worker set exists, or the group is of size 1.
+    /// The worker StatefulSet exists, or the group has size 1.
     pub is_complete: bool,
     /// The leader was created from the current template.
     pub has_updated_leader: bool,
@@ -24,15 +25,15 @@ pub(crate) struct Group {
     pub is_recreating: bool,
     /// The leader and all workers are ready.
     pub is_ready: bool,
-    /// It is on its way out, however ready its pods are until then.
+    /// The leader or the worker StatefulSet is being deleted. The pods may still be ready.
     pub is_ending: bool,
-    /// Leader and worker set carry the current revision.
+    /// Both the leader and the worker StatefulSet have the current revision.
     pub is_updated: bool,
-    /// The restart budget is used up.
+    /// The group has exhausted its restart budget.
     pub is_exhausted: bool,
 }
 
-/// ORD-103: the groups of all leaders with an index.
+/// Returns a group for each leader with a valid index.
 pub(crate) fn groups(snapshot: &Snapshot, revision_key: &str) -> Vec<Group> {
     let set = template_source(snapshot, revision_key);
     snapshot
@@ -61,7 +62,7 @@ fn template_source<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a
     (!is_stale).then_some(set)
 }
 
-/// ORD-103: leaders without a usable index, for the log.
+/// Returns a log message for each leader without a valid index.
 pub(super) fn misfits(snapshot: &Snapshot) -> impl Iterator<Item = String> {
     let misfits = snapshot
         .leaders
@@ -85,6 +86,7 @@ pub(crate) fn states(groups: &[Group], replicas: u32) -> GroupStates {
         .filter(|group| group.index < replicas && group.is_in_place && !group.is_recreating);
     counted
         .map(|group| {
+            // Old workers under a new leader are about to be replaced, so do not rely on them.
             let is_mixed = group.has_updated_leader && !group.is_updated;
             let state = GroupState {
                 is_ready: group.is_ready && !group.is_ending && !is_mixed,
@@ -108,9 +110,7 @@ fn group(
     let is_in_place = *name == *leader.key().name
         && (!has_workers || worker_set.is_none_or(|set| set.meta.group_index() == Some(index)));
     let is_complete = !has_workers || worker_set.is_some();
-    let workers_hold = |holds: fn(&StatefulSet, &str) -> bool| {
-        !has_workers || worker_set.is_some_and(|set| holds(set, revision_key))
-    };
+    let is_current = |set: &StatefulSet| set.meta.label(label::REVISION) == revision_key;
     let has_updated_leader = leader.meta.label(label::REVISION) == revision_key
         && leader_set.is_none_or(|set| !set.supersedes(&leader.meta));
     Some(Group {
@@ -119,16 +119,16 @@ fn group(
         is_complete,
         has_updated_leader,
         is_recreating: leader.meta.is_terminating() && !leader.is_exhausted(),
-        is_ready: leader.is_running_and_ready() && workers_hold(|set, _| set.is_ready()),
+        is_ready: leader.is_running_and_ready()
+            && (!has_workers || worker_set.is_some_and(StatefulSet::is_ready)),
         is_ending: leader.meta.is_terminating()
             || worker_set.is_some_and(|set| set.meta.is_terminating()),
-        is_updated: has_updated_leader
-            && workers_hold(|set, key| set.meta.label(label::REVISION) == key),
+        is_updated: has_updated_leader && (!has_workers || worker_set.is_some_and(is_current)),
         is_exhausted: leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true",
     })
 }
 
-/// ORD-45: a group has the size that its leader was made with, which is not the live one while a rollout changes it.
+/// Returns the size that a group was created with, which can differ from the spec in a rollout.
 fn size_of(snapshot: &Snapshot, leader: &Pod) -> i64 {
     let live = || group_size(&snapshot.lws.spec);
     leader.group_size().unwrap_or_else(live).into()

@@ -1,7 +1,8 @@
-//! The pass over a set with Hash identity, whose leaders a Deployment runs (reconcile-hash).
+//! Reconciles a LeaderWorkerSet with Hash identity, whose leaders run in a Deployment.
 //!
-//! Groups have no order here: the Deployment scales and rolls, and this decides which of the leaders that it made may be scheduled
-//! ([`replacement`]), whose restart count they take over ([`counts`]), and what the status says ([`status`]). It never deletes a leader (HASH-14).
+//! Groups have no order, and the Deployment scales and rolls them. This module never deletes a
+//! leader. It decides which new leaders may be scheduled ([`replacement`]), which restart counts
+//! they inherit ([`restart_counts`]), and what the [`status`] reports.
 
 pub(crate) mod baseline;
 mod leaders;

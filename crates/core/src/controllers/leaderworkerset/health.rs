@@ -81,7 +81,7 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
     (!has_workers && !workers_wait && leader.group_size()? > 1).then_some(Kind::StatefulSet)
 }
 
-/// Adds failed writes, and exhausted and unschedulable groups to `state`. `notices` are the events
+/// Adds failed writes, and exhausted and unschedulable groups to `state`. `events` are those
 /// of this reconcile.
 pub(super) fn diagnose<'a>(
     state: &mut State,

@@ -1,4 +1,4 @@
-//! What runs the leaders of a set: a StatefulSet, or with Hash identity a Deployment. Both are judged, adopted and written alike.
+//! A common view of the leader StatefulSet (Ordinal identity) and Deployment (Hash identity).
 
 use lws_api::names::annotation;
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ pub struct Applied {
     pub metadata_hash: u64,
 }
 
-/// The leader workload under the name of a set, as far as its kind does not matter.
+/// The fields that both kinds of leader workload share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Workload<'a> {
     pub meta: &'a Meta,
@@ -28,7 +28,7 @@ pub(crate) struct Workload<'a> {
     pub template: Option<&'a Value>,
     selector: Option<&'a Pairs>,
     metadata_hash: u64,
-    /// Fields that our POST wrote are not yet part of our apply (KRS-54).
+    /// The managed fields from the initial create have not been moved to the apply manager yet.
     pub is_unclaimed: bool,
 }
 
@@ -59,14 +59,15 @@ impl<'a> From<&'a Deployment> for Workload<'a> {
 }
 
 impl Workload<'_> {
-    /// ORD-33: making this workload of `template` would leave its leaders as they are, as far as that shows. What is not known is taken to be so.
+    /// Returns whether the stored pod template matches `template`, ignoring server defaults. An
+    /// unknown template is assumed to match, which avoids a needless rollout.
     pub fn is_made_of(&self, template: &Value) -> bool {
         let normalize = |template| normalize(&json!({"leaderTemplate": template}));
         self.template
             .is_none_or(|stored| covers(&normalize(stored), &normalize(template)))
     }
 
-    /// Returns `spec.replicas` of the set as of the last apply.
+    /// Returns `spec.replicas` of the LWS as of the last apply.
     pub fn desired_replicas(&self) -> Option<u32> {
         self.meta.annotation(annotation::REPLICAS).parse().ok()
     }
@@ -79,17 +80,17 @@ impl Workload<'_> {
             .ok()
     }
 
-    /// FAIL-94: leaders carry the hint that groups end in parallel.
+    /// Returns whether the pod template is annotated for parallel termination.
     pub fn has_parallel_hint(&self) -> bool {
         has_parallel_hint(self.template_annotations)
     }
 
-    /// KRS-57: neither what is wanted nor what is there has changed since the last apply.
+    /// Returns whether both the desired and the stored object are unchanged since the last apply.
     pub fn is_as_applied(&self, applied: Option<&Applied>, desired_hash: u64) -> bool {
         !self.is_unclaimed && applied.is_some_and(|last| *last == self.applied(desired_hash))
     }
 
-    /// KRS-57: what is remembered of an apply that gave this.
+    /// Builds the record of an apply that returned this object.
     pub fn applied(&self, desired_hash: u64) -> Applied {
         Applied {
             desired_hash,
@@ -107,12 +108,12 @@ pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
     json_patch::merge(workload, &patch);
 }
 
-/// FAIL-94, of the annotations of a leader or its template.
+/// Returns whether the annotations of a leader or its template request parallel termination.
 pub fn has_parallel_hint(annotations: &Pairs) -> bool {
     annotations.text(annotation::POD_TERMINATION_POLICY) == "Parallel"
 }
 
-/// The API server adds what was left out to what was written, so `stored` may have more members.
+/// Returns whether `stored` contains all of `written`. Server defaults may have added fields.
 fn covers(stored: &Value, written: &Value) -> bool {
     match (stored, written) {
         (Value::Object(stored), Value::Object(written)) => written
@@ -129,17 +130,17 @@ fn covers(stored: &Value, written: &Value) -> bool {
     }
 }
 
-/// ORD-135: what stands under the name of the set, when it is nothing that will be collected.
+/// The ownership of the workload that has the LWS's name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Found<'a> {
     Nothing,
-    /// Ours, or an orphan to adopt.
+    /// Controlled by the LWS, or an orphan that it can adopt.
     Ours(Workload<'a>),
     Foreign,
 }
 
 impl<'a> Found<'a> {
-    /// ORD-20 steps 4 and 5; `None` for a leftover.
+    /// Classifies a workload. Returns `None` if it is terminating or awaits garbage collection.
     pub fn judge(lws: &Lws, workload: Option<Workload<'a>>) -> Option<Self> {
         let Some(workload) = workload else {
             return Some(Self::Nothing);

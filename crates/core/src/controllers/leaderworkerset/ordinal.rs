@@ -1,9 +1,10 @@
-//! The pass over a set with Ordinal identity, whose leaders a StatefulSet runs (ORD-20).
+//! Reconciles a LeaderWorkerSet with Ordinal identity, whose leaders run in a StatefulSet.
+//!
+//! [`rollout`] chooses the next step. This module turns it into writes.
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::SubdomainPolicy;
 use serde_json::{Value, json};
 
 use super::groups::Group;
@@ -14,23 +15,22 @@ use super::rollout::{Budget, GroupStates, Parameters};
 use super::scheduling::Clearance;
 use super::snapshot::Snapshot;
 use super::{claims, events, groups, rollout};
-use crate::model::{Kind, Membership, Pod, StatefulSet, Target};
+use crate::model::{Kind, Membership, Pod, StatefulSet};
 use crate::plan::events::Notice;
-use crate::plan::{IfFailed, Intent, Propagation, Step, Subresource, Why};
+use crate::plan::{IfFailed, Intent, Step, Subresource, Why};
 use crate::resources::leader_sts::{LeaderSet, leader_set};
 
-/// What the status counts.
+/// The Ordinal-specific input of the status.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Counted {
-    /// The groups as of the current revision.
+    /// The groups, compared with the current revision.
     pub groups: Vec<Group>,
-    /// The budget.
     pub budget: Budget,
-    /// ORD-100: pods of the leader set as of the snapshot.
+    /// `status.replicas` of the leader StatefulSet in the snapshot.
     pub replicas: i32,
 }
 
-/// ORD-20 steps 4 to 13.
+/// Plans the revision, restart counts, gang objects, the leader StatefulSet and the Service.
 pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {
     let set = snapshot.leader_set.as_deref();
     let found = Found::judge(&snapshot.lws, set.map(Workload::from)).ok_or(Obstacle::Leftover)?;
@@ -51,7 +51,6 @@ struct Ordinal<'a> {
 }
 
 impl<'a> Ordinal<'a> {
-    /// ORD-20 step 8: everything that is decided before something is written.
     fn new(pass: Pass<'a>, set: Option<&'a StatefulSet>, budget: Budget) -> Self {
         let groups = groups::groups(pass.snapshot, &pass.revision.key);
         let have = set.map(|set| have(pass.snapshot, set, budget, &pass.revision.key));
@@ -99,7 +98,7 @@ impl<'a> Ordinal<'a> {
         SetPlan::new(plan, basis)
     }
 
-    /// ORD-20 steps 11 to 13.
+    /// Writes the leader StatefulSet and the shared Service, and replaces blocked groups.
     fn write_leaders(&mut self, membership: Option<&Membership>) -> Written {
         let mut desired = leader_set(&self.desired(membership));
         let mut told = self.told();
@@ -110,21 +109,22 @@ impl<'a> Ordinal<'a> {
             &mut desired,
             self.want.baseline.or(self.pass.pending_baseline()),
         );
+        // The apply only preserves `OnDelete`. See `switch_to_on_delete` for the switch itself.
         if self.want.on_delete && self.set.is_some_and(|set| set.on_delete) {
             json_patch::merge(&mut desired, &on_delete_patch());
         }
         let workload = self.pass.write_workload(desired, told);
-        match self.pass.lws.spec.subdomain_policy() {
-            SubdomainPolicy::Shared => self.pass.ensure_service(),
-            SubdomainPolicy::UniquePerReplica => {}
-        }
+        self.pass.ensure_service();
+        // Delete leaders only once the StatefulSet is known to have this step's template and
+        // strategy. Otherwise they could be recreated from the old template.
         if workload.step.is_none() {
             self.replace_blocked_groups();
         }
         workload
     }
 
-    /// FAIL-76: restart counts of groups that are scaled away.
+    /// Drops the restart counts of scaled-down groups, so that a later scale-up starts them with a
+    /// full budget. Returns the index of the step.
     fn forget_counts(&mut self) -> Option<usize> {
         let mut counts = self.pass.counts()?;
         self.pass.plan.remarks.extend(
@@ -140,7 +140,7 @@ impl<'a> Ordinal<'a> {
         Some(self.pass.push(step.if_failed(IfFailed::Report)))
     }
 
-    /// Replaces the old groups that the budget releases but the StatefulSet controller leaves.
+    /// Replaces the old groups that the limits release but the StatefulSet controller leaves.
     ///
     /// That controller waits while leaders are unready or cannot be created, even if they need the
     /// resources of the old groups. It also never updates a leader below the partition.
@@ -158,6 +158,7 @@ impl<'a> Ordinal<'a> {
         let ready = leaders
             .clone()
             .filter(|leader| leader.is_running_and_ready());
+        // While all leaders are ready, the StatefulSet controller makes progress by itself.
         if !set.on_delete && i32::try_from(ready.count()) == Ok(set.replicas) {
             return;
         }
@@ -196,7 +197,7 @@ impl<'a> Ordinal<'a> {
         }
     }
 
-    /// What is told of an update.
+    /// Returns the events to emit once the StatefulSet has been updated.
     fn told(&self) -> Vec<Notice> {
         let (lws, want) = (self.pass.lws, self.want);
         let Some(have) = self.have else {
@@ -222,30 +223,13 @@ fn on_delete_patch() -> Value {
 /// Switches the strategy with a merge patch. An apply cannot remove `rollingUpdate` if another
 /// field manager shares it, as one does after a restore.
 fn switch_to_on_delete(set: &StatefulSet) -> Step {
-    let intent = Intent::Patch {
-        target: Target {
-            kind: Kind::StatefulSet,
-            key: set.key().clone(),
-        },
-        uid: set.meta.uid.clone(),
-        resource_version: Some(set.meta.resource_version.clone()),
-        subresource: Subresource::None,
-        body: on_delete_patch(),
-    };
+    let intent = Intent::patch_unchanged(Kind::StatefulSet, &set.meta, on_delete_patch());
     Step::new(Why::GroupInTheWay, intent).if_failed(IfFailed::Report)
 }
 
 /// Deletes a leader as the StatefulSet controller does: its workers stop after it.
 fn delete_leader(leader: &Pod) -> Step {
-    let intent = Intent::Delete {
-        target: Target {
-            kind: Kind::Pod,
-            key: leader.key().clone(),
-        },
-        uid: leader.meta.uid.clone(),
-        resource_version: Some(leader.meta.resource_version.clone()),
-        propagation: Propagation::Background,
-    };
+    let intent = Intent::delete_unchanged(Kind::Pod, &leader.meta);
     Step::new(Why::GroupInTheWay, intent).if_failed(IfFailed::Report)
 }
 

@@ -1,7 +1,7 @@
-//! What is to be written for a set, in the order of ORD-20 and HASH-12.
+//! Plans the writes of a LeaderWorkerSet reconcile from one snapshot.
 //!
-//! Decides from one snapshot; the status follows in `report`, from the same snapshot and what became of these steps. Nothing that the set does not
-//! control is written to, except for its orphans, which are adopted or replaced.
+//! Only objects that the LWS controls are changed, apart from its orphans, which are adopted or
+//! replaced. The status is planned afterwards, from the outcome of these writes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,50 +19,49 @@ use crate::plan::batch::truncate_messages;
 use crate::plan::{IfFailed, Intent, Plan, PlanError, Propagation, Step, Subresource, Why};
 use crate::resources::status::lws_status_patch;
 
-/// ORD-20 step 5, ORD-135: when something of a predecessor stands in the way.
+/// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
 pub(super) const LEFTOVER_WAIT: Duration = Duration::from_secs(5);
 
-/// A plan, and what the status is made from afterwards.
+/// The planned writes of a reconcile, and the input of its status update.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SetPlan {
-    /// What is to be done.
+    /// The writes, events and requeue delay.
     pub plan: Plan,
-    /// What `report` goes by; `None` if the pass ends without a status.
+    /// `None` if the reconcile does not update the status.
     pub(super) basis: Option<Basis>,
-    /// PodGroups of the set that nothing needs (NAT-44).
+    /// UIDs of the LWS's PodGroups that are no longer in use.
     pub unneeded: Vec<Uid>,
     /// The recorded rejection of the current template.
     pub(super) rejection: Option<String>,
 }
 
-/// What `report` goes by.
+/// The results of planning that the status depends on.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Basis {
     /// Key of the current revision.
     pub revision_key: String,
-    /// What the status counts.
     pub counted: Counted,
-    /// Position of the step that writes the set itself, after which its version is another one.
+    /// Index of the step that patches the LWS itself and so changes its resource version.
     pub set_step: Option<usize>,
-    /// The leader workload; `None` if it was not to be written.
+    /// `None` if gang scheduling blocks the leader workload.
     pub workload: Option<Written>,
-    /// What a gang scheduler needs, if `spec.scheduling` is set.
+    /// The input of the scheduling condition, if `spec.scheduling` is set.
     pub prepared: Option<Prepared>,
 }
 
-/// What the status counts, by identity.
+/// The part of the status input that depends on the group identity.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Counted {
     Ordinal(ordinal::Counted),
     Hash(hash::Counted),
 }
 
-/// What became of the leader workload in a plan.
+/// The planned write of the leader workload.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Written {
-    /// Position of the step that writes it.
+    /// Index of the step; `None` if the write is unnecessary or blocked.
     pub step: Option<usize>,
-    /// Hash of it as it is wanted.
+    /// Hash of the desired object.
     pub desired_hash: u64,
 }
 
@@ -88,7 +87,7 @@ impl From<Plan> for SetPlan {
     }
 }
 
-/// ORD-20 steps 2 to 13, HASH-12 steps 1 to 6.
+/// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
     let lws = &*snapshot.lws;
     if lws.meta.is_terminating() {
@@ -112,7 +111,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
             ..Plan::default()
         }
         .into(),
-        // ORD-58: no write.
+        // Guessing the limits could take down more groups than the user allows.
         Obstacle::Budget(error) => Plan {
             errors: vec![PlanError {
                 message: error.to_string(),
@@ -147,12 +146,12 @@ pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<Se
     }
 }
 
-/// Why nothing can be planned.
+/// A reason why no write can be planned.
 #[derive(Debug)]
 pub(super) enum Obstacle {
-    /// The leader workload will be collected.
+    /// The leader workload is terminating or awaits garbage collection.
     Leftover,
-    /// The rollout numbers are none.
+    /// `maxUnavailable` or `maxSurge` is invalid.
     Budget(BudgetError),
 }
 
@@ -162,7 +161,8 @@ impl From<BudgetError> for Obstacle {
     }
 }
 
-/// FAIL-92: worker sets of a set that is being deleted end at once.
+/// Deletes the worker StatefulSets of a terminating LWS under `podTerminationPolicy: Parallel`, so
+/// that workers do not wait for their leaders to exit.
 fn end_in_parallel(snapshot: &Snapshot) -> Vec<Step> {
     match snapshot.lws.spec.pod_termination_policy() {
         PodTerminationPolicy::Sequential => Vec::new(),

@@ -1,4 +1,4 @@
-//! What a pass over a set is made of with either identity: revision, leader workload, shared Service, and what is wrong.
+//! The reconcile steps that both identities share: ownership, revision, leader workload, Service.
 
 mod ownership;
 mod service;
@@ -24,10 +24,10 @@ use crate::plan::{Accept, IfFailed, Intent, Plan, PlanError, Step, Subresource, 
 use crate::resources;
 use crate::resources::leader_template::LeaderTemplate;
 
-/// ORD-135: when something foreign stands in the way.
+/// Retry delay for problems that a user has to resolve, such as a name conflict.
 pub(super) const FOREIGN_WAIT: Duration = Duration::from_secs(30);
 
-/// One pass over a set whose leader workload is no leftover.
+/// The plan of one reconcile while it is being built.
 pub(super) struct Pass<'a> {
     pub snapshot: &'a Snapshot,
     pub lws: &'a Lws,
@@ -38,7 +38,7 @@ pub(super) struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    /// ORD-20 steps 6 and 7. `kind` is that of the leader workload.
+    /// Determines the current revision. `kind` is the kind of the leader workload.
     pub fn new(snapshot: &'a Snapshot, kind: Kind, workload: Found<'a>) -> Self {
         let lws = &*snapshot.lws;
         let mut pass = Self {
@@ -79,7 +79,8 @@ impl<'a> Pass<'a> {
         );
     }
 
-    /// ORD-33, ORD-36.
+    /// Creates the current revision if it is missing. A failure skips the remaining writes, because
+    /// workers are built from the revision that their leader refers to.
     pub fn create_revision(&mut self) {
         let Stored::New(new) = &self.revision.object else {
             return;
@@ -124,15 +125,18 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// FAIL-51, FAIL-76: an annotation that cannot be read keeps no rollout from going on.
+    /// Parses the restart counts. An invalid annotation is only logged, so it blocks no rollout.
     pub fn counts(&mut self) -> Option<RestartCounts> {
         RestartCounts::of(self.lws)
             .inspect_err(|error| self.plan.remarks.push(error.to_string()))
             .ok()
     }
 
-    /// FAIL-94: the hint follows the spec when leaders are made anew anyway, so that it alone never replaces one. After a rollback there are leaders of
-    /// the revision already, which the leader workload has not.
+    /// Returns whether the leader template gets the parallel termination annotation, which
+    /// preserves the policy after the LWS is deleted.
+    ///
+    /// The annotation follows the spec only with a new revision, so changing the policy restarts no
+    /// pod. After a rollback it is taken from the remaining leaders of that revision.
     pub fn parallel_hint(&self) -> bool {
         let is_current = |meta: &Meta| meta.label(label::REVISION) == self.revision.key;
         let workload = self.workload.ours();
@@ -150,7 +154,8 @@ impl<'a> Pass<'a> {
         })
     }
 
-    /// ORD-20 steps 11 and 12, HASH-12 step 5. `told` follows an update.
+    /// Creates or applies the leader workload unless it is up to date. `on_update` holds the events
+    /// to emit after a successful apply.
     pub fn write_workload(&mut self, mut desired: Value, told: Vec<Notice>) -> Written {
         let is_paused = self.lws.unsupported.blocks_rollout();
         if is_paused
@@ -189,9 +194,12 @@ impl<'a> Pass<'a> {
         Written { step, desired_hash }
     }
 
-    /// Two writes are made only if the set is still as it was read. Orphaned leaders would be collected with a set that ends, and whoever ended it that
-    /// way wants to keep them. An earlier template may be what somebody went back to; or this process has not seen the edit that another one passed on
-    /// before it lost the lead.
+    /// Verifies that the cached LWS is current before a write that would do harm otherwise:
+    ///
+    /// - An adoption. The LWS may just have been deleted with `--cascade=orphan`, and the garbage
+    ///   collector would delete the leaders that the user meant to keep.
+    /// - A rollback. After a failover, this manager may merely not have observed the edit that its
+    ///   predecessor already applied.
     fn confirm(&mut self, workload: Workload<'_>) {
         let returns =
             self.revision.template_changed && matches!(self.revision.object, Stored::Existing(_));
@@ -229,9 +237,10 @@ impl<'a> Pass<'a> {
     }
 
     fn apply(&mut self, workload: Workload<'_>, body: Value, told: Vec<Notice>) -> usize {
-        // After a restart the cache may begin with a list that is older than what this set was given before (KRS-36): its partition would rise
-        // again. An adoption is guarded by the version of the set instead.
         let claim = workload.is_unclaimed || workload.meta.owner.is_none();
+        // After a restart, the initial LIST can be older than the last write, and applying a step
+        // based on it could raise the partition again. So the first apply is conditional. An
+        // adoption is guarded by the resource version of the LWS instead.
         let is_first = self.snapshot.applied.is_none() && workload.meta.owner.is_some();
         let intent = Intent::Apply {
             target: self.target(self.kind),
@@ -247,7 +256,7 @@ impl<'a> Pass<'a> {
         self.push(step)
     }
 
-    /// ORD-135: something foreign stands in the way.
+    /// Reports a write that cannot be attempted, and schedules a retry.
     fn is_blocked(&mut self, notice: Notice, why: String) {
         self.plan.notices.push(notice.because(&why));
         self.plan.errors.push(PlanError {
@@ -256,13 +265,13 @@ impl<'a> Pass<'a> {
         });
     }
 
-    /// Looks again after `delay` at the latest.
+    /// Requeues the LWS after at most `delay`.
     pub fn wake(&mut self, delay: Duration) {
         let earlier = self.plan.wake_after;
         self.plan.wake_after = Some(earlier.map_or(delay, |earlier| earlier.min(delay)));
     }
 
-    /// The object of a kind under the name of the set.
+    /// Returns the object of `kind` that has the LWS's name.
     fn target(&self, kind: Kind) -> Target {
         Target {
             kind,
@@ -270,14 +279,14 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Adds a step; gives its position.
+    /// Appends a step and returns its index.
     pub fn push(&mut self, step: Step) -> usize {
         self.plan.steps.push(step);
         self.plan.steps.len() - 1
     }
 }
 
-/// ORD-20 steps 6 and 7, of a set whose leaders run in `workload`.
+/// Returns the revision of the live spec, compared with the one that `workload` runs.
 pub(crate) fn current_revision(
     snapshot: &Snapshot,
     kind: Kind,
@@ -291,13 +300,13 @@ pub(crate) fn current_revision(
     })
 }
 
-/// What the live spec makes the leaders of under the revision that the workload names.
+/// Builds the leader template from the live spec, labeled with the workload's revision.
 fn template(lws: &Lws, kind: Kind, workload: &Workload<'_>) -> Value {
     let leaders = LeaderTemplate {
         lws,
         revision_key: workload.meta.label(label::REVISION),
         parallel_hint: workload.has_parallel_hint(),
-        // The annotations of gangs follow from the rest.
+        // Gang annotations are derived from other fields, so they need no comparison.
         membership: None,
     };
     match kind {
@@ -306,18 +315,9 @@ fn template(lws: &Lws, kind: Kind, workload: &Workload<'_>) -> Value {
     }
 }
 
-/// FAIL-52: one patch of the counts, on the version that they were read from.
+/// Patches the restart counts conditionally, because the group controller updates them too.
 pub(super) fn write_counts(lws: &Lws, counts: &RestartCounts, why: Why) -> Step {
-    let intent = Intent::Patch {
-        target: Target {
-            kind: Kind::LeaderWorkerSet,
-            key: lws.key().clone(),
-        },
-        uid: lws.meta.uid.clone(),
-        resource_version: Some(lws.meta.resource_version.clone()),
-        subresource: Subresource::None,
-        body: counts.patch(),
-    };
+    let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &lws.meta, counts.patch());
     Step::new(why, intent)
 }
 

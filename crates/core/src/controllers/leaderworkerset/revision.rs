@@ -1,7 +1,8 @@
-//! Which revision of a set is current, and whether its template changed (ORD-33 … ORD-39).
+//! Finds the current ControllerRevision of a LeaderWorkerSet and detects template changes.
 //!
-//! Decides from the listed revisions, the live spec and the key on the leader set. Revisions that somebody else controls are never looked at. What a
-//! revision means counts, not how it was serialised: another release or another program may have written it.
+//! A revision is identified by its *key*, the `template-revision-hash` label that workloads and
+//! pods also carry. Revisions are compared semantically, because upstream or another release may
+//! have serialized the same template differently, and an upgrade must not restart pods.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::model::{Lws, Pairs, Revision, Uid};
 use crate::resources::revision::{canonical, revision_data, revision_hash, revision_name};
 use crate::revision::normalize;
 
-/// A revision whose data is no spec.
+/// A failure to decode the data of a ControllerRevision.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The template is missing.
@@ -25,17 +26,22 @@ pub enum RestoreError {
         /// Name of the revision.
         name: String,
     },
-    /// A member has another shape than the API gives it.
+    /// A field does not match the API schema.
     #[error("reading revision {name}")]
     Unreadable {
         /// Name of the revision.
         name: String,
-        /// What is wrong with it.
+        /// The decoding error.
         source: serde_json::Error,
     },
 }
 
-/// ORD-38: the live spec with template and network of the revision. Restart budget and back-off stay live.
+/// Returns the live spec with the template, network configuration and placement of `revision`.
+///
+/// `maxGroupRestarts` and `restartBackoff` keep their live values: they apply without a rollout.
+///
+/// # Errors
+/// Fails if the revision has no template or cannot be decoded.
 pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, RestoreError> {
     let name = || revision.meta.key.name.to_string();
     let unreadable = |source| RestoreError::Unreadable {
@@ -50,7 +56,7 @@ pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, Re
     };
     let template =
         stored("leaderWorkerTemplate").ok_or_else(|| RestoreError::NoTemplate { name: name() })?;
-    // The patch directive among the members is none that the types have.
+    // Deserialization ignores the stored `$patch` directive.
     let template = LeaderWorkerTemplate::deserialize(template).map_err(unreadable)?;
     let network_config = match stored("networkConfig") {
         Some(network) => Some(NetworkConfig::deserialize(network).map_err(unreadable)?),
@@ -91,7 +97,7 @@ pub fn placement_of(
     let group = revision.data.pointer("/spec/leaderWorkerTemplate")?;
     let template = group.get("leaderTemplate").or(group.get("workerTemplate"));
     let own = template.and_then(|template| template.pointer("/metadata/annotations"));
-    // A value from the user's own pod template does not show what the set requested.
+    // A value from the user's own pod template does not show what the LWS requested.
     let level = |key: &str, live: Option<&str>| {
         let own = own.and_then(|own| own.get(key)?.as_str());
         leader
@@ -107,8 +113,10 @@ pub fn placement_of(
     )
 }
 
-/// ORD-34, ORD-35: revisions that this set controls, or nobody. A StatefulSet that was deleted with `--cascade=orphan` leaves its own revisions
-/// behind, with our labels from its pod template: they store no template of a set and are none of ours.
+/// Returns the revisions that the LWS controls or can adopt.
+///
+/// A StatefulSet deleted with `--cascade=orphan` leaves its own revisions behind, with the same
+/// labels. They are recognized by their missing `leaderWorkerTemplate`.
 pub fn eligible<'a>(
     revisions: &'a [Arc<Revision>],
     set: &Uid,
@@ -126,7 +134,7 @@ pub fn eligible<'a>(
     })
 }
 
-/// ORD-34: the revision of a key; of several the newest.
+/// Returns the newest eligible revision with `key`.
 pub fn by_key<'a>(
     revisions: &'a [Arc<Revision>],
     set: &Uid,
@@ -140,7 +148,7 @@ pub fn by_key<'a>(
         .max_by_key(|revision| revision.number)
 }
 
-/// ORD-34: keys that several revisions have, for the log.
+/// Returns a log message for each key that several revisions share.
 pub fn ambiguous_keys(revisions: &[Arc<Revision>], set: &Uid) -> Vec<String> {
     let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for revision in eligible(revisions, set) {
@@ -154,12 +162,12 @@ pub fn ambiguous_keys(revisions: &[Arc<Revision>], set: &Uid) -> Vec<String> {
         .collect()
 }
 
-/// Why a revision is created; the text of event `CreatingRevision`.
+/// The reason for creating a revision, reported in the `CreatingRevision` event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
-    /// The leader set names no key yet.
+    /// The leader workload does not exist or has no revision label.
     NewSet,
-    /// The leader set names a key that has no revision.
+    /// The leader workload refers to a revision that does not exist.
     Missing,
     /// The template changed.
     Changed,
@@ -170,37 +178,39 @@ pub enum Occasion {
 pub struct NewRevision {
     /// Name of the object.
     pub name: String,
-    /// Its number.
+    /// The `revision` field.
     pub number: i64,
-    /// What it stores.
+    /// The `data` field.
     pub data: Value,
-    /// Why it is made.
+    /// The reason for creating it.
     pub occasion: Occasion,
 }
 
-/// The object of a revision.
+/// The ControllerRevision behind a key.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Stored {
-    /// It exists.
+    /// A revision in the cache.
     Existing(Arc<Revision>),
-    /// It is to be created.
+    /// A revision that has to be created.
     New(NewRevision),
 }
 
-/// The revision that counts in this pass.
+/// The revision of the live spec.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Current {
-    /// Its key.
+    /// The value of the revision label.
     pub key: String,
-    /// It differs from the one that the leader set carries, because the template changed (ORD-36).
+    /// The leader workload still has another template.
     pub template_changed: bool,
-    /// The object.
+    /// The existing or planned ControllerRevision.
     pub object: Stored,
 }
 
-/// Steps 6 and 7 of ORD-20. `named` is the key on the leader set, `None` without one; `is_live` tells whether its leaders are made of the live spec,
-/// as far as their template shows. It is asked only when the named revision is missing.
-/// `leader` holds the annotations of that template.
+/// Returns the revision of the live spec.
+///
+/// `workload_key` is the revision label of the leader workload, and `leader` holds the annotations
+/// of its pod template. Both are `None` without a workload. `matches_spec` compares that template
+/// with the live spec, and is called only if the workload's revision is missing.
 pub fn current(
     lws: &Lws,
     revisions: &[Arc<Revision>],
@@ -224,7 +234,7 @@ pub fn current(
     wanted.get_or_create(lws, revisions, &wanted.hash(), Occasion::Changed, true)
 }
 
-/// Data of the would-be revision of the live spec.
+/// The revision data of the live spec.
 struct Wanted(Value);
 
 impl Wanted {
@@ -232,16 +242,17 @@ impl Wanted {
         revision_hash(&canonical(&self.0))
     }
 
-    /// ORD-36, ORD-37.
     fn means_the_same_as(&self, lws: &Lws, stored: &Revision) -> bool {
         *stored.data == self.0
             || restore(lws, stored)
                 .is_ok_and(|restored| normalize(&revision_data(&restored)) == normalize(&self.0))
     }
 
-    /// ORD-33, UPG-3: a revision that is gone or never was is made under the key that the leaders carry, so that nothing is rolled out. But it may only
-    /// not be seen yet, and the set changed meanwhile: its key would then stand for two templates, and Kubernetes would roll leaders that count as
-    /// updated. So leaders that are plainly made of something else take part in a rollout, as after any change (ORD-36).
+    /// Chooses a revision when that of the leader workload is not in the cache.
+    ///
+    /// It is normally recreated under the same key, so that no pod restarts. But the spec may have
+    /// changed since. One key would then denote two templates, and Kubernetes would replace leaders
+    /// that count as updated. So a template that visibly differs starts a regular rollout.
     fn instead_of_missing(
         &self,
         lws: &Lws,
@@ -260,7 +271,7 @@ impl Wanted {
         self.get_or_create(lws, revisions, key, occasion, is_changed)
     }
 
-    /// ORD-39: an identical revision of this set is used again; else one is created.
+    /// Reuses an identical revision, as in a rollback, or plans a new one.
     fn get_or_create(
         &self,
         lws: &Lws,
@@ -285,7 +296,6 @@ impl Wanted {
         }
     }
 
-    /// ORD-32: one more than the newest.
     fn next(&self, lws: &Lws, revisions: &[Arc<Revision>], occasion: Occasion) -> NewRevision {
         let numbers = eligible(revisions, &lws.meta.uid).map(|revision| revision.number);
         let number = numbers.max().unwrap_or(0).saturating_add(1);

@@ -1,8 +1,14 @@
-//! Rollout arithmetic: how many groups the leader StatefulSet runs, and which of them are replaced.
+//! Chooses the next step of an Ordinal rollout: the leader StatefulSet's replicas and partition.
 //!
-//! A rollout keeps a *floor* of whole groups. As in a Deployment, two limits follow from it: the
-//! ready groups, and the old groups plus the ready new ones, must not drop below the floor. The
-//! second limit paces the replacement of unready groups, which may only be loading.
+//! The *baseline* is the number of groups before the rollout, and the *floor* is the baseline minus
+//! `maxUnavailable`. As in a Deployment, no step takes either of two counts below the floor:
+//!
+//! - *Serving*: the ready groups. This preserves capacity.
+//! - *Kept*: the old groups, ready or not, plus the ready new ones. This paces the replacement of
+//!   unready groups, which may only be loading.
+//!
+//! An old group at or above the partition is *released*: Kubernetes may delete it at any moment, so
+//! it is in neither count. See `docs/design/rollouts.md` for a worked example.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,25 +18,25 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
 use crate::model::{IntOrPercent, Round};
 
-/// Largest number that an `int32` of the API holds.
+/// The largest value of an `int32` API field.
 pub(super) const API_MAX: u32 = i32::MAX.unsigned_abs();
 
-/// What the user allows, in numbers.
+/// The rolling update configuration, resolved to numbers of groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// Wanted groups (L).
+    /// `spec.replicas`.
     pub desired_replicas: u32,
-    /// The user's partition (P): groups below it keep their revision.
+    /// The partition in the spec. Groups below it keep their revision.
     pub user_partition: u32,
-    /// Groups that may be missing (U).
+    /// `maxUnavailable`, rounded down.
     pub max_unavailable: u32,
     /// `maxUnavailable`, if it is a percentage.
     pub unavailable_percent: Option<u32>,
-    /// Groups that may be there in addition (S), never more than wanted.
+    /// `maxSurge`, rounded up and capped at the desired replicas.
     pub max_surge: u32,
 }
 
-/// ORD-58: a percentage that is none.
+/// An invalid `maxUnavailable` or `maxSurge`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: invalid value {text:?}: neither a number nor a percentage")]
 pub struct BudgetError {
@@ -39,7 +45,10 @@ pub struct BudgetError {
 }
 
 impl Budget {
-    /// ORD-22, ORD-58, ORD-59: the budget of a spec; what is negative counts as zero.
+    /// Resolves the limits of a spec. Negative values count as zero.
+    ///
+    /// # Errors
+    /// Fails if a limit is a string that is not a percentage.
     pub fn of(spec: &LeaderWorkerSetSpec) -> Result<Self, BudgetError> {
         let desired_replicas = not_negative(spec.replicas());
         let unavailable = resolve(
@@ -50,6 +59,8 @@ impl Budget {
         )?;
         let max_surge = resolve("maxSurge", &spec.max_surge(), desired_replicas, Round::Up)?
             .min(desired_replicas);
+        // Both limits can resolve to zero after a change through the scale subresource, which
+        // bypasses validation. No group could ever be replaced, so allow one, as a Deployment does.
         let stands_still = unavailable == 0 && max_surge == 0 && desired_replicas > 0;
         let max_unavailable = if stands_still { 1 } else { unavailable };
         Ok(Self {
@@ -74,6 +85,7 @@ impl Budget {
             .map_or(self.max_unavailable, |percent| {
                 u32::try_from(u64::from(percent) * u64::from(groups) / 100).unwrap_or(u32::MAX)
             });
+        // Without surge, progress requires at least one unavailable group.
         groups.saturating_sub(unavailable.max(u32::from(self.max_surge == 0)))
     }
 
@@ -82,14 +94,16 @@ impl Budget {
         baseline.max(ready.min(self.desired_replicas))
     }
 
-    /// Wanted groups and surge (B).
+    /// Returns the desired replicas plus `maxSurge`.
     pub fn burst_replicas(self) -> u32 {
         self.desired_replicas
             .saturating_add(self.max_surge)
             .min(API_MAX)
     }
 
-    /// ORD-52: groups to run while `unready` of the wanted ones are missing, not ready or not updated.
+    /// Returns how many groups to run while `unready` desired groups are missing, unready or old.
+    ///
+    /// Towards the end of a rollout, surge shrinks to what `maxUnavailable` does not cover.
     pub fn replicas_for(self, unready: u32) -> u32 {
         if unready > self.max_surge {
             return self.burst_replicas();
@@ -99,7 +113,10 @@ impl Budget {
             .min(API_MAX)
     }
 
-    /// ORD-63: leaders that the StatefulSet controller may replace at a time.
+    /// Returns `maxUnavailable` for the leader StatefulSet.
+    ///
+    /// It includes the surge because the StatefulSet counts starting surge leaders as unavailable.
+    /// The partition enforces the actual limit.
     pub fn replaced_at_once(self) -> u32 {
         self.max_unavailable
             .saturating_add(self.max_surge)
@@ -126,14 +143,14 @@ fn resolve(
     })
 }
 
-/// What the leader set has before this pass writes.
+/// The rollout state stored in the leader StatefulSet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Current {
-    /// `spec.replicas` (R).
+    /// Its `spec.replicas`, including surge.
     pub replicas: u32,
     /// Its partition; under `OnDelete`, its replicas.
     pub partition: u32,
-    /// ORD-54: wanted groups as of the last apply.
+    /// `spec.replicas` of the LWS as of the last apply.
     pub desired_replicas: u32,
     /// The recorded baseline of the rollout.
     pub baseline: Option<u32>,
@@ -145,7 +162,7 @@ pub struct Current {
     pub is_edited: bool,
 }
 
-/// What the leader set shall have.
+/// The settings to apply to the leader StatefulSet next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Parameters {
     /// Lowest group index that is updated.
@@ -159,10 +176,10 @@ pub struct Parameters {
     pub on_delete: bool,
 }
 
-/// A group that exists.
+/// The state of an existing group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupState {
-    /// ORD-45: all of its pods serve.
+    /// All of its pods are ready, and it is not being deleted.
     pub is_ready: bool,
     /// Its leader was created from the current template.
     pub is_updated: bool,
@@ -182,10 +199,12 @@ impl GroupState {
     }
 }
 
-/// States of the groups that exist, by index below the replicas of the leader set.
+/// The existing groups below the leader StatefulSet's replica count, by index.
 pub type GroupStates = BTreeMap<u32, GroupState>;
 
-/// Returns what the leader StatefulSet is set to next.
+/// Returns the next step. `current` is `None` if the leader StatefulSet does not exist.
+///
+/// All input comes from cluster objects, so a restarted manager continues where it stopped.
 pub fn parameters(
     budget: Budget,
     current: Option<Current>,
@@ -249,7 +268,9 @@ pub fn replaceable(budget: Budget, applied: Parameters, groups: &GroupStates) ->
             .map(|(index, _)| *index)
             .take(usize::try_from(limit).unwrap_or(usize::MAX))
     };
+    // A group may have failed since the partition was lowered, so check the floor again.
     let spare = rollout.serving(replicas).saturating_sub(rollout.floor);
+    // Deleting a released, unready group lowers neither count.
     let mut indexes: Vec<u32> = old(partition..replicas, false, u32::MAX).collect();
     if on_delete {
         // Missing groups are being replaced already.
@@ -264,7 +285,7 @@ pub fn replaceable(budget: Budget, applied: Parameters, groups: &GroupStates) ->
 
 /// Returns the number of groups that the floor refers to.
 ///
-/// A set can grow for days while the user's partition holds its rollout. The baseline follows, or
+/// An LWS can grow for days while the user's partition holds its rollout. The baseline follows, or
 /// resuming would take down all the added capacity at once.
 fn baseline(budget: Budget, current: Current, template_changed: bool, groups: &GroupStates) -> u32 {
     let is_held = budget.user_partition > 0
@@ -286,7 +307,11 @@ struct Rollout<'a> {
 }
 
 impl Rollout<'_> {
-    /// Returns the first write of a new template. Added and surge groups start on it.
+    /// Returns the step that is written together with a new template.
+    ///
+    /// The partition covers every existing desired group, so the write replaces none of them. It
+    /// also covers the surge groups of an interrupted rollout that the floor depends on. Added
+    /// groups are above it and start on the new template.
     fn start(self) -> Parameters {
         let desired = self.budget.desired_replicas;
         let replicas = if self.replicas < desired {
@@ -304,13 +329,17 @@ impl Rollout<'_> {
         }
     }
 
+    /// Returns the next step for a StatefulSet that already has the current template.
     fn advance(self, current: Current) -> Parameters {
         let desired = self.budget.desired_replicas;
+        // Clamping the partition makes added groups start on the current template.
         let mut partition = current.partition.min(self.replicas);
         if current.is_edited && !current.is_unobserved {
             // Without our webhook, nothing raised the partition together with the edit.
             partition = partition.max(self.safe_partition());
         }
+        // Scaling is a step of its own and releases no group. The next reconcile decides that from
+        // the resized StatefulSet.
         let is_scaled = self.replicas < desired || current.desired_replicas != desired;
         if is_scaled {
             return Parameters {
@@ -319,6 +348,7 @@ impl Rollout<'_> {
                 ..Parameters::default()
             };
         }
+        // Outdated leaders may still look updated and would be counted as serving, so wait.
         if current.is_unobserved {
             return Parameters {
                 partition,
@@ -327,6 +357,8 @@ impl Rollout<'_> {
                 baseline: None,
             };
         }
+        // Choose the replicas first, so that the partition does not rely on a surge group that the
+        // same write removes.
         let replicas = self.next_replicas(partition);
         let next = self.limited_to(replicas);
         let partition = next.next_partition(partition.min(replicas));
@@ -338,6 +370,7 @@ impl Rollout<'_> {
         }
     }
 
+    /// Returns the rollout without the groups that scaling to `replicas` removes.
     fn limited_to(self, replicas: u32) -> Self {
         Self {
             replicas: self.replicas.min(replicas),
@@ -348,6 +381,7 @@ impl Rollout<'_> {
     /// Returns the next replica count. Surge is added only while an old group waits for its turn.
     fn next_replicas(self, partition: u32) -> u32 {
         let desired = self.budget.desired_replicas;
+        // Desired groups are created before surge groups, which compete for the same resources.
         if self.replicas < desired {
             return desired;
         }
@@ -381,6 +415,8 @@ impl Rollout<'_> {
     ///
     /// It does not rise, because updated leaders below it would restart on the old template.
     fn next_partition(self, current: u32) -> u32 {
+        // Failures can push a count below the floor. Steps that do not lower it further are still
+        // allowed, so that a broken revision can be replaced.
         let serving = self.floor.min(self.serving(current));
         let kept = self.floor.min(self.kept(current));
         lowest(self.budget.user_partition..current, |partition| {
@@ -389,6 +425,9 @@ impl Rollout<'_> {
     }
 
     /// Returns whether an unready old group may be replaced although the partition cannot reach it.
+    ///
+    /// Such a group consumes `maxUnavailable`, so the partition cannot pass the ready groups above
+    /// it, and the rollout would deadlock. Replacing it first costs no serving capacity.
     fn skips_ahead(self, partition: u32) -> bool {
         let held = self.budget.user_partition;
         let broken = count_others(self.groups, held..partition, |group| {
@@ -411,11 +450,14 @@ impl Rollout<'_> {
     }
 
     /// Counts the old or missing groups below `partition`, plus the ready new groups.
+    ///
+    /// A missing group counts as old because the StatefulSet recreates it from the old template.
     fn kept(self, partition: u32) -> u32 {
         count_others(self.groups, 0..partition, |group| group.is_updated)
             .saturating_add(self.done())
     }
 
+    /// Counts the groups that are updated and ready.
     fn done(self) -> u32 {
         count(self.groups, 0..self.replicas, GroupState::is_done)
     }

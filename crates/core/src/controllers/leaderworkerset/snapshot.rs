@@ -1,4 +1,4 @@
-//! What a plan for a set is made from: its objects in the cache at one moment.
+//! Collects the cached objects that a LeaderWorkerSet reconcile reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,24 +13,24 @@ use crate::model::{
     Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid, VolumeClaim,
 };
 
-/// A set and everything that its plan and its status are decided from.
+/// A LeaderWorkerSet and its related objects at one point in time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Snapshot {
-    /// The set.
+    /// The LeaderWorkerSet.
     pub lws: Arc<Lws>,
-    /// The StatefulSet under the name of the set, whosoever it is.
+    /// The StatefulSet with the LWS's name, regardless of its owner.
     pub leader_set: Option<Arc<StatefulSet>>,
-    /// The Deployment under the name of the set, whosoever it is.
+    /// The Deployment with the LWS's name, regardless of its owner.
     pub deployment: Option<Arc<Deployment>>,
     /// ReplicaSets that this Deployment controls.
     pub replica_sets: BTreeSet<Uid>,
-    /// All pods of the set; only looked for when a Hash leader is gated (HASH-40).
+    /// All leaders and workers. Empty unless a Hash leader is gated.
     pub pods: Vec<Arc<Pod>>,
-    /// Gated Hash leaders that have a Service of their own (GATE-4).
+    /// Gated Hash leaders whose per-group Service exists.
     pub served: BTreeSet<Uid>,
-    /// The Service under the name of the set, whosoever it is.
+    /// The Service with the LWS's name, regardless of its owner.
     pub service: Option<Arc<Service>>,
-    /// PersistentVolumeClaims that have the name label of the set.
+    /// PersistentVolumeClaims that have the name label of the LWS.
     pub claims: Vec<Arc<VolumeClaim>>,
     /// The retention policy of the live spec. It also applies while `lws` holds the previous
     /// revision because the new template is rejected. With `None`, no claim is changed.
@@ -39,19 +39,19 @@ pub struct Snapshot {
     pub orphans: Orphans,
     /// Leader pods, by name.
     pub leaders: Vec<Arc<Pod>>,
-    /// StatefulSets that carry the name of the set as label, by name.
+    /// StatefulSets that have the name label of the LWS, by name.
     pub stateful_sets: BTreeMap<Arc<str>, Arc<StatefulSet>>,
-    /// ControllerRevisions that carry the name of the set as label, by name.
+    /// ControllerRevisions that have the name label of the LWS, by name.
     pub revisions: Vec<Arc<Revision>>,
     /// The last apply of the leader workload. The runtime fills this in.
     pub applied: Option<Applied>,
-    /// Why a child is missing. The manager fills this in from events, which are not cached.
+    /// The cause of a missing child. The manager fills this in from events, which are not cached.
     pub create_failure: Option<CreateFailure>,
-    /// Who schedules, and the objects that tell it of gangs; only looked for when `spec.scheduling` is set.
+    /// The gang scheduling provider and its objects, if `spec.scheduling` is set.
     pub gangs: Gangs,
 }
 
-/// Takes the set `key` from the cache; `None` if it is gone.
+/// Takes a snapshot of the LeaderWorkerSet `key`. Returns `None` if it is not cached.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
     let lws = cache.set(key)?.clone();
     let stateful_sets = cache
@@ -120,7 +120,7 @@ mod tests {
     use crate::controllers::leaderworkerset::tests::fixture::{demo_with, running};
 
     #[test]
-    fn ord_14_a_snapshot_holds_what_carries_the_name_of_the_set() {
+    fn snapshot_contains_the_objects_of_the_lws() {
         let mut wanted = running(demo_with(json!({})), (2, 0), "NN");
         let mut cache = Cache::default();
         let key = wanted.lws.key();
@@ -145,12 +145,12 @@ mod tests {
         let mut observed = observe(key, &cache).unwrap();
         assert!(
             observed.stateful_sets.remove(&key.name).is_some(),
-            "the leader set carries the name as well"
+            "the leader StatefulSet has the name label too"
         );
         // The leaders of the fixture have no owner.
         assert_ne!(std::mem::take(&mut observed.orphans), Orphans::default());
         assert!(observed.retention.take().is_some());
-        // No worker pod is cached, whatever the status of the StatefulSets says.
+        // No worker pod is cached, which overrides the status of the StatefulSets.
         for sts in wanted.stateful_sets.values_mut() {
             Arc::make_mut(sts).status.available = 0;
         }

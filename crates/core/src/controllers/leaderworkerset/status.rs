@@ -1,7 +1,7 @@
-//! What follows a plan: the status of the set, and once a rollout is over, the end of what it left behind (ORD-20 steps 14 and 15).
+//! Plans the status update of a LeaderWorkerSet and the cleanup after a rollout.
 //!
-//! Decides from the snapshot of the plan and from what became of its steps. The status is written only if it changed, also after a failure (ORD-23);
-//! nothing is removed after one.
+//! A changed status is written even if an earlier write failed, so that it never goes stale.
+//! Cleanup requires a reconcile without failures.
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -11,7 +11,7 @@ use super::leader_workload::Workload;
 use super::plan::{Basis, Counted, SetPlan};
 use super::plan_builder::write_counts;
 use super::snapshot::Snapshot;
-use super::{Applied, events, hash, health, status_builder};
+use super::{Applied, hash, health, status_builder};
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, wire};
 use crate::plan::conditions::Cause;
@@ -21,16 +21,16 @@ use crate::plan::{Intent, Propagation, Step, Subresource, Why};
 use crate::resources::dry_run;
 use crate::resources::status::lws_status_patch;
 
-/// What is to be done after a plan.
+/// The writes that conclude a reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Report {
-    /// The status, then what is obsolete.
+    /// The status patch, then the removal of obsolete revisions and restart counts.
     pub steps: Vec<Step>,
-    /// KRS-57: what the leader set is known to be after the pass.
+    /// The last apply of the leader workload, if its result is known.
     pub applied: Option<Applied>,
 }
 
-/// ORD-20 steps 14 and 15, after the steps of `plan` came to `outcome`.
+/// Plans the status update and cleanup from the `outcome` of executing `plan`.
 pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Timestamp) -> Report {
     let Some(basis) = &plan.basis else {
         return Report::default();
@@ -86,7 +86,8 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
     let is_update_done = is_clean && state.is_update_done;
     let mut steps = Vec::from_iter(write_status(snapshot, basis, outcome, decided, warnings));
     if is_update_done {
-        // A write of the status changes the version that the counts were read from; they go in the pass that it wakes.
+        // A status write changes the resource version, so this patch would conflict. The reconcile
+        // that the status write triggers prunes the counts instead.
         let counts = if steps.is_empty() {
             obsolete_counts(snapshot, basis)
         } else {
@@ -103,7 +104,7 @@ pub fn report(snapshot: &Snapshot, plan: &SetPlan, outcome: &Outcome, now: Times
     }
 }
 
-/// ORD-109.
+/// Returns the status patch with its events, or `None` if the status is unchanged.
 fn write_status(
     snapshot: &Snapshot,
     basis: &Basis,
@@ -115,6 +116,7 @@ fn write_status(
     if decided.status == lws.status {
         return None;
     }
+    // If this reconcile patched the LWS, the cached resource version would conflict.
     let written = basis
         .set_step
         .and_then(|step| outcome.responses.get(step)?.as_ref());
@@ -135,7 +137,7 @@ fn write_status(
     step.on_success.extend(
         decided
             .event
-            .map(|(reason, text)| events::conditions_changed(lws, reason, text)),
+            .map(|(reason, text)| Notice::normal(lws, reason, Action::Update, text)),
     );
     step.on_success.extend(decided.warning);
     step.on_success.extend(warnings);
@@ -143,8 +145,11 @@ fn write_status(
     Some(step)
 }
 
-/// ORD-40: below a partition, which the next change of the set may bring, Kubernetes makes pods of the StatefulSet's `currentRevision`. It moves only
-/// some time after the last leader is updated, and until then a leader of the old template would find its revision gone and get no workers.
+/// Returns whether Kubernetes can no longer create a leader from an old template.
+///
+/// Below the partition, which the next edit may raise, a StatefulSet creates pods from its
+/// `currentRevision`. That field lags behind the last leader update. A leader created from it would
+/// get no workers if its LWS revision were already deleted.
 fn no_leader_is_made_of_an_old_template(
     snapshot: &Snapshot,
     basis: &Basis,
@@ -162,7 +167,6 @@ fn no_leader_is_made_of_an_old_template(
     }
 }
 
-/// ORD-40.
 fn obsolete_revisions(snapshot: &Snapshot, basis: &Basis) -> impl Iterator<Item = Step> {
     let set = &snapshot.lws.meta.uid;
     let obsolete = move |revision: &&Revision| {
@@ -188,7 +192,7 @@ fn obsolete_revisions(snapshot: &Snapshot, basis: &Basis) -> impl Iterator<Item 
         })
 }
 
-/// FAIL-77.
+/// Drops the restart counts of old revisions.
 fn obsolete_counts(snapshot: &Snapshot, basis: &Basis) -> Option<Step> {
     let mut counts = RestartCounts::of(&snapshot.lws).ok()?;
     counts
@@ -196,7 +200,6 @@ fn obsolete_counts(snapshot: &Snapshot, basis: &Basis) -> Option<Step> {
         .then(|| write_counts(&snapshot.lws, &counts, Why::CountsObsolete))
 }
 
-/// ORD-100.
 fn replicas(leader_set: &Value) -> i32 {
     let replicas = leader_set
         .pointer("/status/replicas")
@@ -206,8 +209,10 @@ fn replicas(leader_set: &Value) -> i32 {
         .unwrap_or(0)
 }
 
-/// What was applied before, if this pass wrote nothing. A write without an answer may have been done: nothing is known then, and the next one
-/// goes only where the cache shows what is there.
+/// Returns the apply record for the next reconcile.
+///
+/// A write without a response may still have succeeded. The record is then dropped, which makes the
+/// next apply conditional on the cached resource version.
 fn known(
     snapshot: &Snapshot,
     plan: &SetPlan,
@@ -224,7 +229,8 @@ fn known(
         .and_then(|answer| applied(answer, basis))
 }
 
-/// Whether the answer is that to a write of this pass. A create that found the object there tells no success, and what it found may differ.
+/// Returns whether this reconcile wrote the workload. A create that finds an existing object also
+/// yields a response, with possibly different content, but emits no success event.
 fn was_written(plan: &SetPlan, basis: &Basis, outcome: &Outcome) -> bool {
     let workload = basis.workload.as_ref();
     let step = workload.and_then(|workload| plan.plan.steps.get(workload.step?));

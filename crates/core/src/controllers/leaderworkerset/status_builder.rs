@@ -1,7 +1,7 @@
-//! Status of a set (ORD-100 … ORD-110): numbers, conditions, and what a change of them is called.
+//! Builds the replica counts and conditions of a LeaderWorkerSet's status.
 //!
-//! Decides from what was counted, the stored status and the time. Conditions are processed in one pass, in their order; nothing is taken from objects
-//! that are not the set's own. What is counted differs by identity: here the groups of an Ordinal set, in `hash` those of a Hash set.
+//! Each identity summarizes its groups in a [`State`] (Ordinal here, Hash in `hash::status`), which
+//! is then merged into the stored status.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -18,24 +18,24 @@ pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const UNSCHEDULABLE: &str = "GroupUnschedulable";
 const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more replicas";
 
-/// ORD-103: sums over the groups of a set.
+/// Numbers of Ordinal groups. A *desired* group has an index below `spec.replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 struct Sums {
-    /// Exhausted groups (D).
+    /// Groups that have exhausted their restart budget.
     exhausted: u32,
-    /// … below the wanted replicas (Dd).
+    /// Desired groups that are exhausted.
     exhausted_wanted: u32,
     /// Ready groups, surge included.
     ready: u32,
     /// Updated groups, surge included.
     updated: u32,
-    /// Wanted groups that are ready and not exhausted (Rn).
+    /// Desired groups that are ready and not exhausted.
     serving: u32,
-    /// Wanted groups from the user's partition on (C).
+    /// Desired groups at or above the user's partition.
     to_update: u32,
-    /// … of the current revision (N).
+    /// The groups in `to_update` that are updated.
     to_update_updated: u32,
-    /// … that are ready as well (NR).
+    /// The groups in `to_update` that are updated and ready.
     to_update_done: u32,
 }
 
@@ -63,29 +63,28 @@ impl Sums {
         self
     }
 
-    /// ORD-105: a group is to be replaced.
     fn is_rolling(self) -> bool {
         self.to_update_updated < self.to_update
     }
 
-    /// ORD-105: every wanted group serves, in the revision that it shall have.
+    /// Returns whether all desired groups are ready, and those from the partition on are updated.
     fn is_all_ready(self, budget: Budget) -> bool {
         self.serving == budget.desired_replicas && self.to_update_done == self.to_update
     }
 
-    /// ORD-105: something is still on its way.
+    /// Returns whether a group can still become updated or ready without user action.
     fn is_progressing(self, budget: Budget) -> bool {
         self.is_rolling()
             || self.serving.saturating_add(self.exhausted_wanted) < budget.desired_replicas
     }
 
-    /// ORD-106: older revisions are of no use any more.
+    /// Returns whether no desired group needs an old revision any more.
     fn is_update_done(self, budget: Budget) -> bool {
         budget.user_partition == 0 && self.to_update_done == budget.desired_replicas
     }
 }
 
-/// A condition as it is to be, without its history.
+/// A condition without its transition time and generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Wanted {
     kind: &'static str,
@@ -138,7 +137,7 @@ pub(super) const NOT_UPDATING: Wanted = fails(
     "No rolling update is in progress",
 );
 
-/// ORD-105: conditions to set, in order; `Degraded` is the last one.
+/// Returns the conditions to set, in order, with `Degraded` last.
 fn wanted(sums: Sums, budget: Budget) -> Vec<Wanted> {
     let mut list = if sums.is_rolling() {
         vec![UPDATING, PROGRESSING]
@@ -162,7 +161,7 @@ fn wanted(sums: Sums, budget: Budget) -> Vec<Wanted> {
     list
 }
 
-/// ORD-107: sets one condition; tells whether that changed anything.
+/// Sets a condition and returns whether it changed.
 fn set(conditions: &mut Vec<Condition>, wanted: Wanted, generation: i64, now: Timestamp) -> bool {
     let new = Condition {
         type_: wanted.kind.to_owned(),
@@ -216,7 +215,7 @@ fn clear_others(conditions: &mut [Condition], current: &[Wanted], now: Timestamp
     }
 }
 
-/// What was counted, and what follows from it.
+/// A summary of the groups that does not depend on their identity.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct State {
     /// Groups that exist.
@@ -225,23 +224,23 @@ pub(super) struct State {
     pub ready: i32,
     /// Groups of the current revision.
     pub updated: i32,
-    /// Groups that are wanted.
+    /// `spec.replicas`.
     pub desired: u32,
-    /// A group has used up its restart budget.
+    /// A group has exhausted its restart budget.
     pub is_degraded: bool,
     /// Conditions to set, in order; `Degraded` is the last one.
     pub conditions: Vec<Wanted>,
-    /// ORD-106: older revisions are of no use any more.
+    /// The rollout is complete, so old revisions can be deleted.
     pub is_update_done: bool,
     /// Leaders that the scheduler cannot place, surge groups included.
     pub unschedulable: usize,
-    /// Why a child cannot be created or updated.
+    /// The reason that a child cannot be created or updated.
     pub failure: Option<Cause>,
-    /// Why the desired state cannot be reached without a user.
+    /// The reason that the desired state cannot be reached without user action.
     pub stalled: Option<Cause>,
 }
 
-/// ORD-100 … ORD-106: the state of an Ordinal set. `replicas` are those that the leader set reports.
+/// Summarizes Ordinal groups. `replicas` is `status.replicas` of the leader StatefulSet.
 pub(super) fn of_groups(groups: &[Group], budget: Budget, replicas: i32) -> State {
     let sums = Sums::of(groups, budget);
     State {
@@ -258,18 +257,18 @@ pub(super) fn of_groups(groups: &[Group], budget: Budget, replicas: i32) -> Stat
     }
 }
 
-/// The status that a set shall have.
+/// The desired status and the events to emit once it is written.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Decided {
-    /// The whole status.
     pub status: LeaderWorkerSetStatus,
-    /// ORD-108: reason and text of the event about changed conditions.
+    /// Reason and message of the event about changed conditions.
     pub event: Option<(&'static str, String)>,
     /// The event about a changed number of unschedulable groups.
     pub warning: Option<Notice>,
 }
 
-/// ORD-107, ORD-108, HASH-73. After a failure (`is_clean` false) the generation does not count as observed (ORD-23).
+/// Merges `state` into the stored status. `observedGeneration` advances only if `is_observed`, so
+/// that clients do not mistake a spec that failed to apply for one that is in effect.
 pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -> Decided {
     let generation = lws.meta.generation;
     let mut conditions = lws.status.conditions.clone();
@@ -317,7 +316,7 @@ pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -
     }
 }
 
-/// ORD-102: set once, so that a selector that somebody relies on never changes.
+/// Returns the leader selector. A stored one is kept, because autoscalers rely on it.
 fn selector(lws: &Lws) -> String {
     let stored = &lws.status.hpa_pod_selector;
     if stored.is_empty() {

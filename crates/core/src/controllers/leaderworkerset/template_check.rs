@@ -1,4 +1,4 @@
-//! Keeps a set on its previous revision while the API server rejects the new template.
+//! Keeps an LWS on its previous revision while the API server rejects the new template.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ impl Pass<'_> {
     }
 }
 
-/// Plans a set. If its template is known to be rejected, the previous revision is reconciled
+/// Plans an LWS. If its template is known to be rejected, the previous revision is reconciled
 /// instead, so that scaling and repairs continue. The status still refers to the spec.
 pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {
     let lws = &*snapshot.lws;

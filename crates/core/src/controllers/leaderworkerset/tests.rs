@@ -1,4 +1,4 @@
-//! Passes over a set: what is written for a snapshot, and what follows from how that went.
+//! Complete reconciles of a LeaderWorkerSet: from a snapshot to writes, events and status.
 
 mod blocked;
 pub(crate) mod fixture;

@@ -1,4 +1,9 @@
-//! The baseline of a rollout with Hash identity, and how it widens the Deployment's budget.
+//! Keeps a scale-up from blocking a rollout with Hash identity.
+//!
+//! A Deployment subtracts `maxUnavailable` from its new replica count. On a full cluster the added
+//! groups stay pending, so it would never delete the old groups whose resources they need. The
+//! controller therefore records the *baseline*, the number of groups before the rollout, and raises
+//! `maxUnavailable` so that the minimum of ready groups refers to the baseline.
 
 use lws_api::names::label;
 use serde_json::{Value, json};

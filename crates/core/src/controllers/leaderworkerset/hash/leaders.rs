@@ -1,4 +1,4 @@
-//! What a leader of a Hash set counts as (reconcile-hash section 1).
+//! Classifies and counts the leader pods of a LeaderWorkerSet with Hash identity.
 
 use std::sync::Arc;
 
@@ -6,21 +6,20 @@ use lws_api::names::label;
 
 use crate::model::Pod;
 
-/// What a leader counts as.
+/// The lifecycle state of a leader pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// Its restart budget is used up; it is retained, mostly terminating.
+    /// Out of restart budget. The pod is retained, usually while terminating, and keeps its slot.
     Exhausted,
-    /// On its way out.
+    /// Being deleted.
     Terminating,
-    /// Held back from scheduling.
+    /// Waiting behind the replacement scheduling gate.
     Gated,
-    /// Free to run.
+    /// Past the gate: schedulable or running.
     Admitted,
 }
 
 impl Standing {
-    /// What `leader` counts as.
     pub(crate) fn of(leader: &Pod) -> Self {
         if leader.is_exhausted() {
             Self::Exhausted
@@ -33,18 +32,18 @@ impl Standing {
         }
     }
 
-    /// The group lives, or will.
+    /// Returns whether the group is running or is expected to run.
     pub(crate) fn is_live(self) -> bool {
         matches!(self, Self::Gated | Self::Admitted)
     }
 
-    /// HASH-65: the group keeps its restart count.
+    /// Returns whether the group's restart count is still unavailable to a replacement.
     pub(crate) fn owns_count(self) -> bool {
         self != Self::Terminating
     }
 }
 
-/// Leaders of one revision by standing, as far as they are counted.
+/// Numbers of leaders by state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(super) struct Tally {
     pub exhausted: usize,
@@ -68,13 +67,12 @@ impl Tally {
         tally
     }
 
-    /// Leaders that take a group's place: A + E of HASH-40.
+    /// Returns the number of replica slots that are taken.
     pub fn occupied(self) -> usize {
         self.exhausted.saturating_add(self.admitted)
     }
 }
 
-/// Leaders of one revision.
 pub(super) fn of_revision<'a>(
     leaders: &'a [Arc<Pod>],
     revision: &'a str,
@@ -84,12 +82,13 @@ pub(super) fn of_revision<'a>(
         .filter(move |leader| leader.meta.label(label::REVISION) == revision)
 }
 
-/// HASH-40, HASH-68: older leaders come first.
+/// Returns a sort key that puts older leaders first. The name breaks ties within a second.
 pub(super) fn age(leader: &Pod) -> impl Ord {
     (leader.meta.created, leader.key().clone())
 }
 
-/// HASH-55: the ReplicaSet that made a leader, of which one revision may have several.
+/// Identifies a leader's ReplicaSet by revision and pod template hash. A revision can have several
+/// ReplicaSets, for example after `kubectl rollout restart`.
 pub(super) fn made_by(leader: &Pod) -> (&str, &str) {
     (
         leader.meta.label(label::REVISION),
@@ -97,7 +96,9 @@ pub(super) fn made_by(leader: &Pod) -> (&str, &str) {
     )
 }
 
-/// HASH-68 (b): whether the exhausted leader `given_up` has no place among `replicas` groups of its ReplicaSet, the older ones being served first.
+/// Returns whether an exhausted leader no longer fits into `replicas` slots of its ReplicaSet.
+///
+/// Admitted leaders get their slots first, then exhausted ones from oldest to newest.
 pub(crate) fn surplus(leaders: &[Arc<Pod>], given_up: &Pod, replicas: usize) -> bool {
     let of_set = || {
         let leaders = leaders.iter();
@@ -114,7 +115,8 @@ pub(crate) fn surplus(leaders: &[Arc<Pod>], given_up: &Pod, replicas: usize) -> 
         .any(|leader| leader.meta.uid == given_up.meta.uid)
 }
 
-/// HASH-55, HASH-68 (a): a change outside the revision makes a new ReplicaSet, whose leaders replace those that were given up as a new revision would.
+/// Returns whether a newer ReplicaSet of the same revision supersedes an exhausted leader, as a new
+/// revision would.
 pub(crate) fn is_replaced(leaders: &[Arc<Pod>], given_up: &Pod) -> bool {
     let replaces = |leader: &Arc<Pod>| {
         let (revision, template) = made_by(leader);

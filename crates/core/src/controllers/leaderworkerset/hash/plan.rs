@@ -1,13 +1,13 @@
-//! What is written for a Hash set (HASH-12), gates of leaders included.
+//! Plans the writes for a LeaderWorkerSet with Hash identity.
 //!
-//! The gates are lifted here and not in the runs of the groups, so that the leaders of one set are decided on one at a time, and never before the
-//! cache shows what the last pass did (HASH-44).
+//! Leader scheduling gates are removed here because groups are reconciled concurrently and could
+//! each take the same free slot. Reconciles of one LWS are serialized, and each waits until the
+//! cache has observed the writes of the previous one.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::SubdomainPolicy;
 use lws_api::names::{annotation, label};
 
 use super::baseline::{apply_baseline, baseline};
@@ -24,19 +24,19 @@ use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::plan::{IfFailed, Why, scheduling_gate};
 use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
 
-/// HASH-42: a net for missed events.
+/// Requeue interval while a leader is gated, in case a watch event is missed.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// What the status goes by, apart from the snapshot.
+/// The Hash-specific input of the status.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::controllers::leaderworkerset) struct Counted {
-    /// Wanted groups.
+    /// Desired number of groups.
     pub replicas: u32,
-    /// The Deployment of the snapshot is ours.
+    /// The LWS controls, or is adopting, the Deployment in the snapshot.
     pub is_deployment_ours: bool,
 }
 
-/// HASH-12 steps 1 to 6.
+/// Plans restart counts, gates, the revision, gang objects, the Deployment and the Service.
 pub(in crate::controllers::leaderworkerset) fn plan(
     snapshot: &Snapshot,
     now: Timestamp,
@@ -90,7 +90,7 @@ impl<'a> Hash<'a> {
         SetPlan::new(plan, basis)
     }
 
-    /// HASH-12 steps 5 and 6.
+    /// Writes the Deployment and the shared Service.
     fn write_leaders(&mut self, membership: Option<&Membership>) -> Written {
         let mut desired = leader_deployment(&LeaderDeployment {
             lws: self.pass.lws,
@@ -101,14 +101,12 @@ impl<'a> Hash<'a> {
         });
         apply_baseline(&mut desired, self.budget, self.baseline);
         let workload = self.pass.write_workload(desired, Vec::new());
-        match self.pass.lws.spec.subdomain_policy() {
-            SubdomainPolicy::Shared => self.pass.ensure_service(),
-            SubdomainPolicy::UniquePerReplica => {}
-        }
+        self.pass.ensure_service();
         workload
     }
 
-    /// HASH-40, HASH-42: the leaders that may go; tells of those that wait for others to end.
+    /// Returns the leaders to ungate, and emits an event for each that waits for terminating
+    /// groups.
     fn admitted(&mut self) -> Vec<&'a Arc<Pod>> {
         let (snapshot, lws) = (self.pass.snapshot, self.pass.lws);
         let deployment = self.pass.workload.ours();
@@ -137,7 +135,9 @@ impl<'a> Hash<'a> {
         admitted
     }
 
-    /// HASH-69, then HASH-41 (1): one write for both, before any leader goes.
+    /// Prunes restart counts and transfers them to `admitted`. Returns the index of the step.
+    ///
+    /// This must succeed before a gate is removed, or the group would start with a fresh budget.
     fn write_counts(&mut self, admitted: &[&Arc<Pod>]) -> Option<usize> {
         let (lws, leaders) = (self.pass.lws, &self.pass.snapshot.leaders);
         let mut counts = self.pass.counts()?;
@@ -164,7 +164,8 @@ impl<'a> Hash<'a> {
     }
 }
 
-/// The leader is made by our Deployment, and has its own Service and its PodGroups if it needs them (GATE-4).
+/// Returns whether the leader belongs to the LWS's Deployment and has the Service and PodGroups
+/// that it needs before it is scheduled.
 fn is_prepared(snapshot: &Snapshot, leader: &Pod) -> bool {
     let is_ours = leader
         .meta

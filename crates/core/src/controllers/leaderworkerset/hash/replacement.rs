@@ -1,7 +1,13 @@
-//! Which gated leaders of a Hash set may be scheduled (HASH-40).
+//! Decides which gated Hash leaders may be scheduled.
 //!
-//! Decides on all of them at once, from all pods of the set: decisions made one by one from old snapshots could let two leaders go where one may
-//! (HASH-44). Says nothing about how a leader is let go.
+//! A ReplicaSet replaces a leader as soon as it starts terminating, while its group still holds
+//! resources. New leaders therefore start with a scheduling gate. One is admitted if:
+//!
+//! 1. its revision is current, or the rollout still depends on old groups,
+//! 2. its ReplicaSet has a free slot, and
+//! 3. it does not have to wait for another group to release its resources.
+//!
+//! All gated leaders are decided from one snapshot, so two never take the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,43 +18,45 @@ use lws_api::names::{annotation, label};
 use super::leaders::{Standing, Tally, age, made_by};
 use crate::model::Pod;
 
-/// What the decision goes by.
+/// The pods and limits of a LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Question<'a> {
-    /// All pods of the set.
+    /// All leaders and workers.
     pub pods: &'a [Arc<Pod>],
-    /// Revision of the Deployment, empty if there is none of ours.
+    /// Revision of the Deployment; empty if the LWS controls none.
     pub revision: &'a str,
-    /// Wanted groups.
+    /// Desired number of groups.
     pub replicas: usize,
-    /// Most groups that the Deployment lets live at once: the wanted ones and the surge.
+    /// Desired groups plus `maxSurge`.
     pub most: usize,
-    /// Fewest ready groups that it leaves: the wanted ones without those that may be missing.
+    /// Number of groups that the Deployment keeps ready during a rollout.
     pub fewest: usize,
-    /// When a replacement may compete with what it replaces.
+    /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
 }
 
-/// What is decided about a gated leader.
+/// The decision about one gated leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// It may be scheduled.
+    /// Remove the gate.
     Admit,
-    /// Steps A and B: it is of another revision and about to be removed, or its ReplicaSet has enough groups.
+    /// Keep the gate: the leader is outdated and about to be deleted, or has no free slot.
     Hold,
-    /// Step C: it waits until groups are gone.
+    /// Keep the gate until other groups are gone.
     Defer {
-        /// How many groups are in the way.
+        /// Number of blocking groups.
         groups: usize,
     },
 }
 
-/// HASH-40: a verdict on each gated leader, by rank.
+/// Returns a decision for each gated leader, in order of priority.
 pub(super) fn decide<'a>(question: &Question<'a>) -> Vec<(&'a Arc<Pod>, Verdict)> {
     let ranked = ranked(question);
     if ranked.is_empty() {
         return Vec::new();
     }
+    // A replacement is not tied to a particular predecessor, so each blocking group holds back one
+    // leader from the end of the queue. The others, such as those of a scale-up, need not wait.
     let blocking = blocking_groups(question);
     let free = ranked.len().saturating_sub(blocking);
     let verdicts = ranked.into_iter().enumerate();
@@ -66,19 +74,18 @@ pub(super) fn decide<'a>(question: &Question<'a>) -> Vec<(&'a Arc<Pod>, Verdict)
         .collect()
 }
 
-/// What steps A and B give a gated leader.
+/// The replica slot available to a gated leader, in order of priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
-    /// It is of the wanted revision.
+    /// A slot in the current revision.
     New,
-    /// It replaces an old group that stays for the time being.
+    /// The slot of a failed old group that the rollout still depends on.
     Old,
-    /// It has none.
     None,
 }
 
-/// All gated leaders, those first that pass steps A and B, then by age. HASH-55: without the first, leaders that are held anyway could take the
-/// ranks of those that need to go.
+/// Sorts the gated leaders by slot, then by age. By age alone, leaders that are held anyway could
+/// starve those that have a slot.
 fn ranked<'a>(question: &Question<'a>) -> Vec<(&'a Arc<Pod>, Place)> {
     let mut tallies: BTreeMap<(&str, &str), Tally> = BTreeMap::new();
     let mut gated = Vec::new();
@@ -110,8 +117,10 @@ fn ranked<'a>(question: &Question<'a>) -> Vec<(&'a Arc<Pod>, Place)> {
     ranked
 }
 
-/// HASH-58: as long as new groups do not become ready, the Deployment takes no old one away, and one that fails is replaced. Else a rollout that is stuck
-/// would lose one old group after the other. (better than upstream, which holds all leaders of other revisions)
+/// Returns whether the Deployment must keep all old groups until more new ones are ready.
+///
+/// A failed old group is then replaced on its own revision. Otherwise a stuck rollout would lose
+/// its serving groups one by one.
 fn keeps_old_groups(question: &Question<'_>) -> bool {
     let live = || leaders(question.pods).filter(|leader| Standing::of(leader).is_live());
     let coming = live()
@@ -128,7 +137,7 @@ fn is_desired(leader: &Pod, revision: &str) -> bool {
     !revision.is_empty() && leader.meta.label(label::REVISION) == revision
 }
 
-/// B of HASH-40 step C.
+/// Counts the groups that each hold back one replacement.
 fn blocking_groups(question: &Question<'_>) -> usize {
     match question.policy {
         GroupReplacementPolicy::Immediate => leaders(question.pods)
@@ -140,8 +149,10 @@ fn blocking_groups(question: &Question<'_>) -> usize {
     }
 }
 
-/// Groups that are about to end: a ReplicaSet makes new leaders before another one, told at the same time, has ended old ones. Nobody ends a leader that
-/// was taken out of its ReplicaSet.
+/// Counts the groups that are about to be deleted.
+///
+/// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
+/// Leaders without a controller are excluded because nothing will delete them.
 fn surplus_groups(question: &Question<'_>) -> usize {
     leaders(question.pods)
         .filter(|leader| Standing::of(leader).is_live() && leader.meta.owner.is_some())
@@ -149,11 +160,12 @@ fn surplus_groups(question: &Question<'_>) -> usize {
         .saturating_sub(question.most)
 }
 
-/// Groups that have a pod but no live leader.
+/// Counts the groups that still have a pod but no live leader.
 fn torn_down_groups(pods: &[Arc<Pod>]) -> usize {
     let by_name: BTreeMap<&str, &str> = leaders(pods)
         .map(|leader| (&*leader.key().name, leader.meta.label(label::GROUP_INDEX)))
         .collect();
+    // A group is identified by its index (`true`), or else by its leader's name (`false`).
     let group = |pod: &'_ Arc<Pod>| -> (String, bool) {
         let index = pod.meta.label(label::GROUP_INDEX);
         if !index.is_empty() {
@@ -173,7 +185,6 @@ fn torn_down_groups(pods: &[Arc<Pod>]) -> usize {
     present.difference(&live).count()
 }
 
-/// The leader that a pod names.
 fn leader_name(pod: &Pod) -> &str {
     let named = pod.meta.annotation(annotation::LEADER_NAME);
     if pod.is_leader() || named.is_empty() {

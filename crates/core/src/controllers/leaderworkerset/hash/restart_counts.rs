@@ -1,4 +1,7 @@
-//! Restart counts of a Hash set: they follow the slot, not the name of a group (HASH-65, HASH-66, HASH-69).
+//! Carries restart counts across the recreation of Hash groups.
+//!
+//! A recreated group gets a new index. It inherits the count of a deleted group, or it would never
+//! reach `maxGroupRestarts`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +13,7 @@ use crate::controllers::leaderworkerset::rollout::Budget;
 use crate::model::Pod;
 use crate::model::restart_counts::RestartCounts;
 
-/// HASH-65: keys whose count belongs to a group that is there.
+/// Returns the keys of the counts that belong to existing groups.
 pub(super) fn owned(leaders: &[Arc<Pod>]) -> BTreeSet<String> {
     let owners = leaders
         .iter()
@@ -25,7 +28,7 @@ fn key(leader: &Pod) -> String {
     )
 }
 
-/// HASH-69: forgets counts that no replacement can take over any more; tells whether anything changed.
+/// Drops the counts that no replacement can inherit. Returns whether any changed.
 pub(super) fn prune(
     counts: &mut RestartCounts,
     leaders: &[Arc<Pod>],
@@ -36,19 +39,20 @@ pub(super) fn prune(
     counts.keep_highest(revision, &owned(leaders), keep)
 }
 
-/// HASH-69: places that a replacement may still come to.
+/// Counts the slots that a replacement can still fill.
 fn kept(tally: Tally, budget: Budget) -> usize {
     let number = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
     let (wanted, most) = (
         number(budget.desired_replicas),
         number(budget.burst_replicas()),
     );
+    // The ReplicaSet creates a gated leader for each exhausted one. Only the rest can be surge.
     let pending = tally.gated.saturating_sub(tally.exhausted);
     let limit = wanted.max(most.min(tally.occupied().saturating_add(pending)));
     limit.saturating_sub(tally.occupied())
 }
 
-/// HASH-65: `leader` takes over the highest count that no group of its revision has; tells whether anything changed.
+/// Gives `leader` the highest unowned count of its revision. Returns whether any count changed.
 pub(super) fn hand_over(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
     let revision = leader.meta.label(label::REVISION);
     counts.hand_over(

@@ -1,4 +1,7 @@
-//! Status of a Hash set (HASH-71, HASH-72): the Deployment's numbers, which count whole groups, and what its leaders say.
+//! Derives the status of a LeaderWorkerSet with Hash identity.
+//!
+//! A readiness gate keeps each leader unready until its workers are ready, so the Deployment's
+//! replica counts describe whole groups.
 
 use std::sync::Arc;
 
@@ -13,7 +16,8 @@ use crate::controllers::leaderworkerset::status_builder::{
 };
 use crate::model::{Deployment, DeploymentStatus, Pod};
 
-/// The state of a Hash set that shall have the revision `revision_key`; `written` is the Deployment as this pass wrote it.
+/// Summarizes the progress towards `revision_key`. `written` is the response to this reconcile's
+/// write of the Deployment, which is newer than the snapshot.
 pub(in crate::controllers::leaderworkerset) fn state(
     snapshot: &Snapshot,
     counted: &Counted,
@@ -26,7 +30,7 @@ pub(in crate::controllers::leaderworkerset) fn state(
         .filter(|_| counted.is_deployment_ours);
     let deployment = written.as_ref().or(stored);
     let mut facts = Facts::of(deployment, &snapshot.leaders, counted.replicas);
-    // A Deployment that could not be written has the revision of before, and says nothing about what is wanted.
+    // After a failed write, the Deployment's status still describes the previous revision.
     facts.is_current &=
         deployment.is_some_and(|found| found.meta.label(label::REVISION) == revision_key);
     let numbers = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
@@ -52,19 +56,19 @@ pub(in crate::controllers::leaderworkerset) fn state(
     }
 }
 
-/// HASH-71.
+/// The observations that determine the conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Facts {
-    /// Wanted groups (R).
+    /// Desired number of groups.
     wanted: i64,
     numbers: DeploymentStatus,
-    /// Exhausted leaders (X).
+    /// Leaders that have exhausted their restart budget.
     exhausted: i64,
-    /// … that count as ready all the same (Xr).
+    /// Exhausted leaders that the Deployment still counts as ready.
     exhausted_ready: i64,
-    /// Leaders of another revision or template are there.
+    /// Leaders of another revision or template exist.
     is_rolling: bool,
-    /// The numbers are about what is wanted now.
+    /// The Deployment's status describes the current spec.
     is_current: bool,
 }
 
@@ -98,7 +102,7 @@ impl Facts {
         self.exhausted > 0
     }
 
-    /// Ready groups that are not given up.
+    /// Counts the ready groups that are not exhausted.
     fn ready(&self) -> i64 {
         i64::from(self.numbers.ready) - self.exhausted_ready
     }
@@ -119,7 +123,7 @@ impl Facts {
             || self.ready() + self.exhausted < self.wanted.max(self.numbers.replicas.into())
     }
 
-    /// HASH-72: conditions to set, in order; `Degraded` is the last one.
+    /// Returns the conditions to set, in order, with `Degraded` last.
     fn conditions(&self) -> Vec<Wanted> {
         let progressing = if self.is_progressing() {
             PROGRESSING

@@ -1,4 +1,4 @@
-//! Leaders of a Hash set in short, and what is decided about them.
+//! Pod fixtures for the Hash identity tests.
 
 mod reconcile;
 mod replacement;
@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 
 use crate::model::{Pod, wire};
 
-/// Revision and ReplicaSet of pods that a test does not say otherwise about.
+/// The default revision of the fixtures.
 const REVISION: &str = "r1";
 
-/// Second `second` of the life of a test.
+/// Returns the timestamp `second` seconds into a test.
 fn time(second: i64) -> String {
     jiff::Timestamp::from_second(1_800_000_000 + second)
         .expect("a time")
@@ -48,12 +48,12 @@ fn object(name: &str, worker_index: &str, group: &str, second: i64) -> Value {
     })
 }
 
-/// The leader of group `group`, created in second 0.
+/// Returns an ungated leader created at second 0.
 fn admitted(group: &str) -> Arc<Pod> {
     parsed(object(group, "0", group, 0))
 }
 
-/// A gated leader, created in second `second`.
+/// Returns a gated leader created at `second`.
 fn gated(group: &str, second: i64) -> Arc<Pod> {
     let mut object = object(group, "0", group, second);
     object["spec"]["schedulingGates"] = json!([{"name": REPLACEMENT_GATE}]);
@@ -68,7 +68,7 @@ fn terminating(group: &str) -> Arc<Pod> {
     )
 }
 
-/// Retained: exhausted and terminating.
+/// Returns a terminating leader that has exhausted its restart budget.
 fn exhausted(group: &str, second: i64) -> Arc<Pod> {
     with(
         &admitted(group),
@@ -79,7 +79,6 @@ fn exhausted(group: &str, second: i64) -> Arc<Pod> {
     )
 }
 
-/// Worker 1 of a group, terminating or not.
 fn worker(group: &str, is_terminating: bool) -> Arc<Pod> {
     let mut object = object(&format!("{group}-1"), "1", group, 0);
     if is_terminating {
@@ -88,7 +87,7 @@ fn worker(group: &str, is_terminating: bool) -> Arc<Pod> {
     parsed(object)
 }
 
-/// The same leader with a label changed; a gated one stays gated.
+/// Rebuilds a leader with one label changed, keeping its age and gate.
 fn labelled(pod: Arc<Pod>, key: &str, value: &str) -> Arc<Pod> {
     let is_gated = pod.is_gated();
     let mut object = object(&pod.key().name, "0", pod.meta.label(label::GROUP_INDEX), 0);

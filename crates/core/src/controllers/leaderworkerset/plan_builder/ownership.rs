@@ -25,7 +25,7 @@ impl Pass<'_> {
             .chain(claims::plan(snapshot))
             .chain(adoption::plan(snapshot))
             .collect();
-        // A StatefulSet that is created for an already deleted set would leave new claims behind.
+        // A StatefulSet that is created for an already deleted LWS would leave new claims behind.
         let creates_claims = matches!(self.workload, Found::Nothing)
             && !lws.spec.leader_worker_template.claim_templates().is_empty();
         if creates_claims || !steps.is_empty() {
@@ -48,7 +48,7 @@ impl Pass<'_> {
     }
 }
 
-/// Removes the retention policy and tool metadata that an earlier controller copied from the set.
+/// Removes the retention policy and tool metadata that an earlier controller copied from the LWS.
 /// The pod template is unchanged, so no pod restarts.
 fn repair_worker_set(lws: &Lws, set: &StatefulSet) -> Option<Step> {
     let removals = |of_set: &Pairs| -> Map<String, Value> {

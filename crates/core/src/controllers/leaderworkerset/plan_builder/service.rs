@@ -1,18 +1,24 @@
-//! The headless Service that all groups of a set share (ORD-20 step 13, ORD-70 … ORD-74).
+//! Reconciles the headless Service that all groups share.
 
 use std::sync::Arc;
+
+use lws_api::leaderworkerset::SubdomainPolicy;
 
 use super::Pass;
 use crate::controllers::leaderworkerset::events;
 use crate::controllers::leaderworkerset::plan::LEFTOVER_WAIT;
 use crate::model::{Kind, Service};
 use crate::plan::ownership::{Ownership, controller, judge};
-use crate::plan::{Accept, IfFailed, Intent, Step, Subresource, Why};
+use crate::plan::{Accept, IfFailed, Intent, Step, Why};
 use crate::resources::service::{repair, shared_selector, shared_service};
 
 impl Pass<'_> {
-    /// ORD-73, ORD-74: creates what is missing, repairs what is ours, and uses what serves as well.
+    /// Creates or repairs the Service. An equivalent one that a user created is used unchanged.
     pub(in crate::controllers::leaderworkerset) fn ensure_service(&mut self) {
+        // An existing Service is kept after a policy change, because old groups still use it.
+        if self.lws.spec.subdomain_policy() != SubdomainPolicy::Shared {
+            return;
+        }
         let Some(service) = &self.snapshot.service else {
             return self.create_service();
         };
@@ -45,13 +51,7 @@ impl Pass<'_> {
         let Some(body) = repair(service, &shared_selector(self.lws)) else {
             return;
         };
-        let intent = Intent::Patch {
-            target: self.target(Kind::Service),
-            uid: service.meta.uid.clone(),
-            resource_version: Some(service.meta.resource_version.clone()),
-            subresource: Subresource::None,
-            body,
-        };
+        let intent = Intent::patch_unchanged(Kind::Service, &service.meta, body);
         self.write_service(Why::ServiceDiffers, intent);
     }
 

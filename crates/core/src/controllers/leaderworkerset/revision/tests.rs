@@ -1,13 +1,8 @@
 use serde_json::json;
 
 use super::*;
-use crate::resources::tests::{demo, lws};
-
-fn changed(patch: Value) -> Lws {
-    let mut set = demo();
-    json_patch::merge(&mut set, &patch);
-    lws(set)
-}
+use crate::controllers::leaderworkerset::tests::fixture::key_of;
+use crate::resources::tests::{demo, demo_with, lws};
 
 fn stored(key: &str, number: i64, owner: Option<&str>, data: &Value) -> Arc<Revision> {
     let owners = owner.map(|uid| json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": uid, "controller": true}]));
@@ -26,7 +21,7 @@ fn ours(key: &str, number: i64, spec: &LeaderWorkerSetSpec) -> Arc<Revision> {
     stored(key, number, Some("demo-uid"), &revision_data(spec))
 }
 
-/// With leaders that are made of the live spec.
+/// Returns the current revision, assuming that the leader template matches the live spec.
 fn current(live: &Lws, revisions: &[Arc<Revision>], named: Option<&str>) -> Current {
     super::current(live, revisions, named, None, || true)
 }
@@ -40,10 +35,6 @@ impl Current {
     }
 }
 
-fn hash_of(lws: &Lws) -> String {
-    revision_hash(&canonical(&revision_data(&lws.spec)))
-}
-
 fn is_changed(stored_data: &Value, live: &Lws) -> bool {
     current(
         live,
@@ -54,7 +45,7 @@ fn is_changed(stored_data: &Value, live: &Lws) -> bool {
 }
 
 #[test]
-fn ord_34_what_an_orphaned_stateful_set_leaves_is_no_revision_of_a_set() {
+fn orphaned_stateful_set_revisions_are_ignored() {
     let live = lws(demo());
     let mine = ours("key", 1, &live.spec);
     let left = stored("key", 2, None, &json!({"spec": {"template": {"spec": {}}}}));
@@ -64,21 +55,11 @@ fn ord_34_what_an_orphaned_stateful_set_leaves_is_no_revision_of_a_set() {
 }
 
 #[test]
-fn ord_36_revision_table() {
+fn only_semantic_differences_change_the_template() {
     let live = lws(demo());
     let data = revision_data(&live.spec);
-    assert!(
-        !current(
-            &live,
-            &[ours(
-                "other",
-                1,
-                &changed(json!({"spec": {"leaderWorkerTemplate": {"size": 9}}})).spec
-            )],
-            None
-        )
-        .template_changed
-    );
+    let other = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 9}}}));
+    assert!(!current(&live, &[ours("other", 1, &other.spec)], None).template_changed);
     assert!(!is_changed(&data, &live));
 
     let mut with_timestamp = data.clone();
@@ -93,16 +74,16 @@ fn ord_36_revision_table() {
         json!("b");
     assert!(is_changed(&other_name, &live));
 
-    let shared = changed(json!({"spec": {"networkConfig": {"subdomainPolicy": "Shared"}}}));
+    let shared = demo_with(json!({"spec": {"networkConfig": {"subdomainPolicy": "Shared"}}}));
     assert!(!is_changed(&data, &shared));
     let unique =
-        changed(json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}));
+        demo_with(json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}));
     assert!(is_changed(&data, &unique));
 
     let limits = json!({"maxGroupRestarts": 3, "restartBackoff": {"baseSeconds": 1}});
-    let limited = changed(json!({"spec": {"leaderWorkerTemplate": limits}}));
+    let limited = demo_with(json!({"spec": {"leaderWorkerTemplate": limits}}));
     assert!(!is_changed(&data, &limited));
-    assert_eq!(hash_of(&limited), hash_of(&live));
+    assert_eq!(key_of(&limited), key_of(&live));
 
     let mut with_backoff = data.clone();
     with_backoff["spec"]["leaderWorkerTemplate"]["restartBackoff"] = json!({"baseSeconds": 99});
@@ -110,7 +91,7 @@ fn ord_36_revision_table() {
 }
 
 #[test]
-fn ord_37_revisions_of_the_reference_implementation_mean_the_live_spec() {
+fn upstream_revisions_match_their_spec() {
     let golden: Vec<Value> = serde_json::from_str(include_str!("golden.json")).unwrap();
     assert_eq!(golden.len(), 4);
     for item in golden {
@@ -126,7 +107,7 @@ fn ord_37_revisions_of_the_reference_implementation_mean_the_live_spec() {
 }
 
 #[test]
-fn ord_37_what_cannot_be_restored_counts_as_changed() {
+fn undecodable_revision_counts_as_changed() {
     let live = lws(demo());
     for data in [
         json!(null),
@@ -140,15 +121,15 @@ fn ord_37_what_cannot_be_restored_counts_as_changed() {
 }
 
 #[test]
-fn ord_38_everything_outside_of_the_revision_stays_live() {
-    let old = changed(json!({"spec": {
+fn restore_keeps_unrevisioned_fields_live() {
+    let old = demo_with(json!({"spec": {
         "replicas": 7,
         "networkConfig": {"subdomainPolicy": "UniquePerReplica"},
         "leaderWorkerTemplate": {"size": 2, "leaderTemplate": null},
     }}));
     let mut data = revision_data(&old.spec);
     data["spec"]["leaderWorkerTemplate"]["maxGroupRestarts"] = json!(1);
-    let live = changed(
+    let live = demo_with(
         json!({"spec": {"startupPolicy": "LeaderReady", "leaderWorkerTemplate": {"maxGroupRestarts": 5, "size": 4}}}),
     );
     let restored = restore(&live, &stored("key", 1, Some("demo-uid"), &data)).unwrap();
@@ -168,8 +149,9 @@ fn ord_38_everything_outside_of_the_revision_stays_live() {
 }
 
 #[test]
-fn ord_38_what_a_revision_does_not_store_stays_live() {
-    let live = changed(json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}));
+fn restore_requires_only_the_template() {
+    let live =
+        demo_with(json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}));
     let mut data = revision_data(&live.spec);
     data["spec"]
         .as_object_mut()
@@ -182,20 +164,20 @@ fn ord_38_what_a_revision_does_not_store_stays_live() {
 }
 
 #[test]
-fn ord_33_new_set_gets_revision_1() {
+fn first_revision_has_number_one() {
     let live = lws(demo());
-    let current = current(&live, &[], None);
-    let created = current.created().unwrap().clone();
-    assert_eq!(current.key, hash_of(&live));
-    assert_eq!(
-        (created.name, created.number, created.occasion),
-        (format!("demo-{}-1", current.key), 1, Occasion::NewSet)
-    );
-    assert!(!current.template_changed);
+    for workload_key in [None, Some("")] {
+        let current = current(&live, &[], workload_key);
+        let created = current.created().unwrap();
+        assert_eq!(current.key, key_of(&live));
+        assert_eq!(created.name, format!("demo-{}-1", current.key));
+        assert_eq!((created.number, created.occasion), (1, Occasion::NewSet));
+        assert!(!current.template_changed);
+    }
 }
 
 #[test]
-fn ord_33_missing_revision_is_made_under_the_key_that_is_there() {
+fn missing_revision_is_recreated_under_the_same_key() {
     let live = lws(demo());
     let current = current(&live, &[ours("other", 4, &live.spec)], Some("gone"));
     let created = current.created().unwrap().clone();
@@ -205,21 +187,21 @@ fn ord_33_missing_revision_is_made_under_the_key_that_is_there() {
     );
     assert_eq!(
         (created.name, created.number, created.occasion),
-        (format!("demo-{}-5", hash_of(&live)), 5, Occasion::Missing)
+        (format!("demo-{}-5", key_of(&live)), 5, Occasion::Missing)
     );
 }
 
 #[test]
-fn ord_33_36_leaders_of_another_template_are_rolled_when_their_revision_is_not_seen() {
+fn missing_revision_with_a_different_template_starts_a_rollout() {
     let live = lws(demo());
     let of = |key| super::current(&live, &[], Some(key), None, || false);
     let changed = of("unseen");
     assert_eq!(
         (changed.key.clone(), changed.template_changed),
-        (hash_of(&live), true)
+        (key_of(&live), true)
     );
     assert_eq!(changed.created().unwrap().occasion, Occasion::Changed);
-    let key = hash_of(&live);
+    let key = key_of(&live);
     let same = of(&key);
     assert_eq!(
         (same.template_changed, same.created().unwrap().occasion),
@@ -228,18 +210,7 @@ fn ord_33_36_leaders_of_another_template_are_rolled_when_their_revision_is_not_s
 }
 
 #[test]
-fn ord_33_leader_set_without_key_gets_a_new_one() {
-    let live = lws(demo());
-    let current = current(&live, &[], Some(""));
-    assert_eq!(
-        (current.key.clone(), current.template_changed),
-        (hash_of(&live), false)
-    );
-    assert_eq!(current.created().unwrap().occasion, Occasion::NewSet);
-}
-
-#[test]
-fn ord_34_35_newest_of_a_key_and_none_of_others() {
+fn lookup_returns_the_newest_eligible_revision() {
     let spec = lws(demo()).spec;
     let data = revision_data(&spec);
     let list = [
@@ -268,40 +239,40 @@ fn ord_34_35_newest_of_a_key_and_none_of_others() {
 }
 
 #[test]
-fn ord_36_changed_template_gets_the_next_number() {
-    let old = changed(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
+fn changed_template_gets_the_next_number() {
+    let old = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
     let live = lws(demo());
     let current = current(&live, &[ours("old", 7, &old.spec)], Some("old"));
     let created = current.created().unwrap().clone();
     assert!(current.template_changed);
     assert_eq!(
         (current.key.clone(), created.number, created.occasion),
-        (hash_of(&live), 8, Occasion::Changed)
+        (key_of(&live), 8, Occasion::Changed)
     );
     assert_eq!(created.data, revision_data(&live.spec));
 }
 
 #[test]
-fn ord_39_rolling_back_finds_the_earlier_revision() {
+fn rollback_reuses_the_earlier_revision() {
     let first = lws(demo());
-    let second = changed(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
+    let second = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
     let list = [
-        ours(&hash_of(&first), 1, &first.spec),
+        ours(&key_of(&first), 1, &first.spec),
         ours("second", 2, &second.spec),
     ];
     let back = current(&first, &list, Some("second"));
     assert_eq!(
         (back.key, back.template_changed, back.object),
-        (hash_of(&first), true, Stored::Existing(list[0].clone()))
+        (key_of(&first), true, Stored::Existing(list[0].clone()))
     );
 }
 
 #[test]
-fn ord_39_only_own_revisions_with_the_same_bytes_are_used_again() {
+fn only_owned_identical_revisions_are_reused() {
     let live = lws(demo());
-    let key = hash_of(&live);
+    let key = key_of(&live);
     let other =
-        revision_data(&changed(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}})).spec);
+        revision_data(&demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}})).spec);
     for unusable in [
         stored(&key, 1, None, &revision_data(&live.spec)),
         stored(&key, 1, Some("demo-uid"), &other),
@@ -312,7 +283,7 @@ fn ord_39_only_own_revisions_with_the_same_bytes_are_used_again() {
 }
 
 #[test]
-fn ord_32_numbers_do_not_overflow() {
+fn revision_numbers_do_not_overflow() {
     let live = lws(demo());
     let current = current(&live, &[ours("x", i64::MAX, &live.spec)], None);
     assert_eq!(current.created().map(|new| new.number), Some(i64::MAX));
@@ -321,7 +292,7 @@ fn ord_32_numbers_do_not_overflow() {
 #[test]
 fn revision_without_recorded_placement_is_compared_by_its_leaders() {
     let key = annotation::EXCLUSIVE_TOPOLOGY;
-    // The annotation in the user's pod template, on the running leaders, and on the set.
+    // The annotation in the user's pod template, on the running leaders, and on the LWS.
     for (own, running, desired, rolls) in [
         ("", "rack", "rack", false),
         ("", "", "", false),
@@ -332,8 +303,8 @@ fn revision_without_recorded_placement_is_compared_by_its_leaders() {
         ("", "", "rack", true),
     ] {
         let spec = json!({"leaderWorkerTemplate": {"leaderTemplate": {"metadata": {"annotations": {key: own}}}}});
-        let old = [ours("old", 1, &changed(json!({"spec": spec})).spec)];
-        let live = changed(json!({"metadata": {"annotations": {key: desired}}, "spec": spec}));
+        let old = [ours("old", 1, &demo_with(json!({"spec": spec})).spec)];
+        let live = demo_with(json!({"metadata": {"annotations": {key: desired}}, "spec": spec}));
         let leader = Pairs::all(Some(&[(key.to_owned(), running.to_owned())].into()));
         let found = super::current(&live, &old, Some("old"), Some(&leader), || true);
         assert_eq!(found.template_changed, rolls, "{own}/{running}/{desired}");
@@ -342,15 +313,15 @@ fn revision_without_recorded_placement_is_compared_by_its_leaders() {
 
 #[test]
 fn placement_field_and_annotation_give_the_same_revision() {
-    let field = |policy: Value| changed(json!({"spec": {"placementPolicy": policy}}));
+    let field = |policy: Value| demo_with(json!({"spec": {"placementPolicy": policy}}));
     let on = |key: &str| field(json!({"type": "ExclusiveTopology", "topology": key}));
     let annotated =
-        changed(json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}}));
-    assert_eq!(hash_of(&on("rack")), hash_of(&annotated));
-    assert_ne!(hash_of(&on("zone")), hash_of(&annotated));
+        demo_with(json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}}));
+    assert_eq!(key_of(&on("rack")), key_of(&annotated));
+    assert_ne!(key_of(&on("zone")), key_of(&annotated));
     assert_eq!(
-        hash_of(&field(json!({"type": "None"}))),
-        hash_of(&changed(json!({})))
+        key_of(&field(json!({"type": "None"}))),
+        key_of(&demo_with(json!({})))
     );
     let old = restore(&on("zone"), &ours("old", 1, &annotated.spec)).unwrap();
     assert_eq!(old.group_topology(), Some("rack"));

@@ -1,11 +1,15 @@
-//! Every row of the worked tables RT-1 … RT-21.
+//! Rollouts, step by step.
+//!
+//! Groups are written as one letter each, index 0 first: `O` old and ready, `o` old and unready,
+//! `N` new and ready, `n` new and unready, `-` missing. Each step lists the StatefulSet's
+//! `(replicas, partition)`, the groups, and the expected next `(replicas, partition)`.
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
 
-/// A set with the budget of one table.
+/// The replicas and rolling update configuration of an LWS.
 struct Table {
     replicas: i32,
     unavailable: Value,
@@ -42,8 +46,8 @@ impl Table {
         Budget::of(&serde_json::from_value(spec).unwrap()).unwrap()
     }
 
-    /// Nothing is there yet.
-    fn first(&self, (partition, replicas): (u32, u32)) -> &Self {
+    /// Checks the step that creates the StatefulSet.
+    fn first(&self, (replicas, partition): (u32, u32)) -> &Self {
         assert_eq!(
             parameters(self.budget(), None, false, &GroupStates::new()),
             Parameters {
@@ -55,17 +59,17 @@ impl Table {
         self
     }
 
-    /// `input` is (R, cur), `output` is (partition, replicas), as in the tables.
+    /// Checks a step with an unchanged spec.
     fn row(&self, input: (u32, u32), groups: &str, output: (u32, u32)) -> &Self {
         self.scaled(input, groups, self.budget().desired_replicas, output)
     }
 
-    /// A row with another annotation than the wanted replicas.
+    /// Checks the step after `spec.replicas` changed from `annotated`.
     fn scaled(&self, input: (u32, u32), groups: &str, annotated: u32, output: (u32, u32)) -> &Self {
         self.check(input, groups, annotated, false, output)
     }
 
-    /// A row in which the template changed.
+    /// Checks the step after a template change.
     fn updated(&self, input: (u32, u32), groups: &str, output: (u32, u32)) -> &Self {
         self.check(input, groups, input.0, true, output)
     }
@@ -80,7 +84,7 @@ impl Table {
     ) -> &Self {
         assert!(
             groups.is_empty() || u32::try_from(groups.len()) == Ok(input.0),
-            "row {input:?} {groups} is not of length R"
+            "{input:?} {groups}: expected one letter per replica"
         );
         let current = Current {
             replicas: input.0,
@@ -90,7 +94,7 @@ impl Table {
         };
         let result = parameters(self.budget(), Some(current), changed, &states(groups));
         assert_eq!(
-            (result.partition, result.replicas),
+            (result.replicas, result.partition),
             output,
             "{:?} {input:?} {groups} changed={changed}",
             self.budget()
@@ -99,7 +103,6 @@ impl Table {
     }
 }
 
-/// `O` old and ready, `o` old, `N` new and ready, `n` new, `-` missing; index 0 first.
 fn states(groups: &str) -> GroupStates {
     let states = groups.chars().zip(0..).filter(|(code, _)| *code != '-');
     states
@@ -116,117 +119,117 @@ fn states(groups: &str) -> GroupStates {
 }
 
 #[test]
-fn ord_rt_1_one_at_a_time() {
+fn replaces_one_group_at_a_time() {
     table(4, 1, 0)
-        .first((0, 4))
+        .first((4, 0))
         .updated((4, 0), "OOOO", (4, 4))
-        .row((4, 4), "OOOO", (3, 4))
-        .row((4, 3), "OOOn", (3, 4))
-        .row((4, 3), "OOO-", (3, 4))
-        .row((4, 3), "OOON", (2, 4))
-        .row((4, 2), "OOnN", (2, 4))
-        .row((4, 2), "ONON", (1, 4))
-        .row((4, 2), "ONOn", (1, 4))
-        .row((4, 2), "OOnn", (2, 4))
-        .row((4, 2), "OONN", (1, 4))
-        .row((4, 1), "ONNN", (0, 4))
-        .row((4, 0), "nNNN", (0, 4));
+        .row((4, 4), "OOOO", (4, 3))
+        .row((4, 3), "OOOn", (4, 3))
+        .row((4, 3), "OOO-", (4, 3))
+        .row((4, 3), "OOON", (4, 2))
+        .row((4, 2), "OOnN", (4, 2))
+        .row((4, 2), "ONON", (4, 1))
+        .row((4, 2), "ONOn", (4, 1))
+        .row((4, 2), "OOnn", (4, 2))
+        .row((4, 2), "OONN", (4, 1))
+        .row((4, 1), "ONNN", (4, 0))
+        .row((4, 0), "nNNN", (4, 0));
 }
 
 #[test]
-fn ord_rt_2_two_at_a_time() {
+fn replaces_two_groups_at_a_time() {
     table(4, 2, 0)
         .updated((4, 0), "OOOO", (4, 4))
-        .row((4, 4), "OOOO", (2, 4))
-        .row((4, 2), "OOnN", (1, 4))
-        .row((4, 2), "OONn", (1, 4))
-        .row((4, 1), "OnNN", (0, 4));
+        .row((4, 4), "OOOO", (4, 2))
+        .row((4, 2), "OOnN", (4, 1))
+        .row((4, 2), "OONn", (4, 1))
+        .row((4, 1), "OnNN", (4, 0));
 }
 
 #[test]
-fn ord_rt_3_all_at_once() {
+fn large_max_unavailable_releases_all_groups() {
     table(4, 10, 0)
         .updated((4, 0), "OOOO", (4, 4))
-        .row((4, 4), "OOOO", (0, 4));
+        .row((4, 4), "OOOO", (4, 0));
 }
 
 #[test]
-fn ord_55_rt_4_one_unavailable_one_surge() {
+fn ready_surge_group_releases_another_old_group() {
     table(4, 1, 1)
-        .updated((4, 0), "OOOO", (4, 5))
-        .row((5, 4), "OOOO-", (3, 5))
-        .row((5, 4), "OOOOn", (3, 5))
-        .row((5, 3), "OOOnN", (2, 5))
-        .row((5, 2), "OOnNN", (1, 5))
-        .row((5, 1), "OnNNN", (0, 5))
-        .row((5, 0), "nnNNN", (0, 5))
-        .row((5, 0), "nNNNN", (0, 4))
-        .row((4, 0), "nNNN", (0, 4));
+        .updated((4, 0), "OOOO", (5, 4))
+        .row((5, 4), "OOOO-", (5, 3))
+        .row((5, 4), "OOOOn", (5, 3))
+        .row((5, 3), "OOOnN", (5, 2))
+        .row((5, 2), "OOnNN", (5, 1))
+        .row((5, 1), "OnNNN", (5, 0))
+        .row((5, 0), "nnNNN", (5, 0))
+        .row((5, 0), "nNNNN", (4, 0))
+        .row((4, 0), "nNNN", (4, 0));
 }
 
 #[test]
-fn ord_rt_5_surge_only() {
+fn zero_max_unavailable_waits_for_the_surge_group() {
     table(4, 0, 1)
-        .updated((4, 0), "OOOO", (4, 5))
-        .row((5, 4), "OOOOn", (4, 5))
-        .row((5, 4), "OOOON", (3, 5))
-        .row((5, 3), "OOOnN", (3, 5))
-        .row((5, 3), "OOONN", (2, 5))
-        .row((5, 2), "OONNN", (1, 5))
-        .row((5, 1), "ONNNN", (0, 5))
-        .row((5, 0), "nNNNN", (0, 5))
-        .row((5, 0), "NNNNN", (0, 4));
+        .updated((4, 0), "OOOO", (5, 4))
+        .row((5, 4), "OOOOn", (5, 4))
+        .row((5, 4), "OOOON", (5, 3))
+        .row((5, 3), "OOOnN", (5, 3))
+        .row((5, 3), "OOONN", (5, 2))
+        .row((5, 2), "OONNN", (5, 1))
+        .row((5, 1), "ONNNN", (5, 0))
+        .row((5, 0), "nNNNN", (5, 0))
+        .row((5, 0), "NNNNN", (4, 0));
 }
 
 #[test]
-fn ord_rt_6_two_unavailable_two_surge() {
+fn surge_is_removed_once_max_unavailable_covers_the_rest() {
     table(4, 2, 2)
-        .updated((4, 0), "OOOO", (4, 6))
-        .row((6, 4), "OOOO--", (2, 6))
-        .row((6, 2), "OOnnnn", (2, 6))
-        .row((6, 2), "OOnnNn", (1, 6))
-        .row((6, 2), "OOnnNN", (0, 6))
-        .row((6, 2), "OONNnn", (0, 4))
-        .row((4, 2), "OONN", (0, 4))
-        .row((6, 0), "nnnnNN", (0, 6))
-        .row((6, 0), "nnNNNN", (0, 4));
+        .updated((4, 0), "OOOO", (6, 4))
+        .row((6, 4), "OOOO--", (6, 2))
+        .row((6, 2), "OOnnnn", (6, 2))
+        .row((6, 2), "OOnnNn", (6, 1))
+        .row((6, 2), "OOnnNN", (6, 0))
+        .row((6, 2), "OONNnn", (4, 0))
+        .row((4, 2), "OONN", (4, 0))
+        .row((6, 0), "nnnnNN", (6, 0))
+        .row((6, 0), "nnNNNN", (4, 0));
 }
 
 #[test]
-fn ord_rt_7_surge_is_capped_at_replicas() {
+fn surge_is_capped_at_replicas() {
     assert_eq!(table(2, 1, 4).budget().max_surge, 2);
     table(2, 1, 4)
-        .updated((2, 0), "OO", (2, 3))
-        .row((3, 2), "OO-", (1, 3))
-        .row((3, 1), "OnN", (0, 3))
-        .row((3, 0), "nNN", (0, 2));
+        .updated((2, 0), "OO", (3, 2))
+        .row((3, 2), "OO-", (3, 1))
+        .row((3, 1), "OnN", (3, 0))
+        .row((3, 0), "nNN", (2, 0));
 }
 
 #[test]
-fn ord_rt_8_broken_group_below_the_partition() {
+fn unready_group_below_the_partition_counts_as_unavailable() {
     table(4, 2, 0)
         .updated((4, 0), "OoOO", (4, 4))
-        .row((4, 4), "OoOO", (3, 4))
-        .row((4, 3), "OoON", (1, 4))
-        .row((4, 2), "OoNN", (0, 4));
+        .row((4, 4), "OoOO", (4, 3))
+        .row((4, 3), "OoON", (4, 1))
+        .row((4, 2), "OoNN", (4, 0));
 }
 
 #[test]
-fn ord_rt_9_nothing_ready() {
+fn unready_groups_are_replaced_gradually() {
     table(2, 1, 0)
-        .row((2, 2), "oo", (1, 2))
-        .row((2, 1), "oN", (0, 2));
+        .row((2, 2), "oo", (2, 1))
+        .row((2, 1), "oN", (2, 0));
     table(4, 1, 0)
-        .row((4, 4), "oooo", (3, 4))
-        .row((4, 3), "ooon", (3, 4))
-        .row((4, 3), "oooN", (2, 4));
+        .row((4, 4), "oooo", (4, 3))
+        .row((4, 3), "ooon", (4, 3))
+        .row((4, 3), "oooN", (4, 2));
 }
 
 #[test]
-fn ord_rt_10_first_step_with_one_unready_group() {
+fn partition_passes_no_ready_group_at_the_floor() {
     table(4, 1, 0)
-        .row((4, 4), "OOOo", (3, 4))
-        .row((4, 4), "OOoo", (3, 4))
+        .row((4, 4), "OOOo", (4, 3))
+        .row((4, 4), "OOoo", (4, 3))
         .row((4, 4), "oOOO", (4, 4))
         .row((4, 4), "OoOO", (4, 4));
 }
@@ -234,134 +237,134 @@ fn ord_rt_10_first_step_with_one_unready_group() {
 #[test]
 fn without_a_recorded_baseline_added_groups_count_as_unavailable() {
     let rows = table(6, 1, 0);
-    rows.updated((4, 0), "OOOO", (4, 6));
+    rows.updated((4, 0), "OOOO", (6, 4));
     for groups in ["OOOO--", "OOOOnn", "OOOOnN", "OOOONn"] {
-        rows.row((6, 4), groups, (4, 6));
+        rows.row((6, 4), groups, (6, 4));
     }
-    rows.row((6, 4), "OOOONN", (3, 6));
+    rows.row((6, 4), "OOOONN", (6, 3));
     table(6, 3, 0)
-        .updated((4, 0), "OOOO", (4, 6))
-        .row((6, 4), "OOOO--", (3, 6));
+        .updated((4, 0), "OOOO", (6, 4))
+        .row((6, 4), "OOOO--", (6, 3));
     table(4, 1, 2)
-        .updated((2, 0), "OO", (2, 4))
-        .row((4, 2), "OO--", (2, 6))
-        .row((6, 2), "OOnn--", (2, 6))
-        .row((6, 2), "OONNNN", (0, 5));
-    table(3, 0, 1).updated((2, 0), "OO", (2, 3));
+        .updated((2, 0), "OO", (4, 2))
+        .row((4, 2), "OO--", (6, 2))
+        .row((6, 2), "OOnn--", (6, 2))
+        .row((6, 2), "OONNNN", (5, 0));
+    table(3, 0, 1).updated((2, 0), "OO", (3, 2));
 }
 
 #[test]
-fn ord_rt_12_kue_chk_4_scaling_during_a_rollout() {
+fn scaling_during_a_rollout_releases_no_extra_group() {
     table(6, 1, 0)
-        .scaled((4, 2), "OOnN", 4, (2, 6))
-        .row((6, 2), "OOnN--", (2, 6))
-        .row((6, 2), "OONNnn", (2, 6))
-        .row((6, 2), "OONNNN", (1, 6));
+        .scaled((4, 2), "OOnN", 4, (6, 2))
+        .row((6, 2), "OOnN--", (6, 2))
+        .row((6, 2), "OONNnn", (6, 2))
+        .row((6, 2), "OONNNN", (6, 1));
     table(3, 1, 0)
         .scaled((6, 5), "OOOOOn", 6, (3, 3))
-        .row((3, 3), "OOO", (2, 3));
+        .row((3, 3), "OOO", (3, 2));
     table(6, 1, 2)
-        .scaled((6, 3), "OOOnnn", 4, (3, 8))
-        .row((8, 3), "OOOnnnNN", (3, 8));
+        .scaled((6, 3), "OOOnnn", 4, (8, 3))
+        .row((8, 3), "OOOnnnNN", (8, 3));
     table(2, 1, 2)
         .scaled((8, 3), "OOOnnnNN", 6, (3, 3))
-        .row((3, 3), "OOn", (1, 3))
-        .row((3, 1), "OnN", (0, 3))
-        .row((3, 0), "nNN", (0, 2));
+        .row((3, 3), "OOn", (3, 1))
+        .row((3, 1), "OnN", (3, 0))
+        .row((3, 0), "nNN", (2, 0));
     table(3, 1, 2)
-        .updated((6, 0), "OOOOOO", (3, 5))
-        .row((5, 3), "OOOOO", (2, 5))
-        .row((5, 3), "OOOnn", (2, 5));
+        .updated((6, 0), "OOOOOO", (5, 3))
+        .row((5, 3), "OOOOO", (5, 2))
+        .row((5, 3), "OOOnn", (5, 2));
 }
 
 #[test]
-fn ord_125_rt_13_second_template_change() {
+fn second_template_change_resets_the_partition() {
     table(4, 1, 2)
-        .updated((4, 0), "OOOO", (4, 6))
-        .row((6, 4), "OOOO--", (3, 6))
-        .row((6, 3), "OOOnNN", (1, 6))
-        .updated((6, 1), "OOOOOO", (4, 6))
-        .row((6, 4), "OOOOOO", (3, 6));
+        .updated((4, 0), "OOOO", (6, 4))
+        .row((6, 4), "OOOO--", (6, 3))
+        .row((6, 3), "OOOnNN", (6, 1))
+        .updated((6, 1), "OOOOOO", (6, 4))
+        .row((6, 4), "OOOOOO", (6, 3));
 }
 
 #[test]
-fn ord_124_rt_14_lws_api_18_user_partition() {
+fn rollout_stops_at_the_user_partition() {
     table(6, 1, 0)
         .partition(4)
-        .first((4, 6))
-        .row((6, 4), "NNNNNN", (4, 6))
+        .first((6, 4))
+        .row((6, 4), "NNNNNN", (6, 4))
         .updated((6, 4), "OOOOOO", (6, 6))
-        .row((6, 6), "OOOOOO", (5, 6))
-        .row((6, 5), "OOOOON", (4, 6))
-        .row((6, 4), "OOOONN", (4, 6));
+        .row((6, 6), "OOOOOO", (6, 5))
+        .row((6, 5), "OOOOON", (6, 4))
+        .row((6, 4), "OOOONN", (6, 4));
     table(6, 1, 0)
         .partition(2)
-        .row((6, 4), "OOOONN", (3, 6))
-        .row((6, 3), "OOONNN", (2, 6))
-        .row((6, 2), "OONNNN", (2, 6));
+        .row((6, 4), "OOOONN", (6, 3))
+        .row((6, 3), "OOONNN", (6, 2))
+        .row((6, 2), "OONNNN", (6, 2));
     table(6, 1, 0)
-        .row((6, 2), "OONNNN", (1, 6))
-        .row((6, 1), "ONNNNN", (0, 6));
+        .row((6, 2), "OONNNN", (6, 1))
+        .row((6, 1), "ONNNNN", (6, 0));
 }
 
 #[test]
-fn ord_57_rt_15_user_partition_and_surge() {
+fn surge_stays_while_the_user_partition_holds_old_groups() {
     table(3, 1, 1)
         .partition(2)
-        .first((2, 3))
-        .row((3, 2), "---", (2, 3))
-        .row((4, 2), "NNnn", (2, 3))
-        .updated((3, 2), "OOO", (3, 4))
-        .row((4, 3), "OOO-", (2, 4))
-        .row((4, 2), "OONN", (2, 4));
+        .first((3, 2))
+        .row((3, 2), "---", (3, 2))
+        .row((4, 2), "NNnn", (3, 2))
+        .updated((3, 2), "OOO", (4, 3))
+        .row((4, 3), "OOO-", (4, 2))
+        .row((4, 2), "OONN", (4, 2));
     table(3, 1, 1)
-        .row((4, 2), "OONN", (0, 4))
-        .row((4, 0), "nNNN", (0, 3));
+        .row((4, 2), "OONN", (4, 0))
+        .row((4, 0), "nNNN", (3, 0));
 }
 
 #[test]
-fn ord_rt_16_percentages() {
+fn percentages_round_unavailable_down_and_surge_up() {
     let rows = Table::percent(10, "25%", "25%");
     assert_eq!(
         (rows.budget().max_unavailable, rows.budget().max_surge),
         (2, 3)
     );
-    rows.updated((10, 0), "OOOOOOOOOO", (10, 13))
-        .row((13, 10), "OOOOOOOOOO---", (8, 13))
-        .row((13, 8), "OOOOOOOOnnNNN", (5, 13));
+    rows.updated((10, 0), "OOOOOOOOOO", (13, 10))
+        .row((13, 10), "OOOOOOOOOO---", (13, 8))
+        .row((13, 8), "OOOOOOOOnnNNN", (13, 5));
 }
 
 #[test]
-fn ord_rt_17_small_sets() {
+fn single_replica_surges_only_with_zero_max_unavailable() {
     table(1, 0, 1)
-        .updated((1, 0), "O", (1, 2))
-        .row((2, 1), "O-", (1, 2))
-        .row((2, 1), "ON", (0, 2))
-        .row((2, 0), "nN", (0, 2))
-        .row((2, 0), "NN", (0, 1));
+        .updated((1, 0), "O", (2, 1))
+        .row((2, 1), "O-", (2, 1))
+        .row((2, 1), "ON", (2, 0))
+        .row((2, 0), "nN", (2, 0))
+        .row((2, 0), "NN", (1, 0));
     for surge in [1, 0] {
         table(1, 1, surge)
             .updated((1, 0), "O", (1, 1))
-            .row((1, 1), "O", (0, 1));
+            .row((1, 1), "O", (1, 0));
     }
 }
 
 #[test]
-fn ord_120_121_122_lws_api_7_rt_18_zero_and_rest() {
+fn scales_without_a_rollout_including_to_and_from_zero() {
     let zero = Table::percent(0, "1%", "50%");
     zero.first((0, 0))
         .updated((0, 0), "", (0, 0))
         .scaled((2, 0), "NN", 2, (0, 0));
-    table(3, 1, 0).scaled((0, 0), "", 0, (0, 3));
-    table(3, 1, 1).scaled((5, 0), "NNNNN", 5, (0, 3));
+    table(3, 1, 0).scaled((0, 0), "", 0, (3, 0));
+    table(3, 1, 1).scaled((5, 0), "NNNNN", 5, (3, 0));
     table(3, 1, 2)
-        .scaled((5, 0), "nnnNN", 5, (0, 5))
-        .scaled((5, 0), "NNnnn", 5, (0, 3));
-    table(3, 0, 1).scaled((2, 0), "NN", 2, (0, 3));
+        .scaled((5, 0), "nnnNN", 5, (5, 0))
+        .scaled((5, 0), "NNnnn", 5, (3, 0));
+    table(3, 0, 1).scaled((2, 0), "NN", 2, (3, 0));
 }
 
 #[test]
-fn ord_52_rt_19_want_alone() {
+fn surge_shrinks_with_the_remaining_groups() {
     for (replicas, surge, unavailable, unready, want) in [
         (1, 1, 0, 1, 2),
         (4, 2, 1, 2, 5),
@@ -377,34 +380,33 @@ fn ord_52_rt_19_want_alone() {
                 .budget()
                 .replicas_for(unready),
             want,
-            "L={replicas} S={surge} U={unavailable} u={unready}"
+            "replicas={replicas} surge={surge} unavailable={unavailable} unready={unready}"
         );
     }
 }
 
 #[test]
-fn ord_rt_21_budget_that_resolves_to_nothing() {
+fn limits_that_round_to_zero_allow_one_unavailable_group() {
     Table::percent(2, "25%", "0%")
         .updated((2, 0), "OO", (2, 2))
-        .row((2, 2), "OO", (1, 2))
-        .row((2, 1), "ON", (0, 2))
-        .row((2, 0), "NN", (0, 2));
+        .row((2, 2), "OO", (2, 1))
+        .row((2, 1), "ON", (2, 0))
+        .row((2, 0), "NN", (2, 0));
 }
 
-/// An exhausted group counts as unavailable like any other.
 #[test]
-fn fail_tl_13_partition_with_an_exhausted_group() {
+fn partition_reaches_an_unready_group_only_with_spare_capacity() {
     table(2, 1, 0)
-        .row((2, 2), "Oo", (1, 2))
+        .row((2, 2), "Oo", (2, 1))
         .row((2, 2), "oO", (2, 2));
-    table(2, 2, 0).row((2, 2), "oO", (0, 2));
+    table(2, 2, 0).row((2, 2), "oO", (2, 0));
     table(2, 1, 1)
-        .row((3, 2), "oOn", (2, 3))
-        .row((3, 2), "oON", (0, 3));
+        .row((3, 2), "oOn", (3, 2))
+        .row((3, 2), "oON", (3, 0));
 }
 
 #[test]
-fn ord_51_wanted_groups_that_are_missing_not_ready_or_not_updated() {
+fn missing_and_old_groups_count_as_unready() {
     for (wanted, groups, expected) in [
         (4, "NNNN", 0),
         (4, "NonO", 3),
@@ -422,7 +424,7 @@ fn ord_51_wanted_groups_that_are_missing_not_ready_or_not_updated() {
 }
 
 #[test]
-fn ord_63_replaced_at_once() {
+fn stateful_set_max_unavailable_includes_the_surge() {
     for (rows, expected) in [
         (table(4, 1, 0), 1),
         (table(4, 2, 1), 3),
@@ -449,7 +451,7 @@ fn ord_63_replaced_at_once() {
 }
 
 #[test]
-fn ord_58_a_percentage_that_is_none() {
+fn invalid_percentage_is_an_error() {
     for text in ["", "%", "5", "five%", "5 %", "99999999999%"] {
         let spec = json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": text}}});
         let error = Budget::of(&serde_json::from_value(spec).unwrap()).unwrap_err();
@@ -461,7 +463,7 @@ fn ord_58_a_percentage_that_is_none() {
 }
 
 #[test]
-fn ord_22_ord_59_hostile_numbers_are_bounded() {
+fn extreme_values_are_clamped() {
     let absurd = Table {
         partition: i32::MIN,
         ..table(-5, -1, i32::MAX)
@@ -478,8 +480,8 @@ fn ord_22_ord_59_hostile_numbers_are_bounded() {
         }
     );
     let huge = table(i32::MAX, 0, i32::MAX);
-    huge.updated((5, 0), "OOOOO", (5, 2_147_483_647));
-    huge.check((2_147_483_647, 7), "", 1, false, (7, 2_147_483_647));
+    huge.updated((5, 0), "OOOOO", (2_147_483_647, 5));
+    huge.check((2_147_483_647, 7), "", 1, false, (2_147_483_647, 7));
 }
 
 fn below(replicas: u32, groups: &str) -> GroupStates {
@@ -488,7 +490,7 @@ fn below(replicas: u32, groups: &str) -> GroupStates {
     states
 }
 
-/// Returns the next parameters for `groups`, and the groups that they release.
+/// Returns the next step for `groups`, and the groups that they release.
 fn next(table: &Table, partition: u32, baseline: u32, groups: &str) -> (Parameters, Vec<u32>) {
     let (budget, states) = (table.budget(), states(groups));
     let current = Current {
@@ -578,19 +580,19 @@ fn unready_old_groups_are_replaced_out_of_order() {
 #[test]
 fn surge_is_added_only_to_replace_old_groups() {
     for groups in ["---", "nnn", "NNn", "OnN"] {
-        table(3, 1, 2).partition(1).row((3, 1), groups, (1, 3));
+        table(3, 1, 2).partition(1).row((3, 1), groups, (3, 1));
     }
 }
 
 #[test]
 fn surge_groups_that_the_floor_needs_stay() {
     table(3, 0, 1).updated((4, 2), "OOoO", (4, 4));
-    table(4, 1, 2).row((6, 0), "nnNNnN", (0, 6));
+    table(4, 1, 2).row((6, 0), "nnNNnN", (6, 0));
 }
 
 #[test]
 fn pending_surge_group_does_not_block_the_rollout() {
-    table(4, 1, 1).row((5, 3), "OOONn", (2, 5));
+    table(4, 1, 1).row((5, 3), "OOONn", (5, 2));
 }
 
 proptest! {
@@ -609,7 +611,7 @@ proptest! {
     }
 
     #[test]
-    fn ord_53_partition_never_rises_within_a_rollout(
+    fn partition_never_rises_within_a_rollout(
         wanted in 1..8i32, unavailable in 0..4i32, surge in 0..4i32, cur in 0..8u32, groups in "[OoNn-]{12}",
     ) {
         let budget = table(wanted, unavailable, surge).budget();
@@ -619,7 +621,7 @@ proptest! {
     }
 
     #[test]
-    fn ord_50_any_numbers_are_survived(
+    fn steps_fit_into_int32_for_any_input(
         numbers in any::<[i32; 4]>(), current in any::<[u32; 3]>(), changed: bool, groups in "[OoNn-]{0,12}",
     ) {
         let [replicas, unavailable, surge, partition] = numbers;

@@ -1,12 +1,13 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::controllers::leaderworkerset::tests::fixture::format_conditions;
 use crate::resources::status::lws_status_patch;
 use crate::resources::tests::{demo, lws};
 
 const LATER: Timestamp = Timestamp::UNIX_EPOCH;
 
-/// Groups by code, as in the rollout tables: `O` old and ready, `o` old, `N` new and ready, `n` new, `-` missing.
+/// Returns one group per letter: `O` old, `N` new, lowercase if unready, `-` missing.
 fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
     let existing = codes.chars().zip(0..).filter(|(code, _)| *code != '-');
     existing
@@ -24,16 +25,10 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
         .collect()
 }
 
-/// A pass over an Ordinal set.
-fn decide(
-    lws: &Lws,
-    groups: &[Group],
-    budget: Budget,
-    replicas: i32,
-    is_clean: bool,
-    now: Timestamp,
-) -> Decided {
-    super::decide(lws, &of_groups(groups, budget, replicas), is_clean, now)
+/// Builds the status of an LWS with two desired groups after a successful reconcile.
+fn status_for(lws: &Lws, codes: &str, exhausted: &[u32]) -> Decided {
+    let state = of_groups(&groups(codes, exhausted), budget(2, 0), 2);
+    decide(lws, &state, true, LATER)
 }
 
 fn budget(desired_replicas: u32, user_partition: u32) -> Budget {
@@ -46,7 +41,7 @@ fn budget(desired_replicas: u32, user_partition: u32) -> Budget {
     }
 }
 
-/// `Available=T Degraded=F` as stored conditions of generation 1, with reasons and messages of their own.
+/// Parses `Available=T Degraded=F` into conditions of generation 1 with placeholder messages.
 fn stored(conditions: &str) -> Vec<Condition> {
     let one = |text: &str| {
         let (kind, status) = text.split_once('=').unwrap();
@@ -62,184 +57,50 @@ fn stored(conditions: &str) -> Vec<Condition> {
     conditions.split_whitespace().map(one).collect()
 }
 
-fn shown(conditions: &[Condition]) -> String {
-    let mut list: Vec<_> = conditions
-        .iter()
-        .map(|c| format!("{}={}", c.type_, &c.status[..1]))
-        .collect();
-    list.sort();
-    list.join(" ")
-}
-
 fn set_with(conditions: Vec<Condition>) -> Lws {
     let mut set = lws(demo());
     set.status.conditions = conditions;
     set
 }
 
-struct Row {
-    before: &'static str,
-    wanted: (u32, u32),
-    groups: &'static str,
-    exhausted: &'static [u32],
-    numbers: (i32, i32),
-    after: &'static str,
-}
-
-const fn row(
-    before: &'static str,
-    wanted: (u32, u32),
-    groups: &'static str,
-    exhausted: &'static [u32],
-    numbers: (i32, i32),
-    after: &'static str,
-) -> Row {
-    Row {
-        before,
-        wanted,
-        groups,
-        exhausted,
-        numbers,
-        after,
-    }
-}
-
-const TABLE: [Row; 14] = [
-    row("", (2, 0), "nn", &[], (0, 2), "Degraded=F Progressing=T"),
-    row(
-        "Progressing=T",
-        (2, 0),
-        "NN",
-        &[],
-        (2, 2),
-        "Available=T Degraded=F Progressing=F",
-    ),
-    row(
-        "Available=T Progressing=F",
-        (3, 0),
-        "NN-",
-        &[],
-        (2, 2),
-        "Available=F Degraded=F Progressing=T",
-    ),
-    row(
-        "Available=T",
-        (4, 0),
-        "OOOO",
-        &[],
-        (4, 0),
-        "Available=F Degraded=F Progressing=T UpdateInProgress=T",
-    ),
-    row(
-        "Available=F UpdateInProgress=T",
-        (4, 0),
-        "nNNN",
-        &[],
-        (3, 4),
-        "Available=F Degraded=F Progressing=T UpdateInProgress=F",
-    ),
-    row(
-        "Progressing=T UpdateInProgress=T",
-        (4, 0),
-        "NNNN",
-        &[],
-        (4, 4),
-        "Available=T Degraded=F Progressing=F UpdateInProgress=F",
-    ),
-    row("", (6, 4), "OOOONN", &[], (6, 2), "Available=T Degraded=F"),
-    row(
-        "Available=T",
-        (4, 0),
-        "OOOOnn",
-        &[],
-        (4, 2),
-        "Available=F Degraded=F Progressing=T UpdateInProgress=T",
-    ),
-    row("", (0, 0), "", &[], (0, 0), "Available=T Degraded=F"),
-    row(
-        "Available=T",
-        (10, 0),
-        "nNNNNNNNNN",
-        &[0],
-        (9, 10),
-        "Available=F Degraded=T Progressing=F UpdateInProgress=F",
-    ),
-    row(
-        "Available=T",
-        (10, 0),
-        "nNNNNnNNNN",
-        &[0],
-        (8, 10),
-        "Available=F Degraded=T Progressing=T UpdateInProgress=F",
-    ),
-    row(
-        "Available=T",
-        (4, 0),
-        "oOON",
-        &[0],
-        (3, 1),
-        "Available=F Degraded=T Progressing=T UpdateInProgress=T",
-    ),
-    row(
-        "Available=T",
-        (2, 0),
-        "NN",
-        &[0],
-        (2, 2),
-        "Available=F Degraded=T Progressing=F UpdateInProgress=F",
-    ),
-    row("", (2, 0), "NNn", &[2], (2, 3), "Available=T Degraded=T"),
-];
-
 #[test]
-fn ord_105_106_110_lws_api_22_24_table_of_conditions() {
-    for (number, row) in TABLE.iter().enumerate() {
-        let (desired, partition) = row.wanted;
-        let set = set_with(stored(row.before));
-        let decided = decide(
-            &set,
-            &groups(row.groups, row.exhausted),
-            budget(desired, partition),
-            5,
-            true,
-            LATER,
-        );
-        let status = decided.status;
-        assert_eq!(shown(&status.conditions), row.after, "row {}", number + 1);
-        assert_eq!(
-            (status.ready_replicas, status.updated_replicas),
-            row.numbers,
-            "row {}",
-            number + 1
-        );
-        assert_eq!(
-            of_groups(
-                &groups(row.groups, row.exhausted),
-                budget(desired, partition),
-                5
-            )
-            .is_update_done,
-            matches!(number + 1, 2 | 6 | 9 | 13 | 14),
-            "row {}",
-            number + 1
-        );
+fn counts_and_conditions_follow_the_groups() {
+    let starting = "Available=F Degraded=F Progressing=T UpdateInProgress=F";
+    let available = "Available=T Degraded=F Progressing=F UpdateInProgress=F";
+    let rolling = "Available=F Degraded=F Progressing=T UpdateInProgress=T";
+    let stopped = "Available=F Degraded=T Progressing=F UpdateInProgress=F";
+    let degraded = |conditions: &str| conditions.replace("Degraded=F", "Degraded=T");
+    let lws = set_with(stored("Available=T Progressing=T UpdateInProgress=T"));
+    // (replicas, partition), groups, exhausted index, (ready, updated, update done), conditions
+    for ((replicas, partition), codes, exhausted, counts, expected) in [
+        ((2, 0), "nn", None, (0, 2, false), starting),
+        ((2, 0), "NN", None, (2, 2, true), available),
+        ((3, 0), "NN-", None, (2, 2, false), starting),
+        ((4, 0), "OOOO", None, (4, 0, false), rolling),
+        ((4, 0), "nNNN", None, (3, 4, false), starting),
+        ((6, 4), "OOOONN", None, (6, 2, false), available),
+        ((4, 0), "OOOOnn", None, (4, 2, false), rolling),
+        ((0, 0), "", None, (0, 0, true), available),
+        ((3, 0), "nNN", Some(0), (2, 3, false), stopped),
+        ((3, 0), "nNn", Some(0), (1, 3, false), &degraded(starting)),
+        ((4, 0), "oOON", Some(0), (3, 1, false), &degraded(rolling)),
+        ((2, 0), "NN", Some(0), (2, 2, true), stopped),
+        ((2, 0), "NNn", Some(2), (2, 3, true), &degraded(available)),
+    ] {
+        let groups = groups(codes, exhausted.as_slice());
+        let state = of_groups(&groups, budget(replicas, partition), 5);
+        let status = decide(&lws, &state, true, LATER).status;
+        let (ready, updated) = (status.ready_replicas, status.updated_replicas);
+        assert_eq!((ready, updated, state.is_update_done), counts, "{codes}");
+        assert_eq!(format_conditions(&status.conditions), expected, "{codes}");
     }
 }
 
 #[test]
-fn ord_104_reasons_and_messages() {
+fn conditions_have_the_expected_reasons_and_messages() {
     let told = |codes: &str, exhausted: &[u32], before: &str| {
         let set = set_with(stored(before));
-        let wanted = u32::try_from(codes.len()).unwrap();
-        let status = decide(
-            &set,
-            &groups(codes, exhausted),
-            budget(wanted, 0),
-            0,
-            true,
-            LATER,
-        )
-        .status;
+        let status = status_for(&set, codes, exhausted).status;
         status
             .conditions
             .iter()
@@ -279,7 +140,7 @@ fn ord_104_reasons_and_messages() {
 }
 
 #[test]
-fn ord_107_lws_api_23_26_storing_a_condition() {
+fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
     for (before, new, after, changes) in [
         ("", AVAILABLE, "Available=T", true),
         (
@@ -315,7 +176,7 @@ fn ord_107_lws_api_23_26_storing_a_condition() {
             _ => vec![AVAILABLE, new],
         };
         clear_others(&mut conditions, &current, LATER);
-        assert_eq!(shown(&conditions), after);
+        assert_eq!(format_conditions(&conditions), after);
         assert!(
             !set(&mut conditions, new, 2, LATER),
             "setting {new:?} twice changes nothing"
@@ -324,7 +185,7 @@ fn ord_107_lws_api_23_26_storing_a_condition() {
 }
 
 #[test]
-fn ord_107_transition_time_moves_with_the_status_only() {
+fn transition_time_changes_only_with_the_status() {
     let mut conditions = Vec::new();
     let created = "2026-01-01T00:00:00Z".parse().unwrap();
     set(&mut conditions, AVAILABLE, 1, created);
@@ -341,9 +202,7 @@ fn ord_107_transition_time_moves_with_the_status_only() {
     );
     let mut lws = set_with(conditions);
     lws.meta.generation = 3;
-    let conditions = decide(&lws, &[], budget(2, 0), 0, true, LATER)
-        .status
-        .conditions;
+    let conditions = status_for(&lws, "", &[]).status.conditions;
     assert_eq!(
         (
             conditions[0].last_transition_time.0,
@@ -355,10 +214,10 @@ fn ord_107_transition_time_moves_with_the_status_only() {
 }
 
 #[test]
-fn ord_107_lws_api_23_every_condition_gets_the_current_generation() {
+fn every_condition_gets_the_current_generation() {
     let mut set = set_with(stored("WorkloadSchedulingCreated=T UpdateInProgress=F"));
     set.meta.generation = 9;
-    let status = decide(&set, &groups("NN", &[]), budget(2, 0), 0, true, LATER).status;
+    let status = status_for(&set, "NN", &[]).status;
     assert!(
         status
             .conditions
@@ -368,18 +227,8 @@ fn ord_107_lws_api_23_every_condition_gets_the_current_generation() {
 }
 
 #[test]
-fn ord_108_lws_api_25_one_event_about_the_first_condition() {
-    let event = |codes: &str, exhausted: &[u32]| {
-        decide(
-            &set_with(Vec::new()),
-            &groups(codes, exhausted),
-            budget(2, 0),
-            0,
-            true,
-            LATER,
-        )
-        .event
-    };
+fn event_describes_the_main_condition() {
+    let event = |codes: &str, exhausted: &[u32]| status_for(&lws(demo()), codes, exhausted).event;
     assert_eq!(
         event("NN", &[]),
         Some((
@@ -409,33 +258,19 @@ fn ord_108_lws_api_25_one_event_about_the_first_condition() {
 }
 
 #[test]
-fn ord_108_ord_109_nothing_changes_in_a_settled_set() {
-    let first = decide(
-        &set_with(Vec::new()),
-        &groups("NN", &[]),
-        budget(2, 0),
-        2,
-        true,
-        LATER,
-    )
-    .status;
+fn status_is_stable_in_steady_state() {
+    let first = status_for(&lws(demo()), "NN", &[]).status;
     let set = Lws {
         status: first.clone(),
         ..lws(demo())
     };
-    let again = decide(
-        &set,
-        &groups("NN", &[]),
-        budget(2, 0),
-        2,
-        true,
-        "2030-01-01T00:00:00Z".parse().unwrap(),
-    );
+    let state = of_groups(&groups("NN", &[]), budget(2, 0), 2);
+    let again = decide(&set, &state, true, "2030-01-01T00:00:00Z".parse().unwrap());
     assert_eq!((again.status, again.event), (first, None));
 }
 
 #[test]
-fn ord_103_incomplete_groups_count_only_as_exhausted() {
+fn incomplete_groups_count_only_as_exhausted() {
     let mut list = groups("NN", &[1]);
     list[1].is_complete = false;
     let sums = Sums::of(&list, budget(2, 0));
@@ -455,7 +290,7 @@ fn ord_103_incomplete_groups_count_only_as_exhausted() {
 }
 
 #[test]
-fn ord_103_kue_kq_2_chk_5_surge_and_partition() {
+fn surge_and_partitioned_groups_need_no_update() {
     let sums = Sums::of(&groups("OONnN", &[4]), budget(4, 2));
     assert_eq!(
         sums,
@@ -473,45 +308,28 @@ fn ord_103_kue_kq_2_chk_5_surge_and_partition() {
 }
 
 #[test]
-fn ord_102_lws_api_20_kue_usr_9_selector_is_set_once() {
+fn selector_is_set_once() {
     let mut set = lws(demo());
     let selector =
         "leaderworkerset.sigs.k8s.io/name=demo,leaderworkerset.sigs.k8s.io/worker-index=0";
-    assert_eq!(
-        decide(&set, &[], budget(2, 0), 0, true, LATER)
-            .status
-            .hpa_pod_selector,
-        selector
-    );
+    assert_eq!(status_for(&set, "", &[]).status.hpa_pod_selector, selector);
     set.status.hpa_pod_selector = "other".to_owned();
-    assert_eq!(
-        decide(&set, &[], budget(2, 0), 0, true, LATER)
-            .status
-            .hpa_pod_selector,
-        "other"
-    );
+    assert_eq!(status_for(&set, "", &[]).status.hpa_pod_selector, "other");
 }
 
 #[test]
-fn ord_23_101_generation_is_observed_by_a_clean_pass_only() {
+fn failed_reconcile_keeps_the_observed_generation() {
     let mut set = lws(demo());
     (set.meta.generation, set.status.observed_generation) = (5, 4);
-    assert_eq!(
-        decide(&set, &[], budget(2, 0), 0, true, LATER)
-            .status
-            .observed_generation,
-        5
-    );
-    assert_eq!(
-        decide(&set, &[], budget(2, 0), 0, false, LATER)
-            .status
-            .observed_generation,
-        4
-    );
+    let state = of_groups(&[], budget(2, 0), 0);
+    for (is_observed, expected) in [(true, 5), (false, 4)] {
+        let status = decide(&set, &state, is_observed, LATER).status;
+        assert_eq!(status.observed_generation, expected);
+    }
 }
 
 #[test]
-fn lws_api_19_patch_removes_what_is_zero_or_empty() {
+fn patch_removes_zero_and_empty_fields() {
     let empty = lws_status_patch(&LeaderWorkerSetStatus::default());
     assert!(
         empty["status"]
@@ -521,15 +339,7 @@ fn lws_api_19_patch_removes_what_is_zero_or_empty() {
             .all(Value::is_null)
     );
     assert_eq!(empty["status"].as_object().unwrap().len(), 6);
-    let status = decide(
-        &lws(demo()),
-        &groups("Nn", &[]),
-        budget(2, 0),
-        2,
-        true,
-        LATER,
-    )
-    .status;
+    let status = status_for(&lws(demo()), "Nn", &[]).status;
     let mut stored = json!({"status": {"readyReplicas": 9, "replicas": 9}});
     json_patch::merge(&mut stored, &lws_status_patch(&status));
     assert_eq!(stored["status"], serde_json::to_value(&status).unwrap());

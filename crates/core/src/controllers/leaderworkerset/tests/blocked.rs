@@ -35,7 +35,7 @@ fn our_selector() -> Value {
 }
 
 #[test]
-fn ord_135_leftover_leader_set_is_waited_for_in_silence() {
+fn waits_silently_for_a_leftover_stateful_set() {
     let deleted = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
     let mut ours_deleted = controlled_by("LeaderWorkerSet", "demo", "demo-uid");
     json_patch::merge(&mut ours_deleted, &deleted);
@@ -56,9 +56,9 @@ fn ord_135_leftover_leader_set_is_waited_for_in_silence() {
 }
 
 #[test]
-fn ord_132_orphaned_leader_set_is_adopted() {
+fn orphaned_stateful_set_is_adopted() {
     let pass = pass(&with_leader_set(under_our_name(json!({}), our_selector())));
-    // A set that somebody just deleted with `--cascade=orphan` leaves them alone.
+    // The first patch fails if the LWS was just deleted with `--cascade=orphan`.
     assert_eq!(
         pass.writes()[1..3],
         [
@@ -82,7 +82,7 @@ fn ord_132_orphaned_leader_set_is_adopted() {
 }
 
 #[test]
-fn ord_135_foreign_leader_set_is_told_and_never_touched() {
+fn foreign_stateful_set_is_reported_and_left_unchanged() {
     for (metadata, selector) in [
         (json!({}), json!({"app": "x"})),
         (json!({"labels": null}), our_selector()),
@@ -120,7 +120,7 @@ fn ord_135_foreign_leader_set_is_told_and_never_touched() {
 }
 
 #[test]
-fn ord_58_unreadable_percentage_writes_nothing() {
+fn invalid_percentage_blocks_all_writes() {
     let set = demo_with(
         json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": "some"}}}}),
     );
@@ -133,7 +133,7 @@ fn ord_58_unreadable_percentage_writes_nothing() {
 }
 
 #[test]
-fn fail_92_ord_130_deleted_set() {
+fn terminating_lws_deletes_workers_only_with_parallel_policy() {
     let deleted = |policy: &str| {
         let set = demo_with(json!({
             "metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"},

@@ -1,10 +1,11 @@
-//! A set with its objects, as the API server would show them.
+//! Snapshot fixtures, and a reconcile against stubbed API responses.
 
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::{Report, SetPlan, Snapshot, plan, report};
@@ -24,7 +25,17 @@ pub(crate) fn key_of(lws: &Lws) -> String {
     revision_hash(&canonical(&revision_data(&lws.spec)))
 }
 
-/// A snapshot in which the set has nothing yet.
+/// Formats conditions as `Available=T Degraded=F`, sorted by type.
+pub(crate) fn format_conditions(conditions: &[Condition]) -> String {
+    let mut list: Vec<_> = conditions
+        .iter()
+        .map(|c| format!("{}={}", c.type_, &c.status[..1]))
+        .collect();
+    list.sort();
+    list.join(" ")
+}
+
+/// Returns a snapshot of an LWS without children.
 pub(crate) fn bare(lws: Lws) -> Snapshot {
     Snapshot {
         lws: Arc::new(lws),
@@ -46,7 +57,10 @@ pub(crate) fn bare(lws: Lws) -> Snapshot {
     }
 }
 
-/// A snapshot of a set that has everything: revision, Service, a leader set with (R, cur), and groups by code as in the rollout tables.
+/// Returns a snapshot with a revision, a Service, a leader StatefulSet and groups.
+///
+/// `current` is the StatefulSet's `(replicas, partition)`. `groups` has one letter per index: `O`
+/// old, `N` new, lowercase if unready, `-` missing.
 pub(crate) fn running(lws: Lws, have: (u32, u32), groups: &str) -> Snapshot {
     let mut snapshot = bare(lws);
     let lws = snapshot.lws.clone();
@@ -64,7 +78,7 @@ pub(crate) fn running(lws: Lws, have: (u32, u32), groups: &str) -> Snapshot {
     snapshot
 }
 
-/// As [`running`], with the leader set known to be as it was applied.
+/// Returns [`running`] after one reconcile, with the apply recorded and the status stored.
 pub(crate) fn settled(lws: Lws, have: (u32, u32), groups: &str) -> Snapshot {
     let mut snapshot = running(lws, have, groups);
     let pass = pass(&snapshot);
@@ -107,7 +121,7 @@ pub(crate) fn leader_set(
     stateful_set(object)
 }
 
-/// What the API server adds.
+/// Adds the metadata that the API server assigns.
 pub(crate) fn as_stored(mut object: Value) -> Value {
     object["metadata"]["uid"] = json!(format!(
         "{}-set-uid",
@@ -144,7 +158,7 @@ pub(crate) fn revision(lws: &Lws, key: &str, number: i64) -> Arc<Revision> {
     )
 }
 
-/// A leader and its worker set, both ready or not, of one revision.
+/// Adds a leader and its worker StatefulSet.
 pub(crate) fn add_group(snapshot: &mut Snapshot, index: u32, revision_key: &str, is_ready: bool) {
     let name = format!("demo-{index}");
     let labels = json!({
@@ -167,7 +181,7 @@ pub(crate) fn add_group(snapshot: &mut Snapshot, index: u32, revision_key: &str,
         .insert(name.as_str().into(), Arc::new(workers));
 }
 
-/// A whole pass.
+/// The result of a complete reconcile.
 pub(crate) struct Pass {
     pub plan: SetPlan,
     pub outcome: Outcome,
@@ -175,7 +189,7 @@ pub(crate) struct Pass {
 }
 
 impl Pass {
-    /// `kind name` of every write of the plan.
+    /// Returns `verb Kind reason` for each planned write, except dry runs.
     pub fn writes(&self) -> Vec<String> {
         self.real_steps().map(shown).collect()
     }
@@ -185,12 +199,12 @@ impl Pass {
         steps.filter(|step| step.why != crate::plan::Why::TemplateChanged)
     }
 
-    /// The same of the report.
+    /// Returns `verb Kind reason` for each status and cleanup write.
     pub fn follow_up(&self) -> Vec<String> {
         self.report.steps.iter().map(shown).collect()
     }
 
-    /// Texts of all events of plan and writes.
+    /// Returns `Type Reason message` for each event emitted before the status update.
     pub fn events(&self) -> Vec<String> {
         let notices = self.plan.plan.notices.iter().chain(&self.outcome.notices);
         notices
@@ -205,7 +219,7 @@ impl Pass {
             .collect()
     }
 
-    /// Body of the write of this kind of the plan.
+    /// Returns the body of the first write to an object of `kind`.
     pub fn body(&self, kind: &str) -> Value {
         let step = self
             .real_steps()
@@ -217,7 +231,7 @@ impl Pass {
         )
     }
 
-    /// (partition, replicas) as written to the leader set.
+    /// Returns the `(partition, replicas)` written to the leader StatefulSet.
     pub fn parameters(&self) -> (u64, u64) {
         let spec = self.body("StatefulSet")["spec"].clone();
         (
@@ -228,7 +242,7 @@ impl Pass {
         )
     }
 
-    /// Status of the report, with what is not in the patch left out.
+    /// Returns the `status` field of the status patch.
     pub fn status(&self) -> Value {
         body(&self.report.steps[0].intent)["status"].clone()
     }
@@ -263,12 +277,12 @@ pub(crate) fn body(intent: &crate::plan::Intent) -> Value {
     }
 }
 
-/// A pass in which every write succeeds.
+/// Runs a reconcile in which every request succeeds.
 pub(crate) fn pass(snapshot: &Snapshot) -> Pass {
     pass_with(snapshot, |_| None)
 }
 
-/// A pass in which the writes that `fails` names fail.
+/// Runs a reconcile in which `fails` chooses the requests that fail.
 pub(crate) fn pass_with(snapshot: &Snapshot, fails: impl Fn(&Request) -> Option<Failure>) -> Pass {
     let plan = plan(snapshot, NOW);
     let mut run = Executor::new(plan.plan.steps.clone());
@@ -288,7 +302,7 @@ pub(crate) fn pass_with(snapshot: &Snapshot, fails: impl Fn(&Request) -> Option<
     }
 }
 
-/// What the API server answers to a write: the object with identity, and a leader set with the status that it has.
+/// Echoes the request body with server-assigned metadata and the workload's cached status.
 fn answered(snapshot: &Snapshot, request: &Request) -> Value {
     let body = match request {
         Request::Create { body, .. } => (**body).clone(),

@@ -1,4 +1,4 @@
-//! Whatever is stored, a plan and its report come out.
+//! Reconciles of objects with arbitrary numbers, labels and annotations.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ fn number() -> impl Strategy<Value = i32> {
 
 proptest! {
     #[test]
-    fn ord_22_any_stored_objects_are_survived(
+    fn malformed_objects_yield_a_valid_plan(
         texts in [text(), text(), text(), text(), text()],
         wanted in [number(), number(), number(), number(), number()],
         have in [number(), number(), number(), number()],

@@ -1,4 +1,4 @@
-//! A leader set that names a revision which the cache does not show: it is gone, it never was, or its watch lags.
+//! Reconciles in which the leader StatefulSet's revision is deleted or not cached yet.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::controllers::leaderworkerset::Snapshot;
 use crate::model::Lws;
 use crate::resources::leader_sts::{LeaderSet, leader_set};
 
-/// A set whose leader set names a key without revision and was made of `template`.
+/// Returns a snapshot whose leader StatefulSet is `stored`, labeled with an unknown revision.
 fn with_unseen_revision(stored: Value) -> Snapshot {
     let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
     snapshot.revisions.clear();
@@ -36,7 +36,7 @@ fn stored_leader_set(lws: &Lws) -> Value {
 }
 
 #[test]
-fn ord_33_upg_3_leaders_that_the_api_server_completed_are_not_rolled() {
+fn server_defaults_do_not_start_a_rollout() {
     let mut object = stored_leader_set(&demo_with(json!({})));
     let template = &mut object["spec"]["template"];
     template["metadata"]["creationTimestamp"] = Value::Null;
@@ -51,7 +51,7 @@ fn ord_33_upg_3_leaders_that_the_api_server_completed_are_not_rolled() {
 }
 
 #[test]
-fn ord_33_36_an_edit_under_an_unseen_revision_starts_a_rollout() {
+fn template_change_starts_a_rollout() {
     let edits = [
         json!({"spec": {"leaderWorkerTemplate": {"size": 4}}}),
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": {"spec": {"containers": [{"name": "c", "image": "before"}]}}}}}),

@@ -1,4 +1,4 @@
-//! Which claims and orphans a set changes, and which it leaves alone.
+//! Adoption and deletion of orphans and PersistentVolumeClaims.
 
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
@@ -63,7 +63,7 @@ fn owner(kind: &str, name: &str, controller: bool) -> Value {
     json!({"apiVersion": "v1", "kind": kind, "name": name, "uid": "other", "controller": controller})
 }
 
-/// Returns the write to `object` in a set of two groups, of which only group 0 has a leader.
+/// Returns the write to `object` in an LWS of two groups, of which only group 0 has a leader.
 fn step_for(kind: Kind, object: &Value) -> Option<Step> {
     let (lws, mut cache) = (set("1Gi"), Cache::default());
     cache.apply_sets(Change::Applied(lws.clone()));
@@ -95,7 +95,7 @@ fn labelled(name: &str, index: &str) -> Value {
 }
 
 #[test]
-fn resolves_only_orphans_that_are_ours() {
+fn resolves_only_orphans_of_this_lws() {
     let lws = set("1Gi");
     let (adopted, deleted) = (Some(Why::OrphanAdopted), Some(Why::OrphanObsolete));
     let service_of = |index| replica_service(&lws, &leader_of(index, "r"));

@@ -12,7 +12,7 @@ use crate::plan::executor::Request;
 use crate::plan::outcome::{ErrorKind, Failure};
 
 #[test]
-fn ord_20_21_first_pass_creates_everything_in_order() {
+fn first_reconcile_creates_all_children_in_order() {
     let set = demo_with(json!({}));
     let key = key_of(&set);
     let pass = pass(&bare(set));
@@ -51,7 +51,7 @@ fn ord_20_21_first_pass_creates_everything_in_order() {
 }
 
 #[test]
-fn ord_60_krs_57_settled_set_causes_no_write() {
+fn steady_state_causes_no_writes() {
     let pass = pass(&settled(demo_with(json!({})), (2, 0), "NN"));
     assert_eq!(
         (
@@ -65,7 +65,7 @@ fn ord_60_krs_57_settled_set_causes_no_write() {
 }
 
 #[test]
-fn ord_60_krs_57_any_change_of_the_live_object_is_applied_over() {
+fn any_change_to_the_stateful_set_triggers_an_apply() {
     let changes: [fn(&mut crate::model::StatefulSet); 5] = [
         |set| set.meta.generation += 1,
         |set| set.metadata_hash += 1,
@@ -89,7 +89,7 @@ fn ord_60_krs_57_any_change_of_the_live_object_is_applied_over() {
 }
 
 #[test]
-fn ord_60_krs_36_first_apply_of_a_process_is_on_the_version_that_was_read() {
+fn first_apply_after_a_restart_is_conditional() {
     let version = |snapshot: &Snapshot| {
         let steps = plan(snapshot, NOW).plan.steps;
         steps.iter().find_map(|step| match &step.intent {
@@ -101,23 +101,23 @@ fn ord_60_krs_36_first_apply_of_a_process_is_on_the_version_that_was_read() {
     };
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
     change_leader_set(&mut snapshot, |set| set.meta.generation += 1);
-    assert_eq!(version(&snapshot), Some(false), "later ones");
+    assert_eq!(version(&snapshot), Some(false), "later applies");
     snapshot.applied = None;
-    assert_eq!(version(&snapshot), Some(true), "the first");
+    assert_eq!(version(&snapshot), Some(true), "first apply");
     change_leader_set(&mut snapshot, |set| set.is_unclaimed = true);
-    assert_eq!(version(&snapshot), Some(true), "also with a claim");
+    assert_eq!(version(&snapshot), Some(true), "managed fields upgrade");
 }
 
-/// It may have been done all the same: the partition of the next one would be that of a leader set that is no more (S-9).
+/// The apply may have succeeded, so the next step could be based on a stale partition.
 #[test]
-fn ord_60_krs_57_after_an_apply_without_answer_nothing_is_known() {
+fn apply_without_a_response_clears_the_record() {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
-    assert!(pass(&snapshot).report.applied.is_some(), "none was needed");
+    assert!(pass(&snapshot).report.applied.is_some(), "no apply needed");
     change_leader_set(&mut snapshot, |set| set.meta.generation += 1);
     let lost = |request: &Request| {
         matches!(request, Request::Apply { .. }).then(|| Failure {
             class: ErrorKind::Unknown,
-            message: "no answer".to_owned(),
+            message: "timed out".to_owned(),
             retry_after: None,
         })
     };
@@ -125,7 +125,7 @@ fn ord_60_krs_57_after_an_apply_without_answer_nothing_is_known() {
 }
 
 #[test]
-fn ord_60_krs_57_only_a_write_of_this_pass_is_remembered() {
+fn only_successful_writes_are_recorded() {
     let created = pass(&bare(demo_with(json!({})))).report.applied.unwrap();
     assert_eq!(
         (created.uid.as_str(), created.generation),
@@ -153,7 +153,7 @@ fn ord_60_krs_57_only_a_write_of_this_pass_is_remembered() {
 }
 
 #[test]
-fn ord_23_failures_skip_what_depends_on_them_and_freeze_no_status() {
+fn failure_skips_dependent_writes_but_not_the_status() {
     let generation = |pass: &Pass| pass.status()["observedGeneration"].clone();
     let set =
         || demo_with(json!({"metadata": {"generation": 4}, "status": {"observedGeneration": 3}}));
@@ -165,7 +165,7 @@ fn ord_23_failures_skip_what_depends_on_them_and_freeze_no_status() {
     );
     assert!(
         leader_set.outcome.responses[2].is_some(),
-        "the Service is created all the same"
+        "the Service is still created"
     );
     assert_eq!(generation(&leader_set), 3);
 
@@ -191,7 +191,7 @@ fn ord_23_failures_skip_what_depends_on_them_and_freeze_no_status() {
 }
 
 #[test]
-fn fail_94_hint_follows_the_spec_only_when_leaders_are_made_anew() {
+fn termination_annotation_changes_only_with_a_new_revision() {
     const HINT: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     let parallel = || demo_with(json!({"spec": {"podTerminationPolicy": "Parallel"}}));
     let hint = |snapshot: &Snapshot| {
@@ -204,18 +204,14 @@ fn fail_94_hint_follows_the_spec_only_when_leaders_are_made_anew() {
     assert_eq!(
         hint(&running(parallel(), (2, 0), "NN")),
         None,
-        "carried over: there was none"
+        "stays absent"
     );
     let mut with_hint = running(demo_with(json!({})), (2, 0), "NN");
     let meta = serde_json::from_value(json!({"annotations": {HINT: "Parallel"}})).unwrap();
     change_leader_set(&mut with_hint, |set| {
         set.template_annotations = crate::model::Meta::ours(&meta).annotations
     });
-    assert_eq!(
-        hint(&with_hint),
-        Some(json!("Parallel")),
-        "carried over: there was one"
-    );
+    assert_eq!(hint(&with_hint), Some(json!("Parallel")), "stays present");
     let mut rolled = running(demo_with(json!({})), (2, 0), "NN");
     rolled.lws = Arc::new(demo_with(
         json!({"spec": {"podTerminationPolicy": "Parallel", "leaderWorkerTemplate": {"size": 4}}}),
@@ -224,7 +220,7 @@ fn fail_94_hint_follows_the_spec_only_when_leaders_are_made_anew() {
 }
 
 #[test]
-fn fail_94_hint_after_a_rollback_is_that_of_the_leaders_that_stayed() {
+fn rollback_takes_the_termination_annotation_from_remaining_leaders() {
     const HINT: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     let parallel = demo_with(json!({"spec": {"podTerminationPolicy": "Parallel"}}));
     for (groups, hint) in [("NO", None), ("OO", Some(json!("Parallel")))] {
@@ -242,7 +238,7 @@ fn fail_94_hint_after_a_rollback_is_that_of_the_leaders_that_stayed() {
     }
 }
 
-/// A set with these metadata whose groups run and were applied without them.
+/// Returns a converged LWS whose metadata was just edited.
 fn with_new_metadata(metadata: Value) -> Snapshot {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
     let mut set = demo_with(json!({"metadata": metadata}));
@@ -270,7 +266,7 @@ fn changed_topology_starts_a_rollout() {
 }
 
 #[test]
-fn ord_127_metadata_of_the_set_follow_on_the_leader_set() {
+fn lws_metadata_reaches_the_stateful_set_but_not_its_pods() {
     let pass = pass(&with_new_metadata(
         json!({"labels": {"team": "y"}, "annotations": {"note": "b"}}),
     ));
@@ -291,7 +287,7 @@ fn ord_127_metadata_of_the_set_follow_on_the_leader_set() {
 }
 
 #[test]
-fn ord_131_a_deleted_leader_set_comes_back_with_its_revision() {
+fn deleted_stateful_set_is_recreated_with_the_same_revision() {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
     snapshot.leader_set = None;
     let pass = pass(&snapshot);

@@ -10,9 +10,9 @@ use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::executor::Request;
 use crate::plan::outcome::{ErrorKind, Failure};
 
-/// Another process may have passed an edit on that this one has not seen: to it, the set seems to have gone back.
+/// After a failover, a stale LWS in the cache looks like a rollback.
 #[test]
-fn ord_36_an_earlier_template_returns_only_if_the_set_still_asks_for_it() {
+fn rollback_requires_an_up_to_date_lws() {
     let edited = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"size": 4}}, "metadata": {"generation": 2}}),
     );
@@ -40,7 +40,7 @@ fn ord_36_an_earlier_template_returns_only_if_the_set_still_asks_for_it() {
 }
 
 #[test]
-fn ord_33_lost_revision_is_made_anew_without_a_rollout() {
+fn deleted_revision_is_recreated_without_a_rollout() {
     let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
     let key = key_of(&snapshot.lws);
     snapshot.revisions.clear();
@@ -59,7 +59,7 @@ fn ord_33_lost_revision_is_made_anew_without_a_rollout() {
 }
 
 #[test]
-fn ord_34_several_revisions_of_a_key_are_logged() {
+fn duplicate_revision_keys_are_logged() {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
     let mut second = (*snapshot.revisions[0]).clone();
     second.meta.key.name = "second".into();
@@ -75,7 +75,7 @@ fn ord_34_several_revisions_of_a_key_are_logged() {
 const COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
 
 #[test]
-fn fail_76_counts_of_scaled_away_groups_go_before_the_leader_set() {
+fn restart_counts_are_pruned_before_scaling_down() {
     let key = key_of(&demo_with(json!({})));
     let counts = format!(r#"{{"{key}/0":1,"{key}/4":2}}"#);
     let set = demo_with(json!({"metadata": {"annotations": {COUNTS: counts}}}));
@@ -95,7 +95,7 @@ fn fail_76_counts_of_scaled_away_groups_go_before_the_leader_set() {
     assert_eq!(
         resource_version.as_deref(),
         Some("99"),
-        "the status goes onto the version that the patch made"
+        "the status patch uses the resource version from the previous patch"
     );
 
     let failed = pass_with(&snapshot, refused("LeaderWorkerSet"));
@@ -107,7 +107,7 @@ fn fail_76_counts_of_scaled_away_groups_go_before_the_leader_set() {
 }
 
 #[test]
-fn fail_76_unreadable_counts_stop_no_rollout() {
+fn invalid_restart_counts_do_not_block_the_apply() {
     let set = demo_with(json!({"metadata": {"annotations": {COUNTS: "broken"}}}));
     let pass = pass(&running(set, (5, 0), "NNNNN"));
     assert_eq!(pass.writes(), ["apply StatefulSet leader_set_differs"]);
@@ -117,7 +117,7 @@ fn fail_76_unreadable_counts_stop_no_rollout() {
     );
 }
 
-/// A settled set with a second revision and counts of it.
+/// Returns a converged LWS that still has an old revision and its restart counts.
 fn after_rollout(partition: u32) -> Snapshot {
     let annotation = json!({"metadata": {"annotations": {COUNTS: r#"{"old/0":1}"#}},
         "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}}}});
@@ -132,7 +132,7 @@ fn after_rollout(partition: u32) -> Snapshot {
 }
 
 #[test]
-fn ord_40_fail_77_after_a_rollout_what_is_obsolete_goes() {
+fn completed_rollout_removes_old_revisions_and_counts() {
     let done = pass(&after_rollout(0));
     assert_eq!(
         done.follow_up(),
@@ -152,12 +152,12 @@ fn ord_40_fail_77_after_a_rollout_what_is_obsolete_goes() {
 }
 
 #[test]
-fn ord_40_revisions_stay_while_the_partition_holds_groups_back() {
+fn revisions_stay_while_the_partition_holds_groups_back() {
     assert!(pass(&after_rollout(1)).follow_up().is_empty());
 }
 
 #[test]
-fn ord_40_revisions_stay_while_kubernetes_may_make_leaders_of_an_old_template() {
+fn revisions_stay_until_the_stateful_set_completes_its_rollout() {
     let behind: [fn(&mut crate::model::StatefulSet); 2] = [
         |set| set.status.current_revision = "before".into(),
         |set| set.status.observed_generation = 0,
@@ -173,7 +173,7 @@ fn ord_40_revisions_stay_while_kubernetes_may_make_leaders_of_an_old_template() 
 }
 
 #[test]
-fn ord_20_step_15_waits_for_a_clean_pass_and_counts_for_a_written_status() {
+fn failures_and_status_writes_postpone_cleanup() {
     let mut snapshot = after_rollout(0);
     Arc::make_mut(&mut snapshot.lws).status.ready_replicas = 1;
     assert_eq!(

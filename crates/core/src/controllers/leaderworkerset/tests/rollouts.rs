@@ -6,7 +6,7 @@ use super::fixture::{NOW, change_leader_set, demo_with, key_of, pass, running};
 use crate::controllers::leaderworkerset::Snapshot;
 
 #[test]
-fn ord_36_ord_50_template_change_starts_a_rollout() {
+fn template_change_starts_a_rollout() {
     let old = demo_with(json!({}));
     let mut snapshot = running(old, (2, 0), "NN");
     snapshot.lws = Arc::new(demo_with(
@@ -45,7 +45,7 @@ fn ord_36_ord_50_template_change_starts_a_rollout() {
 }
 
 #[test]
-fn ord_115_rollout_names_the_groups_it_updates() {
+fn event_names_the_updated_groups() {
     let events = |unavailable: i32, have, groups: &str| {
         let set = demo_with(
             json!({"spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": unavailable}}}}),
@@ -64,7 +64,7 @@ fn ord_115_rollout_names_the_groups_it_updates() {
 }
 
 #[test]
-fn ord_56_fewer_groups_are_told() {
+fn event_names_the_removed_groups() {
     let reclaimed = |have, groups: &str| {
         let set = demo_with(json!({"spec": {"replicas": 2}}));
         pass(&running(set, have, groups)).events()
@@ -80,7 +80,7 @@ fn ord_56_fewer_groups_are_told() {
 }
 
 #[test]
-fn ord_115_a_raised_partition_tells_of_no_update() {
+fn raised_partition_emits_no_event() {
     let set = demo_with(
         json!({"spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 3}}}}),
     );
@@ -90,7 +90,7 @@ fn ord_115_a_raised_partition_tells_of_no_update() {
 }
 
 #[test]
-fn ord_53_a_rollout_waits_for_a_group_that_is_ending() {
+fn terminating_group_counts_as_unavailable() {
     let mut snapshot = running(demo_with(json!({"spec": {"replicas": 4}})), (4, 3), "OOON");
     assert_eq!(pass(&snapshot).parameters(), (2, 4));
     let leader = Arc::make_mut(&mut snapshot.leaders[0]);
@@ -148,7 +148,7 @@ fn released_leader_is_deleted_only_if_the_stateful_set_may_wait() {
 }
 
 #[test]
-fn ord_50_leaders_of_a_deleted_leader_set_are_updated_in_steps() {
+fn recreated_stateful_set_protects_existing_leaders() {
     for (groups, partition) in [("OO", 2), ("NO", 2), ("NN", 2), ("", 0)] {
         let mut snapshot = running(demo_with(json!({})), (2, 0), groups);
         snapshot.leader_set = None;
@@ -157,7 +157,7 @@ fn ord_50_leaders_of_a_deleted_leader_set_are_updated_in_steps() {
 }
 
 #[test]
-fn ord_54_annotation_that_is_no_number_reads_as_wanted() {
+fn invalid_replicas_annotation_is_not_treated_as_scaling() {
     for (text, partition) in [("2", 1), ("x", 1), ("", 1), ("7", 2)] {
         let mut snapshot = running(demo_with(json!({})), (2, 2), "OO");
         let meta = json!({"labels": {"leaderworkerset.sigs.k8s.io/template-revision-hash": key_of(&snapshot.lws)},

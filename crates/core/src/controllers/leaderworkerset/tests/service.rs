@@ -7,7 +7,7 @@ use super::fixture::{demo_with, pass, service, settled};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::resources::service::shared_service;
 
-/// A settled set whose Service has `patch` merged in.
+/// Returns a converged LWS whose Service has `patch` merged in.
 fn with_service(patch: Value) -> Snapshot {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
     let mut object = shared_service(&snapshot.lws);
@@ -17,7 +17,7 @@ fn with_service(patch: Value) -> Snapshot {
 }
 
 #[test]
-fn ord_73_missing_service_comes_back() {
+fn deleted_service_is_recreated() {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
     snapshot.service = None;
     let pass = pass(&snapshot);
@@ -27,7 +27,7 @@ fn ord_73_missing_service_comes_back() {
 }
 
 #[test]
-fn ord_73_changed_service_is_repaired_on_the_version_that_was_read() {
+fn changed_service_is_repaired_with_preconditions() {
     for patch in [
         json!({"spec": {"publishNotReadyAddresses": false}}),
         json!({"spec": {"selector": {"app": "x"}}}),
@@ -57,7 +57,7 @@ fn ord_73_changed_service_is_repaired_on_the_version_that_was_read() {
 }
 
 #[test]
-fn ord_74_service_without_controller_is_used_if_it_does_the_same() {
+fn ownerless_service_is_used_only_if_equivalent() {
     assert!(
         pass(&with_service(
             json!({"metadata": {"ownerReferences": null}})
@@ -93,7 +93,7 @@ fn ord_74_service_without_controller_is_used_if_it_does_the_same() {
 }
 
 #[test]
-fn ord_135_leftover_service_is_waited_for() {
+fn waits_for_a_leftover_service() {
     let of_predecessor = json!({"metadata": {"ownerReferences":
         [{"apiVersion": "v", "kind": "LeaderWorkerSet", "name": "demo", "uid": "predecessor", "controller": true}]}});
     for patch in [
@@ -106,9 +106,8 @@ fn ord_135_leftover_service_is_waited_for() {
     }
 }
 
-/// ORD-75: the Service for all is made with the new policy, before any group rolls, and stays when the policy goes.
 #[test]
-fn ord_75_switch_of_the_subdomain_policy() {
+fn subdomain_policy_change_creates_but_never_deletes_the_service() {
     let with =
         |policy: &str| demo_with(json!({"spec": {"networkConfig": {"subdomainPolicy": policy}}}));
     for (old, new, writes) in [
@@ -136,7 +135,7 @@ fn ord_75_switch_of_the_subdomain_policy() {
 }
 
 #[test]
-fn ord_71_no_shared_service_with_one_for_each_group() {
+fn unique_subdomains_need_no_shared_service() {
     let mut snapshot = settled(
         demo_with(json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}})),
         (2, 0),

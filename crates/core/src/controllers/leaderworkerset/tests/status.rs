@@ -10,16 +10,16 @@ use crate::controllers::leaderworkerset::{Snapshot, plan, report};
 use crate::plan::outcome::Outcome;
 
 #[test]
-fn ord_45_46_123_lws_api_21_what_makes_a_group_ready_and_updated() {
+fn group_state_depends_on_leader_and_workers() {
     type Change = fn(&mut Snapshot);
     let with_pod = |snapshot: &mut Snapshot, change: fn(&mut crate::model::Pod)| {
         change(Arc::make_mut(&mut snapshot.leaders[0]))
     };
     let cases: [(&str, Change, (bool, bool)); 7] = [
-        ("as it should be", |_| {}, (true, true)),
-        ("no worker set", |s| s.stateful_sets.clear(), (false, false)),
+        ("healthy", |_| {}, (true, true)),
+        ("no workers", |s| s.stateful_sets.clear(), (false, false)),
         (
-            "worker set of a predecessor",
+            "workers of a previous leader",
             |s| {
                 let set = s.stateful_sets.values_mut().next().unwrap();
                 Arc::make_mut(set).meta.owner.as_mut().unwrap().uid = "old".into();
@@ -66,7 +66,7 @@ fn ord_45_46_123_lws_api_21_what_makes_a_group_ready_and_updated() {
             "{name}"
         );
     }
-    // A leader made for a group of one needs no workers, whatever the live size is.
+    // A leader created with size 1 needs no workers, regardless of the live size.
     let mut snapshot = running(demo_with(json!({})), (1, 1), "N");
     snapshot.stateful_sets.clear();
     with_pod(&mut snapshot, |pod| {
@@ -79,7 +79,7 @@ fn ord_45_46_123_lws_api_21_what_makes_a_group_ready_and_updated() {
 }
 
 #[test]
-fn ord_45_ord_103_misfits_are_left_out_and_logged() {
+fn mislabeled_leaders_are_ignored_and_logged() {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
     for (name, index) in [
         ("demo-7", "7"),
@@ -109,7 +109,7 @@ fn ord_45_ord_103_misfits_are_left_out_and_logged() {
 }
 
 #[test]
-fn ord_100_replicas_are_those_of_the_answer() {
+fn replicas_come_from_the_write_response() {
     let snapshot = running(demo_with(json!({})), (2, 0), "NN");
     let replicas = |answer: Option<Value>| {
         let outcome = Outcome {
@@ -124,7 +124,7 @@ fn ord_100_replicas_are_those_of_the_answer() {
     assert_eq!(
         replicas(Some(json!({}))),
         Value::Null,
-        "a new set has no status"
+        "a new StatefulSet has no status"
     );
     assert_eq!(
         replicas(Some(json!({"status": {"replicas": i64::MAX}}))),
@@ -133,7 +133,7 @@ fn ord_100_replicas_are_those_of_the_answer() {
 }
 
 #[test]
-fn changed_counts_are_written_at_once() {
+fn changed_counts_are_written_immediately() {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
     Arc::make_mut(&mut snapshot.lws).status.ready_replicas = 1;
     assert_eq!(pass(&snapshot).status()["readyReplicas"], 2);
@@ -150,7 +150,7 @@ fn health(status: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn set_is_reconciling_until_available_or_stalled() {
+fn lws_is_reconciling_until_available_or_stalled() {
     for (groups, partition, exhausted, expected) in [
         ("", 0, None, "Reconciling"),
         ("Nn", 0, None, "Reconciling"),
@@ -208,7 +208,7 @@ fn varying_error_messages_do_not_rewrite_the_status() {
 }
 
 #[test]
-fn ord_103_an_exhausted_group_degrades_the_set() {
+fn exhausted_group_sets_degraded() {
     let mut snapshot = settled(demo_with(json!({})), (2, 0), "N");
     add_group(&mut snapshot, 1, "old", false);
     let meta = json!({"annotations": {"leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted": "true"}});
@@ -229,7 +229,7 @@ fn ord_103_an_exhausted_group_degrades_the_set() {
 }
 
 #[test]
-fn ord_rt_20_groups_are_placed_by_their_index() {
+fn groups_beyond_the_replica_count_are_ignored() {
     for (indexes, placed) in [
         (vec![3, 1, 0], vec![0, 1, 3]),
         (vec![3, 0, 2, 5, 6, 7, 4], vec![0, 2, 3]),

@@ -13,7 +13,7 @@ use crate::plan::outcome::{ErrorKind, Failure};
 const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
 const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;
 
-/// Returns a set of two groups that just got a new template and a third replica.
+/// Returns an LWS of two groups that just got a new template and a third replica.
 fn edited() -> Snapshot {
     let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
     let spec = json!({"replicas": 3, "leaderWorkerTemplate": {"size": 4}});
@@ -31,7 +31,7 @@ fn denied(snapshot: &Snapshot, class: ErrorKind, message: &str) -> Pass {
     })
 }
 
-/// Stores the conditions that `pass` wrote, and returns whether the set is stalled.
+/// Stores the conditions that a reconcile wrote, and returns whether the LWS is stalled.
 fn record(snapshot: &mut Snapshot, pass: &Pass) -> bool {
     let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
     *conditions = serde_json::from_value(pass.status()["conditions"].clone()).unwrap();
@@ -39,7 +39,7 @@ fn record(snapshot: &mut Snapshot, pass: &Pass) -> bool {
 }
 
 #[test]
-fn only_a_fault_of_the_template_stalls_the_rollout() {
+fn only_template_errors_stall_the_rollout() {
     for (class, message, rolls, stalls) in [
         (ErrorKind::Rejected, INVALID, false, true),
         (ErrorKind::Rejected, FORBIDDEN, false, true),
@@ -56,7 +56,7 @@ fn only_a_fault_of_the_template_stalls_the_rollout() {
 }
 
 #[test]
-fn stalled_set_scales_on_its_previous_revision() {
+fn stalled_lws_scales_on_its_previous_revision() {
     for (message, is_retried) in [(INVALID, false), (FORBIDDEN, true)] {
         let mut snapshot = edited();
         let first = denied(&snapshot, ErrorKind::Rejected, message);
@@ -117,7 +117,7 @@ fn orphaned_leaders_get_no_stateful_set_with_a_rejected_template() {
 }
 
 #[test]
-fn set_scales_while_the_dry_run_keeps_failing() {
+fn lws_scales_while_the_dry_run_keeps_failing() {
     let mut snapshot = edited();
     let first = denied(&snapshot, ErrorKind::Unknown, "timeout");
     assert!(!record(&mut snapshot, &first));

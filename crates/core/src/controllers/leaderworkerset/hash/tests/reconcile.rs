@@ -1,4 +1,4 @@
-//! Whole passes over a Hash set (HASH-12).
+//! Complete reconciles of a LeaderWorkerSet with Hash identity.
 
 use std::sync::Arc;
 
@@ -11,7 +11,6 @@ use crate::controllers::leaderworkerset::tests::fixture::{
     as_stored, bare, body, demo_with, key_of, pass, pass_with, refused, revision, service,
 };
 use crate::model::{Deployment, Lws};
-use crate::plan::outcome::{ErrorKind, Failure};
 use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
 use crate::resources::service::shared_service;
 
@@ -46,7 +45,7 @@ fn stored_deployment(lws: &Lws) -> Value {
     object
 }
 
-/// A set with revision, Service, Deployment, and these pods of the current revision.
+/// Returns an LWS with its revision, Service, Deployment and `pods`.
 fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> Snapshot {
     let mut snapshot = bare(lws);
     let lws = snapshot.lws.clone();
@@ -84,7 +83,7 @@ fn with_revision(pod: &Pod, key: &str) -> Pod {
 }
 
 #[test]
-fn hash_12_a_new_set_gets_revision_deployment_and_service() {
+fn new_lws_gets_revision_deployment_and_service() {
     let pass = pass(&bare(hash_set(json!({}))));
     assert_eq!(
         pass.writes(),
@@ -104,14 +103,14 @@ fn hash_12_a_new_set_gets_revision_deployment_and_service() {
 }
 
 #[test]
-fn hash_13_no_shared_service_with_a_subdomain_for_each_group() {
+fn unique_subdomains_need_no_shared_service() {
     let spec = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
     let pass = pass(&bare(hash_set(json!({"spec": spec}))));
     assert!(pass.writes().iter().all(|write| !write.contains("Service")));
 }
 
 #[test]
-fn hash_12_a_settled_set_costs_no_write() {
+fn steady_state_causes_no_writes() {
     let mut snapshot = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
     let first = pass(&snapshot);
     assert_eq!(first.writes(), ["apply Deployment leader_set_differs"]);
@@ -121,7 +120,7 @@ fn hash_12_a_settled_set_costs_no_write() {
 }
 
 #[test]
-fn hash_12_hash_76_a_leftover_is_waited_for() {
+fn waits_for_a_leftover_deployment() {
     for change in [
         json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
         json!({"ownerReferences": [{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": "old", "controller": true}]}),
@@ -137,20 +136,20 @@ fn hash_12_hash_76_a_leftover_is_waited_for() {
 }
 
 #[test]
-fn hash_15_a_foreign_deployment_is_never_taken_over() {
+fn foreign_deployment_is_reported_and_left_unchanged() {
     let mut snapshot = running(hash_set(json!({})), vec![gated("g", 10)]);
     let mut object = stored_deployment(&snapshot.lws);
     object["metadata"]["ownerReferences"] =
         json!([{"apiVersion": "v", "kind": "Other", "name": "o", "uid": "o", "controller": true}]);
     snapshot.deployment = Some(Arc::new(parsed_deployment(object)));
     let pass = pass(&snapshot);
-    assert_eq!(pass.writes(), Vec::<String>::new(), "nobody is let go");
+    assert_eq!(pass.writes(), Vec::<String>::new(), "no gate is removed");
     let told = "Warning FailedCreate Failed to create leader deployment demo: deployment ns/demo already exists and is not controlled by LeaderWorkerSet demo";
     assert_eq!(pass.events(), [told]);
 }
 
 #[test]
-fn hash_15_an_orphan_is_adopted() {
+fn orphaned_deployment_is_adopted() {
     let mut snapshot = running(hash_set(json!({})), vec![gated("g", 10)]);
     let mut object = stored_deployment(&snapshot.lws);
     object["metadata"]["ownerReferences"] = json!([]);
@@ -166,14 +165,8 @@ fn hash_15_an_orphan_is_adopted() {
 }
 
 #[test]
-fn hash_12_failures_of_the_deployment_are_told() {
-    let refused = |_: &_| {
-        Some(Failure {
-            class: ErrorKind::Rejected,
-            message: "no".to_owned(),
-            retry_after: None,
-        })
-    };
+fn failed_deployment_writes_are_reported() {
+    let refused = |request: &_| refused("Deployment")(request);
     let settled = running(hash_set(json!({})), Vec::new());
     let updated = pass_with(&settled, refused);
     assert_eq!(
@@ -181,12 +174,12 @@ fn hash_12_failures_of_the_deployment_are_told() {
         "Warning FailedUpdate Failed to update leader deployment demo: no"
     );
     let mut changed = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
-    assert!(is_available(&pass(&changed)), "at rest");
+    assert!(is_available(&pass(&changed)), "steady state");
     let resized = json!({"spec": {"leaderWorkerTemplate": {"size": 4}}});
     changed.lws = Arc::new(hash_set(resized));
     assert!(
         !is_available(&pass_with(&changed, refused)),
-        "of the old template"
+        "the Deployment still has the old template"
     );
     let mut new = settled;
     new.deployment = None;
@@ -198,7 +191,7 @@ fn hash_12_failures_of_the_deployment_are_told() {
 }
 
 #[test]
-fn hash_41_an_admitted_leader_loses_gate_and_deletion_cost() {
+fn admitted_leader_loses_its_gate_and_deletion_cost() {
     let snapshot = running(hash_set(json!({})), vec![admitted("a"), gated("g", 10)]);
     let pass = pass(&snapshot);
     assert_eq!(pass.writes()[0], "patch Pod gate_lifted");
@@ -212,7 +205,7 @@ fn hash_41_an_admitted_leader_loses_gate_and_deletion_cost() {
 }
 
 #[test]
-fn hash_42_a_deferred_leader_is_told_about_and_looked_at_again() {
+fn deferred_leader_emits_an_event_and_requeues() {
     let pods = vec![admitted("a"), terminating("d"), gated("g", 10)];
     let pass = pass(&running(hash_set(json!({})), pods));
     assert_eq!(pass.writes(), ["apply Deployment leader_set_differs"]);
@@ -222,7 +215,7 @@ fn hash_42_a_deferred_leader_is_told_about_and_looked_at_again() {
 }
 
 #[test]
-fn hash_42_a_held_leader_is_not_told_about() {
+fn held_leader_requeues_without_an_event() {
     let pods = vec![admitted("a"), admitted("b"), gated("g", 10)];
     let pass = pass(&running(hash_set(json!({})), pods));
     assert_eq!(pass.writes(), ["apply Deployment leader_set_differs"]);
@@ -231,7 +224,7 @@ fn hash_42_a_held_leader_is_not_told_about() {
 }
 
 #[test]
-fn pod_gate_4_a_leader_waits_for_its_own_service_and_for_its_owner() {
+fn leader_stays_gated_without_its_service_or_replica_set() {
     let unique = with(
         &gated("g", 10),
         &json!({
@@ -249,11 +242,11 @@ fn pod_gate_4_a_leader_waits_for_its_own_service_and_for_its_owner() {
     snapshot.served = [crate::model::Uid::from("g")].into();
     assert!(lifts(&snapshot));
     snapshot.replica_sets.clear();
-    assert!(!lifts(&snapshot), "its ReplicaSet is none of ours");
+    assert!(!lifts(&snapshot), "its ReplicaSet is foreign");
 }
 
 #[test]
-fn hash_41_the_count_is_stored_before_the_leader_goes() {
+fn restart_count_is_stored_before_the_gate_is_removed() {
     let lws = |counts: String| {
         hash_set(json!({
             "metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: counts}},
@@ -280,12 +273,12 @@ fn hash_41_the_count_is_stored_before_the_leader_goes() {
     let not_stored = pass_with(&snapshot, refused("LeaderWorkerSet"));
     assert!(
         not_stored.outcome.written.is_empty(),
-        "a leader whose count is not stored does not go"
+        "the gate must stay if the count is not stored"
     );
 }
 
 #[test]
-fn hash_69_counts_without_a_place_go_without_a_budget_too() {
+fn restart_counts_are_pruned_without_a_restart_budget() {
     let key = key_of(&hash_set(json!({})));
     let counts = json!({format!("{key}/gone"): 2}).to_string();
     let lws =
@@ -299,7 +292,7 @@ fn hash_69_counts_without_a_place_go_without_a_budget_too() {
 }
 
 #[test]
-fn fail_76_unreadable_counts_hold_nobody_back() {
+fn invalid_restart_counts_do_not_block_admission() {
     let lws = hash_set(json!({
         "metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: "x"}},
         "spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 3}},
@@ -310,7 +303,7 @@ fn fail_76_unreadable_counts_hold_nobody_back() {
 }
 
 #[test]
-fn hash_12_what_is_obsolete_goes_once_the_set_is_available() {
+fn old_revisions_are_deleted_once_available() {
     let mut snapshot = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
     let old = revision(&snapshot.lws, "old", 0);
     snapshot.revisions.insert(0, old);
@@ -325,9 +318,8 @@ fn hash_12_what_is_obsolete_goes_once_the_set_is_available() {
 }
 
 #[test]
-fn hash_3_hash_55_numbers_outside_the_revision_change_the_deployment_in_place() {
-    let before = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
-    let mut snapshot = before;
+fn unrevisioned_fields_update_the_deployment_in_place() {
+    let mut snapshot = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
     let changed = hash_set(json!({"spec": {
         "replicas": 5,
         "groupReplacementPolicy": "Immediate",

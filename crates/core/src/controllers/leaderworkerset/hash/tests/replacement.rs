@@ -1,4 +1,4 @@
-//! HASH-40 and its tables.
+//! Admission of gated leaders.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::*;
 use crate::controllers::leaderworkerset::hash::leaders::Standing;
 use crate::controllers::leaderworkerset::hash::replacement::{Question, Verdict, decide};
 
-/// The verdicts with a surge of one group, and two that may be missing.
+/// Returns the decisions by leader name, for `maxSurge: 1` and `maxUnavailable: 2`.
 fn asked(
     pods: &[Arc<Pod>],
     revision: &str,
@@ -35,7 +35,7 @@ fn asked(
     verdicts
 }
 
-/// The verdicts on the gated leaders, by name: `a` admitted, `h` held, `d` deferred.
+/// Returns one letter per gated leader, in name order: `a` admitted, `h` held, `d` deferred.
 fn verdicts(pods: &[Arc<Pod>], replicas: usize, policy: GroupReplacementPolicy) -> String {
     asked(pods, REVISION, replicas, policy)
         .into_iter()
@@ -51,11 +51,7 @@ fn g1() -> Arc<Pod> {
     gated("g1", 10)
 }
 
-fn g2() -> Arc<Pod> {
-    gated("g2", 20)
-}
-
-/// Groups that serve.
+/// Returns a ready leader for each group.
 fn all(groups: &[&str]) -> Vec<Arc<Pod>> {
     let serving = groups.iter().map(|group| {
         let mut leader = admitted(group);
@@ -65,160 +61,62 @@ fn all(groups: &[&str]) -> Vec<Arc<Pod>> {
     serving.collect()
 }
 
-/// Number, policies, admitted groups, other pods, R, verdicts.
-type Row<'a> = (
-    u32,
-    &'a [GroupReplacementPolicy],
-    &'a [&'a str],
-    Vec<Arc<Pod>>,
-    usize,
-    &'a str,
-);
-
-#[test]
-fn hash_46_table_of_replacements() {
-    let other_set = |pod| labelled(pod, label::POD_TEMPLATE_HASH, "rs2");
-    let both: &[_] = &[PostTermination, Immediate];
-    let post: &[_] = &[PostTermination];
-    let rows: [Row<'_>; 14] = [
-        (
-            1,
-            post,
-            &["a", "b", "c"],
-            vec![terminating("d"), g1()],
-            4,
-            "d",
-        ),
-        (
-            2,
-            post,
-            &["a", "b"],
-            vec![terminating("d"), g1(), g2()],
-            4,
-            "ad",
-        ),
-        (
-            3,
-            post,
-            &["a", "b"],
-            vec![terminating("c"), terminating("d"), g1(), g2()],
-            4,
-            "dd",
-        ),
-        (
-            4,
-            post,
-            &["a", "b", "c"],
-            vec![worker("d", true), g1()],
-            4,
-            "d",
-        ),
-        (
-            5,
-            post,
-            &["a", "b"],
-            vec![terminating("d"), worker("d", false), g1(), g2()],
-            4,
-            "ad",
-        ),
-        (6, post, &["a", "b"], vec![worker("a", true), g1()], 4, "a"),
-        (
-            7,
-            &[Immediate],
-            &["a", "b"],
-            vec![terminating("d"), g1()],
-            4,
-            "a",
-        ),
-        (
-            8,
-            both,
-            &["a", "b", "c"],
-            vec![exhausted("d", 0), g1()],
-            4,
-            "h",
-        ),
-        (
-            9,
-            both,
-            &["a", "b", "c"],
-            vec![exhausted("d", 0), g1(), g2()],
-            5,
-            "ah",
-        ),
-        (10, both, &["a", "b", "c", "d"], vec![g1()], 4, "h"),
-        (
-            11,
-            both,
-            &["a", "b"],
-            vec![labelled(g1(), label::REVISION, "r0")],
-            4,
-            "h",
-        ),
-        (
-            12,
-            both,
-            &[],
-            vec![g1(), g2(), gated("g3", 30), gated("g4", 40)],
-            4,
-            "aaaa",
-        ),
-        (
-            13,
-            both,
-            &["a", "b", "c", "d"],
-            vec![other_set(g1())],
-            4,
-            "a",
-        ),
-        (
-            14,
-            both,
-            &["a", "b", "c"],
-            vec![exhausted("d", 0), g1(), other_set(g2())],
-            4,
-            "ha",
-        ),
-    ];
-    for (row, policies, live, more, replicas, expected) in rows {
-        let pods: Vec<_> = all(live).into_iter().chain(more).collect();
-        for policy in policies {
-            assert_eq!(
-                verdicts(&pods, replicas, *policy),
-                expected,
-                "row {row} {policy:?}"
-            );
+/// Returns one pod per letter, oldest first.
+fn pods_from(codes: &str) -> Vec<Arc<Pod>> {
+    let pod = |(code, age): (char, i64)| {
+        let group = format!("g{age}");
+        match code {
+            'R' => all(&[&group]).remove(0),
+            'T' => terminating(&group),
+            'X' => exhausted(&group, age),
+            'w' => worker(&group, true),
+            'g' => gated(&group, age),
+            'o' => labelled(gated(&group, age), label::REVISION, "r0"),
+            's' => labelled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2"),
+            _ => panic!("unknown pod code {code}"),
         }
-    }
+    };
+    codes.chars().zip(0..).map(pod).collect()
 }
 
 #[test]
-fn pod_gate_7_examples() {
-    let gone = |groups: &[&str]| groups.iter().map(|g| worker(g, true)).collect::<Vec<_>>();
-    for (blocking, leaders, policy, expected) in [
-        (gone(&[]), vec![g1()], PostTermination, "a"),
-        (gone(&["x"]), vec![g1()], PostTermination, "d"),
-        (gone(&["x"]), vec![g1(), g2()], PostTermination, "ad"),
-        (gone(&["x", "y"]), vec![g1(), g2()], PostTermination, "dd"),
-        (gone(&["x"]), vec![g1()], Immediate, "a"),
+fn leaders_wait_for_a_slot_and_for_terminating_groups() {
+    // Leaders: `R` ready, `T` terminating, `X` exhausted, `g` gated, `o` gated and outdated,
+    // `s` gated in a second ReplicaSet. `w` is a worker whose leader is gone.
+    for (codes, replicas, post_termination, immediate) in [
+        ("RRRTg", 4, "d", "a"),
+        ("RRTgg", 4, "ad", "aa"),
+        ("RRTTgg", 4, "dd", "aa"),
+        ("RRRwg", 4, "d", "a"),
+        ("RRRg", 4, "a", "a"),
+        ("wgg", 9, "ad", "aa"),
+        ("wwgg", 9, "dd", "aa"),
+        ("RRRXg", 4, "h", "h"),
+        ("RRRXgg", 5, "ah", "ah"),
+        ("RRRRg", 4, "h", "h"),
+        ("RRo", 4, "h", "h"),
+        ("gggg", 4, "aaaa", "aaaa"),
+        ("RRRRs", 4, "a", "a"),
+        ("RRRXgs", 4, "ha", "ha"),
+        // A new leader can appear before the one that it replaces starts terminating.
+        ("RRRRss", 4, "ad", "aa"),
     ] {
-        let pods: Vec<_> = blocking.into_iter().chain(leaders).collect();
-        assert_eq!(verdicts(&pods, 9, policy), expected, "{pods:?}");
+        let pods = pods_from(codes);
+        let actual = [PostTermination, Immediate].map(|policy| verdicts(&pods, replicas, policy));
+        assert_eq!(actual, [post_termination, immediate], "{codes}");
     }
 }
 
-/// The ReplicaSet of the new revision may make its leader before that of the old one ends another.
 #[test]
-fn hash_40_a_replacement_waits_although_what_it_replaces_does_not_end_yet() {
-    let other_set = |pod| labelled(pod, label::POD_TEMPLATE_HASH, "rs2");
-    let mut pods = all(&["a", "b", "c", "d"]);
-    pods.extend([other_set(g1()), other_set(g2())]);
+fn workers_count_with_the_group_of_their_leader() {
+    let pods = [terminating("d"), worker("d", false), g1(), gated("g2", 20)];
     assert_eq!(verdicts(&pods, 4, PostTermination), "ad");
-    assert_eq!(verdicts(&pods, 4, Immediate), "aa");
+    let pods = [admitted("a"), worker("a", true), g1()];
+    assert_eq!(verdicts(&pods, 4, PostTermination), "a");
 }
 
 #[test]
-fn hash_40_a_leader_that_was_taken_out_of_its_replica_set_is_replaced() {
+fn leader_removed_from_its_replica_set_is_replaced() {
     let released =
         json!({"metadata": {"ownerReferences": [], "labels": {label::POD_TEMPLATE_HASH: null}}});
     let verdict = |third: Arc<Pod>| {
@@ -237,9 +135,8 @@ fn hash_40_a_leader_that_was_taken_out_of_its_replica_set_is_replaced() {
     assert_eq!(verdict(admitted("c")), Verdict::Hold);
 }
 
-/// One new group of four does not get ready, and an old one fails.
 #[test]
-fn hash_58_an_old_group_is_replaced_while_a_rollout_is_stuck() {
+fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
     let old = |pod| {
         let pod = labelled(pod, label::POD_TEMPLATE_HASH, "rs0");
         labelled(pod, label::REVISION, "r0")
@@ -273,14 +170,14 @@ fn hash_58_an_old_group_is_replaced_while_a_rollout_is_stuck() {
 }
 
 #[test]
-fn hash_42_the_number_of_groups_in_the_way_is_told() {
+fn deferral_reports_the_number_of_blocking_groups() {
     let pods = [terminating("c"), worker("d", true), g1()];
     let verdict = asked(&pods, REVISION, 4, PostTermination);
     assert_eq!(verdict, [("g1".to_owned(), Verdict::Defer { groups: 2 })]);
 }
 
 #[test]
-fn hash_77_without_deployment_nobody_goes() {
+fn all_leaders_are_held_without_a_deployment() {
     let hold = [("g1".to_owned(), Verdict::Hold)];
     assert_eq!(asked(&[g1()], "", 4, Immediate), hold);
     let unlabelled = labelled(g1(), label::REVISION, "");
@@ -288,14 +185,13 @@ fn hash_77_without_deployment_nobody_goes() {
 }
 
 #[test]
-fn hash_40_of_equal_age_the_name_decides() {
+fn name_breaks_ties_in_age() {
     let pods = [gated("b", 10), gated("a", 10), terminating("d")];
     assert_eq!(verdicts(&pods, 4, PostTermination), "ad");
 }
 
-/// A pod without index belongs to the group of the leader that it names.
 #[test]
-fn hash_40_pods_without_group_index() {
+fn pod_without_an_index_is_grouped_by_leader_name() {
     let nameless = |leader: &str| {
         let mut object = object("w", "1", "", 0);
         object["metadata"]["labels"]
@@ -310,7 +206,6 @@ fn hash_40_pods_without_group_index() {
     assert_eq!(verdicts(&pods("gone"), 4, PostTermination), "d");
 }
 
-/// HASH-57 trace 1, HASH-44: what is let go in one pass keeps to the bounds, whatever there is.
 fn any_pods() -> impl Strategy<Value = Vec<Arc<Pod>>> {
     let one = (0..6_u8, 0..3_u8, 0..4_i64);
     proptest::collection::vec(one, 0..14).prop_map(|list| {
@@ -336,11 +231,11 @@ fn any_pods() -> impl Strategy<Value = Vec<Arc<Pod>>> {
 
 proptest! {
     #[test]
-    fn hash_44_hash_57_one_pass_never_lets_too_many_go(pods in any_pods(), replicas in 0..6_usize, immediate: bool) {
+    fn never_admits_more_leaders_than_fit(pods in any_pods(), replicas in 0..6_usize, immediate: bool) {
         let policy = if immediate { Immediate } else { PostTermination };
         let decided = asked(&pods, REVISION, replicas, policy);
         let gated = pods.iter().filter(|pod| pod.is_leader() && Standing::of(pod) == Standing::Gated);
-        prop_assert_eq!(decided.len(), gated.count(), "each gated leader gets a verdict");
+        prop_assert_eq!(decided.len(), gated.count(), "each gated leader gets a decision");
         let goes = |pod: &Pod| decided.iter().any(|(name, verdict)| **name == *pod.key().name && *verdict == Verdict::Admit);
         for set in ["rs1", "rs2"] {
             let of_set = || pods.iter().filter(|pod| pod.is_leader() && pod.meta.label(label::POD_TEMPLATE_HASH) == set && pod.meta.label(label::REVISION) == REVISION);
@@ -351,7 +246,7 @@ proptest! {
         let torn_down = pods.iter().filter(|pod| !pod.is_leader() || !Standing::of(pod).is_live()).count();
         let admitted = decided.iter().filter(|(_, verdict)| *verdict == Verdict::Admit).count();
         if policy == PostTermination {
-            prop_assert!(admitted + torn_down.min(decided.len()) <= decided.len(), "each group in the way holds one back");
+            prop_assert!(admitted + torn_down.min(decided.len()) <= decided.len(), "each blocking group holds back one leader");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! HASH-65, HASH-68, HASH-69 and their tables.
+//! Inheritance and pruning of restart counts, and removal of exhausted leaders.
 
 use serde_json::json;
 
@@ -19,7 +19,7 @@ fn counts(pairs: &[(&str, i32)]) -> RestartCounts {
 }
 
 #[test]
-fn hash_65_table_of_hand_overs() {
+fn replacement_inherits_the_highest_unowned_count() {
     let new = |group: &str| gated(group, 10);
     let rows = [
         (
@@ -82,7 +82,7 @@ fn budget(desired_replicas: u32, max_surge: u32) -> Budget {
 }
 
 #[test]
-fn hash_69_table_of_kept_counts() {
+fn pruning_keeps_one_count_per_open_slot() {
     let x = ("r1/x", 2);
     let rows = [
         (
@@ -124,7 +124,7 @@ fn hash_69_table_of_kept_counts() {
 }
 
 #[test]
-fn hash_69_counts_of_groups_of_other_revisions_and_strange_keys_stay() {
+fn pruning_ignores_other_revisions_and_invalid_keys() {
     let before = counts(&[("r1/a", 1), ("r0/x", 9), ("r1/t", 3), ("strange", 1)]);
     let mut counts_now = before.clone();
     let leaders = [admitted("a"), terminating("t")];
@@ -140,7 +140,7 @@ fn hash_69_counts_of_groups_of_other_revisions_and_strange_keys_stay() {
 }
 
 #[test]
-fn hash_68_table_of_teardowns() {
+fn scale_down_removes_the_newest_exhausted_leaders() {
     let rows: [(usize, usize, &[&str], &[&str]); 4] = [
         (3, 2, &["x"], &[]),
         (2, 2, &["x"], &["x"]),
@@ -169,20 +169,19 @@ fn hash_68_table_of_teardowns() {
     }
 }
 
-/// A changed placement annotation makes another ReplicaSet of the same revision.
 #[test]
-fn hash_55_hash_68_groups_of_other_replica_sets() {
+fn only_a_newer_replica_set_supersedes_an_exhausted_leader() {
     let of_other_set = |pod| labelled(pod, lws_api::names::label::POD_TEMPLATE_HASH, "rs2");
     let given_up = exhausted("x", 10);
     let older = [of_other_set(admitted("a")), of_other_set(admitted("b"))];
     assert!(
         !surplus(&older, &given_up, 2),
-        "they take none of its places"
+        "other ReplicaSets have their own slots"
     );
     assert!(!is_replaced(&older, &given_up));
     assert!(is_replaced(&[of_other_set(gated("g", 20))], &given_up));
     assert!(
         !is_replaced(&[gated("g", 20)], &given_up),
-        "of its own ReplicaSet"
+        "same ReplicaSet"
     );
 }

@@ -1,4 +1,4 @@
-//! HASH-71, HASH-72, HASH-74.
+//! Replica counts and conditions with Hash identity.
 
 use std::sync::Arc;
 
@@ -11,10 +11,12 @@ use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::hash::plan::Counted;
 use crate::controllers::leaderworkerset::hash::state;
 use crate::controllers::leaderworkerset::status_builder::decide;
-use crate::controllers::leaderworkerset::tests::fixture::{NOW, bare, demo_with};
+use crate::controllers::leaderworkerset::tests::fixture::{
+    NOW, bare, demo_with, format_conditions,
+};
 use crate::model::Deployment;
 
-/// A Deployment of revision `r1` with status `replicas/ready/updated`; `is_observed` says whether the status is about its spec.
+/// Returns a Deployment of revision `r1` with the status `replicas/ready/updated`.
 fn deployment(numbers: &str, is_observed: bool) -> Deployment {
     let numbers: Vec<i32> = numbers.split('/').map(|n| n.parse().unwrap()).collect();
     let object = json!({
@@ -55,16 +57,6 @@ fn conditions(snapshot: &Snapshot, before: &[&str]) -> Vec<Condition> {
     decide(&lws, &state, true, NOW).status.conditions
 }
 
-/// `Available=T …` for the conditions that are there, by name.
-fn shown(conditions: &[Condition]) -> String {
-    let mut list: Vec<_> = conditions
-        .iter()
-        .map(|c| format!("{}={}", c.type_, &c.status[..1]))
-        .collect();
-    list.sort();
-    list.join(" ")
-}
-
 fn old(group: &str) -> Arc<Pod> {
     labelled(admitted(group), label::REVISION, "r0")
 }
@@ -73,11 +65,11 @@ fn live(number: usize) -> Vec<Arc<Pod>> {
     (0..number).map(|n| admitted(&format!("a{n}"))).collect()
 }
 
-/// R, `replicas/ready/updated`, whether these are about the present spec, leaders, conditions.
+/// Desired replicas, `replicas/ready/updated`, generation observed, leaders, expected conditions.
 type Row<'a> = (u32, &'a str, bool, Vec<Arc<Pod>>, &'a str);
 
 #[test]
-fn hash_74_table_of_conditions() {
+fn conditions_follow_the_deployment_and_its_leaders() {
     let with_exhausted = |number: usize| {
         let mut leaders = live(number);
         leaders.push(exhausted("x", 0));
@@ -122,20 +114,20 @@ fn hash_74_table_of_conditions() {
     for (row, (wanted, numbers, is_observed, leaders, expected)) in rows.into_iter().enumerate() {
         let snapshot = snapshot(wanted, Some(deployment(numbers, is_observed)), leaders);
         let conditions = conditions(&snapshot, &[]);
-        assert_eq!(shown(&conditions), expected, "row {}", row + 1);
+        assert_eq!(format_conditions(&conditions), expected, "row {}", row + 1);
     }
 }
 
 #[test]
-fn hash_72_what_was_true_before_becomes_false() {
+fn conditions_that_no_longer_apply_become_false() {
     let rolling = snapshot(2, Some(deployment("3/2/1", true)), vec![old("a"), old("b")]);
     assert_eq!(
-        shown(&conditions(&rolling, &["Available"])),
+        format_conditions(&conditions(&rolling, &["Available"])),
         "Available=F Degraded=F Progressing=T UpdateInProgress=T"
     );
     let available = snapshot(2, Some(deployment("2/2/2", true)), live(2));
     assert_eq!(
-        shown(&conditions(
+        format_conditions(&conditions(
             &available,
             &["Progressing", "UpdateInProgress"]
         )),
@@ -143,14 +135,14 @@ fn hash_72_what_was_true_before_becomes_false() {
     );
     let progressing = snapshot(2, Some(deployment("2/1/2", true)), live(2));
     assert_eq!(
-        shown(&conditions(&progressing, &["UpdateInProgress"])),
+        format_conditions(&conditions(&progressing, &["UpdateInProgress"])),
         "Degraded=F Progressing=T UpdateInProgress=F",
         "updated groups need not be ready"
     );
 }
 
 #[test]
-fn hash_72_rolling_and_degraded() {
+fn degraded_rollout_reports_whether_it_can_progress() {
     let told = |numbers: &str| {
         let leaders = vec![old("a"), admitted("b"), exhausted("x", 0)];
         let snapshot = snapshot(2, Some(deployment(numbers, true)), leaders);
@@ -184,7 +176,7 @@ fn hash_72_rolling_and_degraded() {
 }
 
 #[test]
-fn hash_71_an_exhausted_leader_that_is_still_ready_does_not_count() {
+fn exhausted_leader_does_not_count_as_ready() {
     let marked = with(
         &admitted("x"),
         &json!({
@@ -196,13 +188,13 @@ fn hash_71_an_exhausted_leader_that_is_still_ready_does_not_count() {
     leaders.push(marked);
     let snapshot = snapshot(3, Some(deployment("3/3/3", true)), leaders);
     assert_eq!(
-        shown(&conditions(&snapshot, &[])),
+        format_conditions(&conditions(&snapshot, &[])),
         "Available=F Degraded=T Progressing=F UpdateInProgress=F"
     );
 }
 
 #[test]
-fn hash_71_without_deployment_or_with_a_foreign_one_all_numbers_are_zero() {
+fn counts_are_zero_without_an_owned_deployment() {
     let counted = |is_deployment_ours| Counted {
         replicas: 2,
         is_deployment_ours,
@@ -217,7 +209,7 @@ fn hash_71_without_deployment_or_with_a_foreign_one_all_numbers_are_zero() {
 }
 
 #[test]
-fn hash_71_the_answer_to_this_pass_counts() {
+fn write_response_overrides_the_cached_deployment() {
     let snapshot = snapshot(2, Some(deployment("2/2/2", true)), live(2));
     let counted = Counted {
         replicas: 2,
