@@ -74,7 +74,7 @@ impl ApiWriter {
             now + READ_TIMEOUT
         };
         let encoded = encode::encode(request).map_err(|error| Failure {
-            class: ErrorKind::Rejected,
+            kind: ErrorKind::Rejected,
             ..unknown(error)
         })?;
         match timeout_at(deadline, self.exchange(request, encoded)).await {
@@ -126,7 +126,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 
 fn unknown(error: impl std::fmt::Display) -> Failure {
     Failure {
-        class: ErrorKind::Unknown,
+        kind: ErrorKind::Unknown,
         message: error.to_string(),
         retry_after: None,
     }
@@ -134,7 +134,7 @@ fn unknown(error: impl std::fmt::Display) -> Failure {
 
 /// Logs writes at info level, expected races at debug level, and other failures as warnings.
 fn log(executor: &Executor, request: &Request, response: &Result<Value, Failure>) {
-    let reason = executor.step().map_or("", |step| step.why.as_str());
+    let reason = executor.step().map_or("", |step| step.reason.as_str());
     let target = request.target();
     let (verb, kind, object) = (verb(request), target.kind.name(), &target.key);
     match response {
@@ -142,15 +142,15 @@ fn log(executor: &Executor, request: &Request, response: &Result<Value, Failure>
             tracing::info!(reason, verb, kind, %object, "write succeeded")
         }
         Ok(_) => tracing::debug!(reason, verb, kind, %object, "read succeeded"),
-        Err(failure) => match failure.class {
+        Err(failure) => match failure.kind {
             ErrorKind::NotFound
             | ErrorKind::Conflict
             | ErrorKind::AlreadyExists
             | ErrorKind::NamespaceTerminating => {
-                tracing::debug!(reason, verb, kind, %object, class = ?failure.class, error = failure.message, "request lost a race");
+                tracing::debug!(reason, verb, kind, %object, class = ?failure.kind, error = failure.message, "request lost a race");
             }
             ErrorKind::Rejected | ErrorKind::Throttled | ErrorKind::Unknown => {
-                tracing::warn!(reason, verb, kind, %object, class = ?failure.class, error = failure.message, "request failed");
+                tracing::warn!(reason, verb, kind, %object, class = ?failure.kind, error = failure.message, "request failed");
             }
         },
     }

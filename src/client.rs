@@ -20,7 +20,7 @@ use crate::version;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Detects a dead connection during a list or watch. A healthy watch receives a bookmark about once
 /// a minute.
-const LONGEST_SILENCE: Duration = Duration::from_secs(100);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// An error that prevents connecting to the API server.
 #[derive(Debug, thiserror::Error)]
@@ -56,14 +56,14 @@ pub async fn connect(kubeconfig: &str, metrics: &Metrics) -> Result<Clients, Cli
     let config = config(kubeconfig).await?;
     let agent = version::user_agent();
     Ok(Clients {
-        requests: client(config.clone(), &agent, metrics, LONGEST_SILENCE)?,
-        watches: client(config.clone(), &agent, metrics, LONGEST_SILENCE)?,
-        serving: client(config.clone(), &agent, metrics, LONGEST_SILENCE)?,
+        requests: client(config.clone(), &agent, metrics, IDLE_TIMEOUT)?,
+        watches: client(config.clone(), &agent, metrics, IDLE_TIMEOUT)?,
+        serving: client(config.clone(), &agent, metrics, IDLE_TIMEOUT)?,
         election: client(
             config,
             &format!("{agent} leader-election"),
             metrics,
-            LONGEST_SILENCE,
+            IDLE_TIMEOUT,
         )?,
     })
 }
@@ -96,7 +96,7 @@ fn client(
     mut config: Config,
     agent: &str,
     metrics: &Metrics,
-    longest_silence: Duration,
+    idle_timeout: Duration,
 ) -> Result<Client, ClientError> {
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT_TIMEOUT);
@@ -107,8 +107,8 @@ fn client(
     let count = metrics.requests(host.map_or("", |authority| authority.as_str()));
     // `Config::read_timeout` would arm a timer for every socket read, causing extra wakeups.
     Ok(ClientBuilder::try_from(config)?
-        .with_layer(&TimeoutLayer::new(longest_silence))
-        .with_layer(&ResponseBodyTimeoutLayer::new(longest_silence))
+        .with_layer(&TimeoutLayer::new(idle_timeout))
+        .with_layer(&ResponseBodyTimeoutLayer::new(idle_timeout))
         .with_layer(&count)
         .build())
 }
@@ -124,16 +124,16 @@ mod tests {
     use super::*;
 
     /// Returns the error of a list whose server sends `response` and then hangs.
-    async fn listed(answer: &'static [u8], silence: Duration) -> String {
+    async fn listed(response: &'static [u8], idle_timeout: Duration) -> String {
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = server.local_addr().unwrap();
         let config = Config::new(format!("http://{address}").parse().unwrap());
         let metrics = Metrics::new().unwrap();
-        let client = client(config, "test", &metrics, silence).unwrap();
+        let client = client(config, "test", &metrics, idle_timeout).unwrap();
         let serve = async {
             let (mut connection, _) = server.accept().await.unwrap();
             connection.read_u8().await.unwrap();
-            connection.write_all(answer).await.unwrap();
+            connection.write_all(response).await.unwrap();
             std::future::pending::<()>().await;
         };
         let pods: Api<Pod> = Api::all(client);

@@ -163,7 +163,7 @@ impl Default for Configuration {
             feature_gates: BTreeMap::new(),
             client_connection: ClientConnection::default(),
         }
-        .completed()
+        .with_defaults()
     }
 }
 
@@ -288,7 +288,7 @@ pub fn load(path: &str) -> Result<Loaded, ConfigError> {
 /// Fails if it is malformed or invalid.
 pub fn parse(text: &str) -> Result<Loaded, ConfigError> {
     let (configuration, version) = decode::decode(text)?;
-    let configuration = configuration.completed();
+    let configuration = configuration.with_defaults();
     check(&configuration)?;
     Ok(Loaded {
         configuration,
@@ -311,7 +311,7 @@ pub fn check(configuration: &Configuration) -> Result<(), ConfigError> {
 
 impl Configuration {
     /// Applies the defaults that depend on another field or replace an empty string.
-    fn completed(mut self) -> Self {
+    fn with_defaults(mut self) -> Self {
         self.api_version = format!("{GROUP}/v1");
         let defaults = Health::default();
         or_default(

@@ -22,7 +22,7 @@ use uuid::Uuid;
 
 pub use self::create_failures::CreateFailures;
 use crate::api_writer::ApiWriter;
-use crate::events::Notices;
+use crate::events::EventRecorder;
 use crate::metrics::Metrics;
 use crate::runtime::SharedRuntime;
 
@@ -42,14 +42,14 @@ pub async fn run(
                 (runtime.clone(), metrics.clone(), reconcile.clone());
             running.spawn_blocking(move || {
                 let (key, started) = (&item.key, Instant::now());
-                metrics.taken(controller, item.waited);
+                metrics.reconcile_started(controller, item.waited);
                 let caught = catch_unwind(AssertUnwindSafe(|| reconcile(controller, key)));
                 let outcome = caught.unwrap_or_else(|_| {
                     tracing::error!(controller = controller.name(), %key, "reconcile panicked");
                     metrics.panicked(controller);
                     ReconcileOutcome::Panicked
                 });
-                metrics.reconciled(controller, &outcome.result(), started.elapsed());
+                metrics.reconcile_finished(controller, &outcome.result(), started.elapsed());
                 runtime.update(|runtime, now| {
                     runtime.done(controller, key, &outcome, now, fastrand::f64())
                 });
@@ -69,7 +69,7 @@ pub struct Context {
     /// The client for planned requests.
     pub writer: ApiWriter,
     /// The event recorder.
-    pub notices: Notices,
+    pub recorder: EventRecorder,
     /// The known reasons for missing children.
     pub create_failures: CreateFailures,
     /// The metrics of the process.
@@ -99,7 +99,7 @@ impl Context {
         };
         let mut reconcile = Reconcile::new(snapshot, Timestamp::now());
         let _span = span(controller, key, reconcile.planned()).entered();
-        for warning in &reconcile.planned().plan().remarks {
+        for warning in &reconcile.planned().plan().warnings {
             tracing::error!(warning, "ignoring invalid state");
         }
         loop {
@@ -122,7 +122,7 @@ impl Context {
             tracing::warn!(error, "Reconciler error");
         }
         for event in completed.events.drain(..) {
-            self.notices.send(event);
+            self.recorder.send(event);
         }
         if !incomplete.is_empty() && completed.all_steps_succeeded {
             let delay = completed
@@ -139,7 +139,7 @@ impl Context {
 fn span(controller: Controller, key: &ObjectKey, planned: &Planned) -> Span {
     let meta = match planned {
         Planned::LeaderWorkerSet(snapshot, _) => &snapshot.lws.meta,
-        Planned::DisaggregatedSet(snapshot, _) => &snapshot.set.meta,
+        Planned::DisaggregatedSet(snapshot, _) => &snapshot.ds.meta,
         Planned::Group(snapshot, _) => match snapshot.leader.iter().chain(&snapshot.workers).next()
         {
             Some(pod) if !planned.plan().is_idle() => &pod.meta,

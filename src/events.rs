@@ -1,6 +1,6 @@
 //! Records Kubernetes events without blocking reconciles.
 //!
-//! [`Sink`] deduplicates and rate-limits them, and a [`FairQueue`] keeps one namespace from
+//! [`EventCorrelator`] deduplicates and rate-limits them, and a [`FairQueue`] keeps one namespace from
 //! delaying the events of another. Delivery is best effort.
 
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use kube::{Api, Client};
 use lws_api::names::{DS_REPORTING_CONTROLLER, FIELD_MANAGER, REPORTING_CONTROLLER};
 use lws_core::model::Kind;
 use lws_core::model::decode::Lenient;
-use lws_core::plan::events::correlator::{Post, Sink};
-use lws_core::plan::events::{Notice, Reference};
+use lws_core::plan::events::correlator::{CorrelatedEvent, EventCorrelator};
+use lws_core::plan::events::{Event, Reference};
 use lws_core::runtime::fair_queue::FairQueue;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -40,17 +40,17 @@ const MAX_BACKOFF: Duration = Duration::from_secs(16);
 
 /// The event recorder. Clones share one queue.
 #[derive(Clone)]
-pub struct Notices(Arc<Shared>);
+pub struct EventRecorder(Arc<Shared>);
 
 struct Shared {
     started: Instant,
-    correlator: Mutex<Sink>,
-    queue: Mutex<FairQueue<Post>>,
+    correlator: Mutex<EventCorrelator>,
+    queue: Mutex<FairQueue<CorrelatedEvent>>,
     changed: Notify,
     metrics: Arc<Metrics>,
 }
 
-impl Notices {
+impl EventRecorder {
     /// Creates a recorder. Events are queued until [`Self::run`] posts them.
     pub fn new(metrics: Arc<Metrics>) -> Self {
         Self(Arc::new(Shared {
@@ -69,17 +69,17 @@ impl Notices {
 
     /// Records an event without waiting. If the queue is full, the namespace with the longest
     /// backlog loses an event.
-    pub fn send(&self, notice: Notice) {
+    pub fn send(&self, event: Event) {
         let post = self
             .0
             .correlator
             .lock()
-            .offer(notice, self.0.started.elapsed());
+            .record(event, self.0.started.elapsed());
         self.enqueue(post);
         self.0.changed.notify_one();
     }
 
-    fn enqueue(&self, posts: impl IntoIterator<Item = Post>) {
+    fn enqueue(&self, posts: impl IntoIterator<Item = CorrelatedEvent>) {
         for post in posts {
             let mut queue = self.0.queue.lock();
             queue.push(post);
@@ -87,7 +87,7 @@ impl Notices {
                 && let Some(dropped) = queue.shed()
             {
                 drop(queue);
-                let target = dropped.notice.regarding.target;
+                let target = dropped.event.regarding.target;
                 self.0
                     .metrics
                     .dropped_events(reporting_controller(target.kind))
@@ -98,12 +98,12 @@ impl Notices {
     }
 
     /// Posts events while `fence` admits writes. After `shutdown`, flushes the queue and returns.
-    pub async fn run(self, poster: Poster, fence: Fence, shutdown: CancellationToken) {
+    pub async fn run(self, sink: EventSink, fence: Fence, shutdown: CancellationToken) {
         let (shared, mut running) = (&*self.0, FuturesUnordered::new());
         loop {
             let is_flushing = shutdown.is_cancelled();
             while let Some(post) = shared.queue.lock().pop() {
-                running.push(poster.deliver(post, &fence));
+                running.push(sink.deliver(post, &fence));
             }
             if is_flushing && running.is_empty() {
                 return;
@@ -125,7 +125,7 @@ impl Notices {
 
 /// A client that writes events.
 #[derive(Clone)]
-pub struct Poster {
+pub struct EventSink {
     client: Client,
     /// Host of this process.
     host: Arc<str>,
@@ -133,7 +133,7 @@ pub struct Poster {
     nonce: Arc<str>,
 }
 
-impl Poster {
+impl EventSink {
     /// Creates an event client.
     pub fn new(client: Client) -> Self {
         let nonce: String = uuid::Uuid::new_v4().to_string().chars().take(8).collect();
@@ -145,16 +145,16 @@ impl Poster {
     }
 
     /// Posts an event, logs a failure, and returns the event so that its worker can be released.
-    async fn deliver(&self, post: Post, fence: &Fence) -> Post {
+    async fn deliver(&self, post: CorrelatedEvent, fence: &Fence) -> CorrelatedEvent {
         if let Err(error) = self.post_with_retries(&post, fence).await {
-            let (reason, object) = (post.notice.reason, &post.notice.regarding.target.key);
+            let (reason, object) = (post.event.reason, &post.event.regarding.target.key);
             tracing::warn!(reason, %object, error, "failed to post event");
         }
         post
     }
 
     /// Posts an event with backoff. A standby discards it silently, because the leader reports it.
-    async fn post_with_retries(&self, post: &Post, fence: &Fence) -> Result<(), String> {
+    async fn post_with_retries(&self, post: &CorrelatedEvent, fence: &Fence) -> Result<(), String> {
         let event = self.event(post);
         let mut backoff = MIN_BACKOFF;
         loop {
@@ -207,29 +207,29 @@ impl Poster {
         }
     }
 
-    fn event(&self, post: &Post) -> KubeEvent {
+    fn event(&self, post: &CorrelatedEvent) -> KubeEvent {
         let now = Timestamp::now();
         let happened = MicroTime(now.checked_sub(post.age).unwrap_or(now));
         let series = (post.count > 1).then(|| EventSeries {
             count: i32::try_from(post.count).unwrap_or(i32::MAX),
             last_observed_time: happened.clone(),
         });
-        let controller = reporting_controller(post.notice.regarding.target.kind);
+        let controller = reporting_controller(post.event.regarding.target.kind);
         KubeEvent {
             metadata: self.metadata(
-                &post.notice.regarding.target.key.namespace,
-                &post.notice.regarding.target.key.name,
+                &post.event.regarding.target.key.namespace,
+                &post.event.regarding.target.key.name,
                 post.id,
             ),
             event_time: Some(happened),
             reporting_controller: Some(controller.to_owned()),
             reporting_instance: Some(self.instance(controller)),
-            action: Some(post.notice.action.as_str().to_owned()),
-            reason: Some(post.notice.reason.to_owned()),
-            type_: Some(post.notice.severity.as_str().to_owned()),
-            note: Some(post.notice.note.clone()),
-            regarding: Some(reference(&post.notice.regarding)),
-            related: post.notice.related.as_ref().map(reference),
+            action: Some(post.event.action.as_str().to_owned()),
+            reason: Some(post.event.reason.to_owned()),
+            type_: Some(post.event.type_.as_str().to_owned()),
+            note: Some(post.event.note.clone()),
+            regarding: Some(reference(&post.event.regarding)),
+            related: post.event.related.as_ref().map(reference),
             series,
             ..KubeEvent::default()
         }
@@ -298,14 +298,14 @@ fn reporting_controller(kind: Kind) -> &'static str {
     }
 }
 
-fn reference(of: &Reference) -> ObjectReference {
-    let key = &of.target.key;
+fn reference(object: &Reference) -> ObjectReference {
+    let key = &object.target.key;
     ObjectReference {
-        api_version: Some(of.target.kind.api_version().to_owned()),
-        kind: Some(of.target.kind.name().to_owned()),
+        api_version: Some(object.target.kind.api_version().to_owned()),
+        kind: Some(object.target.kind.name().to_owned()),
         namespace: Some(key.namespace.to_string()),
         name: Some(key.name.to_string()),
-        uid: Some(of.uid.to_string()).filter(|uid| !uid.is_empty()),
+        uid: Some(object.uid.to_string()).filter(|uid| !uid.is_empty()),
         ..ObjectReference::default()
     }
 }
@@ -315,17 +315,17 @@ mod tests {
     use http::{Method, Request, Response};
     use kube::client::Body;
     use lws_core::model::{Kind, ObjectKey, Target};
-    use lws_core::plan::events::{Action, Severity};
+    use lws_core::plan::events::{Action, EventType};
     use serde_json::Value;
     use tower_test::mock;
     use tower_test::mock::Handle;
 
     use super::*;
 
-    impl Notices {
+    impl EventRecorder {
         /// Returns the next queued event.
-        pub(crate) fn pop(&self) -> Option<Notice> {
-            Some(self.0.queue.lock().pop()?.notice)
+        pub(crate) fn pop(&self) -> Option<Event> {
+            Some(self.0.queue.lock().pop()?.event)
         }
     }
 
@@ -339,16 +339,16 @@ mod tests {
         }
     }
 
-    fn notice(note: &str) -> Notice {
-        Notice::normal(regarding(), "GroupsProgressing", Action::Create, note)
+    fn normal_event(note: &str) -> Event {
+        Event::normal(regarding(), "GroupsProgressing", Action::Create, note)
     }
 
-    fn post(count: u32) -> Post {
-        Post {
+    fn post(count: u32) -> CorrelatedEvent {
+        CorrelatedEvent {
             id: 7,
             count,
             age: Duration::from_secs(9),
-            notice: Notice {
+            event: Event {
                 regarding: regarding(),
                 related: Some(Reference {
                     target: Target {
@@ -357,7 +357,7 @@ mod tests {
                     },
                     uid: "u2".into(),
                 }),
-                severity: Severity::Warning,
+                type_: EventType::Warning,
                 reason: "FailedCreate",
                 action: Action::Create,
                 note: "details".into(),
@@ -367,13 +367,13 @@ mod tests {
 
     type Server = Handle<Request<Body>, Response<Body>>;
 
-    fn poster() -> (Poster, Server) {
+    fn mock_sink() -> (EventSink, Server) {
         let (service, handle) = mock::pair::<Request<Body>, Response<Body>>();
-        (Poster::new(Client::new(service, "default")), handle)
+        (EventSink::new(Client::new(service, "default")), handle)
     }
 
     /// Responds to the next request with `code`, and returns that request.
-    async fn answer(server: &mut Server, code: u16) -> (Method, String, Value) {
+    async fn respond_with(server: &mut Server, code: u16) -> (Method, String, Value) {
         let (request, respond) = server.next_request().await.unwrap();
         let (head, body) = request.into_parts();
         let sent: Value = serde_json::from_slice(&body.collect_bytes().await.unwrap()).unwrap();
@@ -382,7 +382,7 @@ mod tests {
             409 => "AlreadyExists",
             _ => "",
         };
-        let answer = if code < 400 {
+        let response = if code < 400 {
             json!({"metadata": {}})
         } else {
             json!({"kind": "Status", "code": code, "reason": reason})
@@ -390,7 +390,7 @@ mod tests {
         respond.send_response(
             Response::builder()
                 .status(code)
-                .body(Body::from(answer.to_string().into_bytes()))
+                .body(Body::from(response.to_string().into_bytes()))
                 .unwrap(),
         );
         (head.method, head.uri.path().to_owned(), sent)
@@ -402,11 +402,11 @@ mod tests {
 
     #[tokio::test]
     async fn posts_all_fields_of_an_event() {
-        let (poster, mut server) = poster();
+        let (sink, mut server) = mock_sink();
         let post = post(1);
-        let event = poster.event(&post);
+        let event = sink.event(&post);
         let (posted, (method, path, sent)) =
-            tokio::join!(poster.post(&event), answer(&mut server, 201));
+            tokio::join!(sink.post(&event), respond_with(&mut server, 201));
         posted.unwrap();
         assert_eq!(
             (method, path.as_str()),
@@ -447,12 +447,12 @@ mod tests {
 
     #[tokio::test]
     async fn expired_series_is_recreated() {
-        let (poster, mut server) = poster();
-        let event = poster.event(&post(3));
-        let (posted, (patched, created)) = tokio::join!(poster.post(&event), async {
+        let (sink, mut server) = mock_sink();
+        let event = sink.event(&post(3));
+        let (posted, (patched, created)) = tokio::join!(sink.post(&event), async {
             (
-                answer(&mut server, 404).await,
-                answer(&mut server, 201).await,
+                respond_with(&mut server, 404).await,
+                respond_with(&mut server, 201).await,
             )
         });
         posted.unwrap();
@@ -468,38 +468,38 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn events_are_posted_immediately_and_flushed_at_shutdown() {
-        let (poster, mut server) = poster();
-        let notices = Notices::new(metrics());
+        let (sink, mut server) = mock_sink();
+        let recorder = EventRecorder::new(metrics());
         let shutdown = CancellationToken::new();
-        let running = tokio::spawn(notices.clone().run(poster, Fence::open(), shutdown.clone()));
+        let running = tokio::spawn(recorder.clone().run(sink, Fence::open(), shutdown.clone()));
         let start = Instant::now();
-        notices.send(notice("first"));
-        answer(&mut server, 201).await;
+        recorder.send(normal_event("first"));
+        respond_with(&mut server, 201).await;
         assert_eq!(start.elapsed(), Duration::ZERO);
-        notices.send(notice("second"));
+        recorder.send(normal_event("second"));
         shutdown.cancel();
-        let (_, _, sent) = answer(&mut server, 201).await;
+        let (_, _, sent) = respond_with(&mut server, 201).await;
         assert_eq!(sent["note"], "second");
         running.await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
     async fn event_survives_an_api_server_restart() {
-        let (poster, mut server) = poster();
-        let notices = Notices::new(metrics());
-        let fence = Fence::shut();
-        let running = tokio::spawn(notices.clone().run(
-            poster,
+        let (sink, mut server) = mock_sink();
+        let recorder = EventRecorder::new(metrics());
+        let fence = Fence::pending();
+        let running = tokio::spawn(recorder.clone().run(
+            sink,
             fence.clone(),
             CancellationToken::new(),
         ));
-        notices.send(notice("first"));
+        recorder.send(normal_event("first"));
         sleep(Duration::from_secs(5)).await;
         let until = Instant::now() + Duration::from_secs(60);
         fence.hold(until, until);
         let mut names = Vec::new();
         for code in [503, 409] {
-            let (_, _, sent) = answer(&mut server, code).await;
+            let (_, _, sent) = respond_with(&mut server, code).await;
             names.push(sent["metadata"]["name"].clone());
         }
         assert_eq!(names[0], names[1]);
@@ -510,14 +510,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn standby_posts_nothing() {
-        let (poster, mut server) = poster();
-        let notices = Notices::new(metrics());
-        let running = tokio::spawn(notices.clone().run(
-            poster,
-            Fence::shut(),
+        let (sink, mut server) = mock_sink();
+        let recorder = EventRecorder::new(metrics());
+        let running = tokio::spawn(recorder.clone().run(
+            sink,
+            Fence::pending(),
             CancellationToken::new(),
         ));
-        notices.send(notice("first"));
+        recorder.send(normal_event("first"));
         assert!(
             timeout(Duration::from_secs(60), server.next_request())
                 .await
@@ -528,18 +528,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn event_flood_does_not_affect_other_namespaces() {
-        let ((poster, mut server), metrics) = (poster(), metrics());
-        let notices = Notices::new(metrics.clone());
+        let ((sink, mut server), metrics) = (mock_sink(), metrics());
+        let recorder = EventRecorder::new(metrics.clone());
         tokio::spawn(
-            notices
+            recorder
                 .clone()
-                .run(poster, Fence::open(), CancellationToken::new()),
+                .run(sink, Fence::open(), CancellationToken::new()),
         );
         let flood = |indexes: std::ops::Range<usize>| {
             for index in indexes {
-                let mut event = notice("flood");
+                let mut event = normal_event("flood");
                 event.regarding.target.key = ObjectKey::new("busy", &index.to_string());
-                notices.send(event);
+                recorder.send(event);
             }
         };
         let start = Instant::now();
@@ -549,8 +549,8 @@ mod tests {
             hanging.push(server.next_request().await);
         }
         flood(CAPACITY..CAPACITY + WORKERS);
-        notices.send(notice("other"));
-        assert_eq!(answer(&mut server, 201).await.2["note"], "other");
+        recorder.send(normal_event("other"));
+        assert_eq!(respond_with(&mut server, 201).await.2["note"], "other");
         assert_eq!(start.elapsed(), Duration::ZERO);
         assert_eq!(metrics.dropped_events(REPORTING_CONTROLLER).get(), 2);
     }

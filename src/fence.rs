@@ -16,7 +16,7 @@ enum State {
     /// Writes start before `until` and end by `hard`.
     Held { until: Instant, hard: Instant },
     /// The Lease has not been acquired yet.
-    Shut,
+    Pending,
     /// The Lease was lost or released.
     Closed,
 }
@@ -32,8 +32,8 @@ impl Fence {
     }
 
     /// Creates a fence that admits no writes until [`Self::hold`] is called.
-    pub fn shut() -> Self {
-        Self::from(State::Shut)
+    pub fn pending() -> Self {
+        Self::from(State::Pending)
     }
 
     fn from(state: State) -> Self {
@@ -44,7 +44,7 @@ impl Fence {
     pub fn hold(&self, until: Instant, hard: Instant) {
         self.change(|state| match state {
             State::Closed => State::Closed,
-            State::Open | State::Held { .. } | State::Shut => State::Held { until, hard },
+            State::Open | State::Held { .. } | State::Pending => State::Held { until, hard },
         });
     }
 
@@ -61,7 +61,7 @@ impl Fence {
         match *self.0.lock() {
             State::Open => Ok(None),
             State::Held { until, hard } if now < until => Ok(Some(hard)),
-            State::Held { .. } | State::Shut | State::Closed => Err(Fenced),
+            State::Held { .. } | State::Pending | State::Closed => Err(Fenced),
         }
     }
 
@@ -81,7 +81,7 @@ mod tests {
     fn admits_writes_only_between_renewal_and_deadline() {
         let now = Instant::now();
         let (until, hard) = (now + Duration::from_secs(10), now + Duration::from_secs(15));
-        let fence = Fence::shut();
+        let fence = Fence::pending();
         assert_eq!(fence.admit(now), Err(Fenced));
         fence.hold(until, hard);
         assert_eq!(fence.admit(now), Ok(Some(hard)));
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn closing_is_permanent() {
         let now = Instant::now();
-        let fence = Fence::shut();
+        let fence = Fence::pending();
         fence.close();
         fence.hold(now + Duration::from_secs(10), now + Duration::from_secs(15));
         assert_eq!(fence.admit(now), Err(Fenced));

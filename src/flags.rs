@@ -262,7 +262,7 @@ mod tests {
         )
     }
 
-    fn over(file: &str, args: &[&str]) -> Configuration {
+    fn with_overrides(file: &str, args: &[&str]) -> Configuration {
         let text = format!("apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n{file}");
         let mut configuration = crate::config::parse(&text).unwrap().configuration;
         parse(args)
@@ -341,7 +341,7 @@ mod tests {
     #[test]
     fn flags_override_the_file() {
         let file = "leaderElection: {leaderElect: true, resourceName: test}\nhealth: {healthProbeBindAddress: \":8081\"}\n";
-        let both = over(
+        let both = with_overrides(
             file,
             &["--leader-elect=false", "--health-probe-bind-address=:9443"],
         );
@@ -350,15 +350,15 @@ mod tests {
         assert_eq!(both.leader_election.resource_name, "test");
 
         let metrics = "metrics: {bindAddress: \":7777\"}";
-        assert_eq!(over(metrics, &[]).metrics.bind_address, ":7777");
+        assert_eq!(with_overrides(metrics, &[]).metrics.bind_address, ":7777");
         assert_eq!(
-            over(metrics, &["--metrics-bind-address=:9999"])
+            with_overrides(metrics, &["--metrics-bind-address=:9999"])
                 .metrics
                 .bind_address,
             ":9999"
         );
 
-        let gates = over(
+        let gates = with_overrides(
             "featureGates: {AllAlpha: false, AllBeta: true}",
             &["--feature-gates=AllAlpha=true"],
         )
@@ -372,8 +372,8 @@ mod tests {
     #[test]
     fn rejects_unknown_feature_gates() {
         let flags = parse(&["--feature-gates=WorkloadAwareSchedulin=true"]).unwrap();
-        let refused = flags.overrides.apply(&mut Configuration::default());
-        let message = refused.unwrap_err().to_string();
+        let rejected = flags.overrides.apply(&mut Configuration::default());
+        let message = rejected.unwrap_err().to_string();
         assert!(
             message.contains("featureGates[WorkloadAwareSchedulin]"),
             "{message}"

@@ -13,19 +13,19 @@ use tokio::time::Instant;
 use crate::config;
 
 /// Liveness fails if the last heartbeat is older than this.
-const BEAT_LIMIT: Duration = Duration::from_secs(30);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_CONNECTIONS: usize = 128;
-const BEAT_EVERY: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state behind the probes, which each component updates.
 #[derive(Debug)]
 pub struct Health {
     started: Instant,
     /// Time of the last heartbeat, in milliseconds since `started`.
-    beat: AtomicU64,
+    heartbeat: AtomicU64,
     caches: AtomicBool,
     webhooks: AtomicBool,
-    announced: AtomicBool,
+    ca_injected: AtomicBool,
     stopping: AtomicBool,
 }
 
@@ -33,10 +33,10 @@ impl Default for Health {
     fn default() -> Self {
         Self {
             started: Instant::now(),
-            beat: AtomicU64::new(0),
+            heartbeat: AtomicU64::new(0),
             caches: AtomicBool::new(false),
             webhooks: AtomicBool::new(false),
-            announced: AtomicBool::new(false),
+            ca_injected: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
         }
     }
@@ -44,39 +44,39 @@ impl Default for Health {
 
 impl Health {
     /// Records that every informer has completed its initial LIST.
-    pub fn caches_are_synced(&self) {
+    pub fn set_caches_synced(&self) {
         self.caches.store(true, Ordering::Relaxed);
     }
 
     /// Records whether the admission server is serving. True if webhooks are disabled.
-    pub fn webhooks_are_served(&self, served: bool) {
+    pub fn set_webhooks_ready(&self, served: bool) {
         self.webhooks.store(served, Ordering::Relaxed);
     }
 
     /// Records whether the webhook configurations trust the serving certificate's CA. True if the
     /// manager does not inject the CA.
-    pub fn authority_is_announced(&self, announced: bool) {
-        self.announced.store(announced, Ordering::Relaxed);
+    pub fn set_ca_injected(&self, ca_injected: bool) {
+        self.ca_injected.store(ca_injected, Ordering::Relaxed);
     }
 
     /// Fails readiness from now on, so that the pod is removed from the Service endpoints.
-    pub fn is_stopping(&self) {
+    pub fn set_stopping(&self) {
         self.stopping.store(true, Ordering::Relaxed);
     }
 
     /// Records heartbeats indefinitely. They stop if the Tokio runtime stalls.
-    pub async fn beat(&self) {
-        let mut every = tokio::time::interval(BEAT_EVERY);
+    pub async fn heartbeat(&self) {
+        let mut every = tokio::time::interval(HEARTBEAT_INTERVAL);
         loop {
             every.tick().await;
-            self.beat
+            self.heartbeat
                 .store(millis(self.started.elapsed()), Ordering::Relaxed);
         }
     }
 
     fn live(&self) -> Vec<Check> {
-        let last = Duration::from_millis(self.beat.load(Ordering::Relaxed));
-        let is_beating = self.started.elapsed().saturating_sub(last) < BEAT_LIMIT;
+        let last = Duration::from_millis(self.heartbeat.load(Ordering::Relaxed));
+        let is_beating = self.started.elapsed().saturating_sub(last) < HEARTBEAT_TIMEOUT;
         vec![("healthz", true), ("eventloop", is_beating)]
     }
 
@@ -85,7 +85,7 @@ impl Health {
             ("readyz", true),
             (
                 "webhooks",
-                self.webhooks.load(Ordering::Relaxed) && self.announced.load(Ordering::Relaxed),
+                self.webhooks.load(Ordering::Relaxed) && self.ca_injected.load(Ordering::Relaxed),
             ),
             ("caches", self.caches.load(Ordering::Relaxed)),
             ("shutdown", !self.stopping.load(Ordering::Relaxed)),
@@ -107,7 +107,7 @@ pub async fn serve(listener: TcpListener, health: Arc<Health>, names: &config::H
         liveness: with_slash(&names.liveness_endpoint_name),
         readiness: with_slash(&names.readiness_endpoint_name),
     });
-    let router = Router::new().fallback(answer).with_state(probes);
+    let router = Router::new().fallback(handle).with_state(probes);
     lws_webhook::Server::new(listener, router, MAX_CONNECTIONS)
         .serve(std::future::pending())
         .await;
@@ -124,7 +124,7 @@ struct Probes {
     readiness: String,
 }
 
-async fn answer(
+async fn handle(
     State(probes): State<Arc<Probes>>,
     RawQuery(query): RawQuery,
     request: Request,
@@ -174,7 +174,7 @@ fn respond(checks: &[Check], name: &str, query: &str) -> (StatusCode, String) {
     let is_excluded = |check: &str| parameters.contains(&("exclude", check));
     let lines: String = checks
         .iter()
-        .map(|(check, holds)| match (is_excluded(check), holds) {
+        .map(|(check, passes)| match (is_excluded(check), passes) {
             (true, _) => format!("[+]{check} excluded: ok\n"),
             (false, true) => format!("[+]{check} ok\n"),
             (false, false) => format!("[-]{check} failed: reason withheld\n"),
@@ -182,7 +182,7 @@ fn respond(checks: &[Check], name: &str, query: &str) -> (StatusCode, String) {
         .collect();
     if checks
         .iter()
-        .any(|(check, holds)| !holds && !is_excluded(check))
+        .any(|(check, passes)| !passes && !is_excluded(check))
     {
         return (
             StatusCode::INTERNAL_SERVER_ERROR,
@@ -271,25 +271,25 @@ mod tests {
     #[test]
     fn ready_only_when_synced_serving_and_not_stopping() {
         let health = Health::default();
-        let is_ready = |health: &Health| health.ready().iter().all(|(_, holds)| *holds);
+        let is_ready = |health: &Health| health.ready().iter().all(|(_, passes)| *passes);
         assert!(!is_ready(&health));
-        health.caches_are_synced();
+        health.set_caches_synced();
         assert!(!is_ready(&health));
-        health.webhooks_are_served(true);
+        health.set_webhooks_ready(true);
         assert!(!is_ready(&health));
-        health.authority_is_announced(true);
+        health.set_ca_injected(true);
         assert!(is_ready(&health));
-        health.is_stopping();
+        health.set_stopping();
         assert!(!is_ready(&health));
     }
 
     #[tokio::test(start_paused = true)]
     async fn liveness_fails_when_heartbeats_stop() {
         let health = Arc::new(Health::default());
-        let is_live = |health: &Health| health.live().iter().all(|(_, holds)| *holds);
+        let is_live = |health: &Health| health.live().iter().all(|(_, passes)| *passes);
         let beating = tokio::spawn({
             let health = health.clone();
-            async move { health.beat().await }
+            async move { health.heartbeat().await }
         });
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert!(is_live(&health));
@@ -306,9 +306,9 @@ mod tests {
             "GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n"
         )
         .unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response
     }
 
     #[tokio::test]
@@ -327,12 +327,12 @@ mod tests {
             ("/test/readyz", "200"),
             ("/readyz", "404"),
         ] {
-            let answer = tokio::task::spawn_blocking(move || get(address, path))
+            let response = tokio::task::spawn_blocking(move || get(address, path))
                 .await
                 .unwrap();
             assert!(
-                answer.starts_with(&format!("HTTP/1.1 {code}")),
-                "{path}: {answer}"
+                response.starts_with(&format!("HTTP/1.1 {code}")),
+                "{path}: {response}"
             );
         }
         server.abort();

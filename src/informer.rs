@@ -16,11 +16,11 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 
 /// Shorter than the idle timeout of common load balancers.
-const WATCH_SECONDS: u32 = 240;
+const WATCH_TIMEOUT_SECONDS: u32 = 240;
 
 /// An update from an informer.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Told<T> {
+pub enum InformerEvent<T> {
     /// A LIST is starting. Its result includes every earlier write.
     Listing,
     /// Objects were created, updated, deleted or relisted.
@@ -35,7 +35,7 @@ pub fn events<K>(
 where
     K: kube::Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    watcher(api, config.timeout(WATCH_SECONDS)).default_backoff()
+    watcher(api, config.timeout(WATCH_TIMEOUT_SECONDS)).default_backoff()
 }
 
 /// Calls `emit` for every change, and never returns. A notification on `relist` forces a new LIST.
@@ -46,7 +46,7 @@ pub async fn run<K, T, S>(
     open: impl Fn() -> S,
     project: impl Fn(K) -> T,
     share: impl Fn(T) -> Arc<T>,
-    mut tell: impl FnMut(Told<T>),
+    mut emit: impl FnMut(InformerEvent<T>),
     relist: &Notify,
 ) where
     S: Stream<Item = watcher::Result<Event<K>>>,
@@ -63,17 +63,17 @@ pub async fn run<K, T, S>(
             match event {
                 Some(Ok(Event::Init)) => {
                     listed.clear();
-                    tell(Told::Listing);
+                    emit(InformerEvent::Listing);
                 }
                 Some(Ok(Event::InitApply(object))) => listed.push(share(project(object))),
-                Some(Ok(Event::InitDone)) => {
-                    tell(Told::Change(Change::Relisted(std::mem::take(&mut listed))))
-                }
+                Some(Ok(Event::InitDone)) => emit(InformerEvent::Change(Change::Relisted(
+                    std::mem::take(&mut listed),
+                ))),
                 Some(Ok(Event::Apply(object))) => {
-                    tell(Told::Change(Change::Applied(project(object))))
+                    emit(InformerEvent::Change(Change::Applied(project(object))))
                 }
                 Some(Ok(Event::Delete(object))) => {
-                    tell(Told::Change(Change::Deleted(project(object))))
+                    emit(InformerEvent::Change(Change::Deleted(project(object))))
                 }
                 Some(Err(error)) => tracing::warn!(kind, %error, "watch failed; retrying"),
                 None => break,
@@ -96,7 +96,7 @@ mod tests {
 
     /// Runs an informer over one stream per round, with a relist between rounds, and returns its
     /// output.
-    async fn told_of(rounds: Vec<Events>) -> Vec<Told<&'static str>> {
+    async fn run_rounds(rounds: Vec<Events>) -> Vec<InformerEvent<&'static str>> {
         let all: Rc<RefCell<Vec<_>>> = Rc::default();
         let relist = Notify::new();
         let left = RefCell::new(rounds.into_iter());
@@ -121,7 +121,7 @@ mod tests {
             open,
             std::convert::identity,
             Arc::new,
-            move |told| keep.borrow_mut().push(told),
+            move |update| keep.borrow_mut().push(update),
             &relist,
         );
         let limit = tokio::time::sleep(std::time::Duration::from_secs(1));
@@ -132,8 +132,8 @@ mod tests {
         all.take()
     }
 
-    fn change(change: Change<&'static str>) -> Told<&'static str> {
-        Told::Change(change)
+    fn change(change: Change<&'static str>) -> InformerEvent<&'static str> {
+        InformerEvent::Change(change)
     }
 
     #[tokio::test(start_paused = true)]
@@ -146,13 +146,13 @@ mod tests {
             Ok(Event::Apply("c")),
             Ok(Event::Delete("a")),
         ];
-        let wanted = [
-            Told::Listing,
+        let expected = [
+            InformerEvent::Listing,
             change(Change::relisted(vec!["a", "b"])),
             change(Change::Applied("c")),
             change(Change::Deleted("a")),
         ];
-        assert_eq!(told_of(vec![events]).await, wanted);
+        assert_eq!(run_rounds(vec![events]).await, expected);
     }
 
     #[tokio::test(start_paused = true)]
@@ -166,10 +166,10 @@ mod tests {
             Ok(Event::InitDone),
         ];
         assert_eq!(
-            told_of(vec![events]).await,
+            run_rounds(vec![events]).await,
             [
-                Told::Listing,
-                Told::Listing,
+                InformerEvent::Listing,
+                InformerEvent::Listing,
                 change(Change::relisted(vec!["b"]))
             ]
         );
@@ -184,11 +184,16 @@ mod tests {
                 Ok(Event::InitDone),
             ]
         };
-        let told = told_of(vec![round("a"), round("b")]).await;
+        let update = run_rounds(vec![round("a"), round("b")]).await;
         let listed = |name| change(Change::relisted(vec![name]));
         assert_eq!(
-            told,
-            [Told::Listing, listed("a"), Told::Listing, listed("b")]
+            update,
+            [
+                InformerEvent::Listing,
+                listed("a"),
+                InformerEvent::Listing,
+                listed("b")
+            ]
         );
     }
 }

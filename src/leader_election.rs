@@ -17,7 +17,7 @@ use prometheus::{IntCounter, IntGauge};
 use tokio::time::Instant;
 
 use crate::config::LeaderElection;
-use crate::events::Poster;
+use crate::events::EventSink;
 use crate::fence::Fence;
 use crate::{identity, informer};
 
@@ -40,24 +40,24 @@ pub enum LeaseError {
 
 /// The leader election metrics.
 #[derive(Clone, Debug)]
-pub struct Gauges {
+pub struct ElectionMetrics {
     /// Whether this replica holds the Lease.
-    pub leads: IntGauge,
+    pub is_leader: IntGauge,
     /// The number of times that the Lease had to be read.
-    pub slow: IntCounter,
+    pub slow_path: IntCounter,
 }
 
 /// The leader election loop of one replica.
 pub struct Election {
     api: Api<Lease>,
-    poster: Poster,
+    sink: EventSink,
     name: String,
     namespace: String,
-    me: String,
+    identity: String,
     timeout: Duration,
     elector: Elector,
     fence: Fence,
-    gauges: Gauges,
+    gauges: ElectionMetrics,
     started: Instant,
     /// The last observed Lease. Writes preserve the fields that the election does not use.
     last: Lease,
@@ -72,7 +72,7 @@ impl Election {
         client: Client,
         settings: &LeaderElection,
         fence: Fence,
-        gauges: Gauges,
+        gauges: ElectionMetrics,
     ) -> Result<Self, LeaseError> {
         check_lock(&settings.resource_lock)?;
         let timings = Timings::new(
@@ -80,15 +80,15 @@ impl Election {
             settings.renew_deadline.0,
             settings.retry_period.0,
         )?;
-        let (namespace, me) = (identity::operator_namespace(), identity::new_identity());
+        let (namespace, identity) = (identity::operator_namespace(), identity::new_identity());
         Ok(Self {
             api: Api::namespaced(client.clone(), &namespace),
-            poster: Poster::new(client),
+            sink: EventSink::new(client),
             name: settings.resource_name.clone(),
             namespace,
             timeout: timings.request_timeout(),
-            elector: Elector::new(&me, timings),
-            me,
+            elector: Elector::new(&identity, timings),
+            identity,
             fence,
             gauges,
             started: Instant::now(),
@@ -117,9 +117,9 @@ impl Election {
                 () = &mut release => break,
                 result = self.execute(decision, &mut events) => result?,
             }
-            self.gauges.leads.set(self.elector.is_leader().into());
+            self.gauges.is_leader.set(self.elector.is_leader().into());
             if let Some(lead) = lead.take_if(|_| self.elector.is_leader()) {
-                tracing::info!(target: "setup", identity = self.me, "became leader");
+                tracing::info!(target: "setup", identity = self.identity, "became leader");
                 lead();
                 tokio::spawn(self.post_event("became leader"));
             }
@@ -136,11 +136,11 @@ impl Election {
         match decision {
             Decision::Lost => {
                 self.fence.close();
-                tracing::error!(target: "setup", identity = self.me, "stopped leading");
+                tracing::error!(target: "setup", identity = self.identity, "stopped leading");
                 return Err(LeaseError::Lost);
             }
             Decision::Read => {
-                self.gauges.slow.inc();
+                self.gauges.slow_path.inc();
                 self.read().await;
             }
             Decision::Acquire | Decision::Renew => {
@@ -159,14 +159,14 @@ impl Election {
     }
 
     /// Stores the Lease as the base of the next write.
-    fn keep(&mut self, lease: Option<Lease>) -> Option<Record> {
+    fn store(&mut self, lease: Option<Lease>) -> Option<Record> {
         let record = lease.as_ref().map(record);
         self.last = lease.unwrap_or_default();
         record
     }
 
     fn observe(&mut self, lease: Option<Lease>) {
-        let record = self.keep(lease);
+        let record = self.store(lease);
         self.elector.observe(record, self.now(), fastrand::f64());
     }
 
@@ -195,7 +195,7 @@ impl Election {
         let sent = self.now();
         let error = match tokio::time::timeout(self.timeout, self.api.get_opt(&self.name)).await {
             Ok(Ok(lease)) => {
-                let record = self.keep(lease);
+                let record = self.store(lease);
                 return self.elector.read(record, self.now(), fastrand::f64());
             }
             Ok(Err(error)) => error.to_string(),
@@ -233,11 +233,11 @@ impl Election {
                 let kind = if is_other_version {
                     Failed::Conflict
                 } else {
-                    Failed::Otherwise
+                    Failed::Other
                 };
                 self.failed(&error.to_string(), kind, sent);
             }
-            Err(_) => self.failed("request timed out", Failed::Otherwise, sent),
+            Err(_) => self.failed("request timed out", Failed::Other, sent),
         }
     }
 
@@ -252,7 +252,7 @@ impl Election {
             return;
         }
         self.fence.close();
-        self.gauges.leads.set(0);
+        self.gauges.is_leader.set(0);
         self.read().await;
         if let Some(record) = self.elector.release(Timestamp::now()) {
             self.write(record).await;
@@ -263,10 +263,10 @@ impl Election {
 
     /// Posts an event on the Lease.
     fn post_event(&self, message: &str) -> impl Future<Output = ()> + Send + use<> {
-        let note = format!("{} {message}", self.me);
+        let note = format!("{} {message}", self.identity);
         let lease = self.last.object_ref(&());
-        let poster = self.poster.clone();
-        async move { poster.post_lease_event(&lease, &note).await }
+        let sink = self.sink.clone();
+        async move { sink.post_lease_event(&lease, &note).await }
     }
 
     fn lease(&self, record: &Record) -> Lease {

@@ -27,8 +27,8 @@ pub fn start(flags: &LogFlags) -> Result<(), tracing_subscriber::util::TryInitEr
         .log_internal_errors(false)
         .with_env_filter(EnvFilter::new(format!("{},{extra}", filter(flags))))
         .fmt_fields(JsonFields::new())
-        .event_format(Lines {
-            form: form(flags),
+        .event_format(LineFormatter {
+            encoder: encoder(flags),
             time: flags.zap_time_encoding,
         })
         .finish()
@@ -43,19 +43,23 @@ fn filter(flags: &LogFlags) -> String {
     } else {
         LogLevel::Info
     };
-    let ours = match flags.zap_log_level.unwrap_or(by_mode) {
+    let own_level = match flags.zap_log_level.unwrap_or(by_mode) {
         LogLevel::Error => "error",
         LogLevel::Info | LogLevel::Verbosity(0..=2) => "info",
         LogLevel::Debug | LogLevel::Verbosity(3..=4) => "debug",
         LogLevel::Verbosity(5..) => "trace",
     };
-    let libraries = if ours == "error" { "error" } else { "warn" };
+    let libraries = if own_level == "error" {
+        "error"
+    } else {
+        "warn"
+    };
     format!(
-        "{libraries},kube_client::client=error,setup={ours},lws={ours},lws_manager={ours},lws_core={ours},lws_webhook={ours}"
+        "{libraries},kube_client::client=error,setup={own_level},lws={own_level},lws_manager={own_level},lws_core={own_level},lws_webhook={own_level}"
     )
 }
 
-fn form(flags: &LogFlags) -> Encoder {
+fn encoder(flags: &LogFlags) -> Encoder {
     let by_mode = if flags.zap_devel {
         Encoder::Console
     } else {
@@ -69,12 +73,12 @@ fn form(flags: &LogFlags) -> Encoder {
 }
 
 /// Writes one line per event.
-struct Lines {
-    form: Encoder,
+struct LineFormatter {
+    encoder: Encoder,
     time: TimeEncoding,
 }
 
-impl<S> FormatEvent<S, JsonFields> for Lines
+impl<S> FormatEvent<S, JsonFields> for LineFormatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
@@ -90,17 +94,17 @@ where
             .into_iter()
             .flat_map(|scope| scope.from_root())
         {
-            if let Some(of_span) = span.extensions().get::<FormattedFields<JsonFields>>()
-                && let Ok(Value::Object(of_span)) = serde_json::from_str(&of_span.fields)
+            if let Some(span_fields) = span.extensions().get::<FormattedFields<JsonFields>>()
+                && let Ok(Value::Object(span_fields)) = serde_json::from_str(&span_fields.fields)
             {
-                fields.rest.extend(of_span);
+                fields.rest.extend(span_fields);
             }
         }
         event.record(&mut fields);
         let logger = event.metadata().target();
         let level = level(*event.metadata().level());
         let time = time(Timestamp::now(), self.time);
-        match self.form {
+        match self.encoder {
             Encoder::Console => {
                 let time = time
                     .as_str()
@@ -210,9 +214,9 @@ mod tests {
     }
 
     #[derive(Clone, Default)]
-    struct Kept(Arc<Mutex<Vec<u8>>>);
+    struct Buffer(Arc<Mutex<Vec<u8>>>);
 
-    impl Write for Kept {
+    impl Write for Buffer {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
             self.0.lock().unwrap().write(bytes)
         }
@@ -222,14 +226,14 @@ mod tests {
         }
     }
 
-    fn logged(form: Encoder) -> String {
-        let kept = Kept::default();
-        let writer = kept.clone();
+    fn logged(encoder: Encoder) -> String {
+        let buffer = Buffer::default();
+        let writer = buffer.clone();
         let subscriber = tracing_subscriber::fmt()
             .with_writer(move || writer.clone())
             .fmt_fields(JsonFields::new())
-            .event_format(Lines {
-                form,
+            .event_format(LineFormatter {
+                encoder,
                 time: TimeEncoding::Rfc3339,
             })
             .finish();
@@ -238,7 +242,7 @@ mod tests {
                 tracing::info_span!("reconcile", name = "demo", generation = 3).entered();
             tracing::info!(target: "setup", reason = "service_missing", "created {}", "it");
         });
-        let bytes = kept.0.lock().unwrap().clone();
+        let bytes = buffer.0.lock().unwrap().clone();
         String::from_utf8(bytes).unwrap()
     }
 
@@ -271,18 +275,18 @@ mod tests {
 
     #[test]
     fn flags_select_the_format() {
-        assert_eq!(form(&flags(&[])), Encoder::Console);
-        assert_eq!(form(&flags(&["--zap-devel=false"])), Encoder::Json);
-        assert_eq!(form(&flags(&["--zap-encoder=json"])), Encoder::Json);
+        assert_eq!(encoder(&flags(&[])), Encoder::Console);
+        assert_eq!(encoder(&flags(&["--zap-devel=false"])), Encoder::Json);
+        assert_eq!(encoder(&flags(&["--zap-encoder=json"])), Encoder::Json);
         assert_eq!(
-            form(&flags(&["--zap-devel=false", "--log-format=text"])),
+            encoder(&flags(&["--zap-devel=false", "--log-format=text"])),
             Encoder::Console
         );
     }
 
     #[test]
     fn flags_select_the_level() {
-        for (args, wanted) in [
+        for (args, expected) in [
             (&[][..], "setup=debug"),
             (&["--zap-devel=false"], "lws=info"),
             (&["--zap-log-level=2"], "lws=info"),
@@ -290,7 +294,7 @@ mod tests {
             (&["--zap-log-level=5"], "lws=trace"),
             (&["--zap-log-level=error"], "lws=error"),
         ] {
-            assert!(filter(&flags(args)).contains(wanted), "{args:?}");
+            assert!(filter(&flags(args)).contains(expected), "{args:?}");
         }
     }
 

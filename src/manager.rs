@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use kube::Client;
-use lws_core::model::Environment;
+use lws_core::model::Capabilities;
 use lws_core::runtime::Runtime;
 use lws_webhook::{Tls, TlsError};
 use tokio::runtime::{Builder, Handle};
@@ -25,13 +25,13 @@ use crate::api_writer::ApiWriter;
 use crate::client::{ClientError, Clients};
 use crate::config::{ConfigError, Configuration, FeatureGates};
 use crate::controller::Context;
-use crate::events::{Notices, Poster};
+use crate::events::{EventRecorder, EventSink};
 use crate::fence::Fence;
 use crate::flags::{Concurrency, Flags};
 use crate::health::Health;
-use crate::leader_election::{Election, Gauges, LeaseError};
+use crate::leader_election::{Election, ElectionMetrics, LeaseError};
 use crate::limiter::Limiter;
-use crate::metrics::{Access, Metrics, MetricsError, MetricsServer};
+use crate::metrics::{Authorizer, Metrics, MetricsError, MetricsServer};
 use crate::runtime::SharedRuntime;
 use crate::scheduling::Discovery;
 use crate::webhooks::{WebhookError, Webhooks, cert_source};
@@ -165,7 +165,9 @@ async fn serve(flags: Flags, controllers: &Handle) -> Result<(), StartError> {
     );
     let metrics = Arc::new(Metrics::new().map_err(MetricsError::from)?);
     let gates = FeatureGates::effective(&configuration.feature_gates);
-    metrics.features(&gates).map_err(MetricsError::from)?;
+    metrics
+        .register_features(&gates)
+        .map_err(MetricsError::from)?;
     let clients = client::connect(&kubeconfig, &metrics).await?;
     let stop = signals::listen().map_err(StartError::Signals)?;
     Manager::start(
@@ -227,16 +229,16 @@ impl Manager {
         let metrics_server = served.await?;
 
         let fence = if configuration.leader_election.leader_elect {
-            Fence::shut()
+            Fence::pending()
         } else {
             Fence::open()
         };
-        let notices = Notices::new(metrics.clone());
+        let recorder = EventRecorder::new(metrics.clone());
         let close_events = CancellationToken::new();
-        let poster = Poster::new(clients.requests.clone());
-        let events = notices
+        let sink = EventSink::new(clients.requests.clone());
+        let events = recorder
             .clone()
-            .run(poster, fence.clone(), close_events.clone());
+            .run(sink, fence.clone(), close_events.clone());
         let events = spawn_on(controllers, &report, events.map(Ok));
 
         let runtime = Arc::new(SharedRuntime::new(
@@ -244,21 +246,23 @@ impl Manager {
             concurrency.pod.get(),
             concurrency.ds.get(),
         ));
-        metrics.show(&runtime).map_err(MetricsError::from)?;
-        let environment = scheduling::configured(configuration);
-        scheduling::log(environment);
-        let discovery = Discovery::begin(
-            environment,
+        metrics
+            .register_runtime(&runtime)
+            .map_err(MetricsError::from)?;
+        let capabilities = scheduling::configured(configuration);
+        scheduling::log(capabilities);
+        let discovery = Discovery::start(
+            capabilities,
             clients.requests.clone(),
             clients.watches.clone(),
             runtime.clone(),
-            notices.clone(),
+            recorder.clone(),
         );
         // Watches are spawned on the current Tokio runtime.
         let discovery = TokioContext::new(discovery, controllers.clone()).await;
         let watches = {
             let _context = controllers.enter();
-            watches::start(&clients.watches, &runtime, &notices)
+            watches::start(&clients.watches, &runtime, &recorder)
         };
         spawn(&report, watches.join_all().map(|_| Ok(())));
         spawn_on(
@@ -268,7 +272,7 @@ impl Manager {
         );
 
         let close_webhooks = CancellationToken::new();
-        let webhooks = has_webhooks.then(|| webhooks(configuration, tls, discovery.environment()));
+        let webhooks = has_webhooks.then(|| webhooks(configuration, tls, discovery.capabilities()));
         let webhooks = spawn(
             &report,
             serve_webhooks(
@@ -280,7 +284,7 @@ impl Manager {
             ),
         );
 
-        spawn_on(controllers, &report, discovery.follow().map(Ok));
+        spawn_on(controllers, &report, discovery.poll().map(Ok));
 
         let elected = CancellationToken::new();
         let release = CancellationToken::new();
@@ -301,7 +305,7 @@ impl Manager {
         let context = Context {
             runtime: runtime.clone(),
             writer,
-            notices,
+            recorder,
             create_failures: controller::CreateFailures::new(clients.requests.clone(), runtime),
             metrics: metrics.clone(),
         };
@@ -340,7 +344,7 @@ impl Manager {
     /// API server keeps calling them until the Service endpoints are updated.
     async fn stop(self) {
         let started = Instant::now();
-        self.health.is_stopping();
+        self.health.set_stopping();
         if timeout(RECONCILES_TIMEOUT, self.controllers).await.is_err() {
             tracing::warn!(target: "setup", "timed out waiting for running reconciles");
         }
@@ -387,7 +391,7 @@ async fn start_probes(
     report: &mpsc::Sender<StartError>,
 ) -> Result<(), StartError> {
     let beating = health.clone();
-    tokio::spawn(async move { beating.beat().await });
+    tokio::spawn(async move { beating.heartbeat().await });
     let address = configuration.health.health_probe_bind_address.clone();
     if listen::is_disabled(&address) {
         return Ok(());
@@ -416,7 +420,7 @@ async fn maintain_cache(
     health: Arc<Health>,
 ) -> Result<(), StartError> {
     synced(&runtime).await?;
-    health.caches_are_synced();
+    health.set_caches_synced();
     tracing::info!(target: "setup", "caches are synced");
     let mut every = tokio::time::interval(EXPIRY_INTERVAL);
     loop {
@@ -437,7 +441,7 @@ async fn serve_metrics(
     if listen::is_disabled(address) {
         return Ok(tokio::spawn(closed));
     }
-    let access = Access::new(&clients.serving);
+    let access = Authorizer::new(&clients.serving);
     let server = MetricsServer::bind(address, tls, metrics.clone(), access).await?;
     Ok(tokio::spawn(server.serve(closed)))
 }
@@ -445,7 +449,7 @@ async fn serve_metrics(
 fn webhooks(
     configuration: &Configuration,
     tls: Tls,
-    environment: watch::Receiver<Environment>,
+    capabilities: watch::Receiver<Capabilities>,
 ) -> Webhooks {
     let config::Webhook { host, port, .. } = &configuration.webhook;
     Webhooks {
@@ -453,7 +457,7 @@ fn webhooks(
         listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
         tls,
         source: cert_source(configuration),
-        environment,
+        capabilities,
     }
 }
 
@@ -466,8 +470,8 @@ async fn serve_webhooks(
     closed: impl Future<Output = ()>,
 ) -> Result<(), StartError> {
     let Some(webhooks) = webhooks else {
-        health.webhooks_are_served(true);
-        health.authority_is_announced(true);
+        health.set_webhooks_ready(true);
+        health.set_ca_injected(true);
         return Ok(());
     };
     Ok(webhooks.serve(&client, &health, metrics, closed).await?)
@@ -487,9 +491,9 @@ fn elect(
         elected.cancel();
         return Ok(tokio::spawn(released));
     }
-    let gauges = Gauges {
-        leads: metrics.leads(&settings.resource_name),
-        slow: metrics.slow_renewals(&settings.resource_name),
+    let gauges = ElectionMetrics {
+        is_leader: metrics.leader_status(&settings.resource_name),
+        slow_path: metrics.slow_renewals(&settings.resource_name),
     };
     let election = Election::new(clients.election.clone(), settings, fence.clone(), gauges)?;
     Ok(spawn(report, async move {

@@ -13,7 +13,7 @@ mod server;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use access::{Access, Refusal};
+pub use access::{AuthError, Authorizer};
 pub use client::CountRequests;
 use jiff::Timestamp;
 use lws_core::runtime::Controller;
@@ -44,7 +44,7 @@ pub struct Metrics {
     waits: HistogramVec,
     work: HistogramVec,
     requests: IntCounterVec,
-    leads: IntGaugeVec,
+    leader_status: IntGaugeVec,
     slow_renewals: IntCounterVec,
     expiries: GaugeVec,
     dropped_events: IntCounterVec,
@@ -70,24 +70,24 @@ pub struct WatchMetrics {
 }
 
 /// A helper that creates and registers metric families.
-struct Maker<'a>(&'a Registry);
+struct Registrar<'a>(&'a Registry);
 
-impl Maker<'_> {
+impl Registrar<'_> {
     fn counters(
         &self,
         name: &str,
         help: &str,
         labels: &[&str],
     ) -> prometheus::Result<IntCounterVec> {
-        let made = IntCounterVec::new(Opts::new(name, help), labels)?;
-        self.0.register(Box::new(made.clone()))?;
-        Ok(made)
+        let family = IntCounterVec::new(Opts::new(name, help), labels)?;
+        self.0.register(Box::new(family.clone()))?;
+        Ok(family)
     }
 
     fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntGaugeVec> {
-        let made = IntGaugeVec::new(Opts::new(name, help), labels)?;
-        self.0.register(Box::new(made.clone()))?;
-        Ok(made)
+        let family = IntGaugeVec::new(Opts::new(name, help), labels)?;
+        self.0.register(Box::new(family.clone()))?;
+        Ok(family)
     }
 
     fn histograms(
@@ -97,9 +97,9 @@ impl Maker<'_> {
         labels: &[&str],
         buckets: Vec<f64>,
     ) -> prometheus::Result<HistogramVec> {
-        let made = HistogramVec::new(HistogramOpts::new(name, help).buckets(buckets), labels)?;
-        self.0.register(Box::new(made.clone()))?;
-        Ok(made)
+        let family = HistogramVec::new(HistogramOpts::new(name, help).buckets(buckets), labels)?;
+        self.0.register(Box::new(family.clone()))?;
+        Ok(family)
     }
 }
 
@@ -110,7 +110,7 @@ impl Metrics {
     /// Fails if two metrics have the same name.
     pub fn new() -> prometheus::Result<Self> {
         let registry = Registry::new();
-        let make = Maker(&registry);
+        let register = Registrar(&registry);
         let runtime = |name: &str| format!("controller_runtime_{name}");
         let controller = ["controller"];
         let queue = ["name", "controller"];
@@ -123,75 +123,75 @@ impl Metrics {
         )?;
         registry.register(Box::new(expiries.clone()))?;
         let metrics = Self {
-            reconciles: make.counters(
+            reconciles: register.counters(
                 &runtime("reconcile_total"),
                 "Reconciles by controller and result",
                 &["controller", "result"],
             )?,
-            errors: make.counters(
+            errors: register.counters(
                 &runtime("reconcile_errors_total"),
                 "Reconciles that failed",
                 &controller,
             )?,
-            panics: make.counters(
+            panics: register.counters(
                 &runtime("reconcile_panics_total"),
                 "Reconciles that panicked",
                 &controller,
             )?,
-            durations: make.histograms(
+            durations: register.histograms(
                 &runtime("reconcile_time_seconds"),
                 "Duration of reconciles",
                 &controller,
                 buckets::reconcile(),
             )?,
-            active: make.gauges(
+            active: register.gauges(
                 &runtime("active_workers"),
                 "Reconciles in progress",
                 &controller,
             )?,
-            waits: make.histograms(
+            waits: register.histograms(
                 "workqueue_queue_duration_seconds",
                 "Time that items waited in the queue",
                 &queue,
                 buckets::powers_of_ten(),
             )?,
-            work: make.histograms(
+            work: register.histograms(
                 "workqueue_work_duration_seconds",
                 "Time spent processing items",
                 &queue,
                 buckets::powers_of_ten(),
             )?,
-            requests: make.counters(
+            requests: register.counters(
                 "rest_client_requests_total",
                 "Requests to the API server by status code, method and host",
                 &["code", "method", "host"],
             )?,
-            leads: make.gauges(
+            leader_status: register.gauges(
                 "leader_election_master_status",
                 "Whether this process holds the lease",
                 &["name"],
             )?,
-            slow_renewals: make.counters(
+            slow_renewals: register.counters(
                 "leader_election_slowpath_total",
                 "Lease operations that had to read the Lease first",
                 &["name"],
             )?,
-            dropped_events: make.counters(
+            dropped_events: register.counters(
                 "lws_events_dropped_total",
                 "Events dropped because the queue was full",
                 &controller,
             )?,
-            watch_errors: make.counters(
+            watch_errors: register.counters(
                 "lws_watch_errors_total",
                 "Failed list and watch requests",
                 &["kind"],
             )?,
-            failing_watches: make.gauges(
+            failing_watches: register.gauges(
                 "lws_watch_failing",
                 "1 from a failed list or watch until a watch request succeeds",
                 &["kind"],
             )?,
-            undecodable_objects: make.gauges(
+            undecodable_objects: register.gauges(
                 "lws_undecodable_objects",
                 "Stored objects that have undecodable fields",
                 &["kind"],
@@ -202,9 +202,9 @@ impl Metrics {
             progress: Progress::register(&registry)?,
             registry,
         };
-        metrics.never()?;
+        metrics.register_unused()?;
         metrics.build_info()?;
-        metrics.announce();
+        metrics.initialize_series();
         #[cfg(target_os = "linux")]
         metrics.registry.register(Box::new(
             prometheus::process_collector::ProcessCollector::for_self(),
@@ -214,8 +214,8 @@ impl Metrics {
 
     /// Registers controller-runtime counters that are always zero here: every error is retried, and
     /// reconciles have no overall timeout.
-    fn never(&self) -> prometheus::Result<()> {
-        let make = Maker(&self.registry);
+    fn register_unused(&self) -> prometheus::Result<()> {
+        let register = Registrar(&self.registry);
         for (name, help) in [
             (
                 "terminal_reconcile_errors_total",
@@ -224,7 +224,7 @@ impl Metrics {
             ("reconcile_timeouts_total", "Reconciles that timed out"),
         ] {
             let counters =
-                make.counters(&format!("controller_runtime_{name}"), help, &["controller"])?;
+                register.counters(&format!("controller_runtime_{name}"), help, &["controller"])?;
             for controller in Controller::ALL {
                 counters.with_label_values(&[controller.name()]);
             }
@@ -235,7 +235,7 @@ impl Metrics {
     fn build_info(&self) -> prometheus::Result<()> {
         let labels = ["version", "git_commit", "build_date", "platform"];
         let gauges =
-            Maker(&self.registry).gauges("lws_build_info", "Build information", &labels)?;
+            Registrar(&self.registry).gauges("lws_build_info", "Build information", &labels)?;
         let platform = version::platform();
         let values = [
             version::GIT_VERSION,
@@ -248,7 +248,7 @@ impl Metrics {
     }
 
     /// Exports series at zero, so that `rate()` includes their first increment.
-    fn announce(&self) {
+    fn initialize_series(&self) {
         for controller in Controller::ALL {
             let name = controller.name();
             for result in RESULTS {
@@ -272,8 +272,8 @@ impl Metrics {
     ///
     /// # Errors
     /// Fails if called twice.
-    pub fn features(&self, gates: &FeatureGates) -> prometheus::Result<()> {
-        let gauges = Maker(&self.registry).gauges(
+    pub fn register_features(&self, gates: &FeatureGates) -> prometheus::Result<()> {
+        let gauges = Registrar(&self.registry).gauges(
             "lws_feature_enabled",
             "Whether a feature gate is enabled",
             &["name", "stage"],
@@ -281,7 +281,7 @@ impl Metrics {
         for (name, _) in GATES {
             gauges
                 .with_label_values(&[*name, "ALPHA"])
-                .set(i64::from(gates.is_on(name)));
+                .set(i64::from(gates.is_enabled(name)));
         }
         Ok(())
     }
@@ -290,7 +290,10 @@ impl Metrics {
     ///
     /// # Errors
     /// Fails if called twice.
-    pub fn show(self: &Arc<Self>, runtime: &Arc<SharedRuntime>) -> prometheus::Result<()> {
+    pub fn register_runtime(
+        self: &Arc<Self>,
+        runtime: &Arc<SharedRuntime>,
+    ) -> prometheus::Result<()> {
         let collector = objects::Objects::new(runtime.clone(), self.clone())?;
         self.registry.register(Box::new(collector))
     }
@@ -299,12 +302,12 @@ impl Metrics {
     ///
     /// # Errors
     /// Fails if a metric family is malformed.
-    pub fn text(&self) -> prometheus::Result<String> {
+    pub fn encode(&self) -> prometheus::Result<String> {
         TextEncoder::new().encode_to_string(&self.registry.gather())
     }
 
     /// Records the start of a reconcile and the time that its key waited in the queue.
-    pub fn taken(&self, controller: Controller, waited: Duration) {
+    pub fn reconcile_started(&self, controller: Controller, waited: Duration) {
         let name = controller.name();
         self.active.with_label_values(&[name]).inc();
         self.waits
@@ -313,10 +316,15 @@ impl Metrics {
     }
 
     /// Records the result and duration of a reconcile.
-    pub fn reconciled(&self, controller: Controller, result: &ReconcileResult, took: Duration) {
+    pub fn reconcile_finished(
+        &self,
+        controller: Controller,
+        result: &ReconcileResult,
+        duration: Duration,
+    ) {
         let name = controller.name();
         self.active.with_label_values(&[name]).dec();
-        let seconds = took.as_secs_f64();
+        let seconds = duration.as_secs_f64();
         self.durations.with_label_values(&[name]).observe(seconds);
         self.work.with_label_values(&[name, name]).observe(seconds);
         let label = match result.retry {
@@ -329,8 +337,8 @@ impl Metrics {
     }
 
     /// Records a reconcile of the certificate rotator.
-    pub fn certificates_kept(&self, is_well: bool) {
-        self.count(CERT_ROTATOR, if is_well { "success" } else { "error" });
+    pub fn certificates_reconciled(&self, succeeded: bool) {
+        self.count(CERT_ROTATOR, if succeeded { "success" } else { "error" });
     }
 
     fn count(&self, controller: &str, result: &'static str) {
@@ -362,8 +370,8 @@ impl Metrics {
     }
 
     /// Returns the gauge that is 1 while this process holds `lease`.
-    pub fn leads(&self, lease: &str) -> IntGauge {
-        self.leads.with_label_values(&[lease])
+    pub fn leader_status(&self, lease: &str) -> IntGauge {
+        self.leader_status.with_label_values(&[lease])
     }
 
     /// Returns the counter of operations that had to read `lease` first.
@@ -372,8 +380,8 @@ impl Metrics {
     }
 
     /// Records the expiry of the `ca` or `serving` certificate.
-    pub fn set_expiry(&self, kind: &str, end: Timestamp) {
-        let since_1970 = end.duration_since(Timestamp::UNIX_EPOCH);
+    pub fn set_expiry(&self, kind: &str, expiry: Timestamp) {
+        let since_1970 = expiry.duration_since(Timestamp::UNIX_EPOCH);
         self.expiries
             .with_label_values(&[kind])
             .set(since_1970.as_secs_f64());

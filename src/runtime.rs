@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_core::cache::{Cache, Change, Wakes};
-use lws_core::model::{Environment, Kind, ObjectKey, Target};
+use lws_core::cache::{Cache, Change, Triggers};
+use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
 use lws_core::runtime::workqueue::WorkItem;
 use lws_core::runtime::{COOLDOWN, Config, Controller, Dequeued, Runtime};
 use parking_lot::{Mutex, RwLock};
@@ -147,9 +147,9 @@ impl SharedRuntime {
     }
 
     /// Sets the scheduling capabilities of the cluster, and reconciles everything with them.
-    pub fn set_environment(&self, environment: Environment) {
+    pub fn set_capabilities(&self, capabilities: Capabilities) {
         self.update(|runtime, now| {
-            runtime.cache_mut().set_environment(environment);
+            runtime.cache_mut().set_capabilities(capabilities);
             runtime.enqueue_all(now);
         });
     }
@@ -172,7 +172,7 @@ impl SharedRuntime {
         kind: Watched,
         change: Change<T>,
         key: fn(&T) -> &ObjectKey,
-        apply: fn(&mut Cache, Change<T>) -> Wakes,
+        apply: fn(&mut Cache, Change<T>) -> Triggers,
     ) {
         if let Change::Applied(object) | Change::Deleted(object) = &change {
             let key = key(object).clone();

@@ -7,28 +7,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
-use lws_core::model::{Environment, Kind, SchedulerProvider, ServedKinds};
+use lws_core::model::{Capabilities, Kind, SchedulerProvider, ServedKinds};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::config::{Configuration, FeatureGates};
-use crate::events::Notices;
+use crate::events::EventRecorder;
 use crate::runtime::SharedRuntime;
 use crate::watches;
 
 /// Bounds the delay of startup, which waits for the first discovery request.
-const LOOK_LIMIT: Duration = Duration::from_secs(10);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Backoff between discovery requests while the API is missing.
-const FIRST_PAUSE: Duration = Duration::from_secs(10);
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+const MIN_BACKOFF: Duration = Duration::from_secs(10);
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
 
 /// Returns the capabilities from the configuration alone, with no kinds served.
-pub fn configured(configuration: &Configuration) -> Environment {
+pub fn configured(configuration: &Configuration) -> Capabilities {
     let management = configuration.gang_scheduling_management.as_ref();
-    let provider = management.and_then(|of| of.scheduler_provider.as_deref());
+    let provider = management.and_then(|value| value.scheduler_provider.as_deref());
     let gates = FeatureGates::effective(&configuration.feature_gates);
-    Environment {
-        workload_aware_scheduling: gates.is_on("WorkloadAwareScheduling"),
+    Capabilities {
+        workload_aware_scheduling: gates.is_enabled("WorkloadAwareScheduling"),
         // Validation has rejected any other value.
         scheduler_provider: match provider {
             Some("kubernetes") => Some(SchedulerProvider::Kubernetes),
@@ -40,14 +40,14 @@ pub fn configured(configuration: &Configuration) -> Environment {
 }
 
 /// Logs the provider, and warns if its feature gate is disabled.
-pub fn log(environment: Environment) {
-    let provider = match environment.scheduler_provider {
+pub fn log(capabilities: Capabilities) {
+    let provider = match capabilities.scheduler_provider {
         None => return,
         Some(SchedulerProvider::Kubernetes) => "kubernetes",
         Some(SchedulerProvider::Volcano) => "volcano",
     };
     tracing::info!(target: "setup", provider, "Gang scheduling enabled");
-    if !environment.workload_aware_scheduling {
+    if !capabilities.workload_aware_scheduling {
         tracing::warn!(
             target: "setup",
             "the feature gate WorkloadAwareScheduling is off: new objects with spec.scheduling will be rejected"
@@ -75,64 +75,66 @@ fn is_complete(provider: SchedulerProvider, served: ServedKinds) -> bool {
 pub struct Discovery {
     client: Client,
     runtime: Arc<SharedRuntime>,
-    environments: watch::Sender<Environment>,
-    watches: Option<WatchesOf>,
+    capabilities_tx: watch::Sender<Capabilities>,
+    watches: Option<PendingWatches>,
 }
 
 /// The arguments for watches that have not started yet.
-struct WatchesOf {
+struct PendingWatches {
     client: Client,
-    notices: Notices,
+    recorder: EventRecorder,
 }
 
 impl Discovery {
     /// Runs discovery once, and starts the watches with `watch_client` if their kinds are served.
-    pub async fn begin(
-        environment: Environment,
+    pub async fn start(
+        capabilities: Capabilities,
         client: Client,
-        watching: Client,
+        watch_client: Client,
         runtime: Arc<SharedRuntime>,
-        notices: Notices,
+        recorder: EventRecorder,
     ) -> Self {
-        let (environments, _) = watch::channel(environment);
+        let (capabilities_tx, _) = watch::channel(capabilities);
         let mut discovery = Self {
             client,
             runtime,
-            environments,
-            watches: Some(WatchesOf {
-                client: watching,
-                notices,
+            capabilities_tx,
+            watches: Some(PendingWatches {
+                client: watch_client,
+                recorder,
             }),
         };
-        if let Some(provider) = environment.scheduler_provider {
-            let served = discovery.look(provider).await.unwrap_or_default();
+        if let Some(provider) = capabilities.scheduler_provider {
+            let served = discovery.discover(provider).await.unwrap_or_default();
             discovery.start_watches(provider, served);
-            discovery.environments.send_modify(|of| of.served = served);
+            discovery
+                .capabilities_tx
+                .send_modify(|value| value.served = served);
         }
-        let environment = *discovery.environments.borrow();
-        discovery.runtime.set_environment(environment);
+        let capabilities = *discovery.capabilities_tx.borrow();
+        discovery.runtime.set_capabilities(capabilities);
         discovery
     }
 
     /// Subscribes to changes of the capabilities.
-    pub fn environment(&self) -> watch::Receiver<Environment> {
-        self.environments.subscribe()
+    pub fn capabilities(&self) -> watch::Receiver<Capabilities> {
+        self.capabilities_tx.subscribe()
     }
 
     /// Polls until all required kinds are served, so that steady state needs no discovery requests.
-    pub async fn follow(mut self) {
-        let Some(provider) = self.environments.borrow().scheduler_provider else {
+    pub async fn poll(mut self) {
+        let Some(provider) = self.capabilities_tx.borrow().scheduler_provider else {
             return;
         };
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = MIN_BACKOFF;
         loop {
-            let known = self.environments.borrow().served;
+            let known = self.capabilities_tx.borrow().served;
             if is_complete(provider, known) {
                 return;
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
-            match self.look(provider).await {
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
+            match self.discover(provider).await {
                 Some(served) if served != known => self.changed(provider, served).await,
                 Some(_) | None => {}
             }
@@ -149,12 +151,12 @@ impl Discovery {
         if self.start_watches(provider, served) {
             self.runtime.wait_for_sync().await;
         }
-        let environment = Environment {
+        let capabilities = Capabilities {
             served,
-            ..*self.environments.borrow()
+            ..*self.capabilities_tx.borrow()
         };
-        self.runtime.set_environment(environment);
-        self.environments.send_replace(environment);
+        self.runtime.set_capabilities(capabilities);
+        self.capabilities_tx.send_replace(capabilities);
     }
 
     /// Starts the watches at most once, when their kinds are served. Returns whether it started
@@ -163,20 +165,20 @@ impl Discovery {
         if !is_complete(provider, served) {
             return false;
         }
-        let Some(WatchesOf { client, notices }) = self.watches.take() else {
+        let Some(PendingWatches { client, recorder }) = self.watches.take() else {
             return false;
         };
-        self.runtime.require_sync(watches::of_gangs(provider));
-        let tasks = watches::start_gangs(provider, &client, &self.runtime, &notices);
+        self.runtime.require_sync(watches::gang_kinds(provider));
+        let tasks = watches::start_gangs(provider, &client, &self.runtime, &recorder);
         tokio::spawn(tasks.join_all());
         true
     }
 
     /// Returns the served kinds, or `None` if the request failed.
-    async fn look(&self, provider: SchedulerProvider) -> Option<ServedKinds> {
+    async fn discover(&self, provider: SchedulerProvider) -> Option<ServedKinds> {
         let api = api(provider);
-        let asked = timeout(LOOK_LIMIT, self.client.list_api_group_resources(api));
-        let found = match asked.await {
+        let request = timeout(DISCOVERY_TIMEOUT, self.client.list_api_group_resources(api));
+        let found = match request.await {
             Ok(Ok(list)) => list.resources,
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => Vec::new(),
             Ok(Err(error)) => {
@@ -203,21 +205,21 @@ mod tests {
 
     #[test]
     fn provider_and_feature_gate_are_independent() {
-        let environment = |body: &str| {
+        let capabilities = |body: &str| {
             let text = format!("apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n{body}");
-            let of = configured(&config::parse(&text).unwrap().configuration);
-            (of.workload_aware_scheduling, of.scheduler_provider)
+            let value = configured(&config::parse(&text).unwrap().configuration);
+            (value.workload_aware_scheduling, value.scheduler_provider)
         };
         let gate = "featureGates: {WorkloadAwareScheduling: true}\n";
         let provider =
             |name: &str| format!("gangSchedulingManagement: {{schedulerProvider: {name}}}\n");
         let native = Some(SchedulerProvider::Kubernetes);
-        assert_eq!(environment(""), (false, None));
-        assert_eq!(environment(gate), (true, None));
-        assert_eq!(environment(&provider("kubernetes")), (false, native));
+        assert_eq!(capabilities(""), (false, None));
+        assert_eq!(capabilities(gate), (true, None));
+        assert_eq!(capabilities(&provider("kubernetes")), (false, native));
         let volcano = Some(SchedulerProvider::Volcano);
-        assert_eq!(environment(&provider("volcano")), (false, volcano));
+        assert_eq!(capabilities(&provider("volcano")), (false, volcano));
         let both = format!("{gate}{}", provider("kubernetes"));
-        assert_eq!(environment(&both), (true, native));
+        assert_eq!(capabilities(&both), (true, native));
     }
 }

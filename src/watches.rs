@@ -20,7 +20,7 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
-use lws_core::cache::{Cache, Change, Object, Wakes};
+use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::decode::Lenient;
 use lws_core::model::unsupported::Unsupported;
 use lws_core::model::{
@@ -32,9 +32,9 @@ use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 use self::monitor::Monitor;
-use crate::events::Notices;
+use crate::events::EventRecorder;
 use crate::informer;
-use crate::informer::Told;
+use crate::informer::InformerEvent;
 use crate::runtime::{SharedRuntime, Watched};
 
 /// Selects LeaderWorkerSet revisions. The StatefulSet controller's own revisions also have the name
@@ -42,7 +42,7 @@ use crate::runtime::{SharedRuntime, Watched};
 const REVISIONS: &str = "leaderworkerset.sigs.k8s.io/name,!controller.kubernetes.io/hash";
 
 /// Returns the kinds that a gang provider needs. Not every cluster serves them.
-pub fn of_gangs(provider: SchedulerProvider) -> &'static [Watched] {
+pub fn gang_kinds(provider: SchedulerProvider) -> &'static [Watched] {
     match provider {
         SchedulerProvider::Kubernetes => &[
             Watched::Written(Kind::Workload),
@@ -85,21 +85,21 @@ impl From<VolcanoPodGroup> for VolcanoGroup {
     }
 }
 
-/// Starts the watches of [`of_gangs`]. They run until the result is dropped.
+/// Starts the watches of [`gang_kinds`]. They run until the result is dropped.
 pub fn start_gangs(
     provider: SchedulerProvider,
     client: &Client,
     runtime: &Arc<SharedRuntime>,
-    notices: &Notices,
+    recorder: &EventRecorder,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let mut watches = Watches {
         client,
         runtime,
-        notices,
+        recorder,
         tasks: &mut tasks,
     };
-    let ours = || watcher::Config::default().labels(label::NAME);
+    let labeled = || watcher::Config::default().labels(label::NAME);
     match provider {
         SchedulerProvider::Kubernetes => {
             // No selector: a LeaderWorkerSet can use its owner's Workload, which lacks the name
@@ -113,7 +113,7 @@ pub fn start_gangs(
             );
             watches.add(
                 Kind::PodGroup,
-                ours(),
+                labeled(),
                 trim::<scheduling::PodGroup, _>,
                 PodGroup::key,
                 Cache::apply_pod_groups,
@@ -121,7 +121,7 @@ pub fn start_gangs(
         }
         SchedulerProvider::Volcano => watches.add(
             Kind::VolcanoPodGroup,
-            ours(),
+            labeled(),
             trim::<VolcanoPodGroup, _>,
             VolcanoGroup::key,
             Cache::apply_volcano_groups,
@@ -130,15 +130,19 @@ pub fn start_gangs(
     tasks
 }
 
-/// Starts all watches except those of [`of_gangs`]. They run until the result is dropped.
-pub fn start(client: &Client, runtime: &Arc<SharedRuntime>, notices: &Notices) -> JoinSet<()> {
+/// Starts all watches except those of [`gang_kinds`]. They run until the result is dropped.
+pub fn start(
+    client: &Client,
+    runtime: &Arc<SharedRuntime>,
+    recorder: &EventRecorder,
+) -> JoinSet<()> {
     let all = watcher::Config::default;
-    let ours = || all().labels(label::NAME);
+    let labeled = || all().labels(label::NAME);
     let mut tasks = JoinSet::new();
     let mut watches = Watches {
         client,
         runtime,
-        notices,
+        recorder,
         tasks: &mut tasks,
     };
     watches.add(
@@ -149,7 +153,7 @@ pub fn start(client: &Client, runtime: &Arc<SharedRuntime>, notices: &Notices) -
             ..decoded.object.into()
         },
         Lws::key,
-        Cache::apply_sets,
+        Cache::apply_leader_worker_sets,
     );
     watches.add(
         Kind::DisaggregatedSet,
@@ -173,21 +177,21 @@ pub fn start(client: &Client, runtime: &Arc<SharedRuntime>, notices: &Notices) -
     );
     watches.add(
         Kind::StatefulSet,
-        ours(),
+        labeled(),
         trim::<wire::StatefulSet, _>,
         StatefulSet::key,
         Cache::apply_stateful_sets,
     );
     watches.add(
         Kind::Deployment,
-        ours(),
+        labeled(),
         trim::<wire::Deployment, _>,
         Deployment::key,
         Cache::apply_deployments,
     );
     watches.add(
         Watched::ReplicaSet,
-        ours(),
+        labeled(),
         trim::<wire::ReplicaSet, _>,
         ReplicaSet::key,
         Cache::apply_replica_sets,
@@ -196,41 +200,41 @@ pub fn start(client: &Client, runtime: &Arc<SharedRuntime>, notices: &Notices) -
         Kind::ControllerRevision,
         all().labels(REVISIONS),
         trim::<apps::ControllerRevision, _>,
-        |kept: &Revision| &kept.meta.key,
+        |cached: &Revision| &cached.meta.key,
         Cache::apply_revisions,
     );
     watches.add(
         Kind::Service,
-        ours(),
+        labeled(),
         trim::<core::Service, _>,
-        |kept: &Service| &kept.meta.key,
+        |cached: &Service| &cached.meta.key,
         Cache::apply_services,
     );
     watches.add(
         Kind::Pod,
-        ours(),
+        labeled(),
         trim::<wire::Pod, _>,
         Pod::key,
         Cache::apply_pods,
     );
     watches.add(
         Kind::PersistentVolumeClaim,
-        ours(),
+        labeled(),
         |claim: Metadata<core::PersistentVolumeClaim>| VolumeClaim::new(claim.meta()),
-        |kept: &VolumeClaim| &kept.meta.key,
+        |cached: &VolumeClaim| &cached.meta.key,
         Cache::apply_claims,
     );
     watches.add(
         Watched::Node,
         all(),
         |node: Metadata<core::Node>| Node::new(node.meta()),
-        |kept: &Node| &kept.meta.key,
+        |cached: &Node| &cached.meta.key,
         Cache::apply_nodes,
     );
     watches.add(
         Watched::Namespace,
         all().fields("status.phase=Terminating"),
-        |namespace: Metadata<core::Namespace>| Meta::ours(namespace.meta()),
+        |namespace: Metadata<core::Namespace>| Meta::filtered(namespace.meta()),
         |meta: &Meta| &meta.key,
         Cache::apply_namespaces,
     );
@@ -246,7 +250,7 @@ fn trim<K, T: From<K>>(decoded: Lenient<K>) -> T {
 struct Watches<'a> {
     client: &'a Client,
     runtime: &'a Arc<SharedRuntime>,
-    notices: &'a Notices,
+    recorder: &'a EventRecorder,
     tasks: &'a mut JoinSet<()>,
 }
 
@@ -257,7 +261,7 @@ impl Watches<'_> {
         config: watcher::Config,
         project: fn(Lenient<K, U>) -> T,
         key: fn(&T) -> &ObjectKey,
-        apply: fn(&mut Cache, Change<T>) -> Wakes,
+        apply: fn(&mut Cache, Change<T>) -> Triggers,
     ) where
         K: Resource<DynamicType = ()> + 'static,
         U: 'static,
@@ -268,7 +272,7 @@ impl Watches<'_> {
         let monitor = Arc::new(Monitor::new(
             kind,
             self.client.clone(),
-            self.notices.clone(),
+            self.recorder.clone(),
         ));
         let api = Api::<Lenient<K, U>>::all(transport::wrap(self.client.clone(), monitor.clone()));
         let runtime = self.runtime.clone();
@@ -276,9 +280,9 @@ impl Watches<'_> {
             let open = || {
                 informer::events(api.clone(), config.clone()).inspect(|item| monitor.observe(item))
             };
-            let tell = |told| match told {
-                Told::Listing => runtime.list_started(kind),
-                Told::Change(change) => runtime.apply(kind, change, key, apply),
+            let emit = |update| match update {
+                InformerEvent::Listing => runtime.list_started(kind),
+                InformerEvent::Change(change) => runtime.apply(kind, change, key, apply),
             };
             let share = |object: T| runtime.read(|runtime| object.share(runtime.cache()));
             informer::run(
@@ -286,7 +290,7 @@ impl Watches<'_> {
                 open,
                 project,
                 share,
-                tell,
+                emit,
                 &runtime.relist(kind),
             )
             .await;

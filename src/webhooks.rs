@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
-use lws_core::model::Environment;
+use lws_core::model::Capabilities;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
@@ -69,7 +69,7 @@ pub struct Webhooks {
     /// The source of the serving certificate.
     pub source: CertSource,
     /// The feature gates and cluster capabilities that admission depends on.
-    pub environment: watch::Receiver<Environment>,
+    pub capabilities: watch::Receiver<Capabilities>,
 }
 
 impl Webhooks {
@@ -97,7 +97,7 @@ impl Webhooks {
             .map_err(|source| WebhookError::Listen { address, source })?;
 
         let certificates = Arc::new(CertStore::new(&metrics.certificates));
-        let router = Admission::new(self.environment, metrics.admission.clone()).into_router();
+        let router = Admission::new(self.capabilities, metrics.admission.clone()).into_router();
         let server = Server::new(listener, router, Admission::MAX_CONNECTIONS)
             .with_tls(certificates.clone(), &self.tls)?;
         let probe = Probe::new(bound, certificates.clone());
@@ -120,7 +120,7 @@ async fn update_readiness(probe: Probe, health: &Health) {
             failures.saturating_add(1)
         };
         if is_ready || failures >= PROBE_FAILURE_THRESHOLD {
-            health.webhooks_are_served(is_ready);
+            health.set_webhooks_ready(is_ready);
         }
         tokio::time::sleep(if is_ready {
             PROBE_INTERVAL
@@ -138,7 +138,7 @@ struct Observer<'a> {
 
 impl CertObserver for Observer<'_> {
     fn set_ca_injected(&self, is_injected: bool) {
-        self.health.authority_is_announced(is_injected);
+        self.health.set_ca_injected(is_injected);
     }
 
     fn set_expiry(&self, kind: &str, expiry: jiff::Timestamp) {
@@ -146,6 +146,6 @@ impl CertObserver for Observer<'_> {
     }
 
     fn record_reconcile(&self, succeeded: bool) {
-        self.metrics.certificates_kept(succeeded);
+        self.metrics.certificates_reconciled(succeeded);
     }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn manager(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_lws-manager"));
@@ -27,15 +27,15 @@ fn manager(arguments: &[&str]) -> Command {
 
 /// An API server that accepts connections but never responds, and a home directory whose kubeconfig
 /// points to it.
-struct Silent {
-    folder: TempDir,
+struct HangingServer {
+    dir: TempDir,
     listener: TcpListener,
     probes: u16,
 }
 
-impl Silent {
+impl HangingServer {
     fn start() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         listener.set_nonblocking(true).unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -45,24 +45,24 @@ impl Silent {
              users: [{{name: a, user: {{token: none}}}}]\n\
              contexts: [{{name: a, context: {{cluster: a, user: a}}}}]\n"
         );
-        fs::create_dir(folder.path().join(".kube")).unwrap();
-        fs::write(folder.path().join(".kube/config"), kubeconfig).unwrap();
+        fs::create_dir(dir.path().join(".kube")).unwrap();
+        fs::write(dir.path().join(".kube/config"), kubeconfig).unwrap();
         let probes = free_port();
         let config = format!(
             "apiVersion: config.lws.x-k8s.io/v1\nkind: Configuration\n\
              leaderElection: {{leaderElect: false}}\nmetrics: {{bindAddress: \"0\"}}\n\
              health: {{healthProbeBindAddress: \"127.0.0.1:{probes}\"}}\n"
         );
-        fs::write(folder.path().join("config"), config).unwrap();
+        fs::write(dir.path().join("config"), config).unwrap();
         Self {
-            folder,
+            dir,
             listener,
             probes,
         }
     }
 
     fn file(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
+        self.dir.path().join(name).display().to_string()
     }
 
     /// Starts a manager in this home directory. `flag` and `variable` are the servers that
@@ -71,7 +71,7 @@ impl Silent {
         let flag = flag.map(|server| format!("--kubeconfig={}", server.file(".kube/config")));
         let config = format!("--config={}", self.file("config"));
         let mut command = manager(&[&config]);
-        command.args(flag).env("HOME", self.folder.path());
+        command.args(flag).env("HOME", self.dir.path());
         if let Some(server) = variable {
             command.env("KUBECONFIG", server.file(".kube/config"));
         }
@@ -82,12 +82,14 @@ impl Silent {
     /// Starts a manager and waits until it serves probes.
     fn running_manager(&self) -> Child {
         let process = self.manager(Some(self), None);
-        until("the health check", || self.answers("/readyz/shutdown", 200));
+        wait_for("the health check", || {
+            self.probe_returns("/readyz/shutdown", 200)
+        });
         process
     }
 
     /// Returns whether a client has connected since the last call.
-    fn is_sought(&self) -> bool {
+    fn has_connection(&self) -> bool {
         self.listener.accept().is_ok()
     }
 
@@ -96,12 +98,12 @@ impl Silent {
         let mut probe = TcpStream::connect((Ipv4Addr::LOCALHOST, self.probes)).ok()?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
         probe.write_all(request.as_bytes()).ok()?;
-        let mut answer = String::new();
-        probe.read_to_string(&mut answer).ok()?;
-        answer.lines().next().map(str::to_owned)
+        let mut response = String::new();
+        probe.read_to_string(&mut response).ok()?;
+        response.lines().next().map(str::to_owned)
     }
 
-    fn answers(&self, path: &str, code: u16) -> bool {
+    fn probe_returns(&self, path: &str, code: u16) -> bool {
         self.probe(path)
             .is_some_and(|line| line.starts_with(&format!("HTTP/1.1 {code}")))
     }
@@ -112,17 +114,17 @@ fn free_port() -> u16 {
     listener.local_addr().unwrap().port()
 }
 
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + LIMIT;
-    while !is_so() {
-        assert!(Instant::now() < end, "timed out waiting for {what}");
+fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
         sleep(Duration::from_millis(20));
     }
 }
 
 fn code(mut process: Child) -> Option<i32> {
     let mut status = None;
-    until("the process to exit", || {
+    wait_for("the process to exit", || {
         status = process.try_wait().unwrap();
         status.is_some()
     });
@@ -135,13 +137,13 @@ fn terminate(process: &Child) {
 
 #[test]
 fn exit_code_distinguishes_usage_and_configuration_errors() {
-    let rows: [(&[&str], i32); 4] = [
+    let cases: [(&[&str], i32); 4] = [
         (&["--version"], 0),
         (&["--no-such-flag"], 2),
         (&["--leader-elect=perhaps"], 2),
         (&["--config=no/such/file"], 1),
     ];
-    for (arguments, expected) in rows {
+    for (arguments, expected) in cases {
         let process = manager(arguments).spawn().unwrap();
         assert_eq!(code(process), Some(expected), "{arguments:?}");
     }
@@ -149,7 +151,7 @@ fn exit_code_distinguishes_usage_and_configuration_errors() {
 
 #[test]
 fn shuts_down_cleanly_while_the_api_server_hangs() {
-    let server = Silent::start();
+    let server = HangingServer::start();
     let process = server.running_manager();
     terminate(&process);
     assert_eq!(code(process), Some(0));
@@ -157,11 +159,11 @@ fn shuts_down_cleanly_while_the_api_server_hangs() {
 
 #[test]
 fn second_signal_exits_immediately() {
-    let server = Silent::start();
+    let server = HangingServer::start();
     let process = server.running_manager();
     terminate(&process);
-    until("shutdown to begin", || {
-        server.answers("/readyz/shutdown", 500)
+    wait_for("shutdown to begin", || {
+        server.probe_returns("/readyz/shutdown", 500)
     });
     terminate(&process);
     assert_eq!(code(process), Some(1));
@@ -170,20 +172,20 @@ fn second_signal_exits_immediately() {
 /// The in-cluster configuration is not covered, because it needs files that only a pod has.
 #[test]
 fn kubeconfig_precedence_is_flag_then_variable_then_home() {
-    let [flag, variable, home] = [(); 3].map(|()| Silent::start());
-    let rows = [
+    let [flag, variable, home] = [(); 3].map(|()| HangingServer::start());
+    let cases = [
         ("the flag", Some(&flag), Some(&variable), &flag),
         ("the variable", None, Some(&variable), &variable),
         ("the home directory", None, None, &home),
     ];
-    for (place, flag, variable, wanted) in rows {
+    for (source, flag, variable, expected) in cases {
         let process = home.manager(flag, variable);
-        until(&format!("a connection through {place}"), || {
-            wanted.is_sought()
+        wait_for(&format!("a connection through {source}"), || {
+            expected.has_connection()
         });
         kill_process(Pid::from_child(&process), Signal::KILL).unwrap();
         assert_eq!(code(process), None);
     }
-    fs::remove_dir_all(home.folder.path().join(".kube")).unwrap();
+    fs::remove_dir_all(home.dir.path().join(".kube")).unwrap();
     assert_eq!(code(home.manager(None, None)), Some(1));
 }

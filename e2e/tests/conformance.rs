@@ -15,12 +15,12 @@ use futures::{StreamExt, stream};
 use lws_e2e::{TestContext, on_shared_cluster};
 use lws_sim::conformance::{Simulated, Trace, differences};
 
-use real::Real;
+use real::RealCluster;
 
 /// Traces spend most of their time waiting, so several run concurrently.
-const AT_A_TIME: usize = 8;
+const CONCURRENCY: usize = 8;
 const TRACES: u64 = 50;
-const TRACES_IN_FULL: u64 = 200;
+const FULL_LEVEL_TRACES: u64 = 200;
 
 fn seeds() -> Vec<u64> {
     match std::env::var("LWS_TRACE") {
@@ -28,17 +28,17 @@ fn seeds() -> Vec<u64> {
             .split(',')
             .filter_map(|seed| seed.parse().ok())
             .collect(),
-        Err(_) if lws_sim::level::is_full() => (0..TRACES_IN_FULL).collect(),
+        Err(_) if lws_sim::level::is_full() => (0..FULL_LEVEL_TRACES).collect(),
         Err(_) => (0..TRACES).collect(),
     }
 }
 
 #[tokio::test]
 async fn simulator_matches_the_real_cluster() -> Result<()> {
-    let traces = stream::iter(seeds().into_iter().map(Trace::of));
+    let traces = stream::iter(seeds().into_iter().map(Trace::generate));
     let outcomes =
         traces.map(async |trace| on_shared_cluster(async |ctx| run(&trace, ctx).await).await);
-    let outcomes: Vec<Result<()>> = outcomes.buffer_unordered(AT_A_TIME).collect().await;
+    let outcomes: Vec<Result<()>> = outcomes.buffer_unordered(CONCURRENCY).collect().await;
     let number = outcomes.len();
     let failures: Vec<String> = outcomes
         .into_iter()
@@ -56,20 +56,20 @@ async fn simulator_matches_the_real_cluster() -> Result<()> {
 }
 
 async fn run(trace: &Trace, ctx: &TestContext) -> Result<()> {
-    let mut real = Real::new(ctx);
-    let mut simulated = Simulated::new(trace.seed, ctx.namespace(), trace.is_ours);
+    let mut real = RealCluster::new(ctx);
+    let mut simulated = Simulated::new(trace.seed, ctx.namespace(), trace.needs_manager);
     for (number, operation) in trace.operations.iter().enumerate() {
-        let expected = simulated.make(operation);
-        let view = simulated.rest().map_err(anyhow::Error::msg)?;
-        let answer = real.make(operation).await?;
+        let expected = simulated.execute(operation);
+        let view = simulated.converge().map_err(anyhow::Error::msg)?;
+        let response = real.execute(operation).await?;
         let mut lines = Vec::new();
-        if answer != expected {
+        if response != expected {
             lines.push(format!(
-                "  response\n    simulated  {expected}\n    real       {answer}"
+                "  response\n    simulated  {expected}\n    real       {response}"
             ));
         }
-        let seen = real.rest(&view).await?;
-        lines.extend(differences(&view, &seen));
+        let observed = real.wait_for_convergence(&view).await?;
+        lines.extend(differences(&view, &observed));
         if !lines.is_empty() {
             bail!(report(trace, number, &lines.join("\n")));
         }

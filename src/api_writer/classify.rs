@@ -34,7 +34,7 @@ pub(super) fn failure(
         | ErrorKind::NamespaceTerminating => retry_after,
     };
     Failure {
-        class,
+        kind: class,
         message,
         retry_after,
     }

@@ -19,24 +19,24 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
         Request::Patch { target, .. } if target.kind == Kind::StatefulSet => PATCH_FIELD_MANAGER,
         _ => FIELD_MANAGER,
     };
-    let by = format!("fieldManager={manager}");
+    let query = format!("fieldManager={manager}");
     let (method, uri, media_type, body) = match request {
         Request::Create { target, body, .. } => (
             Method::POST,
-            format!("{}?{by}", collection(target)),
+            format!("{}?{query}", collection(target)),
             JSON,
             bytes(body),
         ),
         Request::DryRun { target, body } => (
             Method::POST,
-            format!("{}?{by}&dryRun=All", collection(target)),
+            format!("{}?{query}&dryRun=All", collection(target)),
             JSON,
             bytes(body),
         ),
         Request::Read { target } => (Method::GET, object(target)?, JSON, Vec::new()),
         Request::Apply { target, body } => (
             Method::PATCH,
-            format!("{}?{by}&force=true", object(target)?),
+            format!("{}?{query}&force=true", object(target)?),
             "application/apply-patch+yaml",
             bytes(body),
         ),
@@ -51,14 +51,14 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             };
             (
                 Method::PATCH,
-                format!("{}{part}?{by}", object(target)?),
+                format!("{}{part}?{query}", object(target)?),
                 "application/merge-patch+json",
                 bytes(body),
             )
         }
         Request::MergeStatus { target, body } => (
             Method::PATCH,
-            format!("{}/status?{by}", object(target)?),
+            format!("{}/status?{query}", object(target)?),
             "application/strategic-merge-patch+json",
             bytes(body),
         ),

@@ -4,8 +4,8 @@ use http::{Method, Response, StatusCode};
 use kube::client::Body;
 use lws_core::model::{Kind, ObjectKey, Target};
 use lws_core::plan::outcome::{Expectation, Outcome};
-use lws_core::plan::ownership::Expected;
-use lws_core::plan::{Accept, IfFailed, Intent, Propagation, Step, Subresource, Why};
+use lws_core::plan::ownership::ExpectedController;
+use lws_core::plan::{Intent, OnAlreadyExists, OnError, Propagation, Reason, Step, Subresource};
 use serde_json::json;
 use tower_test::mock;
 
@@ -43,7 +43,7 @@ fn target(kind: Kind) -> Target {
 }
 
 fn create() -> Intent {
-    let by = Expected {
+    let by = ExpectedController {
         kind: "LeaderWorkerSet",
         name: "demo".into(),
         uid: "owner".into(),
@@ -51,11 +51,11 @@ fn create() -> Intent {
     Intent::Create {
         target: target(Kind::Service),
         body: Arc::new(json!({"kind": "Service"})),
-        accept: Accept::Controlled {
-            by,
+        on_already_exists: OnAlreadyExists::AcceptIfControlled {
+            controller: by,
             foreign: "foreign".into(),
         },
-        claim: false,
+        upgrade_managed_fields: false,
     }
 }
 
@@ -65,7 +65,7 @@ fn apply() -> Intent {
         uid: "u1".into(),
         resource_version: None,
         body: Arc::new(json!({"spec": {}})),
-        claim: false,
+        upgrade_managed_fields: false,
     }
 }
 
@@ -119,7 +119,7 @@ async fn exchange(
             },
         )
     };
-    let steps = vec![Step::new(Why::StatusDiffers, intent).if_failed(IfFailed::Continue)];
+    let steps = vec![Step::new(Reason::StatusDiffers, intent).on_error(OnError::Continue)];
     let ((head, sent), outcome) = tokio::join!(server, writer.execute_all(steps));
     (head, sent, outcome)
 }
@@ -183,8 +183,8 @@ async fn encodes_each_intent() {
             json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": "u1"}, "propagationPolicy": "Background"}),
         ),
     ] {
-        let answer = json!({"metadata": {"name": "demo", "namespace": "ns", "uid": "u1", "resourceVersion": "8"}});
-        let (head, sent, outcome) = exchange(intent, 200, &[], answer).await;
+        let response = json!({"metadata": {"name": "demo", "namespace": "ns", "uid": "u1", "resourceVersion": "8"}});
+        let (head, sent, outcome) = exchange(intent, 200, &[], response).await;
         assert_eq!((head.method, head.uri.to_string().as_str()), (method, uri));
         assert_eq!(head.headers["content-type"], media_type, "{uri}");
         assert_eq!(sent, body, "{uri}");
@@ -196,10 +196,14 @@ async fn encodes_each_intent() {
 #[tokio::test]
 async fn requests_only_metadata_unless_the_object_is_needed() {
     let mut claimed = create();
-    if let Intent::Create { claim, .. } = &mut claimed {
+    if let Intent::Create {
+        upgrade_managed_fields: claim,
+        ..
+    } = &mut claimed
+    {
         *claim = true;
     }
-    for (intent, is_whole) in [
+    for (intent, is_full_object) in [
         (create(), false),
         (claimed, true),
         (apply(), true),
@@ -208,7 +212,12 @@ async fn requests_only_metadata_unless_the_object_is_needed() {
     ] {
         let (head, ..) = exchange(intent, 500, &[], json!({})).await;
         let accepted = head.headers["accept"].to_str().unwrap();
-        assert_eq!(accepted == "application/json", is_whole, "{}", head.uri);
+        assert_eq!(
+            accepted == "application/json",
+            is_full_object,
+            "{}",
+            head.uri
+        );
         assert!(
             accepted.ends_with("application/json"),
             "errors need the plain JSON fallback"
@@ -224,7 +233,7 @@ fn status(code: u16, reason: &str, details: Value) -> Value {
 fn classifies_error_responses() {
     let none = json!({});
     let uid = json!({"causes": [{"field": "metadata.uid", "reason": "FieldValueInvalid", "message": "m"}]});
-    let ending = json!({"causes": [{"reason": "NamespaceTerminating", "message": "m", "field": "metadata.namespace"}]});
+    let terminating = json!({"causes": [{"reason": "NamespaceTerminating", "message": "m", "field": "metadata.namespace"}]});
     let namespace = json!({"kind": "namespaces", "name": "ns"});
     for (intent, code, reason, details, class) in [
         (apply(), 404, "NotFound", &none, ErrorKind::NotFound),
@@ -259,7 +268,7 @@ fn classifies_error_responses() {
             create(),
             403,
             "Forbidden",
-            &ending,
+            &terminating,
             ErrorKind::NamespaceTerminating,
         ),
         (apply(), 405, "MethodNotAllowed", &none, ErrorKind::Rejected),
@@ -283,7 +292,7 @@ fn classifies_error_responses() {
         ),
         (apply(), 504, "Timeout", &none, ErrorKind::Unknown),
     ] {
-        let mut executor = Executor::new(vec![Step::new(Why::StatusDiffers, intent)]);
+        let mut executor = Executor::new(vec![Step::new(Reason::StatusDiffers, intent)]);
         let request = executor.next_request().unwrap();
         let body = status(code, reason, details.clone()).to_string();
         let failure = classify::failure(
@@ -292,7 +301,7 @@ fn classifies_error_responses() {
             None,
             body.as_bytes(),
         );
-        assert_eq!(failure.class, class, "{code} {reason} {details}");
+        assert_eq!(failure.kind, class, "{code} {reason} {details}");
         assert_eq!(failure.message, "details");
     }
 }
@@ -314,12 +323,12 @@ async fn throttling_honors_retry_after() {
 
 #[tokio::test]
 async fn duplicate_keys_in_an_apply_are_rejected() {
-    let mut answer = status(500, "InternalError", json!({}));
-    answer["message"] = json!(
+    let mut response = status(500, "InternalError", json!({}));
+    response["message"] = json!(
         "failed to create typed patch object (ns/demo; apps/v1, Kind=StatefulSet): errors: duplicate entries for key"
     );
-    let (_, _, outcome) = exchange(apply(), 500, &[], answer).await;
-    assert_eq!(outcome.failure.unwrap().class, ErrorKind::Rejected);
+    let (_, _, outcome) = exchange(apply(), 500, &[], response).await;
+    assert_eq!(outcome.failure.unwrap().kind, ErrorKind::Rejected);
 }
 
 #[tokio::test]
@@ -327,7 +336,7 @@ async fn unparsable_response_has_an_unknown_outcome() {
     let (_, _, outcome) = exchange(apply(), 502, &[], json!("<html>")).await;
     let failure = outcome.failure.unwrap();
     assert_eq!(
-        (failure.class, failure.message.as_str()),
+        (failure.kind, failure.message.as_str()),
         (ErrorKind::Unknown, "502 Bad Gateway")
     );
 }
@@ -336,26 +345,26 @@ async fn unparsable_response_has_an_unknown_outcome() {
 async fn timed_out_write_has_an_unknown_outcome() {
     let (writer, mut handle) = writer(Fence::open());
     let start = Instant::now();
-    let steps = vec![Step::new(Why::LeaderSetDiffers, apply())];
+    let steps = vec![Step::new(Reason::LeaderWorkloadDiffers, apply())];
     let (held, outcome) = tokio::join!(handle.next_request(), writer.execute_all(steps));
     assert!(held.is_some());
-    assert_eq!(outcome.failure.unwrap().class, ErrorKind::Unknown);
+    assert_eq!(outcome.failure.unwrap().kind, ErrorKind::Unknown);
     assert_eq!(start.elapsed(), WRITE_TIMEOUT);
 }
 
 #[tokio::test(start_paused = true)]
 async fn write_is_cancelled_when_the_lease_expires() {
-    let fence = Fence::shut();
+    let fence = Fence::pending();
     let (writer, mut handle) = writer(fence.clone());
     let start = Instant::now();
     fence.hold(
         start + Duration::from_secs(10),
         start + Duration::from_secs(15),
     );
-    let steps = vec![Step::new(Why::LeaderSetDiffers, apply())];
+    let steps = vec![Step::new(Reason::LeaderWorkloadDiffers, apply())];
     let (held, outcome) = tokio::join!(handle.next_request(), writer.execute_all(steps));
     assert!(held.is_some());
-    assert_eq!(outcome.failure.unwrap().class, ErrorKind::Unknown);
+    assert_eq!(outcome.failure.unwrap().kind, ErrorKind::Unknown);
     assert_eq!(start.elapsed(), Duration::from_secs(15));
 }
 
@@ -365,9 +374,9 @@ async fn no_write_starts_without_the_lease() {
     fence.close();
     let (writer, mut handle) = writer(fence);
     let outcome = writer
-        .execute_all(vec![Step::new(Why::LeaderSetDiffers, apply())])
+        .execute_all(vec![Step::new(Reason::LeaderWorkloadDiffers, apply())])
         .await;
-    assert_eq!(outcome.failure.unwrap().class, ErrorKind::Unknown);
+    assert_eq!(outcome.failure.unwrap().kind, ErrorKind::Unknown);
     drop(writer);
     assert!(handle.next_request().await.is_none(), "a request was sent");
 }

@@ -34,7 +34,7 @@ impl FeatureGates {
     }
 
     /// Returns whether a gate is enabled.
-    pub fn is_on(&self, name: &str) -> bool {
+    pub fn is_enabled(&self, name: &str) -> bool {
         self.0.get(name).copied().unwrap_or(false)
     }
 }

@@ -18,12 +18,12 @@ fn explicit_fields_override_only_their_defaults() {
          leaderElection: {leaderElect: true, resourceName: test-id}\nwebhook: {port: 9444}\n",
     )
     .unwrap();
-    let mut wanted = default.clone();
-    wanted.health.health_probe_bind_address = ":38081".into();
-    wanted.metrics.bind_address = ":38080".into();
-    wanted.leader_election.resource_name = "test-id".into();
-    wanted.webhook.port = 9444;
-    assert_eq!(four, wanted);
+    let mut expected = default.clone();
+    expected.health.health_probe_bind_address = ":38081".into();
+    expected.metrics.bind_address = ":38080".into();
+    expected.leader_election.resource_name = "test-id".into();
+    expected.webhook.port = 9444;
+    assert_eq!(four, expected);
 
     let off = read("internalCertManagement: {enable: false}")
         .unwrap()
@@ -88,7 +88,7 @@ fn explicit_fields_override_only_their_defaults() {
 
 #[test]
 fn rejects_unknown_duplicate_and_mistyped_fields() {
-    for (text, wanted) in [
+    for (text, expected) in [
         (
             format!("{HEAD}invalidField: 1"),
             "strict decoding error: invalidField: unknown field",
@@ -155,7 +155,7 @@ fn rejects_unknown_duplicate_and_mistyped_fields() {
         ),
     ] {
         let error = parse(&text).expect_err(&text).to_string();
-        assert!(error.contains(wanted), "{text}: {error}");
+        assert!(error.contains(expected), "{text}: {error}");
     }
 }
 
@@ -163,10 +163,10 @@ fn rejects_unknown_duplicate_and_mistyped_fields() {
 fn reports_unreadable_files() {
     let missing = load("/nonexistent/lws.yaml").unwrap_err().to_string();
     assert!(missing.contains("/nonexistent/lws.yaml"), "{missing}");
-    let folder = load(&std::env::temp_dir().display().to_string())
+    let dir = load(&std::env::temp_dir().display().to_string())
         .unwrap_err()
         .to_string();
-    assert!(folder.contains("directory"), "{folder}");
+    assert!(dir.contains("directory"), "{dir}");
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn empty_addresses_and_nulls_use_defaults() {
 #[test]
 fn reports_all_invalid_values() {
     let required = "schedulerProvider: Required value: must be set when gang scheduling is enabled";
-    for (body, wanted) in [
+    for (body, expected) in [
         ("gangSchedulingManagement: {}", vec![required]),
         (
             "gangSchedulingManagement: {schedulerProvider: \"\"}",
@@ -250,10 +250,10 @@ fn reports_all_invalid_values() {
         ),
     ] {
         match read(body) {
-            Ok(_) => assert!(wanted.is_empty(), "{body}: accepted"),
+            Ok(_) => assert!(expected.is_empty(), "{body}: accepted"),
             Err(error) => {
-                assert!(!wanted.is_empty(), "{body}: {error}");
-                wanted
+                assert!(!expected.is_empty(), "{body}: {error}");
+                expected
                     .iter()
                     .for_each(|part| assert!(error.contains(part), "{body}: {error}"));
             }

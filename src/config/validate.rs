@@ -107,7 +107,7 @@ pub(super) fn dns_1035_label(name: &str) -> Result<(), ValidationError> {
     if is_label {
         Ok(())
     } else {
-        Err(refused("must be a DNS-1035 label", name))
+        Err(invalid_name("must be a DNS-1035 label", name))
     }
 }
 
@@ -116,7 +116,7 @@ pub(super) fn dns_1123_subdomain(name: &str) -> Result<(), ValidationError> {
     if name.len() <= 253 && name.split('.').all(is_dns_label) {
         Ok(())
     } else {
-        Err(refused("must be a DNS-1123 subdomain", name))
+        Err(invalid_name("must be a DNS-1123 subdomain", name))
     }
 }
 
@@ -129,7 +129,7 @@ fn is_dns_label(label: &str) -> bool {
         && !label.ends_with('-')
 }
 
-fn refused(reason: &'static str, value: &str) -> ValidationError {
+fn invalid_name(reason: &'static str, value: &str) -> ValidationError {
     let mut error = ValidationError::new("dns_name").with_message(Cow::Borrowed(reason));
     error.add_param(Cow::Borrowed("value"), &value);
     error

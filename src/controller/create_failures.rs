@@ -10,7 +10,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube::{Api, Client};
-use lws_core::cache::Wakes;
+use lws_core::cache::Triggers;
 use lws_core::controllers::leaderworkerset::CreateFailure;
 use lws_core::model::decode::Lenient;
 use lws_core::model::{Kind, Lws, ObjectKey, Uid};
@@ -119,9 +119,9 @@ impl CreateFailures {
             let found = list(client, &key.namespace).await;
             if !found.is_empty() {
                 messages.lock().extend(found);
-                let triggers = Wakes {
-                    sets: [key].into(),
-                    ..Wakes::default()
+                let triggers = Triggers {
+                    lws: [key].into(),
+                    ..Triggers::default()
                 };
                 runtime.update(|runtime, now| runtime.enqueue(triggers, now));
             }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use lws_core::cache::{Change, Wakes};
+use lws_core::cache::{Change, Triggers};
 use lws_core::model::Pod;
 use lws_core::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
@@ -28,7 +28,7 @@ impl Fixture {
         let runtime = Arc::new(SharedRuntime::new(workers, 1, 1));
         runtime.update(Runtime::start_leading);
         let (metrics, shutdown) = (Arc::new(Metrics::new().unwrap()), CancellationToken::new());
-        metrics.show(&runtime).unwrap();
+        metrics.register_runtime(&runtime).unwrap();
         let (sender, finished) = unbounded_channel();
         let task = tokio::spawn(run(
             runtime.clone(),
@@ -51,9 +51,9 @@ impl Fixture {
 
     fn enqueue(&self, namespace: &str, count: usize) {
         let keys = (0..count).map(|index| ObjectKey::new(namespace, &index.to_string()));
-        let triggers = Wakes {
-            sets: keys.collect(),
-            ..Wakes::default()
+        let triggers = Triggers {
+            lws: keys.collect(),
+            ..Triggers::default()
         };
         self.runtime
             .update(|runtime, now| runtime.enqueue(triggers, now));
@@ -99,7 +99,7 @@ async fn panic_frees_the_worker_and_retries_only_its_key() {
     assert_eq!(fixture.next_finished().await, "ns/1");
     assert_eq!(fixture.next_finished().await, "ns/0");
     let sample = "reconcile_panics_total{controller=\"leaderworkerset\"} 1";
-    assert!(fixture.metrics.text().unwrap().contains(sample));
+    assert!(fixture.metrics.encode().unwrap().contains(sample));
 }
 
 #[tokio::test]
@@ -112,7 +112,7 @@ async fn scrape_does_not_wait_for_a_slow_snapshot() {
         runtime.read(|_| {
             // With an ordinary read lock, the scrapes would queue behind this watch event.
             scope.spawn(|| runtime.update(|_, _| {}));
-            scope.spawn(|| sender.send((0..20).all(|_| metrics.text().is_ok())));
+            scope.spawn(|| sender.send((0..20).all(|_| metrics.encode().is_ok())));
             assert_eq!(scraped.recv_timeout(TIMEOUT), Ok(true));
         });
     });
@@ -124,7 +124,7 @@ async fn cache_is_synced_once_every_kind_is_listed() {
     for kind in Watched::ALL {
         assert!(runtime.wait_for_sync().now_or_never().is_none());
         runtime.apply(kind, Change::relisted(vec![]), Pod::key, |_, _| {
-            Wakes::default()
+            Triggers::default()
         });
     }
     assert!(runtime.wait_for_sync().now_or_never().is_some());

@@ -17,48 +17,48 @@ struct Stored {
     version: u64,
     is_down: bool,
     /// If set, every request fails with 503, and this counts the GETs of the Lease.
-    refused: Option<u32>,
+    rejected: Option<u32>,
 }
 
 /// Requests hang after this many rejections. A busy retry loop would otherwise keep the paused
 /// clock from advancing, and the test would never finish.
-const MANY: u32 = 1000;
+const MAX_REJECTIONS: u32 = 1000;
 
 impl Server {
     fn client(&self) -> Client {
         let server = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let server = server.clone();
-            async move { server.answer(request).await }
+            async move { server.handle(request).await }
         });
         Client::new(service, "default")
     }
 
-    async fn answer(&self, request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
+    async fn handle(&self, request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
         let (head, body) = request.into_parts();
         let query = head.uri.query().unwrap_or_default();
         if query.contains("watch=true") || self.stored().is_down {
             std::future::pending::<()>().await;
         }
         let is_read = !head.uri.path().ends_with("/leases");
-        let refused = self.stored().refused.as_mut().map(|refused| {
-            *refused += u32::from(is_read);
-            *refused
+        let rejected = self.stored().rejected.as_mut().map(|rejected| {
+            *rejected += u32::from(is_read);
+            *rejected
         });
-        match refused {
-            Some(MANY..) => std::future::pending().await,
+        match rejected {
+            Some(MAX_REJECTIONS..) => std::future::pending().await,
             Some(_) => {
-                let answer = Response::builder().status(StatusCode::SERVICE_UNAVAILABLE);
-                return Ok(answer.body(Body::empty())?);
+                let response = Response::builder().status(StatusCode::SERVICE_UNAVAILABLE);
+                return Ok(response.body(Body::empty())?);
             }
             None => {}
         }
         let sent =
             serde_json::from_slice::<Value>(&body.collect_bytes().await?).unwrap_or_default();
-        let (code, answer) = self.stored().exchange(&head.method, head.uri.path(), sent);
+        let (code, response) = self.stored().exchange(&head.method, head.uri.path(), sent);
         Ok(Response::builder()
             .status(code)
-            .body(Body::from(answer.to_string().into_bytes()))?)
+            .body(Body::from(response.to_string().into_bytes()))?)
     }
 
     fn stored(&self) -> std::sync::MutexGuard<'_, Stored> {
@@ -116,9 +116,9 @@ impl Stored {
 }
 
 fn election(server: &Server, fence: &Fence) -> Election {
-    let gauges = Gauges {
-        leads: IntGauge::new("leads", "leads").unwrap(),
-        slow: IntCounter::new("slow", "slow").unwrap(),
+    let gauges = ElectionMetrics {
+        is_leader: IntGauge::new("leads", "leads").unwrap(),
+        slow_path: IntCounter::new("slow", "slow").unwrap(),
     };
     Election::new(
         server.client(),
@@ -135,10 +135,10 @@ fn may_write(fence: &Fence) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn creates_renews_and_releases_the_lease() {
-    let (server, fence) = (Server::default(), Fence::shut());
+    let (server, fence) = (Server::default(), Fence::pending());
     let election = election(&server, &fence);
-    let me = election.me.clone();
-    let leads_now = election.gauges.leads.clone();
+    let identity = election.identity.clone();
+    let leads_now = election.gauges.is_leader.clone();
     let (lead, leads) = oneshot::channel();
     let (release, released) = oneshot::channel::<()>();
     let lead = move || lead.send(()).unwrap();
@@ -147,7 +147,7 @@ async fn creates_renews_and_releases_the_lease() {
     }));
     leads.await.unwrap();
     assert!(may_write(&fence));
-    assert_eq!(server.spec("holderIdentity"), json!(me));
+    assert_eq!(server.spec("holderIdentity"), json!(identity));
     assert_eq!(server.spec("leaseDurationSeconds"), json!(15));
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert!(may_write(&fence), "the Lease was not renewed");
@@ -164,7 +164,7 @@ async fn creates_renews_and_releases_the_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn takes_over_after_the_holders_lease_duration() {
-    let (server, fence) = (Server::default(), Fence::shut());
+    let (server, fence) = (Server::default(), Fence::pending());
     let long_ago = "2020-01-01T00:00:00.000000Z";
     server.put(json!({"holderIdentity": "other", "leaseDurationSeconds": 20, "renewTime": long_ago, "leaseTransitions": 4}));
     let (lead, mut leads) = oneshot::channel();
@@ -185,7 +185,7 @@ async fn takes_over_after_the_holders_lease_duration() {
 
 #[tokio::test(start_paused = true)]
 async fn loses_leadership_after_the_renew_deadline() {
-    let (server, fence) = (Server::default(), Fence::shut());
+    let (server, fence) = (Server::default(), Fence::pending());
     let (lead, leads) = oneshot::channel();
     let running = tokio::spawn(
         election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
@@ -205,7 +205,7 @@ async fn loses_leadership_after_the_renew_deadline() {
 
 #[tokio::test(start_paused = true)]
 async fn loses_leadership_to_another_holder() {
-    let (server, fence) = (Server::default(), Fence::shut());
+    let (server, fence) = (Server::default(), Fence::pending());
     let (lead, leads) = oneshot::channel();
     let running = tokio::spawn(
         election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
@@ -219,15 +219,15 @@ async fn loses_leadership_to_another_holder() {
 
 #[tokio::test(start_paused = true)]
 async fn retries_failed_reads_after_the_retry_period() {
-    let (server, fence) = (Server::default(), Fence::shut());
-    server.stored().refused = Some(0);
+    let (server, fence) = (Server::default(), Fence::pending());
+    server.stored().rejected = Some(0);
     let (lead, leads) = oneshot::channel();
     let running = tokio::spawn(
         election(&server, &fence).run(move || lead.send(()).unwrap(), std::future::pending()),
     );
     tokio::time::sleep(Duration::from_secs(60)).await;
-    let refused = server.stored().refused.take().unwrap();
-    assert!((29..=31).contains(&refused), "{refused} reads in 60s");
+    let rejected = server.stored().rejected.take().unwrap();
+    assert!((29..=31).contains(&rejected), "{rejected} reads in 60s");
     leads.await.unwrap();
     running.abort();
 }

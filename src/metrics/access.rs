@@ -15,20 +15,20 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-const TOKEN_KEPT: Duration = Duration::from_secs(60);
-const ALLOWED_KEPT: Duration = Duration::from_secs(5 * 60);
-const DENIED_KEPT: Duration = Duration::from_secs(30);
+const TOKEN_TTL: Duration = Duration::from_secs(60);
+const ALLOWED_TTL: Duration = Duration::from_secs(5 * 60);
+const DENIED_TTL: Duration = Duration::from_secs(30);
 /// Maximum entries per cache. Unauthenticated clients choose the keys.
 const MAX_CACHE_ENTRIES: usize = 256;
 /// Keeps a flood of invalid tokens from exhausting the manager's share of the API server.
 const MAX_CONCURRENT_REVIEWS: usize = 2;
-const REVIEW_LIMIT: Duration = Duration::from_secs(10);
-const TRIES: u32 = 5;
-const FIRST_WAIT: Duration = Duration::from_millis(500);
+const REVIEW_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_ATTEMPTS: u32 = 5;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The reason for rejecting a scrape.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum AuthError {
     /// The token is missing or invalid.
     Unauthorized,
     /// The TokenReview request failed.
@@ -39,9 +39,9 @@ pub enum Refusal {
     Denied(String),
 }
 
-impl Refusal {
+impl AuthError {
     /// Returns the HTTP status code and body.
-    pub fn answer(&self) -> (u16, String) {
+    pub fn to_response(&self) -> (u16, String) {
         match self {
             Self::Unauthorized => (401, "Unauthorized".to_owned()),
             Self::AuthenticationFailed => (500, "Authentication failed".to_owned()),
@@ -54,19 +54,19 @@ impl Refusal {
 }
 
 /// Authorization decisions and their expiry, by user name, verb and path.
-type Verdicts = HashMap<(String, String, String), (bool, Instant)>;
+type Decisions = HashMap<(String, String, String), (bool, Instant)>;
 
 /// An authorizer that delegates to the API server.
-pub struct Access {
+pub struct Authorizer {
     reviews: Semaphore,
     tokens: Api<TokenReview>,
     permissions: Api<SubjectAccessReview>,
     /// Users and their cache expiry, by token. `None` marks an invalid token.
     users: Mutex<HashMap<String, (Option<UserInfo>, Instant)>>,
-    verdicts: Mutex<Verdicts>,
+    decisions: Mutex<Decisions>,
 }
 
-impl Access {
+impl Authorizer {
     /// Creates an authorizer with empty caches.
     pub fn new(client: &Client) -> Self {
         Self {
@@ -74,7 +74,7 @@ impl Access {
             tokens: Api::all(client.clone()),
             permissions: Api::all(client.clone()),
             users: Mutex::default(),
-            verdicts: Mutex::default(),
+            decisions: Mutex::default(),
         }
     }
 
@@ -87,22 +87,22 @@ impl Access {
         token: Option<&str>,
         method: &str,
         path: &str,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), AuthError> {
         let token = token.filter(|token| !token.is_empty());
-        let user = self.user(token.ok_or(Refusal::Unauthorized)?).await?;
+        let user = self.user(token.ok_or(AuthError::Unauthorized)?).await?;
         let name = user.username.clone().unwrap_or_default();
         let verb = method.to_lowercase();
         if self.is_allowed(user, &verb, path).await? {
             Ok(())
         } else {
-            Err(Refusal::Denied(name))
+            Err(AuthError::Denied(name))
         }
     }
 
-    async fn user(&self, token: &str) -> Result<UserInfo, Refusal> {
-        let known = known(&self.users, &token.to_owned());
+    async fn user(&self, token: &str) -> Result<UserInfo, AuthError> {
+        let known = cache_get(&self.users, &token.to_owned());
         if let Some(user) = known {
-            return user.ok_or(Refusal::Unauthorized);
+            return user.ok_or(AuthError::Unauthorized);
         }
         let review = TokenReview {
             spec: TokenReviewSpec {
@@ -112,20 +112,20 @@ impl Access {
             ..TokenReview::default()
         };
         let _permit = self.reviews.acquire().await;
-        let review = reviewed(&self.tokens, &review)
+        let review = create_review(&self.tokens, &review)
             .await
-            .ok_or(Refusal::AuthenticationFailed)?;
+            .ok_or(AuthError::AuthenticationFailed)?;
         let status = review.status.unwrap_or_default();
         let user = status.user.filter(|_| status.authenticated == Some(true));
-        keep(&self.users, token.to_owned(), user.clone(), TOKEN_KEPT);
-        user.ok_or(Refusal::Unauthorized)
+        cache_insert(&self.users, token.to_owned(), user.clone(), TOKEN_TTL);
+        user.ok_or(AuthError::Unauthorized)
     }
 
-    async fn is_allowed(&self, user: UserInfo, verb: &str, path: &str) -> Result<bool, Refusal> {
+    async fn is_allowed(&self, user: UserInfo, verb: &str, path: &str) -> Result<bool, AuthError> {
         let name = user.username.clone().unwrap_or_default();
-        let question = (name.clone(), verb.to_owned(), path.to_owned());
-        if let Some(verdict) = known(&self.verdicts, &question) {
-            return Ok(verdict);
+        let key = (name.clone(), verb.to_owned(), path.to_owned());
+        if let Some(decision) = cache_get(&self.decisions, &key) {
+            return Ok(decision);
         }
         let review = SubjectAccessReview {
             spec: SubjectAccessReviewSpec {
@@ -142,56 +142,52 @@ impl Access {
             ..SubjectAccessReview::default()
         };
         let _permit = self.reviews.acquire().await;
-        let review = reviewed(&self.permissions, &review)
+        let review = create_review(&self.permissions, &review)
             .await
-            .ok_or(Refusal::AuthorizationFailed(name))?;
+            .ok_or(AuthError::AuthorizationFailed(name))?;
         let is_allowed = review.status.is_some_and(|status| status.allowed);
-        let time = if is_allowed {
-            ALLOWED_KEPT
-        } else {
-            DENIED_KEPT
-        };
-        keep(&self.verdicts, question, is_allowed, time);
+        let ttl = if is_allowed { ALLOWED_TTL } else { DENIED_TTL };
+        cache_insert(&self.decisions, key, is_allowed, ttl);
         Ok(is_allowed)
     }
 }
 
-fn known<K: std::hash::Hash + Eq, V: Clone>(
-    answers: &Mutex<HashMap<K, (V, Instant)>>,
-    question: &K,
+fn cache_get<K: std::hash::Hash + Eq, V: Clone>(
+    cache: &Mutex<HashMap<K, (V, Instant)>>,
+    key: &K,
 ) -> Option<V> {
-    let answers = answers.lock();
-    let (answer, until) = answers.get(question)?;
-    (*until > Instant::now()).then(|| answer.clone())
+    let cache = cache.lock();
+    let (value, until) = cache.get(key)?;
+    (*until > Instant::now()).then(|| value.clone())
 }
 
 /// Evicts expired entries, then caches a value unless the cache is full.
-fn keep<K: std::hash::Hash + Eq, V>(
-    answers: &Mutex<HashMap<K, (V, Instant)>>,
-    question: K,
-    answer: V,
-    time: Duration,
+fn cache_insert<K: std::hash::Hash + Eq, V>(
+    cache: &Mutex<HashMap<K, (V, Instant)>>,
+    key: K,
+    value: V,
+    ttl: Duration,
 ) {
     let now = Instant::now();
-    let mut answers = answers.lock();
-    answers.retain(|_, (_, until)| *until > now);
-    if answers.len() < MAX_CACHE_ENTRIES {
-        answers.insert(question, (answer, now + time));
+    let mut cache = cache.lock();
+    cache.retain(|_, (_, until)| *until > now);
+    if cache.len() < MAX_CACHE_ENTRIES {
+        cache.insert(key, (value, now + ttl));
     }
 }
 
 /// Creates a review, retrying with backoff. Returns `None` if every attempt fails.
-async fn reviewed<K>(api: &Api<K>, review: &K) -> Option<K>
+async fn create_review<K>(api: &Api<K>, review: &K) -> Option<K>
 where
     K: Clone + Serialize + DeserializeOwned + std::fmt::Debug,
 {
-    let mut wait = FIRST_WAIT;
-    for attempt in 0..TRIES {
+    let mut wait = INITIAL_BACKOFF;
+    for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
             sleep(wait.mul_f64(1.0 + 0.2 * fastrand::f64())).await;
             wait = wait.mul_f64(1.5);
         }
-        match timeout(REVIEW_LIMIT, api.create(&PostParams::default(), review)).await {
+        match timeout(REVIEW_TIMEOUT, api.create(&PostParams::default(), review)).await {
             Ok(Ok(review)) => return Some(review),
             Ok(Err(error)) => tracing::warn!(%error, "metrics access review failed"),
             Err(_) => tracing::warn!("metrics access review timed out"),

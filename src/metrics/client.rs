@@ -59,17 +59,17 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let CountRequests { counters, host } = self.count.clone();
         let method = request.method().clone();
-        let answered = self.inner.call(request);
+        let future = self.inner.call(request);
         Box::pin(async move {
-            let answer = answered.await;
-            let code = answer.as_ref().map_or_else(
+            let response = future.await;
+            let code = response.as_ref().map_or_else(
                 |_| "<error>".to_owned(),
-                |answer| answer.status().as_u16().to_string(),
+                |response| response.status().as_u16().to_string(),
             );
             counters
                 .with_label_values(&[code.as_str(), method.as_str(), host.as_str()])
                 .inc();
-            answer
+            response
         })
     }
 }

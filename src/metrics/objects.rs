@@ -209,16 +209,12 @@ impl Families {
     }
 
     fn fill(&self, cache: &Cache, metrics: &Metrics) {
-        let all = cache.all();
-        for set in all.sets.iter().filter_map(|key| cache.set(key)) {
-            self.fill_set(set, cache);
+        let all = cache.all_keys();
+        for set in all.lws.iter().filter_map(|key| cache.lws(key)) {
+            self.fill_lws(set, cache);
             self.fill_counters(set.key(), metrics);
         }
-        for set in all
-            .disaggregated_sets
-            .iter()
-            .filter_map(|key| cache.disaggregated_set(key))
-        {
+        for set in all.ds.iter().filter_map(|key| cache.disaggregated_set(key)) {
             self.fill_roles(set);
         }
         for (set, slices) in metrics.progress.blocked() {
@@ -249,7 +245,7 @@ impl Families {
         }
     }
 
-    fn fill_set(&self, set: &Lws, cache: &Cache) {
+    fn fill_lws(&self, set: &Lws, cache: &Cache) {
         let key = set.key();
         let labels = [&*key.namespace, &*key.name];
         let exhausted = cache.leaders_of(key).filter(|leader| leader.is_exhausted());

@@ -8,7 +8,7 @@ use lws_core::controllers::group::GroupSnapshot;
 use lws_core::model::{ObjectKey, Uid};
 use lws_core::plan::conditions::find_true;
 use lws_core::plan::outcome::Outcome;
-use lws_core::plan::{CauseEvent, Intent, Plan, Step, Why};
+use lws_core::plan::{CauseEvent, Intent, Plan, Reason, Step};
 use lws_core::runtime::{Controller, Planned, Reconcile};
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
@@ -16,7 +16,7 @@ use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
 use super::buckets;
 
 /// Bounds the number of series per DisaggregatedSet.
-const MOST_SLICES: u32 = 256;
+const MAX_SLICES: u32 = 256;
 
 /// A per-set counter of responses to group failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,17 +31,17 @@ pub(super) enum Counter {
 
 impl Counter {
     /// Returns the counter that a successful `step` increments.
-    fn of(step: &Step) -> Option<Self> {
-        let (reason, cause) = match (step.why, &step.intent) {
-            (Why::BackoffStarted, _) => return Some(Self::Backoffs),
-            (Why::BudgetExhausted, Intent::Delete { .. }) => return Some(Self::Exhaustions),
-            (Why::GroupSplit, _) => ("UpgradeSplit", "gang_split"),
-            (Why::GroupFailed | Why::LeaderOver, Intent::Delete { .. }) => {
+    fn for_step(step: &Step) -> Option<Self> {
+        let (reason, cause) = match (step.reason, &step.intent) {
+            (Reason::BackoffStarted, _) => return Some(Self::Backoffs),
+            (Reason::BudgetExhausted, Intent::Delete { .. }) => return Some(Self::Exhaustions),
+            (Reason::GroupSplit, _) => ("UpgradeSplit", "gang_split"),
+            (Reason::GroupFailed | Reason::LeaderTerminated, Intent::Delete { .. }) => {
                 let cause = match step.cause.as_ref()?.event {
                     CauseEvent::Restarted => "container_restarted",
                     CauseEvent::Disrupted(_) => "pod_disrupted",
                     CauseEvent::Deleted | CauseEvent::WorkerLost => "pod_deleted",
-                    CauseEvent::Over => "pod_over",
+                    CauseEvent::Terminated => "pod_over",
                     CauseEvent::BackoffEnded => "backoff_ended",
                 };
                 ("PodRestart", cause)
@@ -68,7 +68,7 @@ struct State {
     /// Counter values by set.
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
     /// The leader and action last counted for each group, so that a repeated write counts once.
-    counted: BTreeMap<ObjectKey, (Uid, Why)>,
+    counted: BTreeMap<ObjectKey, (Uid, Reason)>,
     /// Whether the last reconcile found each slice blocked, by DisaggregatedSet.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
 }
@@ -107,20 +107,24 @@ impl Progress {
                 let rolling = find_true(conditions, "UpdateInProgress");
                 // A rollout is timed until its groups are ready, after `UpdateInProgress` ends.
                 if rolling.is_some() || find_true(conditions, "Progressing").is_none() {
-                    self.set_seen("lws", key, rolling, now);
+                    self.observe_rollout("lws", key, rolling, now);
                 }
             }
             Planned::Group(snapshot, planned) => {
-                self.group_seen(key, snapshot, now);
+                self.observe_group(key, snapshot, now);
                 if let Some(lws) = &snapshot.lws {
-                    self.group_done(lws.key(), &planned.plan, reconcile.executor.outcome());
+                    self.record_group_writes(
+                        lws.key(),
+                        &planned.plan,
+                        reconcile.executor.outcome(),
+                    );
                 }
             }
             Planned::DisaggregatedSet(snapshot, planned) => {
-                let rolling = find_true(&snapshot.set.status.conditions, "Progressing");
-                self.set_seen("ds", key, rolling, now);
-                let slices = u32::try_from(snapshot.set.spec.slices()).unwrap_or_default();
-                self.slices_seen(key, slices, &planned.blocked);
+                let rolling = find_true(&snapshot.ds.status.conditions, "Progressing");
+                self.observe_rollout("ds", key, rolling, now);
+                let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
+                self.observe_slices(key, slices, &planned.blocked);
             }
         }
     }
@@ -128,15 +132,15 @@ impl Progress {
     /// Discards the state of a deleted object.
     pub fn record_deletion(&self, controller: Controller, key: &ObjectKey, now: Timestamp) {
         match controller {
-            Controller::LeaderWorkerSet => self.set_gone("lws", key, now),
-            Controller::Group => self.group_gone(key),
-            Controller::DisaggregatedSet => self.set_gone("ds", key, now),
+            Controller::LeaderWorkerSet => self.forget_object("lws", key, now),
+            Controller::Group => self.forget_group(key),
+            Controller::DisaggregatedSet => self.forget_object("ds", key, now),
         }
     }
 
     /// Starts or stops timing a rollout. `kind` is `lws` or `ds`, and `rolling` is the condition
     /// that is true during a rollout.
-    pub fn set_seen(
+    pub fn observe_rollout(
         &self,
         kind: &'static str,
         key: &ObjectKey,
@@ -144,33 +148,33 @@ impl Progress {
         now: Timestamp,
     ) {
         let mut state = self.state.lock();
-        let of = (kind, key.clone());
+        let rollout_key = (kind, key.clone());
         match rolling.filter(|condition| condition.status == "True") {
             Some(condition) => {
                 let since = condition.last_transition_time.0;
-                state.rolling.entry(of).or_insert(since);
+                state.rolling.entry(rollout_key).or_insert(since);
             }
             None => {
-                if let Some(since) = state.rolling.remove(&of) {
-                    self.rolled(kind, "completed", since, now);
+                if let Some(since) = state.rolling.remove(&rollout_key) {
+                    self.record_rollout(kind, "completed", since, now);
                 }
             }
         }
     }
 
     /// Discards the state of a deleted LeaderWorkerSet or DisaggregatedSet.
-    pub fn set_gone(&self, kind: &'static str, key: &ObjectKey, now: Timestamp) {
+    pub fn forget_object(&self, kind: &'static str, key: &ObjectKey, now: Timestamp) {
         let mut state = self.state.lock();
         state.blocked.remove(key);
         if kind == "lws" {
             state.counters.remove(key);
         }
         if let Some(since) = state.rolling.remove(&(kind, key.clone())) {
-            self.rolled(kind, "deleted", since, now);
+            self.record_rollout(kind, "deleted", since, now);
         }
     }
 
-    fn rolled(&self, kind: &str, outcome: &str, since: Timestamp, now: Timestamp) {
+    fn record_rollout(&self, kind: &str, outcome: &str, since: Timestamp, now: Timestamp) {
         self.rollouts
             .with_label_values(&[kind, outcome])
             .observe(now.duration_since(since).as_secs_f64().max(0.0));
@@ -178,11 +182,11 @@ impl Progress {
 
     /// Records the startup time when a group first becomes ready. Skips groups that were already
     /// ready when first observed, because their startup time is unknown.
-    pub fn group_seen(&self, key: &ObjectKey, group: &GroupSnapshot, now: Timestamp) {
+    pub fn observe_group(&self, key: &ObjectKey, group: &GroupSnapshot, now: Timestamp) {
         let Some(leader) = &group.leader else {
             return;
         };
-        let is_ready = leader.ready && group.worker_set.as_ref().is_none_or(|set| set.is_ready());
+        let is_ready = leader.ready && group.worker_sts.as_ref().is_none_or(|set| set.is_ready());
         let mut state = self.state.lock();
         let was = state
             .groups
@@ -191,10 +195,10 @@ impl Progress {
         let was_ready = was.map(|(_, was_ready)| *was_ready);
         if was_ready == Some(false)
             && is_ready
-            && let Some(created) = leader.meta.created
+            && let Some(created) = leader.meta.creation_timestamp
         {
-            let took = now.duration_since(created).as_secs_f64();
-            self.starts.observe(took.max(0.0));
+            let duration = now.duration_since(created).as_secs_f64();
+            self.starts.observe(duration.max(0.0));
         }
         let is_ready = is_ready || was_ready == Some(true);
         state
@@ -203,16 +207,16 @@ impl Progress {
     }
 
     /// Discards the state of a deleted group.
-    pub fn group_gone(&self, key: &ObjectKey) {
+    pub fn forget_group(&self, key: &ObjectKey) {
         let mut state = self.state.lock();
         state.groups.remove(key);
         state.counted.remove(key);
     }
 
     /// Counts the recreation, backoff or exhaustion that a reconcile of a group of `set` applied.
-    pub fn group_done(&self, set: &ObjectKey, plan: &Plan, pass: &Outcome) {
-        for (step, answer) in plan.steps.iter().zip(&pass.responses) {
-            let Some(counter) = Counter::of(step).filter(|_| answer.is_some()) else {
+    pub fn record_group_writes(&self, set: &ObjectKey, plan: &Plan, outcome: &Outcome) {
+        for (step, response) in plan.steps.iter().zip(&outcome.responses) {
+            let Some(counter) = Counter::for_step(step).filter(|_| response.is_some()) else {
                 continue;
             };
             let (Intent::Delete { target, uid, .. } | Intent::Patch { target, uid, .. }) =
@@ -221,7 +225,7 @@ impl Progress {
                 continue;
             };
             let mut state = self.state.lock();
-            let action = (uid.clone(), step.why);
+            let action = (uid.clone(), step.reason);
             if state.counted.insert(target.key.clone(), action.clone()) != Some(action) {
                 let counters = state.counters.entry(set.clone()).or_default();
                 *counters.entry(counter).or_default() += 1;
@@ -240,8 +244,8 @@ impl Progress {
     }
 
     /// Records which slices of a DisaggregatedSet are blocked.
-    pub fn slices_seen(&self, set: &ObjectKey, slices: u32, blocked: &[u32]) {
-        let slices = (0..slices.min(MOST_SLICES)).map(|slice| (slice, blocked.contains(&slice)));
+    pub fn observe_slices(&self, set: &ObjectKey, slices: u32, blocked: &[u32]) {
+        let slices = (0..slices.min(MAX_SLICES)).map(|slice| (slice, blocked.contains(&slice)));
         self.state
             .lock()
             .blocked
@@ -265,13 +269,13 @@ mod tests {
     fn counts_successful_writes_once_per_leader() {
         let progress = Progress::register(&Registry::new()).unwrap();
         let set = ObjectKey::new("ns", "x");
-        for (leader, why, succeeded) in [
-            ("a", Why::BackoffStarted, true),
-            ("a", Why::BudgetExhausted, true),
-            ("a", Why::BudgetExhausted, true),
-            ("b", Why::BudgetExhausted, true),
-            ("c", Why::BudgetExhausted, false),
-            ("d", Why::GroupSplit, true),
+        for (leader, reason, succeeded) in [
+            ("a", Reason::BackoffStarted, true),
+            ("a", Reason::BudgetExhausted, true),
+            ("a", Reason::BudgetExhausted, true),
+            ("b", Reason::BudgetExhausted, true),
+            ("c", Reason::BudgetExhausted, false),
+            ("d", Reason::GroupSplit, true),
         ] {
             let intent = Intent::Delete {
                 target: Target {
@@ -283,14 +287,14 @@ mod tests {
                 propagation: Propagation::Foreground,
             };
             let plan = Plan {
-                steps: vec![Step::new(why, intent)],
+                steps: vec![Step::new(reason, intent)],
                 ..Plan::default()
             };
-            let pass = Outcome {
+            let outcome = Outcome {
                 responses: vec![succeeded.then(Default::default)],
                 ..Outcome::default()
             };
-            progress.group_done(&set, &plan, &pass);
+            progress.record_group_writes(&set, &plan, &outcome);
         }
         let split = Counter::Recreations {
             reason: "UpgradeSplit",
@@ -302,7 +306,7 @@ mod tests {
             (split, 1),
         ];
         assert_eq!(progress.counters(&set), expected.into());
-        progress.set_gone("lws", &set, Timestamp::UNIX_EPOCH);
+        progress.forget_object("lws", &set, Timestamp::UNIX_EPOCH);
         assert!(progress.counters(&set).is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Serves metrics over HTTPS to clients that [`Access`] authorizes.
+//! Serves metrics over HTTPS to clients that [`Authorizer`] authorizes.
 
 use std::convert::Infallible;
 use std::io::Write as _;
@@ -16,11 +16,11 @@ use lws_webhook::certs::{CertFiles, CertStore, CertificateError};
 use lws_webhook::{Server, ServerError, Tls};
 use rcgen::{CertificateParams, KeyPair};
 
-use super::{Access, Metrics};
+use super::{Authorizer, Metrics};
 use crate::listen;
 
 /// controller-runtime's default, where existing manifests mount the certificate.
-const FOLDER: &str = "/tmp/k8s-metrics-server/serving-certs";
+const CERT_DIR: &str = "/tmp/k8s-metrics-server/serving-certs";
 const MAX_CONNECTIONS: usize = 64;
 const PATH: &str = "/metrics";
 
@@ -43,7 +43,7 @@ pub enum MetricsError {
     Certificate(#[from] CertificateError),
     /// A self-signed certificate could not be generated.
     #[error("could not generate a certificate for the metrics server")]
-    Make(#[from] rcgen::Error),
+    Generate(#[from] rcgen::Error),
     /// A metric could not be registered.
     #[error(transparent)]
     Metrics(#[from] prometheus::Error),
@@ -56,9 +56,9 @@ pub struct MetricsServer {
     files: Option<CertFiles>,
 }
 
-struct Answers {
+struct ServerState {
     metrics: Arc<Metrics>,
-    access: Access,
+    access: Authorizer,
 }
 
 impl MetricsServer {
@@ -71,25 +71,25 @@ impl MetricsServer {
         address: &str,
         tls: &Tls,
         metrics: Arc<Metrics>,
-        access: Access,
+        access: Authorizer,
     ) -> Result<Self, MetricsError> {
-        Self::bind_in(Path::new(FOLDER), address, tls, metrics, access).await
+        Self::bind_in(Path::new(CERT_DIR), address, tls, metrics, access).await
     }
 
     async fn bind_in(
-        folder: &Path,
+        dir: &Path,
         address: &str,
         tls: &Tls,
         metrics: Arc<Metrics>,
-        access: Access,
+        access: Authorizer,
     ) -> Result<Self, MetricsError> {
         let certificates = Arc::new(CertStore::new(&metrics.certificates));
-        let files = if has_pair(folder) {
-            let mut files = CertFiles::new(PathBuf::from(folder), certificates.clone());
+        let files = if has_pair(dir) {
+            let mut files = CertFiles::new(PathBuf::from(dir), certificates.clone());
             files.reload().await?;
             Some(files)
         } else {
-            set_own(&certificates)?;
+            set_self_signed(&certificates)?;
             None
         };
         let listener = listen::bind(address)
@@ -98,8 +98,8 @@ impl MetricsServer {
                 address: address.to_owned(),
                 source,
             })?;
-        let answers = Arc::new(Answers { metrics, access });
-        let router = Router::new().route(PATH, any(answer)).with_state(answers);
+        let state = Arc::new(ServerState { metrics, access });
+        let router = Router::new().route(PATH, any(handle)).with_state(state);
         Ok(Self {
             server: Server::new(listener, router, MAX_CONNECTIONS).with_tls(certificates, tls)?,
             files,
@@ -121,14 +121,14 @@ impl MetricsServer {
     }
 }
 
-fn has_pair(folder: &Path) -> bool {
+fn has_pair(dir: &Path) -> bool {
     ["tls.crt", "tls.key"]
         .iter()
-        .all(|name| folder.join(name).is_file())
+        .all(|name| dir.join(name).is_file())
 }
 
 /// Generates an in-memory, self-signed certificate for localhost.
-fn set_own(certificates: &CertStore) -> Result<(), MetricsError> {
+fn set_self_signed(certificates: &CertStore) -> Result<(), MetricsError> {
     let names = ["localhost", "127.0.0.1"].map(str::to_owned);
     let key = KeyPair::generate()?;
     let certificate = CertificateParams::new(names)?.self_signed(&key)?;
@@ -136,20 +136,20 @@ fn set_own(certificates: &CertStore) -> Result<(), MetricsError> {
     Ok(())
 }
 
-async fn answer(
-    State(answers): State<Arc<Answers>>,
+async fn handle(
+    State(state): State<Arc<ServerState>>,
     method: Method,
     headers: HeaderMap,
 ) -> Response {
     let token = bearer(&headers);
-    if let Err(refusal) = answers.access.check(token, method.as_str(), PATH).await {
-        let (code, text) = refusal.answer();
+    if let Err(refusal) = state.access.check(token, method.as_str(), PATH).await {
+        let (code, text) = refusal.to_response();
         let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         return (code, format!("{text}\n")).into_response();
     }
     // Gathering takes the cache lock and grows with the cluster, so it must not block a worker.
-    let scrape = tokio::task::spawn_blocking(move || match answers.metrics.text() {
-        Ok(text) => written(text, accepts_gzip(&headers)),
+    let scrape = tokio::task::spawn_blocking(move || match state.metrics.encode() {
+        Ok(text) => text_response(text, accepts_gzip(&headers)),
         Err(error) => {
             tracing::error!(%error, "failed to encode metrics");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
@@ -178,7 +178,7 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
         })
 }
 
-fn written(text: String, gzip: bool) -> Response {
+fn text_response(text: String, gzip: bool) -> Response {
     let kind = (
         header::CONTENT_TYPE,
         HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8"),

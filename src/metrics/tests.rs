@@ -11,7 +11,7 @@ fn metrics() -> Arc<Metrics> {
 }
 
 fn has(metrics: &Metrics, line: &str) -> bool {
-    let text = metrics.text().unwrap();
+    let text = metrics.encode().unwrap();
     text.lines().any(|found| found == line)
 }
 
@@ -24,7 +24,7 @@ fn done(retry: Option<Retry>, seconds: u64) -> ReconcileResult {
 
 fn failed() -> Retry {
     Retry::Failed {
-        class: ErrorKind::Unknown,
+        kind: ErrorKind::Unknown,
         after: None,
     }
 }
@@ -47,12 +47,12 @@ fn records_reconcile_results_and_durations() {
             has(&metrics, &format!("{name}\"{result}\"}} 0")),
             "the series must start at zero"
         );
-        metrics.taken(Controller::Group, Duration::from_secs(2));
+        metrics.reconcile_started(Controller::Group, Duration::from_secs(2));
         assert!(has(
             &metrics,
             "controller_runtime_active_workers{controller=\"pod\"} 1"
         ));
-        metrics.reconciled(Controller::Group, &next, Duration::from_secs(3));
+        metrics.reconcile_finished(Controller::Group, &next, Duration::from_secs(3));
         assert!(
             has(&metrics, &format!("{name}\"{result}\"}} 1")),
             "{next:?}"
@@ -104,7 +104,9 @@ fn buckets_cover_the_expected_ranges() {
 fn exports_feature_gates() {
     let metrics = metrics();
     let given = [("WorkloadAwareScheduling".to_owned(), true)].into();
-    metrics.features(&FeatureGates::effective(&given)).unwrap();
+    metrics
+        .register_features(&FeatureGates::effective(&given))
+        .unwrap();
     assert!(has(
         &metrics,
         "lws_feature_enabled{name=\"WorkloadAwareScheduling\",stage=\"ALPHA\"} 1"
@@ -127,17 +129,17 @@ fn set(ready: i32) -> lws_core::model::Lws {
 #[test]
 fn object_series_are_deleted_with_the_object() {
     let (metrics, runtime) = (metrics(), Arc::new(SharedRuntime::new(4, 16, 4)));
-    metrics.show(&runtime).unwrap();
+    metrics.register_runtime(&runtime).unwrap();
     let sets = lws_core::model::Kind::LeaderWorkerSet.into();
-    let tell = |change| {
+    let emit = |change| {
         runtime.apply(
             sets,
             change,
             lws_core::model::Lws::key,
-            lws_core::cache::Cache::apply_sets,
+            lws_core::cache::Cache::apply_leader_worker_sets,
         );
     };
-    tell(Change::Applied(set(1)));
+    emit(Change::Applied(set(1)));
     for (name, value) in [("desired_", 3), ("", 2), ("ready_", 1), ("updated_", 1)] {
         let sample =
             format!("lws_leaderworkerset_{name}replicas{{name=\"demo\",namespace=\"ns\"}}");
@@ -153,12 +155,12 @@ fn object_series_are_deleted_with_the_object() {
         &metrics,
         "workqueue_depth{controller=\"pod\",name=\"pod\",priority=\"0\"} 0"
     ));
-    tell(Change::relisted(Vec::new()));
+    emit(Change::relisted(Vec::new()));
     assert!(has(
         &metrics,
         "lws_cache_synced{kind=\"LeaderWorkerSet\"} 1"
     ));
-    assert!(!metrics.text().unwrap().contains("name=\"demo\""));
+    assert!(!metrics.encode().unwrap().contains("name=\"demo\""));
 }
 
 #[test]
@@ -170,22 +172,22 @@ fn rollouts_are_timed_from_their_condition() {
         let condition = json!({"type": "UpdateInProgress", "status": status, "reason": "x", "message": "", "lastTransitionTime": at(100).to_string()});
         serde_json::from_value(condition).unwrap()
     };
-    metrics.progress.set_seen("lws", &key, None, at(90));
+    metrics.progress.observe_rollout("lws", &key, None, at(90));
     metrics
         .progress
-        .set_seen("lws", &key, Some(&rolling("True")), at(110));
+        .observe_rollout("lws", &key, Some(&rolling("True")), at(110));
     metrics
         .progress
-        .set_seen("lws", &key, Some(&rolling("False")), at(160));
+        .observe_rollout("lws", &key, Some(&rolling("False")), at(160));
     metrics
         .progress
-        .set_seen("lws", &key, Some(&rolling("False")), at(170));
+        .observe_rollout("lws", &key, Some(&rolling("False")), at(170));
     let sum = "lws_rollout_duration_seconds_sum{kind=\"lws\",outcome=\"completed\"} 60";
     assert!(has(&metrics, sum));
     metrics
         .progress
-        .set_seen("lws", &key, Some(&rolling("True")), at(180));
-    metrics.progress.set_gone("lws", &key, at(200));
+        .observe_rollout("lws", &key, Some(&rolling("True")), at(180));
+    metrics.progress.forget_object("lws", &key, at(200));
     let sum = "lws_rollout_duration_seconds_sum{kind=\"lws\",outcome=\"deleted\"} 100";
     assert!(has(&metrics, sum));
 }
@@ -208,21 +210,21 @@ fn group(uid: &str, is_ready: bool) -> GroupSnapshot {
 fn group_startup_is_timed_once() {
     let metrics = metrics();
     let key = ObjectKey::new("ns", "demo-0");
-    let seen = |uid, is_ready, seconds| {
+    let observe = |uid, is_ready, seconds| {
         let now = jiff::Timestamp::from_second(seconds).unwrap();
         metrics
             .progress
-            .group_seen(&key, &group(uid, is_ready), now);
+            .observe_group(&key, &group(uid, is_ready), now);
     };
-    seen("a", true, 130);
+    observe("a", true, 130);
     assert!(
         has(&metrics, "lws_group_ready_duration_seconds_count 0"),
         "an already ready group must not be timed"
     );
-    seen("b", false, 140);
-    seen("b", true, 145);
-    seen("b", false, 150);
-    seen("b", true, 155);
+    observe("b", false, 140);
+    observe("b", true, 145);
+    observe("b", false, 150);
+    observe("b", true, 155);
     assert!(has(&metrics, "lws_group_ready_duration_seconds_count 1"));
     assert!(has(&metrics, "lws_group_ready_duration_seconds_sum 45"));
 }

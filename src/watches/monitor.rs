@@ -11,11 +11,11 @@ use kube::{Client, Resource, ResourceExt};
 use lws_api::names::{FIELD_MANAGER, WATCH_FAILED, WATCH_RECOVERED};
 use lws_core::model::decode::{DecodeErrors, Lenient};
 use lws_core::model::{Meta, Target};
-use lws_core::plan::events::{Action, Notice, Reference};
+use lws_core::plan::events::{Action, Event, Reference};
 use parking_lot::Mutex;
 
 use super::Watched;
-use crate::events::Notices;
+use crate::events::EventRecorder;
 use crate::identity;
 use crate::metrics::WatchMetrics;
 
@@ -29,7 +29,7 @@ const MAX_NOTE_LEN: usize = 256;
 pub(super) struct Monitor {
     kind: Watched,
     metrics: WatchMetrics,
-    object_events: Notices,
+    object_events: EventRecorder,
     /// Emits on the manager's own pod, where `kubectl lws doctor` looks. Needs no Lease.
     manager_events: Recorder,
     error_responses: AtomicU32,
@@ -38,7 +38,7 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    pub(super) fn new(kind: Watched, client: Client, object_events: Notices) -> Self {
+    pub(super) fn new(kind: Watched, client: Client, object_events: EventRecorder) -> Self {
         let reporter = Reporter {
             controller: FIELD_MANAGER.to_owned(),
             instance: Some(identity::host_name()),
@@ -76,7 +76,7 @@ impl Monitor {
                 let reported =
                     undecodable.insert(object.uid().unwrap_or_default(), object.errors.clone());
                 if reported.as_ref() != Some(&object.errors) {
-                    self.report_object(Meta::ours(object.meta()), &object.errors);
+                    self.report_object(Meta::filtered(object.meta()), &object.errors);
                 }
             }
             Ok(InitApply(object) | Apply(object) | Delete(object)) => {
@@ -100,7 +100,7 @@ impl Monitor {
                 uid: meta.uid,
             };
             let note = format!("Cannot decode {errors}");
-            self.object_events.send(Notice::warning(
+            self.object_events.send(Event::warning(
                 regarding,
                 "UndecodableFields",
                 Action::Ignore,
@@ -218,7 +218,7 @@ mod tests {
             }
         });
         let client = Client::new(server, "ns");
-        let events = Notices::new(Arc::new(Metrics::new().unwrap()));
+        let events = EventRecorder::new(Arc::new(Metrics::new().unwrap()));
         let monitor = Arc::new(Monitor::new(
             Kind::Service.into(),
             client.clone(),

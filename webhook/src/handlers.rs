@@ -6,7 +6,7 @@ use kube::core::admission::{
 };
 use kube::core::{DynamicObject, Status};
 use lws_core::admission::{disaggregatedset, leader_sts, lws, pod};
-use lws_core::model::{Environment, decode};
+use lws_core::model::{Capabilities, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -62,7 +62,7 @@ impl Webhook {
     pub(crate) fn handle(
         self,
         body: &[u8],
-        environment: &Environment,
+        environment: &Capabilities,
         metrics: &Metrics,
     ) -> Result<Vec<u8>, Box<Status>> {
         let size = JsonSize::estimate(body);
@@ -107,7 +107,7 @@ impl Webhook {
         request: &AdmissionRequest<DynamicObject>,
         object: &Value,
         old: &Value,
-        environment: &Environment,
+        environment: &Capabilities,
         metrics: &Metrics,
     ) -> Result<AdmissionResponse, Box<Status>> {
         let mut response = AdmissionResponse::from(request);

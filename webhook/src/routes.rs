@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
 use kube::core::Status;
-use lws_core::model::Environment;
+use lws_core::model::Capabilities;
 use strum::IntoEnumIterator as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -34,7 +34,7 @@ const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 
 /// The admission endpoints and the resources that they share.
 #[derive(Debug)]
 pub struct Admission {
-    environment: watch::Receiver<Environment>,
+    environment: watch::Receiver<Capabilities>,
     metrics: Metrics,
     buffers: Arc<Budget>,
     workers: Workers,
@@ -45,7 +45,7 @@ impl Admission {
     pub const MAX_CONNECTIONS: usize = 512;
 
     /// Creates the endpoints. Each request uses the latest value of `environment`.
-    pub fn new(environment: watch::Receiver<Environment>, metrics: Metrics) -> Self {
+    pub fn new(environment: watch::Receiver<Capabilities>, metrics: Metrics) -> Self {
         Self {
             environment,
             metrics,

@@ -180,8 +180,8 @@ fn status() -> Result<()> {
                 broken.push(name);
             }
         }
-        for (component, pid, runs) in cluster.processes().unwrap_or_default() {
-            let state = if runs { "running" } else { "stopped" };
+        for (component, pid, is_running) in cluster.processes().unwrap_or_default() {
+            let state = if is_running { "running" } else { "stopped" };
             println!(
                 "  {:<24} {pid:>8}  {state:<8} {}",
                 component.name(),

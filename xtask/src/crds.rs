@@ -47,22 +47,22 @@ pub fn check_committed() -> Result<()> {
 
 /// Generates the CRD files, their kustomization and their copies in the chart.
 fn crds(root: &Path) -> Result<Vec<Output>> {
-    let folder = root.join("crds");
+    let dir = root.join("crds");
     let mut outputs = Vec::new();
     let mut kustomization = String::from(
         "apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\nresources:\n",
     );
     for crd in lws_api::crd::all().context("a fragment in crates/api/schema is not JSON")? {
         kustomization.push_str(&format!("- {}\n", crd.file));
-        for folder in [&folder, &root.join("charts/lws/crds")] {
+        for dir in [&dir, &root.join("charts/lws/crds")] {
             outputs.push(Output {
-                path: folder.join(&crd.file),
+                path: dir.join(&crd.file),
                 content: yaml(&crd.definition)?,
             });
         }
     }
     outputs.push(Output {
-        path: folder.join("kustomization.yaml"),
+        path: dir.join("kustomization.yaml"),
         content: kustomization,
     });
     Ok(outputs)
@@ -75,9 +75,9 @@ fn yaml(value: &Value) -> Result<String> {
 
 fn write(outputs: &[Output]) -> Result<()> {
     for Output { path, content } in outputs {
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)
-                .with_context(|| format!("failed to create {}", folder.display()))?;
+        if let Some(dir) = path.parent() {
+            fs::create_dir_all(dir)
+                .with_context(|| format!("failed to create {}", dir.display()))?;
         }
         fs::write(path, content).with_context(|| format!("failed to write {}", path.display()))?;
     }

@@ -33,9 +33,9 @@ const CLUSTER: &str = "demo";
 const EXAMPLE: &str = "examples/nginx/lws.yaml";
 const SET: &str = "leaderworkerset-sample";
 const VICTIM: &str = "leaderworkerset-sample-0-1";
-const MANAGER_LIMIT: Duration = Duration::from_secs(60);
+const MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Fake pods are ready within seconds; real ones pull an image first.
-const READY_LIMIT: Duration = Duration::from_secs(300);
+const READY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Arguments of `cargo xtask demo`.
 #[derive(Args)]
@@ -57,7 +57,7 @@ pub struct Arguments {
 
 impl Arguments {
     /// Returns whether the demo runs on the user's cluster, which outlives it.
-    fn is_guest(&self) -> bool {
+    fn uses_existing_cluster(&self) -> bool {
         self.kubeconfig.is_some() || self.context.is_some()
     }
 }
@@ -65,8 +65,8 @@ impl Arguments {
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {
     let interrupt = Interrupt::on_signal()?;
-    let outcome = if arguments.is_guest() {
-        on_guest_cluster(arguments, &interrupt)
+    let outcome = if arguments.uses_existing_cluster() {
+        on_existing_cluster(arguments, &interrupt)
     } else {
         on_local_cluster(arguments, &interrupt)
     };
@@ -90,14 +90,14 @@ fn on_local_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
     let cluster = starting
         .join()
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-    play(&cluster, &manager?, arguments, interrupt)?;
+    run_steps(&cluster, &manager?, arguments, interrupt)?;
     println!("\nStopping the cluster.");
     cluster.down()?;
     Ok(())
 }
 
 /// Runs the demo on the user's cluster and removes everything that it installed.
-fn on_guest_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
+fn on_existing_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
     heading("1. Your cluster");
     let target = Target::external(
         arguments.kubeconfig.as_deref(),
@@ -113,14 +113,14 @@ fn on_guest_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> 
         "jsonpath={.clusters[0].cluster.server}",
     ])?;
     println!("API server: {server}");
-    let outcome = play(&target, &repository::build_manager()?, arguments, interrupt);
+    let outcome = run_steps(&target, &repository::build_manager()?, arguments, interrupt);
     println!("\nRemoving the demo's objects from your cluster.");
     let removed = Installation::remove_from(&target);
     outcome?;
     removed.context("failed to clean up; run the demo again on the same cluster")
 }
 
-fn play(
+fn run_steps(
     target: &Target,
     binary: &Path,
     arguments: &Arguments,
@@ -133,7 +133,7 @@ fn play(
     };
     let installation = Installation::install(target, &options)?;
     let manager = Manager::start(&installation, &ManagerOptions::new(binary))?;
-    manager.wait_until_ready(MANAGER_LIMIT, interrupt)?;
+    manager.wait_until_ready(MANAGER_TIMEOUT, interrupt)?;
     installation
         .check_webhooks()
         .context("pass the address of this machine with --webhook-host")?;
@@ -164,9 +164,9 @@ fn play(
     rollout::show(target, &plugin, &manager, interrupt)?;
 
     if !arguments.exit {
-        stay(target, &manager, interrupt)?;
+        wait_for_interrupt(target, &manager, interrupt)?;
     }
-    if arguments.is_guest() {
+    if arguments.uses_existing_cluster() {
         target.kubectl(&[
             "delete",
             &format!("lws/{SET}"),
@@ -180,8 +180,8 @@ fn play(
 }
 
 fn wait_until_ready(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()> {
-    let what = format!("{SET} is ready (manager log: {})", manager.log().display());
-    interrupt.wait_until(&what, READY_LIMIT, || {
+    let description = format!("{SET} is ready (manager log: {})", manager.log().display());
+    interrupt.wait_until(&description, READY_TIMEOUT, || {
         manager.check_running()?;
         is_ready(target)
     })?;
@@ -203,11 +203,11 @@ fn wait_until_replaced(
     interrupt: &Interrupt,
     before: &Uids,
 ) -> Result<()> {
-    let what = format!(
+    let description = format!(
         "group 0 is recreated (manager log: {})",
         manager.log().display()
     );
-    interrupt.wait_until(&what, READY_LIMIT, || {
+    interrupt.wait_until(&description, READY_TIMEOUT, || {
         manager.check_running()?;
         Ok(before.is_replaced_by(&Uids::read(target, SET)?) && is_ready(target)?)
     })?;
@@ -233,7 +233,7 @@ fn show_status(target: &Target, plugin: &Path, name: &str) -> Result<()> {
 }
 
 /// Prints commands to try and waits for Ctrl-C.
-fn stay(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()> {
+fn wait_for_interrupt(target: &Target, manager: &Manager, interrupt: &Interrupt) -> Result<()> {
     heading("6. Your turn");
     println!("In another terminal:\n");
     for line in shell(target) {

@@ -27,34 +27,34 @@ pub struct Arguments {
 }
 
 /// The path of a generated file and its generator.
-type Made = (&'static str, fn() -> Result<String>);
+type GeneratedFile = (&'static str, fn() -> Result<String>);
 
-const MADE: [Made; 4] = [
+const GENERATED_FILES: [GeneratedFile; 4] = [
     ("docs/reference/api.md", api::page),
-    ("docs/images/objects.svg", objects::picture),
+    ("docs/images/objects.svg", objects::diagram),
     ("docs/images/rollout.svg", rollouts::rollout),
     ("docs/images/disaggregatedset-rollout.svg", rollouts::roles),
 ];
 
 /// Directories with documentation, relative to the repository root.
-const FOLDERS: [&str; 2] = ["docs", "examples"];
+const DOC_DIRS: [&str; 2] = ["docs", "examples"];
 /// Prefixes that docs/reference/names.md abbreviates.
-const SHORT: [(&str, &str); 2] = [
+const ABBREVIATIONS: [(&str, &str); 2] = [
     ("leaderworkerset.sigs.k8s.io/", "lws/"),
     ("disaggregatedset.x-k8s.io/", "ds/"),
 ];
 
 /// Variables that configure the tests and are not injected into pods.
-const SWITCHES: [&str; 3] = ["LWS_CACHE_DIR", "LWS_TEST_LEVEL", "LWS_TRACE"];
+const TEST_VARIABLES: [&str; 3] = ["LWS_CACHE_DIR", "LWS_TEST_LEVEL", "LWS_TRACE"];
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<()> {
     if arguments.check {
         return check_committed();
     }
-    for (file, make) in MADE {
+    for (file, generate) in GENERATED_FILES {
         let path = repository::root().join(file);
-        fs::write(&path, make()?).with_context(|| format!("failed to write {file}"))?;
+        fs::write(&path, generate()?).with_context(|| format!("failed to write {file}"))?;
     }
     Ok(())
 }
@@ -62,9 +62,9 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 /// Fails if a generated file is out of date.
 pub fn check_committed() -> Result<()> {
     let mut stale = Vec::new();
-    for (file, make) in MADE {
+    for (file, generate) in GENERATED_FILES {
         let committed = fs::read_to_string(repository::root().join(file)).unwrap_or_default();
-        if committed != make()? {
+        if committed != generate()? {
             stale.push(file);
         }
     }
@@ -82,12 +82,12 @@ pub fn check() -> Result<()> {
     let root = repository::root();
     let names = read(&root, "docs/reference/names.md")?;
     let pages = pages(&root)?;
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
     for file in &pages {
-        faults.extend(dead_links(file)?);
-        faults.extend(commands::faults(file)?);
+        errors.extend(dead_links(file)?);
+        errors.extend(commands::check(file)?);
         for name in unknown_names(&fs::read_to_string(file)?, &names) {
-            faults.push(format!("{}: unknown name {name}", file.display()));
+            errors.push(format!("{}: unknown name {name}", file.display()));
         }
     }
     let source = read(&root, "crates/api/src/names.rs")?;
@@ -97,16 +97,20 @@ pub fn check() -> Result<()> {
         ("docs/reference/names.md", missing_names(&source, &names)),
         (
             "docs/reference/events.md",
-            missing_events(&decisions(&root)?, &events),
+            missing_events(&core_sources(&root)?, &events),
         ),
         ("docs/SUMMARY.md", missing_pages(&root, &pages, &index)),
     ] {
-        faults.extend(missing.iter().map(|what| format!("{list} lacks {what}")));
+        errors.extend(
+            missing
+                .iter()
+                .map(|description| format!("{list} lacks {description}")),
+        );
     }
-    if faults.is_empty() {
+    if errors.is_empty() {
         return Ok(());
     }
-    bail!("{}", faults.join("\n"))
+    bail!("{}", errors.join("\n"))
 }
 
 fn read(root: &Path, file: &str) -> Result<String> {
@@ -114,7 +118,7 @@ fn read(root: &Path, file: &str) -> Result<String> {
 }
 
 /// Concatenates the sources of `lws-core`, without inline test modules.
-fn decisions(root: &Path) -> Result<String> {
+fn core_sources(root: &Path) -> Result<String> {
     let mut files = Vec::new();
     collect(&root.join("crates/core/src"), "rs", &mut files)?;
     let mut text = String::new();
@@ -127,11 +131,11 @@ fn decisions(root: &Path) -> Result<String> {
 
 /// Returns the pages in `docs/` that the index does not link to.
 fn missing_pages(root: &Path, pages: &[PathBuf], index: &str) -> BTreeSet<String> {
-    let beside = pages.iter().filter_map(|page| {
+    let names = pages.iter().filter_map(|page| {
         let name = page.strip_prefix(root.join("docs")).ok()?;
         Some(name.display().to_string())
     });
-    beside
+    names
         .filter(|name| name != "SUMMARY.md" && !links(index).any(|link| link == name))
         .collect()
 }
@@ -146,24 +150,23 @@ fn pages(root: &Path) -> Result<Vec<PathBuf>> {
     ]
     .map(|page| root.join(page))
     .to_vec();
-    for folder in FOLDERS {
-        collect(&root.join(folder), "md", &mut pages)?;
+    for dir in DOC_DIRS {
+        collect(&root.join(dir), "md", &mut pages)?;
     }
     pages.sort();
     Ok(pages)
 }
 
 /// Recursively collects the files with the given extension.
-fn collect(folder: &Path, ending: &str, files: &mut Vec<PathBuf>) -> Result<()> {
-    let entries =
-        fs::read_dir(folder).with_context(|| format!("failed to read {}", folder.display()))?;
+fn collect(dir: &Path, suffix: &str, files: &mut Vec<PathBuf>) -> Result<()> {
+    let entries = fs::read_dir(dir).with_context(|| format!("failed to read {}", dir.display()))?;
     for entry in entries {
         let path = entry?.path();
         if path.is_dir() {
-            collect(&path, ending, files)?;
+            collect(&path, suffix, files)?;
         } else if path
             .extension()
-            .is_some_and(|extension| extension == ending)
+            .is_some_and(|extension| extension == suffix)
         {
             files.push(path);
         }
@@ -173,8 +176,8 @@ fn collect(folder: &Path, ending: &str, files: &mut Vec<PathBuf>) -> Result<()> 
 
 fn dead_links(page: &Path) -> Result<Vec<String>> {
     let text = fs::read_to_string(page)?;
-    let folder = page.parent().unwrap_or(page);
-    let dead = links(&text).filter(|link| !leads_somewhere(page, folder, link));
+    let dir = page.parent().unwrap_or(page);
+    let dead = links(&text).filter(|link| !link_resolves(page, dir, link));
     Ok(dead
         .map(|link| format!("{}: dead link {link}", page.display()))
         .collect())
@@ -189,12 +192,12 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
     targets.filter(|target| !target.contains("://") && !target.starts_with("mailto:"))
 }
 
-fn leads_somewhere(page: &Path, folder: &Path, link: &str) -> bool {
+fn link_resolves(page: &Path, dir: &Path, link: &str) -> bool {
     let (file, heading) = link.split_once('#').unwrap_or((link, ""));
     let target = if file.is_empty() {
         page.to_path_buf()
     } else {
-        folder.join(file)
+        dir.join(file)
     };
     if heading.is_empty() {
         return target.exists();
@@ -238,9 +241,9 @@ fn missing_names(source: &str, page: &str) -> BTreeSet<String> {
 /// Returns the event reasons that `page` omits. Finds only literals passed to a constructor.
 fn missing_events(source: &str, page: &str) -> BTreeSet<String> {
     let calls = ["::normal(", "::warning("];
-    let posts = calls.iter().flat_map(|call| source.split(call).skip(1));
-    let reasons = posts.filter_map(|post| {
-        let reason = post.split(',').nth(1)?.trim();
+    let call_sites = calls.iter().flat_map(|call| source.split(call).skip(1));
+    let reasons = call_sites.filter_map(|arguments| {
+        let reason = arguments.split(',').nth(1)?.trim();
         reason.strip_prefix('"')?.strip_suffix('"')
     });
     reasons
@@ -257,14 +260,14 @@ fn unknown_names(text: &str, page: &str) -> BTreeSet<String> {
     let is_name = |word: &&str| {
         word.strip_prefix("LWS_")
             .is_some_and(|rest| !rest.is_empty())
-            || SHORT
+            || ABBREVIATIONS
                 .iter()
                 .any(|(long, _)| word.starts_with(long) && !word.ends_with("/v1"))
     };
     words
         .filter(is_name)
         .filter(|word| {
-            !SWITCHES.contains(word) && !page.contains(&format!("`{}`", shortened(word)))
+            !TEST_VARIABLES.contains(word) && !page.contains(&format!("`{}`", shortened(word)))
         })
         .map(str::to_owned)
         .collect()
@@ -272,7 +275,7 @@ fn unknown_names(text: &str, page: &str) -> BTreeSet<String> {
 
 fn shortened(name: &str) -> String {
     let mut short = name.to_owned();
-    for (long, abbreviation) in SHORT {
+    for (long, abbreviation) in ABBREVIATIONS {
         short = short.replace(long, abbreviation);
     }
     short

@@ -68,7 +68,7 @@ fn build() -> Result<PathBuf> {
     let mut command = cargo(&["build", "--bin=lws-fuzz", "--features=lws-fuzz/libfuzzer"]);
     command.args(repository::OPTIMIZED);
     repository::run(command.env("RUSTC_WORKSPACE_WRAPPER", wrapper.canonicalize()?))?;
-    Ok(repository::target_folder()?.join("debug/lws-fuzz"))
+    Ok(repository::target_dir()?.join("debug/lws-fuzz"))
 }
 
 fn targets() -> Result<Vec<String>> {
@@ -94,7 +94,7 @@ struct Fuzzer<'a> {
 
 impl<'a> Fuzzer<'a> {
     fn new(binary: &'a Path, target: &'a str) -> Result<Self> {
-        let scratch = repository::target_folder()?.join("fuzz").join(target);
+        let scratch = repository::target_dir()?.join("fuzz").join(target);
         let fuzzer = Self {
             binary,
             target,

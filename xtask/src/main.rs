@@ -57,7 +57,7 @@ enum Command {
 }
 
 /// Returns whether `line` parses as the arguments of `cargo xtask`.
-fn can_be_typed(line: &str) -> bool {
+fn is_valid_command(line: &str) -> bool {
     let words = std::iter::once("xtask").chain(line.split_whitespace());
     match Arguments::try_parse_from(words) {
         Ok(_) => true,

@@ -15,7 +15,7 @@ use crate::repository;
 pub const FILE: &str = "manifests.yaml";
 const SOURCE: &str = "config/default";
 /// Client-side apply stores the whole object in an annotation, which is limited to 256 KiB.
-const CRD_LIMIT: usize = 200_000;
+const MAX_CRD_BYTES: usize = 200_000;
 
 /// Arguments of `cargo xtask manifests`.
 #[derive(clap::Args)]
@@ -49,10 +49,10 @@ pub fn check_committed() -> Result<()> {
     check_sizes(&committed)
 }
 
-fn render(folder: &Path) -> Result<String> {
+fn render(dir: &Path) -> Result<String> {
     let kubectl = Tools::ensure_one(Tool::Kubectl, Progress::stderr())?;
     let mut command = Command::new(kubectl);
-    command.arg("kustomize").arg(folder);
+    command.arg("kustomize").arg(dir);
     repository::output(&mut command)
 }
 
@@ -62,9 +62,9 @@ fn check_sizes(manifests: &str) -> Result<()> {
             .with_context(|| format!("a CRD in {FILE} is not valid YAML"))?;
         let size = definition.to_string().len();
         let name = definition.pointer("/metadata/name").and_then(Value::as_str);
-        if size >= CRD_LIMIT {
+        if size >= MAX_CRD_BYTES {
             bail!(
-                "CRD {} has {size} bytes, but must have fewer than {CRD_LIMIT}",
+                "CRD {} has {size} bytes, but must have fewer than {MAX_CRD_BYTES}",
                 name.unwrap_or_default()
             );
         }
@@ -93,8 +93,10 @@ mod tests {
                 "apiVersion: v1\nkind: Namespace\n---\napiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nmetadata:\n  name: a.b\nspec: {filler}\n"
             )
         };
-        check_sizes(&of_size(CRD_LIMIT - 200)).unwrap();
-        let error = check_sizes(&of_size(CRD_LIMIT)).unwrap_err().to_string();
+        check_sizes(&of_size(MAX_CRD_BYTES - 200)).unwrap();
+        let error = check_sizes(&of_size(MAX_CRD_BYTES))
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("a.b"), "{error}");
     }
 

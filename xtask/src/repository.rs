@@ -30,7 +30,7 @@ pub fn cargo<S: AsRef<OsStr>>(arguments: &[S]) -> Command {
 
 /// Runs a command with its output on the terminal.
 pub fn run(command: &mut Command) -> Result<()> {
-    let text = words(command);
+    let text = command_line(command);
     let status = command
         .status()
         .with_context(|| format!("cannot start {text}"))?;
@@ -42,7 +42,7 @@ pub fn run(command: &mut Command) -> Result<()> {
 
 /// Runs a command and returns its stdout.
 pub fn output(command: &mut Command) -> Result<String> {
-    let text = words(command);
+    let text = command_line(command);
     let output = command
         .output()
         .with_context(|| format!("cannot start {text}"))?;
@@ -54,7 +54,7 @@ pub fn output(command: &mut Command) -> Result<String> {
 }
 
 /// Formats a command line for messages.
-pub fn words(command: &Command) -> String {
+pub fn command_line(command: &Command) -> String {
     let program = Path::new(command.get_program())
         .file_name()
         .unwrap_or_default();
@@ -67,28 +67,28 @@ pub fn words(command: &Command) -> String {
 
 /// Builds the manager and returns the path of its binary.
 pub fn build_manager() -> Result<PathBuf> {
-    build_programs().map(|folder| folder.join("lws-manager"))
+    build_binaries().map(|dir| dir.join("lws-manager"))
 }
 
 /// Builds the kubectl plugin and returns the path of its binary.
 pub fn build_plugin() -> Result<PathBuf> {
-    build_programs().map(|folder| folder.join("kubectl-lws"))
+    build_binaries().map(|dir| dir.join("kubectl-lws"))
 }
 
 /// Builds the manager and the plugin, and returns their directory.
-fn build_programs() -> Result<PathBuf> {
+fn build_binaries() -> Result<PathBuf> {
     run(&mut lws_testenv::build_binaries())?;
-    Ok(target_folder()?.join("debug"))
+    Ok(target_dir()?.join("debug"))
 }
 
 /// Returns Cargo's target directory, assuming that this binary is in `<target>/<profile>`.
-pub fn target_folder() -> Result<PathBuf> {
+pub fn target_dir() -> Result<PathBuf> {
     let this = std::env::current_exe().context("failed to locate the xtask binary")?;
-    let folder = this
+    let dir = this
         .parent()
         .and_then(Path::parent)
         .context("the xtask binary is not in a target directory")?;
-    Ok(folder.to_path_buf())
+    Ok(dir.to_path_buf())
 }
 
 #[cfg(test)]
@@ -104,6 +104,6 @@ mod tests {
     fn command_line_omits_the_directory() {
         let mut command = Command::new("/usr/bin/cargo");
         command.args(["fmt", "--check"]);
-        assert_eq!(words(&command), "cargo fmt --check");
+        assert_eq!(command_line(&command), "cargo fmt --check");
     }
 }

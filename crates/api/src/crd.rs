@@ -88,7 +88,7 @@ impl Fragments {
     }
 
     /// Returns the fragment that replaces `schema`, if it is a placeholder.
-    fn of(&self, schema: &Map<String, Value>) -> Option<&Value> {
+    fn for_placeholder(&self, schema: &Map<String, Value>) -> Option<&Value> {
         match schema.get("format")?.as_str()? {
             POD_TEMPLATE_FORMAT => Some(&self.pod_template),
             CLAIM_TEMPLATE_FORMAT => Some(&self.claim_template),
@@ -105,7 +105,7 @@ fn publish<K: CustomResourceExt>(
     let file = format!("{}_{}.yaml", crd.spec.group, crd.spec.names.plural);
     let mut definition = serde_json::to_value(crd)?;
     if let Some(schema) = definition.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
-        cure(schema, fragments);
+        normalize(schema, fragments);
         complete_root(schema, root);
     }
     definition.sort_all_objects();
@@ -156,18 +156,18 @@ fn default_observed_generation(status: &mut Value) {
 }
 
 /// Recursively rewrites a derived schema to follow Kubernetes conventions.
-fn cure(schema: &mut Value, fragments: &Fragments) {
+fn normalize(schema: &mut Value, fragments: &Fragments) {
     let Some(object) = schema.as_object_mut() else {
         return;
     };
-    if let Some(fragment) = fragments.of(object) {
-        *schema = in_place_of(object, fragment);
+    if let Some(fragment) = fragments.for_placeholder(object) {
+        *schema = replace_placeholder(object, fragment);
         return;
     }
-    cure_keywords(object);
+    normalize_keywords(object);
     for keyword in ["items", "additionalProperties"] {
         if let Some(inner) = object.get_mut(keyword) {
-            cure(inner, fragments);
+            normalize(inner, fragments);
         }
     }
     for inner in object
@@ -176,12 +176,12 @@ fn cure(schema: &mut Value, fragments: &Fragments) {
         .into_iter()
         .flat_map(Map::values_mut)
     {
-        cure(inner, fragments);
+        normalize(inner, fragments);
     }
 }
 
 /// Returns `fragment` with the description of the placeholder that it replaces.
-fn in_place_of(placeholder: &Map<String, Value>, fragment: &Value) -> Value {
+fn replace_placeholder(placeholder: &Map<String, Value>, fragment: &Value) -> Value {
     let mut schema = fragment.clone();
     if let (Some(schema), Some(description)) =
         (schema.as_object_mut(), placeholder.get("description"))
@@ -192,7 +192,7 @@ fn in_place_of(placeholder: &Map<String, Value>, fragment: &Value) -> Value {
 }
 
 /// Corrects the keywords of one schema node.
-fn cure_keywords(schema: &mut Map<String, Value>) {
+fn normalize_keywords(schema: &mut Map<String, Value>) {
     // The API server does not default an explicit null in a nullable field.
     schema.remove("nullable");
     // The derived default would hide a missing leaderWorkerTemplate, which is required.

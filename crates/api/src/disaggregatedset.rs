@@ -156,7 +156,7 @@ impl Role {
     }
 
     /// Returns whether the role has sub-roles.
-    pub fn is_partitioned(&self) -> bool {
+    pub fn has_sub_roles(&self) -> bool {
         !self.sub_roles().is_empty()
     }
 }
@@ -420,7 +420,7 @@ mod tests {
         );
         let role = &spec.roles[0];
         assert_eq!(
-            (role.scaling_mode(), role.is_partitioned()),
+            (role.scaling_mode(), role.has_sub_roles()),
             (ScalingMode::Static, false)
         );
         assert_eq!(SubRole::default().replicas(), 1);
@@ -456,7 +456,7 @@ mod tests {
             (PlacementType::ExclusiveSlice, "example.com/rack")
         );
         let role = &spec.roles[0];
-        assert!(role.is_partitioned());
+        assert!(role.has_sub_roles());
         assert_eq!(
             (
                 role.sub_roles()[0].replicas(),

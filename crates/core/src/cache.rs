@@ -29,19 +29,19 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 pub use self::change::{Change, Object};
-use self::change::{Move, Objects, moves};
-pub use self::deleted_worker_sts::Lost;
-use self::deleted_worker_sts::LostSets;
+use self::change::{Delta, Objects, deltas};
+use self::deleted_worker_sts::DeletionsByLeader;
+pub use self::deleted_worker_sts::WorkerStsDeletions;
 use self::index::Index;
 use self::pods::Pods;
 pub(crate) use self::pods::leader_name;
-pub use self::pods::{Group, TOMBSTONE_LIFE, Tombstone};
+pub use self::pods::{Group, TOMBSTONE_TTL, Tombstone};
 use self::scheduling::Gangs;
 pub use self::scheduling::PodGroups;
-pub use self::triggers::Wakes;
+pub use self::triggers::Triggers;
 use crate::model::{
-    Deployment, Ds, Kind, Lws, Meta, Node, ObjectKey, Owner, Pod, ReplicaSet, Revision, RoleScaler,
-    Service, StatefulSet, Target, Uid, VolumeClaim, membership, resource_version,
+    ControllerRef, Deployment, Ds, Kind, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, Revision,
+    RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership, resource_version,
 };
 use crate::plan::outcome::{Expectation, Written};
 
@@ -76,14 +76,14 @@ pub struct Cache {
     /// Role scalers by DisaggregatedSet name label.
     scalers_of: Index<ObjectKey>,
     pods: Pods,
-    lost: LostSets,
+    worker_sts_deletions: DeletionsByLeader,
     gangs: Gangs,
-    newest: BTreeMap<Kind, Arc<str>>,
+    latest_versions: BTreeMap<Kind, Arc<str>>,
 }
 
 impl Cache {
     /// Returns a LeaderWorkerSet.
-    pub fn set(&self, key: &ObjectKey) -> Option<&Arc<Lws>> {
+    pub fn lws(&self, key: &ObjectKey) -> Option<&Arc<Lws>> {
         self.leader_worker_sets.get(key)
     }
 
@@ -139,7 +139,7 @@ impl Cache {
     }
 
     /// Returns the pods named `<parent>-<ordinal>` with their ordinals, regardless of their owner.
-    pub fn pods_below(&self, parent: &ObjectKey) -> impl Iterator<Item = (u32, &Arc<Pod>)> {
+    pub fn pods_named_after(&self, parent: &ObjectKey) -> impl Iterator<Item = (u32, &Arc<Pod>)> {
         let prefix = format!("{}-", parent.name);
         let first = parent.sibling(&prefix);
         let namespace = first.namespace.clone();
@@ -157,10 +157,14 @@ impl Cache {
     /// Returns the leaders of a LeaderWorkerSet, excluding pods that only copy their labels.
     pub fn leaders_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
-        let lws = self.set(set);
-        let labeled = self.pods.leaders.at(set).filter_map(|key| self.pod(key));
+        let lws = self.lws(lws_key);
+        let labeled = self
+            .pods
+            .leaders
+            .get(lws_key)
+            .filter_map(|key| self.pod(key));
         labeled.filter(move |pod| lws.is_none_or(|lws| self.is_member(lws, pod)))
     }
 
@@ -169,42 +173,43 @@ impl Cache {
         if !membership::is_leader(lws, &pod.meta) {
             return membership::is_worker(lws, &pod.meta);
         }
-        if pod.meta.owner.is_some() || lws.spec.group_identity() == GroupIdentity::Ordinal {
+        if pod.meta.controller_ref.is_some() || lws.spec.group_identity() == GroupIdentity::Ordinal
+        {
             return true;
         }
         // An ownerless leader that no ReplicaSet selects would hold a group's slot forever.
         self.replica_sets_of(lws.key()).next().is_none()
             || template_key(&pod.meta)
-                .is_some_and(|key| self.replica_sets_by_hash.at(&key).next().is_some())
+                .is_some_and(|key| self.replica_sets_by_hash.get(&key).next().is_some())
     }
 
     /// Returns the leader and worker StatefulSets labeled with the name of a LeaderWorkerSet.
     pub fn stateful_sets_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<StatefulSet>> + use<'a> {
         self.stateful_sets_of
-            .at(set)
+            .get(lws_key)
             .filter_map(|key| self.stateful_set(key))
     }
 
     /// Returns the ReplicaSets labeled with the name of a LeaderWorkerSet.
     pub fn replica_sets_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<ReplicaSet>> + use<'a> {
         self.replica_sets_of
-            .at(set)
+            .get(lws_key)
             .filter_map(|key| self.replica_set(key))
     }
 
     /// Returns the ControllerRevisions labeled with the name of a LeaderWorkerSet.
     pub fn revisions_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Revision>> + use<'a> {
         self.revisions_of
-            .at(set)
+            .get(lws_key)
             .filter_map(|key| self.revisions.get(key))
     }
 
@@ -216,27 +221,30 @@ impl Cache {
     /// Returns the pods of a LeaderWorkerSet that have this `group-index` label.
     pub fn pods_with_index<'a>(
         &'a self,
-        set: &ObjectKey,
+        lws_key: &ObjectKey,
         group_index: &str,
     ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
-        let at = (set.clone(), group_index.into());
-        self.pods.with_index.at(&at).filter_map(|key| self.pod(key))
+        let at = (lws_key.clone(), group_index.into());
+        self.pods
+            .with_index
+            .get(&at)
+            .filter_map(|key| self.pod(key))
     }
 
     /// Returns the pods labeled with the name of a LeaderWorkerSet, by group index and then name.
     pub fn pods_of<'a>(
         &'a self,
-        set: &'a ObjectKey,
+        lws_key: &'a ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
-        self.pods.of(set).filter_map(|key| self.pod(key))
+        self.pods.for_lws(lws_key).filter_map(|key| self.pod(key))
     }
 
     /// Returns the keys of the groups of a LeaderWorkerSet that have at least one pod.
     pub fn groups_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
-        self.pods.groups_of.at(set)
+        self.pods.groups_of.get(lws_key)
     }
 
     /// Returns a DisaggregatedSet.
@@ -247,9 +255,9 @@ impl Cache {
     /// Returns the LeaderWorkerSets labeled with the name of a DisaggregatedSet.
     pub fn children_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        ds: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Lws>> + use<'a> {
-        self.children_of.at(set).filter_map(|key| self.set(key))
+        self.children_of.get(ds).filter_map(|key| self.lws(key))
     }
 
     /// Returns a DisaggregatedSetRoleScaler.
@@ -260,24 +268,24 @@ impl Cache {
     /// Returns the role scalers labeled with the name of a DisaggregatedSet.
     pub fn scalers_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        ds: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<RoleScaler>> + use<'a> {
-        self.scalers_of.at(set).filter_map(|key| self.scaler(key))
+        self.scalers_of.get(ds).filter_map(|key| self.scaler(key))
     }
 
     /// Returns the keys of all LeaderWorkerSets, groups and DisaggregatedSets.
-    pub fn all(&self) -> Wakes {
-        Wakes {
-            sets: self.leader_worker_sets.keys().cloned().collect(),
+    pub fn all_keys(&self) -> Triggers {
+        Triggers {
+            lws: self.leader_worker_sets.keys().cloned().collect(),
             groups: self.pods.groups.keys().cloned().collect(),
-            disaggregated_sets: self.disaggregated_sets.keys().cloned().collect(),
-            ..Wakes::default()
+            ds: self.disaggregated_sets.keys().cloned().collect(),
+            ..Triggers::default()
         }
     }
 
     /// Returns the worker StatefulSet deletions observed for the leader pod with this UID.
-    pub fn lost_worker_sets(&self, leader: &Uid) -> Option<&Lost> {
-        self.lost.of(leader)
+    pub fn worker_sts_deletions(&self, leader: &Uid) -> Option<&WorkerStsDeletions> {
+        self.worker_sts_deletions.get(leader)
     }
 
     /// Returns whether the cache has observed a write.
@@ -285,21 +293,22 @@ impl Cache {
     /// A watch delivers events in resourceVersion order, so a newer version of any object of the
     /// kind is sufficient. That covers objects that were deleted after the write. Versions that
     /// cannot be compared count as observed, because waiting for them would never end.
-    pub fn sees(&self, written: &Written) -> bool {
-        let held = self.meta(&written.target);
+    pub fn has_observed(&self, written: &Written) -> bool {
+        let cached = self.meta(&written.target);
         match &written.expectation {
             Expectation::Version(version) => {
-                let newest = self.newest.get(&written.target.kind);
-                let held = held.map(|held| &held.resource_version);
-                held.into_iter()
+                let newest = self.latest_versions.get(&written.target.kind);
+                let cached = cached.map(|cached| &cached.resource_version);
+                cached
+                    .into_iter()
                     .chain(newest)
                     .any(|known| resource_version::compare(known, version) != Some(Ordering::Less))
             }
             Expectation::Deleted => {
-                held.is_none_or(|held| held.uid != written.uid || held.is_terminating())
+                cached.is_none_or(|cached| cached.uid != written.uid || cached.is_terminating())
             }
             Expectation::NotVersion(version) => {
-                held.is_none_or(|held| held.resource_version != *version)
+                cached.is_none_or(|cached| cached.resource_version != *version)
             }
         }
     }
@@ -309,14 +318,17 @@ impl Cache {
     /// If the worker's StatefulSet is unknown, it was either deleted or its watch is lagging. The
     /// tombstone must wait until that watch has caught up with the pod, or a failure could be
     /// missed.
-    pub fn may_judge(&self, tombstone: &Tombstone) -> bool {
+    pub fn can_classify(&self, tombstone: &Tombstone) -> bool {
         let pod = &tombstone.pod.meta;
-        let is_in_set = pod.owner.as_ref().is_some_and(|o| o.kind == "StatefulSet");
-        let newest = self.newest.get(&Kind::StatefulSet);
+        let is_in_set = pod
+            .controller_ref
+            .as_ref()
+            .is_some_and(|o| o.kind == "StatefulSet");
+        let newest = self.latest_versions.get(&Kind::StatefulSet);
         let is_behind = newest.is_none_or(|newest| {
             resource_version::compare(newest, &pod.resource_version) == Some(Ordering::Less)
         });
-        tombstone.set_owner.is_some() || !is_in_set || !is_behind
+        tombstone.sts_owner.is_some() || !is_in_set || !is_behind
     }
 
     fn meta(&self, target: &Target) -> Option<&Meta> {
@@ -346,188 +358,195 @@ fn meta_in<'a, T: Object + 'a>(objects: &'a Objects<T>, key: &ObjectKey) -> Opti
 
 impl Cache {
     /// Applies a change of LeaderWorkerSets.
-    pub fn apply_sets(&mut self, change: Change<Lws>) -> Wakes {
-        self.note_newest(Kind::LeaderWorkerSet, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.leader_worker_sets, change) {
-            replace(&mut self.leader_worker_sets, &step);
-            file(&mut self.children_of, &step, Meta::disaggregated_set_key);
-            self.wake_by_set(&step, &mut wakes);
+    pub fn apply_leader_worker_sets(&mut self, change: Change<Lws>) -> Triggers {
+        self.record_latest_version(Kind::LeaderWorkerSet, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.leader_worker_sets, change) {
+            replace(&mut self.leader_worker_sets, &delta);
+            update_index(&mut self.children_of, &delta, Meta::ds_key);
+            self.trigger_for_lws(&delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of StatefulSets.
-    pub fn apply_stateful_sets(&mut self, change: Change<StatefulSet>) -> Wakes {
-        self.note_newest(Kind::StatefulSet, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.stateful_sets, change) {
-            replace(&mut self.stateful_sets, &step);
-            file(&mut self.stateful_sets_of, &step, Meta::set_key);
-            if let Some(old) = &step.old {
+    pub fn apply_stateful_sets(&mut self, change: Change<StatefulSet>) -> Triggers {
+        self.record_latest_version(Kind::StatefulSet, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.stateful_sets, change) {
+            replace(&mut self.stateful_sets, &delta);
+            update_index(&mut self.stateful_sets_of, &delta, Meta::lws_key);
+            if let Some(old) = &delta.old {
                 self.stateful_set_keys.remove(&old.meta.uid);
-                if step.new.is_none() {
-                    self.note_lost(old);
+                if delta.new.is_none() {
+                    self.record_worker_sts_deletion(old);
                 }
             }
-            if let Some(new) = &step.new {
+            if let Some(new) = &delta.new {
                 self.stateful_set_keys
                     .insert(new.meta.uid.clone(), new.key().clone());
-                self.complete_chains(&new.meta);
+                self.resolve_tombstone_owners(&new.meta);
             }
-            self.wake_by_stateful_set(&step, &mut wakes);
+            self.trigger_for_stateful_set(&delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of Deployments.
-    pub fn apply_deployments(&mut self, change: Change<Deployment>) -> Wakes {
-        self.note_newest(Kind::Deployment, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.deployments, change) {
-            replace(&mut self.deployments, &step);
-            self.wake_by_deployment(&step, &mut wakes);
+    pub fn apply_deployments(&mut self, change: Change<Deployment>) -> Triggers {
+        self.record_latest_version(Kind::Deployment, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.deployments, change) {
+            replace(&mut self.deployments, &delta);
+            self.trigger_for_deployment(&delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of ReplicaSets.
-    pub fn apply_replica_sets(&mut self, change: Change<ReplicaSet>) -> Wakes {
-        let mut wakes = Wakes::default();
-        let deltas = moves(&self.replica_sets, change);
+    pub fn apply_replica_sets(&mut self, change: Change<ReplicaSet>) -> Triggers {
+        let mut triggers = Triggers::default();
+        let deltas = deltas(&self.replica_sets, change);
         for delta in &deltas {
             replace(&mut self.replica_sets, delta);
-            file(&mut self.replica_sets_of, delta, Meta::set_key);
-            file(&mut self.replica_sets_by_hash, delta, template_key);
+            update_index(&mut self.replica_sets_of, delta, Meta::lws_key);
+            update_index(&mut self.replica_sets_by_hash, delta, template_key);
         }
-        self.wake_by_replica_set(&deltas, &mut wakes);
-        wakes
+        self.trigger_for_replica_set(&deltas, &mut triggers);
+        triggers
     }
 
     /// Applies a change of Services.
-    pub fn apply_services(&mut self, change: Change<Service>) -> Wakes {
-        self.note_newest(Kind::Service, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.services, change) {
-            replace(&mut self.services, &step);
-            self.index_orphan(Kind::Service, &step, &mut wakes);
-            self.wake_by_service(&step, &mut wakes);
+    pub fn apply_services(&mut self, change: Change<Service>) -> Triggers {
+        self.record_latest_version(Kind::Service, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.services, change) {
+            replace(&mut self.services, &delta);
+            self.index_orphan(Kind::Service, &delta, &mut triggers);
+            self.trigger_for_service(&delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of ControllerRevisions. Only an orphan triggers a reconcile.
-    pub fn apply_revisions(&mut self, change: Change<Revision>) -> Wakes {
-        self.note_newest(Kind::ControllerRevision, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.revisions, change) {
-            replace(&mut self.revisions, &step);
-            file(&mut self.revisions_of, &step, Meta::set_key);
-            self.index_orphan(Kind::ControllerRevision, &step, &mut wakes);
+    pub fn apply_revisions(&mut self, change: Change<Revision>) -> Triggers {
+        self.record_latest_version(Kind::ControllerRevision, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.revisions, change) {
+            replace(&mut self.revisions, &delta);
+            update_index(&mut self.revisions_of, &delta, Meta::lws_key);
+            self.index_orphan(Kind::ControllerRevision, &delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of DisaggregatedSets.
-    pub fn apply_disaggregated_sets(&mut self, change: Change<Ds>) -> Wakes {
-        self.note_newest(Kind::DisaggregatedSet, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.disaggregated_sets, change) {
-            replace(&mut self.disaggregated_sets, &step);
-            wakes.by_disaggregated_set(&step);
+    pub fn apply_disaggregated_sets(&mut self, change: Change<Ds>) -> Triggers {
+        self.record_latest_version(Kind::DisaggregatedSet, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.disaggregated_sets, change) {
+            replace(&mut self.disaggregated_sets, &delta);
+            triggers.add_for_ds(&delta);
         }
-        self.trigger_claim_owners(&mut wakes);
-        wakes
+        self.trigger_claim_owners(&mut triggers);
+        triggers
     }
 
     /// Applies a change of DisaggregatedSetRoleScalers.
-    pub fn apply_scalers(&mut self, change: Change<RoleScaler>) -> Wakes {
-        self.note_newest(Kind::RoleScaler, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.scalers, change) {
-            replace(&mut self.scalers, &step);
-            file(&mut self.scalers_of, &step, Meta::disaggregated_set_key);
-            wakes.by_part(&step);
+    pub fn apply_scalers(&mut self, change: Change<RoleScaler>) -> Triggers {
+        self.record_latest_version(Kind::RoleScaler, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.scalers, change) {
+            replace(&mut self.scalers, &delta);
+            update_index(&mut self.scalers_of, &delta, Meta::ds_key);
+            triggers.add_for_ds_child(&delta);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of Nodes.
-    pub fn apply_nodes(&mut self, change: Change<Node>) -> Wakes {
-        let mut wakes = Wakes::default();
-        for step in moves(&self.nodes, change) {
-            replace(&mut self.nodes, &step);
-            self.wake_by_node(&step, &mut wakes);
+    pub fn apply_nodes(&mut self, change: Change<Node>) -> Triggers {
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.nodes, change) {
+            replace(&mut self.nodes, &delta);
+            self.trigger_for_node(&delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of Namespaces. Only terminating ones need to be watched.
-    pub fn apply_namespaces(&mut self, change: Change<Meta>) -> Wakes {
-        let mut wakes = Wakes::default();
-        for step in moves(&self.namespaces, change) {
-            replace(&mut self.namespaces, &step);
-            if let Some(namespace) = step.versions().find(|meta| meta.is_terminating()) {
+    pub fn apply_namespaces(&mut self, change: Change<Meta>) -> Triggers {
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.namespaces, change) {
+            replace(&mut self.namespaces, &delta);
+            if let Some(namespace) = delta.versions().find(|meta| meta.is_terminating()) {
                 let name = &namespace.key.name;
                 let groups = self.pods.groups.range(ObjectKey::new(name, "")..);
                 let keys = groups.map(|(key, _)| key.clone());
-                wakes
+                triggers
                     .groups
                     .extend(keys.take_while(|key| key.namespace == *name));
             }
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of pods.
-    pub fn apply_pods(&mut self, change: Change<Pod>) -> Wakes {
-        self.note_newest(Kind::Pod, &change);
-        let mut wakes = Wakes::default();
+    pub fn apply_pods(&mut self, change: Change<Pod>) -> Triggers {
+        self.record_latest_version(Kind::Pod, &change);
+        let mut triggers = Triggers::default();
         let mut waiting = triggers::WaitingGroups::default();
-        for step in moves(&self.pods.objects, change) {
-            let vanished = step.old.as_ref().filter(|_| step.new.is_none());
-            let set_owner = vanished.and_then(|pod| self.set_owner(pod));
-            self.pods.apply(&step, set_owner);
-            self.gangs.note_member(&step);
-            if let (Some(old), None) = (&step.old, &step.new) {
-                self.lost.forget(&old.meta.uid);
+        for delta in deltas(&self.pods.objects, change) {
+            let deleted = delta.old.as_ref().filter(|_| delta.new.is_none());
+            let sts_owner = deleted.and_then(|pod| self.sts_owner(pod));
+            self.pods.apply(&delta, sts_owner);
+            self.gangs.index_member(&delta);
+            if let (Some(old), None) = (&delta.old, &delta.new) {
+                self.worker_sts_deletions.forget(&old.meta.uid);
             }
-            self.index_orphan(Kind::Pod, &step, &mut wakes);
-            self.index_ready_worker(&step, &mut wakes);
-            self.wake_by_pod(&step, &mut wakes, &mut waiting);
+            self.index_orphan(Kind::Pod, &delta, &mut triggers);
+            self.index_ready_worker(&delta, &mut triggers);
+            self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
         }
-        self.wake_waiting(waiting, &mut wakes);
-        wakes
+        self.trigger_waiting(waiting, &mut triggers);
+        triggers
     }
 
     /// Removes the tombstone of pod `uid` after a reconcile of `group` has handled it successfully.
-    pub fn handled(&mut self, group: &ObjectKey, uid: &Uid) {
-        self.pods.handled(group, uid);
+    pub fn remove_tombstone(&mut self, group: &ObjectKey, uid: &Uid) {
+        self.pods.remove_tombstone(group, uid);
     }
 
     /// Records the time at which a deleted worker StatefulSet of `leader` was recreated.
-    pub fn remember_worker_set(&mut self, leader: &Uid, at: Timestamp) {
-        self.lost.created(leader, at);
+    pub fn record_worker_sts_creation(&mut self, leader: &Uid, at: Timestamp) {
+        self.worker_sts_deletions.created(leader, at);
     }
 
-    /// Removes tombstones older than [`TOMBSTONE_LIFE`]. A standby replica calls this periodically.
+    /// Removes tombstones older than [`TOMBSTONE_TTL`]. A standby replica calls this periodically.
     /// The cache has no clock, so a tombstone's age starts at the first call that finds it.
-    pub fn expire(&mut self, now: Duration) {
-        self.pods.expire(now);
+    pub fn expire_tombstones(&mut self, now: Duration) {
+        self.pods.expire_tombstones(now);
     }
 
-    fn note_lost(&mut self, set: &StatefulSet) {
-        let owner = set.meta.owner.as_ref().filter(|owner| owner.kind == "Pod");
-        let leader = owner.and_then(|owner| self.pods.objects.get(&set.key().sibling(&owner.name)));
+    fn record_worker_sts_deletion(&mut self, sts: &StatefulSet) {
+        let owner = sts
+            .meta
+            .controller_ref
+            .as_ref()
+            .filter(|owner| owner.kind == "Pod");
+        let leader = owner.and_then(|owner| self.pods.objects.get(&sts.key().sibling(&owner.name)));
         if let Some(leader) = leader {
-            self.lost.note(set, &leader.meta);
+            self.worker_sts_deletions.record(sts, &leader.meta);
         }
     }
 
-    fn note_newest<T: Object>(&mut self, kind: Kind, change: &Change<T>) {
+    fn record_latest_version<T: Object>(&mut self, kind: Kind, change: &Change<T>) {
         for object in change.objects() {
             let version = &object.meta().resource_version;
-            let known = self.newest.entry(kind).or_insert_with(|| version.clone());
+            let known = self
+                .latest_versions
+                .entry(kind)
+                .or_insert_with(|| version.clone());
             if resource_version::compare(known, version) == Some(Ordering::Less) {
                 *known = version.clone();
             }
@@ -535,40 +554,44 @@ impl Cache {
     }
 
     /// Returns the controller of the pod's StatefulSet. For a worker, that is its leader pod.
-    fn set_owner(&self, pod: &Pod) -> Option<Owner> {
-        let set = self.stateful_set_by_uid(&pod.meta.owner.as_ref()?.uid)?;
-        set.meta.owner.clone()
+    fn sts_owner(&self, pod: &Pod) -> Option<ControllerRef> {
+        let sts = self.stateful_set_by_uid(&pod.meta.controller_ref.as_ref()?.uid)?;
+        sts.meta.controller_ref.clone()
     }
 
-    fn complete_chains(&mut self, set: &Meta) {
-        if let Some(owner) = set.owner.as_ref().filter(|owner| owner.kind == "Pod") {
+    fn resolve_tombstone_owners(&mut self, sts: &Meta) {
+        if let Some(owner) = sts
+            .controller_ref
+            .as_ref()
+            .filter(|owner| owner.kind == "Pod")
+        {
             self.pods
-                .complete_chains(&set.uid, owner, &set.key.sibling(&owner.name));
+                .resolve_tombstone_owners(&sts.uid, owner, &sts.key.sibling(&owner.name));
         }
     }
 }
 
 /// Returns the LeaderWorkerSet and `pod-template-hash` of a ReplicaSet or Hash leader.
 fn template_key(meta: &Meta) -> Option<(ObjectKey, Box<str>)> {
-    Some((meta.set_key()?, meta.label(label::POD_TEMPLATE_HASH).into()))
+    Some((meta.lws_key()?, meta.label(label::POD_TEMPLATE_HASH).into()))
 }
 
-fn replace<T: Object>(objects: &mut Objects<T>, step: &Move<T>) {
-    if let Some(old) = &step.old {
+fn replace<T: Object>(objects: &mut Objects<T>, delta: &Delta<T>) {
+    if let Some(old) = &delta.old {
         objects.remove(&old.meta().key);
     }
-    if let Some(new) = &step.new {
+    if let Some(new) = &delta.new {
         objects.insert(new.meta().key.clone(), new.clone());
     }
 }
 
 /// Updates an index of objects by the parent that their name label refers to.
-fn file<T: Object, V: Ord + Clone>(
+fn update_index<T: Object, V: Ord + Clone>(
     index: &mut Index<V>,
-    step: &Move<T>,
+    delta: &Delta<T>,
     parent: fn(&Meta) -> Option<V>,
 ) {
-    for (object, edit) in step.edits() {
+    for (object, edit) in delta.edits() {
         if let Some(parent) = parent(object.meta()) {
             index.edit(edit, &parent, &object.meta().key);
         }

@@ -29,16 +29,19 @@ mod volume_claim;
 pub mod wire;
 mod workload_fields;
 
-pub use capabilities::{Environment, SchedulerProvider, ServedKinds};
+pub use capabilities::{Capabilities, SchedulerProvider, ServedKinds};
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use disaggregatedset::{Ds, RoleScaler};
 pub use field_error::{ErrorList, FieldError, FieldErrorType};
-pub use gang::{Claim, Disruption, PodGroup, Policy, StoredTemplate, Terms, Workload, WorkloadOf};
-pub use gang_level::{Level, Membership};
+pub use gang::{
+    Claim, Disruption, PodGroup, PodGroupSettings, Policy, StoredTemplate, Workload,
+    WorkloadControllerRef,
+};
+pub use gang_level::{Level, PodGroupRef};
 pub(crate) use int_or_percent::{IntOrPercent, Round};
 pub use kind::{Kind, Target};
 pub use lws::Lws;
-pub use meta::{Meta, ObjectKey, Owner, Pairs, Uid, is_tool_key};
+pub use meta::{CompactMap, ControllerRef, Meta, ObjectKey, Uid, is_tool_key};
 pub use node::Node;
 pub(crate) use pod::is_positive;
 pub use pod::{Phase, Pod, Restart};

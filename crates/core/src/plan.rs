@@ -21,8 +21,8 @@ use serde_json::{Map, Value};
 
 pub use self::cause::{Cause, CauseEvent};
 use crate::model::{Kind, Meta, Target, Uid};
-use crate::plan::events::Notice;
-use crate::plan::ownership::Expected;
+use crate::plan::events::Event;
+use crate::plan::ownership::ExpectedController;
 
 /// The propagation policy of a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::IntoStaticStr)]
@@ -46,34 +46,34 @@ pub enum Subresource {
 ///
 /// An earlier create may have succeeded without its response being received.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Accept {
+pub enum OnAlreadyExists {
     /// Accepts an object with the expected controller.
-    Controlled {
+    AcceptIfControlled {
         /// The expected controller.
-        by: Expected,
+        controller: ExpectedController,
         /// The error message for a foreign object.
         foreign: String,
     },
     /// Also accepts a headless Service that has no controller and the same selector.
-    Serving {
+    AcceptIfSelectorMatches {
         /// The expected controller.
-        by: Expected,
+        controller: ExpectedController,
         /// The desired selector.
         selector: BTreeMap<String, String>,
         /// The error message for a foreign object.
         foreign: String,
     },
     /// Accepts an object with the expected controller unless it is terminating.
-    Staying {
+    AcceptUnlessTerminating {
         /// The expected controller.
-        by: Expected,
+        controller: ExpectedController,
         /// The event for a foreign object. It replaces [`Step::on_failure`].
-        foreign: Box<Notice>,
+        foreign: Box<Event>,
     },
     /// Accepts a ControllerRevision with the expected controller and the same `data`.
-    SameData {
+    AcceptIfSameData {
         /// The expected controller.
-        by: Expected,
+        controller: ExpectedController,
     },
 }
 
@@ -87,10 +87,10 @@ pub enum Intent {
         /// The whole object.
         body: Arc<Value>,
         /// The check for an existing object, which is fetched with a GET.
-        accept: Accept,
+        on_already_exists: OnAlreadyExists,
         /// Whether to convert the resulting `managedFields` entry to `Apply`. Otherwise a later
         /// apply could not remove the fields that the POST set.
-        claim: bool,
+        upgrade_managed_fields: bool,
     },
     /// POST with `dryRun=All`, which stores nothing.
     DryRun {
@@ -110,7 +110,7 @@ pub enum Intent {
         /// The full configuration, without UID and resourceVersion.
         body: Arc<Value>,
         /// Whether the `managedFields` entry of the create must be converted to `Apply` first.
-        claim: bool,
+        upgrade_managed_fields: bool,
     },
     /// JSON merge patch.
     Patch {
@@ -152,7 +152,7 @@ pub enum Intent {
 
 impl Intent {
     /// Builds an empty patch, which changes nothing but fails if the cached object is stale.
-    pub fn confirm(kind: Kind, meta: &Meta, subresource: Subresource) -> Self {
+    pub fn assert_unchanged(kind: Kind, meta: &Meta, subresource: Subresource) -> Self {
         Self::patch_subresource(kind, meta, subresource, Value::Object(Map::new()))
     }
 
@@ -202,15 +202,15 @@ impl Intent {
 
 /// The effect of a failed step on the rest of the reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IfFailed {
+pub enum OnError {
     /// Abort without writing the status.
     Stop,
     /// Skip the remaining steps, but write the status.
-    Report,
+    SkipToStatus,
     /// Continue with the next step.
     Continue,
     /// Skip the remaining steps of this batch and continue with the next batch.
-    LeavePart,
+    SkipBatch,
 }
 
 /// One write with its reason, events and error policy.
@@ -219,33 +219,33 @@ pub struct Step {
     /// The write.
     pub intent: Intent,
     /// The reason, for logs and metrics.
-    pub why: Why,
+    pub reason: Reason,
     /// The pod failure that caused the write, for the log.
     pub cause: Option<Cause>,
     /// The events to record if this reconcile performs the write.
-    pub on_success: Vec<Notice>,
+    pub on_success: Vec<Event>,
     /// The event to record on failure. The error message is appended to its note.
-    pub on_failure: Option<Notice>,
+    pub on_failure: Option<Event>,
     /// The prefix of the error message on failure.
-    pub doing: Option<String>,
+    pub context: Option<String>,
     /// The error policy.
-    pub if_failed: IfFailed,
-    /// The batch for [`IfFailed::LeavePart`]: consecutive steps with the same number.
-    pub part: u32,
+    pub on_error: OnError,
+    /// The batch for [`OnError::SkipBatch`]: consecutive steps with the same number.
+    pub batch: u32,
 }
 
 impl Step {
     /// Creates a step that has no events and aborts the reconcile if it fails.
-    pub fn new(why: Why, intent: Intent) -> Self {
+    pub fn new(reason: Reason, intent: Intent) -> Self {
         Self {
             intent,
-            why,
+            reason,
             cause: None,
             on_success: Vec::new(),
             on_failure: None,
-            doing: None,
-            if_failed: IfFailed::Stop,
-            part: 0,
+            context: None,
+            on_error: OnError::Stop,
+            batch: 0,
         }
     }
 
@@ -258,29 +258,29 @@ impl Step {
 
     /// Adds an event to record if the write succeeds.
     #[must_use]
-    pub fn then(mut self, notice: Notice) -> Self {
-        self.on_success.push(notice);
+    pub fn event_on_success(mut self, event: Event) -> Self {
+        self.on_success.push(event);
         self
     }
 
     /// Sets the event to record if the write fails.
     #[must_use]
-    pub fn or_else(mut self, notice: Notice) -> Self {
-        self.on_failure = Some(notice);
+    pub fn event_on_failure(mut self, event: Event) -> Self {
+        self.on_failure = Some(event);
         self
     }
 
     /// Sets the prefix of the error message.
     #[must_use]
-    pub fn doing(mut self, what: String) -> Self {
-        self.doing = Some(what);
+    pub fn context(mut self, context: String) -> Self {
+        self.context = Some(context);
         self
     }
 
     /// Sets the error policy.
     #[must_use]
-    pub fn if_failed(mut self, what: IfFailed) -> Self {
-        self.if_failed = what;
+    pub fn on_error(mut self, policy: OnError) -> Self {
+        self.on_error = policy;
         self
     }
 }
@@ -288,17 +288,17 @@ impl Step {
 /// The reason for a write. Its snake_case name appears in logs and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
-pub enum Why {
+pub enum Reason {
     /// No ControllerRevision stores the template.
     RevisionMissing,
     /// A rollout has completed, so older ControllerRevisions are deleted.
     RevisionObsolete,
     /// The leader workload does not exist.
-    LeaderSetMissing,
+    LeaderWorkloadMissing,
     /// The leader workload differs from the desired state.
-    LeaderSetDiffers,
+    LeaderWorkloadDiffers,
     /// The leader workload has no controller and is to be adopted.
-    LeaderSetOrphaned,
+    LeaderWorkloadOrphaned,
     /// The following writes are safe only if the cached owner is current.
     OwnerCheck,
     /// An orphaned child is adopted.
@@ -306,14 +306,14 @@ pub enum Why {
     /// An orphaned child cannot be reused and is deleted.
     OrphanObsolete,
     /// A worker StatefulSet has a retention policy or metadata that must not be inherited.
-    WorkerSetDiffers,
+    WorkerStsDiffers,
     /// The metadata of a PersistentVolumeClaim does not match the retention policy.
     ClaimDiffers,
     /// The group of a PersistentVolumeClaim was scaled down under `whenScaled: Delete`.
     ClaimScaledDown,
     /// The template matches an earlier revision. A check distinguishes a rollback from a stale
     /// cache.
-    TemplateReturned,
+    TemplateReverted,
     /// A new template is checked before it is rolled out.
     TemplateChanged,
     /// A headless Service does not exist.
@@ -321,13 +321,13 @@ pub enum Why {
     /// The selector or `publishNotReadyAddresses` of a headless Service was edited.
     ServiceDiffers,
     /// A group has no worker StatefulSet.
-    WorkerSetMissing,
+    WorkerStsMissing,
     /// All workers of a group exist, and their UIDs are recorded on the leader.
     WorkersRecorded,
     /// A pod of the group failed.
     GroupFailed,
     /// A Hash leader is in a terminal phase, and its ReplicaSet does not delete such pods.
-    LeaderOver,
+    LeaderTerminated,
     /// The group has exhausted `maxGroupRestarts`.
     BudgetExhausted,
     /// The group failed and is recreated after the restart backoff.
@@ -339,9 +339,9 @@ pub enum Why {
     /// The restart counts of deleted groups or revisions are removed.
     CountsObsolete,
     /// A replacement Hash group inherits the restart count of a deleted group.
-    CountHandedOver,
+    CountInherited,
     /// The scheduling gate of a leader is removed.
-    GateLifted,
+    GateRemoved,
     /// The workers of a group became ready, or no longer are.
     GroupReadyDiffers,
     /// The workers of a ready group appear unready, which is checked against the API server.
@@ -361,7 +361,7 @@ pub enum Why {
     /// An existing child LeaderWorkerSet is adopted for its role.
     ChildAdopted,
     /// The DisaggregatedSet lacks the annotation with its revision hash version.
-    SetUnmarked,
+    HashVersionMissing,
     /// An externally scaled role has no scaler.
     ScalerMissing,
     /// The role of a scaler is no longer scaled externally.
@@ -381,10 +381,10 @@ pub enum Why {
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
     /// A rollout replaces an old group that the StatefulSet controller would not reach.
-    GroupInTheWay,
+    GroupBlocksRollout,
 }
 
-impl Why {
+impl Reason {
     /// Returns the value for logs and metric labels.
     pub fn as_str(self) -> &'static str {
         self.into()
@@ -397,22 +397,22 @@ pub struct Plan {
     /// Writes, in order.
     pub steps: Vec<Step>,
     /// Events that depend on no write.
-    pub notices: Vec<Notice>,
+    pub events: Vec<Event>,
     /// The delay until the next reconcile, unless a trigger arrives first.
-    pub wake_after: Option<Duration>,
+    pub requeue_after: Option<Duration>,
     /// Errors found during planning. The first one is reported as the reconcile error.
     pub errors: Vec<PlanError>,
     /// Log messages about input that was ignored.
-    pub remarks: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 impl Plan {
     /// Returns whether the plan has no steps, events, errors or warnings.
     pub fn is_idle(&self) -> bool {
         self.steps.is_empty()
-            && self.notices.is_empty()
+            && self.events.is_empty()
             && self.errors.is_empty()
-            && self.remarks.is_empty()
+            && self.warnings.is_empty()
     }
 }
 

@@ -27,7 +27,7 @@ use lws_api::names::label;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::model::{Kind, Lws, Meta, Pairs, is_tool_key};
+use crate::model::{CompactMap, Kind, Lws, Meta, is_tool_key};
 use crate::plan::ownership::controller_reference;
 
 /// Labels, annotations or an equality selector.
@@ -96,7 +96,7 @@ pub(crate) fn owned_metadata(
 
 /// Copies labels or annotations of a LeaderWorkerSet and applies `overrides`. Keys of deployment
 /// tools are skipped, because those tools would treat the copy as theirs and prune it.
-fn inherit(source: &Pairs, overrides: StringMap) -> StringMap {
+fn inherit(source: &CompactMap, overrides: StringMap) -> StringMap {
     let mut map = string_map(source.iter().filter(|(key, _)| !is_tool_key(key)));
     map.extend(overrides);
     map

@@ -13,13 +13,14 @@ mod provider;
 mod snapshot;
 pub(crate) mod volcano;
 
-pub use self::error::{Fault, Reason};
+pub use self::error::{SchedulingError, SchedulingReason};
 pub(crate) use self::native::names::{
-    INCARNATION_LENGTH, Part, carried, incarnation, pod_group_name, workload_name,
+    INCARNATION_LENGTH, PodGroupScope, pod_group_name, split_incarnation, worker_annotation,
+    workload_name,
 };
 pub use self::native::parent::Parent;
-pub(crate) use self::native::parent::Source;
-pub(crate) use self::native::pod_groups::WantedGroup;
+pub(crate) use self::native::parent::TemplateSource;
+pub(crate) use self::native::pod_groups::DesiredPodGroup;
 pub use self::native::templates::Template;
-pub(crate) use self::plan::{Clearance, GroupInput, LwsInput, Ordinals};
-pub use self::snapshot::Gangs;
+pub(crate) use self::plan::{GangReadiness, GroupInput, LwsInput, Ordinals};
+pub use self::snapshot::GangSnapshot;

@@ -2,13 +2,13 @@
 
 use anyhow::{Context, Result, ensure};
 use lws_core::admission::{disaggregatedset, lws};
-use lws_core::model::{Environment, ErrorList, FieldError};
+use lws_core::model::{Capabilities, ErrorList, FieldError};
 use serde_json::{Value, json};
 
 use crate::controllers;
 use crate::webhook::{NAMESPACE, admit, environments, parse, patched};
 
-type Validator = fn(&Value, Option<&Value>, &Environment) -> ErrorList;
+type Validator = fn(&Value, Option<&Value>, &Capabilities) -> ErrorList;
 
 /// Admits a pod.
 pub(crate) fn pod(bytes: &[u8]) -> Result<()> {

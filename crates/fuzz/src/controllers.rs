@@ -13,7 +13,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::FIELD_MANAGER;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::admission::pod::Denial;
-use lws_core::model::Environment;
+use lws_core::model::Capabilities;
 use lws_core::model::decode::Lenient;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::Failure;
@@ -52,7 +52,7 @@ pub(crate) fn stored(bytes: &[u8]) -> Result<()> {
 /// have no errors and pods must be admitted.
 pub(crate) fn run(
     objects: &[Value],
-    environment: Environment,
+    environment: Capabilities,
     passed_admission: bool,
 ) -> Result<()> {
     let mut store = Store::new(direct::NOW);
@@ -73,7 +73,7 @@ pub(crate) fn run(
         new_workloads: Vec::new(),
     };
     let mut runtime = direct::runtime();
-    runtime.cache_mut().set_environment(environment);
+    runtime.cache_mut().set_capabilities(environment);
     let mut version = 0;
     for _ in 0..ROUNDS {
         if version == harness.store.version() {
@@ -107,13 +107,13 @@ struct Harness {
 impl Harness {
     fn reconcile_all(&mut self, runtime: &Runtime) -> Result<()> {
         self.creates = 0;
-        let keys = runtime.cache().all();
+        let keys = runtime.cache().all_keys();
         let max_steps = MAX_STEPS + 2 * self.store.all().count();
         // Children come first, so that their parents do not exhaust the quota.
         for (controller, keys) in [
             (Controller::Group, keys.groups),
-            (Controller::LeaderWorkerSet, keys.sets),
-            (Controller::DisaggregatedSet, keys.disaggregated_sets),
+            (Controller::LeaderWorkerSet, keys.lws),
+            (Controller::DisaggregatedSet, keys.ds),
         ] {
             for key in keys {
                 let Some(reconcile) =

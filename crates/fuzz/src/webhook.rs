@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use json_patch::Patch;
 use lws_api::names::label;
 use lws_core::admission::pod;
-use lws_core::model::{Environment, SchedulerProvider, ServedKinds, decode};
+use lws_core::model::{Capabilities, SchedulerProvider, ServedKinds, decode};
 use serde_json::{Value, json};
 
 /// The namespace of all requests.
@@ -14,8 +14,8 @@ pub(crate) const NAMESPACE: &str = "default";
 const MAX_PATCH_BYTES: usize = 8 << 20;
 
 /// Returns the configurations without a gang scheduler and with each provider.
-pub(crate) fn environments() -> [Environment; 3] {
-    let with = |provider, workload| Environment {
+pub(crate) fn environments() -> [Capabilities; 3] {
+    let with = |provider, workload| Capabilities {
         workload_aware_scheduling: true,
         scheduler_provider: Some(provider),
         served: ServedKinds {
@@ -24,14 +24,14 @@ pub(crate) fn environments() -> [Environment; 3] {
         },
     };
     [
-        Environment::default(),
+        Capabilities::default(),
         with(SchedulerProvider::Kubernetes, true),
         with(SchedulerProvider::Volcano, false),
     ]
 }
 
 /// Returns the mutated pod or the denial. Checks that the mutation is idempotent.
-pub(crate) fn admit(pod: &Value, environment: &Environment) -> Result<Result<Value, pod::Denial>> {
+pub(crate) fn admit(pod: &Value, environment: &Capabilities) -> Result<Result<Value, pod::Denial>> {
     let mutate = |pod| {
         let request = pod::Request {
             pod,

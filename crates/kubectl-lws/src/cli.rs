@@ -8,7 +8,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::cluster::Connection;
-use crate::output::{self, Paint};
+use crate::output::{self, Colors};
 use crate::{completion, doctor, preview, recover, rollout, status, validate};
 
 const EXAMPLES: &str = "Examples:
@@ -59,54 +59,57 @@ struct Completion {
 }
 
 /// Runs a command line, whose first item is the binary name, and returns the exit code.
-pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let words: Vec<OsString> = words.into_iter().collect();
-    let outcome = if words.first().is_some_and(|name| completion::is_asked(name)) {
-        complete(words)
+pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
+    let args: Vec<OsString> = args.into_iter().collect();
+    let outcome = if args
+        .first()
+        .is_some_and(|name| completion::is_requested(name))
+    {
+        complete(args)
     } else {
-        match Arguments::try_parse_from(words) {
-            Ok(arguments) => perform(arguments),
-            Err(error) => return refuse(&error),
+        match Arguments::try_parse_from(args) {
+            Ok(arguments) => execute(arguments),
+            Err(error) => return print_usage(&error),
         }
     };
     match outcome {
         Ok(code) => code,
         Err(error) => {
-            output::complain(&format!("error: {}", told(&error)));
+            output::print_stderr(&format!("error: {}", format_error(&error)));
             ExitCode::FAILURE
         }
     }
 }
 
 /// Formats an error and its causes without repetitions. Shows only the message of an API error.
-fn told(error: &anyhow::Error) -> String {
-    let mut words = String::new();
+fn format_error(error: &anyhow::Error) -> String {
+    let mut message = String::new();
     for cause in error.chain() {
-        let answer = match cause.downcast_ref() {
+        let api_message = match cause.downcast_ref() {
             Some(kube::Error::Api(status)) => Some(status.message.clone()),
             _ => None,
         };
-        let is_last = answer.is_some();
-        let cause = answer.unwrap_or_else(|| cause.to_string());
-        if words.is_empty() {
-            words = cause;
-        } else if !words.contains(&cause) {
-            words = format!("{words}: {cause}");
+        let is_last = api_message.is_some();
+        let cause = api_message.unwrap_or_else(|| cause.to_string());
+        if message.is_empty() {
+            message = cause;
+        } else if !message.contains(&cause) {
+            message = format!("{message}: {cause}");
         }
         if is_last {
             break;
         }
     }
-    words
+    message
 }
 
-fn complete(words: Vec<OsString>) -> Result<ExitCode> {
-    output::print(&completion::lines(Arguments::command(), words)?)?;
+fn complete(args: Vec<OsString>) -> Result<ExitCode> {
+    output::print(&completion::lines(Arguments::command(), args)?)?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// Prints help or a usage error. Like kubectl, exits with 1 where clap would exit with 2.
-fn refuse(error: &clap::Error) -> ExitCode {
+fn print_usage(error: &clap::Error) -> ExitCode {
     // A closed stdout, as in `--help | head`, is not an error.
     let _ = error.print();
     if error.use_stderr() {
@@ -117,19 +120,19 @@ fn refuse(error: &clap::Error) -> ExitCode {
 }
 
 #[tokio::main]
-async fn perform(arguments: Arguments) -> Result<ExitCode> {
+async fn execute(arguments: Arguments) -> Result<ExitCode> {
     let Arguments {
         connection,
         command,
     } = arguments;
-    let paint = Paint::of_stdout();
+    let colors = Colors::detect();
     match command {
-        Command::Status(arguments) => status::run(&connection, &arguments, paint).await,
+        Command::Status(arguments) => status::run(&connection, &arguments, colors).await,
         Command::Rollout(command) => rollout::run(&connection, &command).await,
-        Command::Preview(arguments) => preview::run(&connection, &arguments, paint).await,
+        Command::Preview(arguments) => preview::run(&connection, &arguments, colors).await,
         Command::Recover(arguments) => recover::run(&connection, &arguments).await,
         Command::Validate(arguments) => validate::run(&arguments),
-        Command::Doctor(arguments) => doctor::run(&connection, &arguments, paint).await,
+        Command::Doctor(arguments) => doctor::run(&connection, &arguments, colors).await,
         Command::Completion(Completion { shell }) => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), "kubectl-lws", &mut script);
@@ -189,11 +192,11 @@ mod tests {
 
     #[test]
     fn completion_follows_the_kubectl_protocol() {
-        let lines = |words: &str| {
-            let words = ["kubectl_complete-lws"].into_iter().chain(words.split(' '));
-            completion::lines(Arguments::command(), words.map(OsString::from).collect()).unwrap()
+        let lines = |args: &str| {
+            let args = ["kubectl_complete-lws"].into_iter().chain(args.split(' '));
+            completion::lines(Arguments::command(), args.map(OsString::from).collect()).unwrap()
         };
-        for (words, line) in [
+        for (args, line) in [
             (
                 "roll",
                 "rollout\tFollow, restart, pause and resume rollouts\n",
@@ -205,7 +208,7 @@ mod tests {
             ("validate ", ":4\n"),
             ("nothing", ":4\n"),
         ] {
-            assert!(lines(words).starts_with(line), "{words}: {}", lines(words));
+            assert!(lines(args).starts_with(line), "{args}: {}", lines(args));
         }
     }
 
@@ -213,7 +216,7 @@ mod tests {
     fn error_lists_each_cause_once() {
         let error = anyhow::anyhow!("no file").context("cannot read x: no file");
         let error = error.context("no cluster");
-        assert_eq!(told(&error), "no cluster: cannot read x: no file");
+        assert_eq!(format_error(&error), "no cluster: cannot read x: no file");
     }
 
     #[test]
@@ -221,7 +224,7 @@ mod tests {
         let status = kube::core::Status::failure("sets \"x\" not found", "NotFound");
         let error = anyhow::Error::new(kube::Error::Api(status.boxed()));
         let error = error.context("cannot read x");
-        assert_eq!(told(&error), "cannot read x: sets \"x\" not found");
+        assert_eq!(format_error(&error), "cannot read x: sets \"x\" not found");
     }
 
     #[test]
@@ -256,7 +259,7 @@ mod tests {
         found.extend(
             ["docs", "examples"]
                 .iter()
-                .flat_map(|folder| crate::examples::files(&root.join(folder), "md")),
+                .flat_map(|dir| crate::examples::files(&root.join(dir), "md")),
         );
         let mut checked = 0;
         for page in found {

@@ -89,12 +89,12 @@ pub enum Kind {
 
 /// A `NAME` or `KIND/NAME` argument. The kind defaults to LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
+pub struct ObjectName {
     pub kind: Kind,
     pub name: String,
 }
 
-impl FromStr for Named {
+impl FromStr for ObjectName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -114,9 +114,9 @@ impl FromStr for Named {
     }
 }
 
-impl Named {
+impl ObjectName {
     /// Formats the name as a command-line argument.
-    pub fn word(&self) -> String {
+    pub fn to_arg(&self) -> String {
         match self.kind {
             Kind::LeaderWorkerSet => self.name.clone(),
             Kind::DisaggregatedSet => format!("ds/{}", self.name),
@@ -124,9 +124,9 @@ impl Named {
     }
 }
 
-impl fmt::Display for Named {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(to, "{} {}", self.kind, self.name)
+impl fmt::Display for ObjectName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind, self.name)
     }
 }
 
@@ -145,13 +145,13 @@ mod tests {
             ("disaggregatedset/llm", Kind::DisaggregatedSet, "llm"),
         ] {
             let name = name.to_owned();
-            assert_eq!(text.parse(), Ok(Named { kind, name }), "{text}");
+            assert_eq!(text.parse(), Ok(ObjectName { kind, name }), "{text}");
         }
         for text in ["llm", "ds/llm"] {
-            assert_eq!(text.parse::<Named>().unwrap().word(), text);
+            assert_eq!(text.parse::<ObjectName>().unwrap().to_arg(), text);
         }
         for text in ["pod/llm", "", "lws/"] {
-            assert!(text.parse::<Named>().is_err(), "{text}");
+            assert!(text.parse::<ObjectName>().is_err(), "{text}");
         }
     }
 }

@@ -24,23 +24,23 @@ use crate::cluster::{Cluster, Connection};
 
 const NAME: &str = "kubectl_complete-lws";
 /// Keeps an unreachable cluster from freezing the shell.
-const PATIENCE: Duration = Duration::from_secs(2);
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns whether the binary was invoked through the completion symlink.
-pub fn is_asked(program: &OsStr) -> bool {
+pub fn is_requested(program: &OsStr) -> bool {
     Path::new(program).file_stem() == Some(OsStr::new(NAME))
 }
 
 /// Returns one line per candidate for the last argument, followed by a Cobra directive.
-pub fn lines(command: Command, words: Vec<OsString>) -> Result<String> {
-    let connection = typed(command.clone(), &words);
-    let last = words.len().saturating_sub(1);
-    let folder = std::env::current_dir().ok();
+pub fn lines(command: Command, args: Vec<OsString>) -> Result<String> {
+    let connection = parse_connection(command.clone(), &args);
+    let last = args.len().saturating_sub(1);
+    let dir = std::env::current_dir().ok();
     let mut command = with_names(command, &connection);
     // Like kubectl, offer flags only after a dash.
     let is_flag = |word: &OsStr| word.to_string_lossy().starts_with('-');
-    let begins_flag = words.last().is_some_and(|word| is_flag(word));
-    let mut found = clap_complete::engine::complete(&mut command, words, last, folder.as_deref())?;
+    let begins_flag = args.last().is_some_and(|word| is_flag(word));
+    let mut found = clap_complete::engine::complete(&mut command, args, last, dir.as_deref())?;
     found.retain(|candidate| begins_flag || !is_flag(candidate.get_value()));
     let mut text = String::new();
     for candidate in found.iter().filter(|candidate| !candidate.is_hide_set()) {
@@ -57,8 +57,8 @@ pub fn lines(command: Command, words: Vec<OsString>) -> Result<String> {
 }
 
 /// Extracts the connection flags from an incomplete command line.
-fn typed(command: Command, words: &[OsString]) -> Connection {
-    let matches = command.ignore_errors(true).try_get_matches_from(words);
+fn parse_connection(command: Command, args: &[OsString]) -> Connection {
+    let matches = command.ignore_errors(true).try_get_matches_from(args);
     matches
         .and_then(|matches| Connection::from_arg_matches(&matches))
         .unwrap_or_default()
@@ -84,11 +84,11 @@ fn sets(connection: &Connection) -> Vec<CompletionCandidate> {
     let sets = names::<LeaderWorkerSet>(connection, |cluster| {
         Api::namespaced(cluster.client, &cluster.namespace)
     });
-    let with_roles = names::<DisaggregatedSet>(connection, |cluster| {
+    let ds_names = names::<DisaggregatedSet>(connection, |cluster| {
         Api::namespaced(cluster.client, &cluster.namespace)
     });
-    let with_roles = with_roles.iter().map(|name| format!("ds/{name}"));
-    let all = sets.into_iter().chain(with_roles);
+    let ds_names = ds_names.iter().map(|name| format!("ds/{name}"));
+    let all = sets.into_iter().chain(ds_names);
     all.map(CompletionCandidate::new).collect()
 }
 
@@ -117,7 +117,7 @@ where
         let objects = api(cluster).list(&ListParams::default()).await?;
         anyhow::Ok(objects.items)
     };
-    let listed = tokio::time::timeout(PATIENCE, listed).await;
+    let listed = tokio::time::timeout(LIST_TIMEOUT, listed).await;
     let objects = listed.into_iter().flatten().flatten();
     objects.map(|object| object.name_any()).collect()
 }

@@ -15,9 +15,9 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use self::checks::{Check, Verdict};
+use self::checks::{Check, CheckStatus};
 use crate::cluster::Connection;
-use crate::output::{self, Cell, Format, Paint, Table, Tone};
+use crate::output::{self, Cell, Colors, Format, Style, Table};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws doctor
@@ -39,15 +39,21 @@ pub struct Arguments {
 }
 
 /// Runs the command.
-pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<ExitCode> {
+pub async fn run(
+    connection: &Connection,
+    arguments: &Arguments,
+    colors: Colors,
+) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
-    let facts = facts::gather(&cluster, &arguments.system_namespace).await;
-    let mut checks = checks::checks(&facts);
+    let installation = facts::gather(&cluster, &arguments.system_namespace).await;
+    let mut checks = checks::checks(&installation);
     checks.extend(watches::checks(&cluster, &arguments.system_namespace).await);
     checks.extend(stored::checks(&cluster).await);
-    let text = output::format(&checks, arguments.output, || render(&checks, paint))?;
+    let text = output::format(&checks, arguments.output, || render(&checks, colors))?;
     output::print(&text)?;
-    let is_broken = checks.iter().any(|check| check.verdict == Verdict::Broken);
+    let is_broken = checks
+        .iter()
+        .any(|check| check.verdict == CheckStatus::Broken);
     Ok(if is_broken {
         ExitCode::FAILURE
     } else {
@@ -55,23 +61,23 @@ pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -
     })
 }
 
-fn render(checks: &[Check], paint: Paint) -> String {
+fn render(checks: &[Check], colors: Colors) -> String {
     let mut table = Table::new(&["CHECK", "STATUS", "DETAILS"]);
     for check in checks {
-        let tone = match check.verdict {
-            Verdict::Good => Tone::Good,
-            Verdict::Doubtful => Tone::Busy,
-            Verdict::Broken => Tone::Bad,
-            Verdict::Unknown => Tone::Plain,
+        let style = match check.verdict {
+            CheckStatus::Good => Style::Success,
+            CheckStatus::Doubtful => Style::Warning,
+            CheckStatus::Broken => Style::Error,
+            CheckStatus::Unknown => Style::Plain,
         };
         table.row(vec![
             check.area.into(),
-            Cell::toned(tone, check.verdict.to_string()),
+            Cell::styled(style, check.verdict.to_string()),
             check.found.as_str().into(),
         ]);
         if let Some(advice) = &check.advice {
-            table.text(Tone::Plain, format!("  -> {advice}"));
+            table.text(Style::Plain, format!("  -> {advice}"));
         }
     }
-    table.render(paint)
+    table.render(colors)
 }

@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 
 use crate::cluster::Kind;
 use crate::manifest::{self, Manifest};
-use crate::validate::{self, Assumed, Provider};
+use crate::validate::{self, AssumedConfig, Provider};
 
 const NAMESPACE: &str = "demo";
 
 /// Recursively lists the files with the extension `suffix`.
-pub fn files(folder: &Path, suffix: &str) -> Vec<PathBuf> {
+pub fn files(dir: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             found.extend(files(&path, suffix));
@@ -40,21 +40,20 @@ fn examples_are_valid() {
     let files = files(&examples(), "yaml");
     assert!(files.len() >= 15, "{files:?}");
     // The gang examples assume the configuration from docs/concepts/gang-scheduling.md.
-    let gangs = Assumed {
+    let gangs = AssumedConfig {
         scheduler_provider: Some(Provider::Kubernetes),
     };
     for file in files {
         let has_gangs = file.starts_with(examples().join("gang"));
-        let assumed = if has_gangs { gangs } else { Assumed::default() };
+        let assumed = if has_gangs {
+            gangs
+        } else {
+            AssumedConfig::default()
+        };
         for manifest in manifest::read(std::slice::from_ref(&file)).unwrap() {
-            let judgement = validate::judge(&manifest, None, assumed).unwrap();
-            assert_eq!(judgement.denial, None, "{}", file.display());
-            assert_eq!(
-                judgement.warnings,
-                Vec::<String>::new(),
-                "{}",
-                file.display()
-            );
+            let result = validate::validate(&manifest, None, assumed).unwrap();
+            assert_eq!(result.denial, None, "{}", file.display());
+            assert_eq!(result.warnings, Vec::<String>::new(), "{}", file.display());
         }
     }
 }
@@ -67,7 +66,7 @@ fn first_group(manifest: &Manifest) -> Vec<Value> {
             json!({"example.com/rack": "r1", "cloud.google.com/gke-nodepool": "p1"});
         cluster.apply(&node).unwrap();
     }
-    let mut lws = validate::complete(manifest);
+    let mut lws = validate::with_defaults(manifest);
     lws["metadata"]["namespace"] = json!(NAMESPACE);
     lws["spec"]["replicas"] = json!(1);
     cluster.apply(&lws).unwrap();
@@ -78,13 +77,11 @@ fn first_group(manifest: &Manifest) -> Vec<Value> {
 /// Returns the first container's command line, with variables expanded as by the kubelet.
 fn command(pod: &Value) -> String {
     let container = &pod["spec"]["containers"][0];
-    let words = ["command", "args"]
+    let args = ["command", "args"]
         .into_iter()
         .flat_map(|list| container[list].as_array().cloned().unwrap_or_default());
-    let words: Vec<String> = words
-        .map(|word| word.as_str().unwrap().to_owned())
-        .collect();
-    let mut line = words.join(" ");
+    let args: Vec<String> = args.map(|word| word.as_str().unwrap().to_owned()).collect();
+    let mut line = args.join(" ");
     for (name, value) in variables(pod) {
         line = line.replace(&format!("$({name})"), &value);
     }
@@ -126,17 +123,17 @@ fn variables(pod: &Value) -> BTreeMap<String, String> {
 
 fn example(file: &str) -> Vec<Value> {
     let manifests = manifest::read(&[examples().join(file)]).unwrap();
-    let set = manifests
+    let lws = manifests
         .iter()
         .find(|manifest| manifest.kind == Kind::LeaderWorkerSet)
         .unwrap();
-    first_group(set)
+    first_group(lws)
 }
 
 /// Each case lists, per pod of the first group, substrings of its command line.
 #[test]
 fn launch_commands_get_rank_size_and_leader_address() {
-    let rows: [(&str, &[&[&str]]); 6] = [
+    let cases: [(&str, &[&[&str]]); 6] = [
         (
             "vllm/gpu.yaml",
             &[
@@ -203,7 +200,7 @@ fn launch_commands_get_rank_size_and_leader_address() {
             ],
         ),
     ];
-    for (file, expected) in rows {
+    for (file, expected) in cases {
         let pods = example(file);
         assert_eq!(pods.len(), expected.len(), "{file}");
         for (pod, parts) in pods.iter().zip(expected) {

@@ -20,14 +20,14 @@ pub struct Manifest {
 
 impl Manifest {
     pub fn name(&self) -> &str {
-        self.text("/metadata/name")
+        self.str_at("/metadata/name")
     }
 
     pub fn namespace(&self) -> Option<&str> {
-        Some(self.text("/metadata/namespace")).filter(|name| !name.is_empty())
+        Some(self.str_at("/metadata/namespace")).filter(|name| !name.is_empty())
     }
 
-    fn text(&self, pointer: &str) -> &str {
+    fn str_at(&self, pointer: &str) -> &str {
         let value = self.object.pointer(pointer);
         value.and_then(Value::as_str).unwrap_or_default()
     }
@@ -65,8 +65,8 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = fs::read_dir(path)?.map(|entry| Ok(entry?.path()));
     let mut files = entries.collect::<io::Result<Vec<_>>>()?;
     files.retain(|file| {
-        let ending = file.extension().and_then(OsStr::to_str);
-        matches!(ending, Some("json" | "yaml" | "yml"))
+        let extension = file.extension().and_then(OsStr::to_str);
+        matches!(extension, Some("json" | "yaml" | "yml"))
     });
     files.sort();
     Ok(files)
@@ -98,7 +98,10 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
         let items = document.get_mut("items").and_then(Value::as_array_mut);
         items.map(std::mem::take).unwrap_or_else(|| vec![document])
     });
-    objects.map(ours).filter_map(Result::transpose).collect()
+    objects
+        .map(to_manifest)
+        .filter_map(Result::transpose)
+        .collect()
 }
 
 /// Turns whole numbers such as `2.0` and `1e3` into integers, as kubectl sends them.
@@ -118,10 +121,10 @@ fn normalize_numbers(value: &mut Value) {
     }
 }
 
-fn ours(object: Value) -> Result<Option<Manifest>> {
-    let text = |member: &str| {
+fn to_manifest(object: Value) -> Result<Option<Manifest>> {
+    let text = |field_name: &str| {
         object
-            .get(member)
+            .get(field_name)
             .and_then(Value::as_str)
             .unwrap_or_default()
     };

@@ -29,7 +29,7 @@ where
 /// Returns the object, and warns if it has undecodable fields.
 pub fn with_warning<K: Resource<DynamicType = ()>>(decoded: Lenient<K>) -> K {
     if !decoded.errors.is_empty() {
-        output::complain(&format!(
+        output::print_stderr(&format!(
             "warning: {}",
             describe_errors(&K::kind(&()), &decoded)
         ));
@@ -59,6 +59,8 @@ pub fn describe_errors<K: Resource>(kind: &str, decoded: &Lenient<K>) -> String 
 
 /// Returns the pods that are members of `lws`, out of those that have its name label.
 pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
-    retain_members(&lws.clone().into(), &mut pods, |pod| Meta::ours(pod.meta()));
+    retain_members(&lws.clone().into(), &mut pods, |pod| {
+        Meta::filtered(pod.meta())
+    });
     pods
 }

@@ -9,7 +9,7 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 /// Length to which group keys and revision hashes are abbreviated.
-pub const SHORT_KEY: usize = 8;
+pub const SHORT_KEY_LEN: usize = 8;
 
 /// The value of `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -25,36 +25,36 @@ pub enum Format {
 
 /// The color setting of the output.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Paint {
-    is_on: bool,
+pub struct Colors {
+    enabled: bool,
 }
 
 /// The meaning of a piece of output, which selects its color.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tone {
-    Good,
-    Busy,
-    Bad,
+pub enum Style {
+    Success,
+    Warning,
+    Error,
     Plain,
 }
 
-impl Paint {
+impl Colors {
     /// Detects color support from the terminal, `TERM`, `NO_COLOR` and `CLICOLOR_FORCE`.
-    pub fn of_stdout() -> Self {
+    pub fn detect() -> Self {
         Self {
-            is_on: AutoStream::choice(&std::io::stdout()) != ColorChoice::Never,
+            enabled: AutoStream::choice(&std::io::stdout()) != ColorChoice::Never,
         }
     }
 
     /// Wraps `text` in the escape codes of a color, if colors are enabled.
-    pub fn paint(self, tone: Tone, text: &str) -> String {
+    pub fn paint(self, tone: Style, text: &str) -> String {
         let style = match tone {
-            Tone::Good => AnsiColor::Green.on_default(),
-            Tone::Busy => AnsiColor::Yellow.on_default(),
-            Tone::Bad => AnsiColor::Red.on_default(),
-            Tone::Plain => return text.to_owned(),
+            Style::Success => AnsiColor::Green.on_default(),
+            Style::Warning => AnsiColor::Yellow.on_default(),
+            Style::Error => AnsiColor::Red.on_default(),
+            Style::Plain => return text.to_owned(),
         };
-        if self.is_on && !text.is_empty() {
+        if self.enabled && !text.is_empty() {
             format!("{style}{text}{style:#}")
         } else {
             text.to_owned()
@@ -64,23 +64,23 @@ impl Paint {
 
 /// A cell of a table.
 #[derive(Clone, Debug)]
-pub struct Cell(String, Tone);
+pub struct Cell(String, Style);
 
 impl Cell {
-    pub fn toned(tone: Tone, text: impl Into<String>) -> Self {
-        Self(text.into(), tone)
+    pub fn styled(style: Style, text: impl Into<String>) -> Self {
+        Self(text.into(), style)
     }
 }
 
 impl From<&str> for Cell {
     fn from(text: &str) -> Self {
-        Self(text.to_owned(), Tone::Plain)
+        Self(text.to_owned(), Style::Plain)
     }
 }
 
 impl From<String> for Cell {
     fn from(text: String) -> Self {
-        Self(text, Tone::Plain)
+        Self(text, Style::Plain)
     }
 }
 
@@ -93,7 +93,7 @@ pub struct Table {
 #[derive(Debug)]
 enum Line {
     Row(Vec<Cell>),
-    Text(Tone, String),
+    Text(Style, String),
 }
 
 impl Table {
@@ -109,18 +109,18 @@ impl Table {
     }
 
     /// Adds a line that spans all columns.
-    pub fn text(&mut self, tone: Tone, text: impl Into<String>) {
-        self.lines.push(Line::Text(tone, text.into()));
+    pub fn text(&mut self, style: Style, text: impl Into<String>) {
+        self.lines.push(Line::Text(style, text.into()));
     }
 
     /// Renders the table with three spaces between columns, like kubectl.
-    pub fn render(&self, paint: Paint) -> String {
+    pub fn render(&self, colors: Colors) -> String {
         let widths = self.widths();
         let mut text = String::new();
         for line in &self.lines {
             match line {
-                Line::Row(cells) => text.push_str(&render_row(cells, &widths, paint)),
-                Line::Text(tone, line) => text.push_str(&paint.paint(*tone, line)),
+                Line::Row(cells) => text.push_str(&render_row(cells, &widths, colors)),
+                Line::Text(style, line) => text.push_str(&colors.paint(*style, line)),
             }
             text.push('\n');
         }
@@ -140,14 +140,14 @@ impl Table {
     }
 }
 
-fn render_row(cells: &[Cell], widths: &[usize], paint: Paint) -> String {
+fn render_row(cells: &[Cell], widths: &[usize], colors: Colors) -> String {
     let mut row = String::new();
     let last = cells.len().saturating_sub(1);
-    for (at, (Cell(text, tone), width)) in cells.iter().zip(widths).enumerate() {
-        row.push_str(&paint.paint(*tone, text));
-        if at < last {
-            let blanks = width.saturating_sub(text.chars().count()) + 3;
-            row.extend(std::iter::repeat_n(' ', blanks));
+    for (position, (Cell(text, style), width)) in cells.iter().zip(widths).enumerate() {
+        row.push_str(&colors.paint(*style, text));
+        if position < last {
+            let padding = width.saturating_sub(text.chars().count()) + 3;
+            row.extend(std::iter::repeat_n(' ', padding));
         }
     }
     row.trim_end().to_owned()
@@ -176,7 +176,7 @@ pub fn print(text: &str) -> Result<()> {
 }
 
 /// Writes a line to stderr. A failure to do so cannot be reported.
-pub fn complain(line: &str) {
+pub fn print_stderr(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
@@ -198,12 +198,12 @@ mod tests {
     #[test]
     fn color_codes_do_not_affect_column_alignment() {
         let mut table = Table::new(&["NAME", "READY"]);
-        table.row(vec!["├─ a".into(), Cell::toned(Tone::Good, "1/1")]);
-        table.text(Tone::Bad, "   why");
+        table.row(vec!["├─ a".into(), Cell::styled(Style::Success, "1/1")]);
+        table.text(Style::Error, "   why");
         table.row(vec!["longer-name".into(), "0/1".into()]);
         let expected = "NAME          READY\n├─ a          1/1\n   why\nlonger-name   0/1\n";
-        assert_eq!(table.render(Paint { is_on: false }), expected);
-        let painted = table.render(Paint { is_on: true });
+        assert_eq!(table.render(Colors { enabled: false }), expected);
+        let painted = table.render(Colors { enabled: true });
         assert!(
             painted.contains("├─ a          \u{1b}[32m1/1\u{1b}[0m\n"),
             "{painted}"

@@ -16,8 +16,8 @@ use anyhow::Result;
 
 use crate::cluster::Connection;
 use crate::manifest;
-use crate::output::{self, Format, Paint};
-use crate::validate::Assumed;
+use crate::output::{self, Colors, Format};
+use crate::validate::AssumedConfig;
 
 const EXAMPLES: &str = "Examples:
   kubectl lws preview -f llm.yaml                     Compare with the live object
@@ -42,14 +42,18 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     #[command(flatten)]
-    assumed: Assumed,
+    assumed: AssumedConfig,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
 }
 
 /// Runs the command.
-pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<ExitCode> {
+pub async fn run(
+    connection: &Connection,
+    arguments: &Arguments,
+    colors: Colors,
+) -> Result<ExitCode> {
     let manifests = manifest::read(&arguments.filename)?;
     let mut reports = Vec::new();
     if arguments.offline || arguments.from.is_some() {
@@ -66,18 +70,18 @@ pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -
     } else {
         let cluster = connection.connect().await?;
         for new in &manifests {
-            let seen = fetch::fetch(&cluster, new).await?;
-            let mut report = report::live(new, &seen)?;
-            if let Ok(object) = &seen.new
+            let state = fetch::fetch(&cluster, new).await?;
+            let mut report = report::live(new, &state)?;
+            if let Ok(object) = &state.new
                 && let Some(rejection) =
                     templates::check(&cluster, new.kind, object, &mut report.warnings).await?
             {
                 // The controller does not roll out a rejected template, so there are no steps.
                 report = report::live(
                     new,
-                    &fetch::Seen {
+                    &fetch::LiveState {
                         new: Err(rejection),
-                        ..seen
+                        ..state
                     },
                 )?;
             }
@@ -85,7 +89,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -
         }
     }
     let text = output::format(&reports, arguments.output, || {
-        render::render(&reports, paint)
+        render::render(&reports, colors)
     })?;
     output::print(&text)?;
     let is_denied = reports.iter().any(|report| report.denial.is_some());

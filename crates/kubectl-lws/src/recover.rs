@@ -13,9 +13,9 @@ use lws_api::names::{annotation, label};
 use lws_core::model::decode::Lenient;
 use serde_json::{Value, json};
 
-use crate::cluster::{Connection, Kind, Named};
+use crate::cluster::{Connection, Kind, ObjectName};
 use crate::objects;
-use crate::output::{self, SHORT_KEY};
+use crate::output::{self, SHORT_KEY_LEN};
 use crate::rollout::patch_params;
 
 /// Arguments of `kubectl lws recover`.
@@ -27,7 +27,7 @@ use crate::rollout::patch_params;
 Recovery resets the restart budget and removes the failed pods, so inspect them first.")]
 pub struct Arguments {
     /// NAME or lws/NAME.
-    name: Named,
+    name: ObjectName,
     /// Group index or key as shown by `kubectl lws status`, or the name of the leader pod.
     group: Option<String>,
 }
@@ -46,12 +46,12 @@ pub fn choose<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod
     let Some(group) = group else {
         return Ok(leaders.iter().filter(is_exhausted).collect());
     };
-    let is_key = group.len() >= SHORT_KEY;
-    let is_meant = |leader: &&Pod| {
+    let is_key = group.len() >= SHORT_KEY_LEN;
+    let is_match = |leader: &&Pod| {
         let index = index(leader);
         leader.name_any() == group || index == group || is_key && index.starts_with(group)
     };
-    let Some(leader) = leaders.iter().find(is_meant) else {
+    let Some(leader) = leaders.iter().find(is_match) else {
         return Err(format!("group {group} not found"));
     };
     if !is_exhausted(&leader) {

@@ -25,7 +25,7 @@ use lws_core::model::decode::Lenient;
 use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Connection, Kind, Named};
+use crate::cluster::{Cluster, Connection, Kind, ObjectName};
 use crate::{objects, output};
 
 /// Field manager of the plugin's writes.
@@ -47,7 +47,7 @@ pub enum Command {
     /// Follow a rollout until it is complete.
     Status {
         /// NAME, lws/NAME or ds/NAME.
-        name: Named,
+        name: ObjectName,
         /// Wait for completion. With --watch=false, print the current status and exit.
         #[arg(
             short, long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set,
@@ -61,7 +61,7 @@ pub enum Command {
     /// Recreate all groups, following the rollout strategy.
     Restart {
         /// NAME, lws/NAME or ds/NAME.
-        name: Named,
+        name: ObjectName,
     },
     /// Stop updating further groups.
     #[command(
@@ -70,7 +70,7 @@ If no rollout is in progress, sets it to replicas, so that the next change creat
     )]
     Pause {
         /// NAME or lws/NAME.
-        name: Named,
+        name: ObjectName,
     },
     /// Resume a paused rollout.
     #[command(after_help = "Examples:
@@ -78,7 +78,7 @@ If no rollout is in progress, sets it to replicas, so that the next change creat
   kubectl lws rollout resume llm --partition 3     Update only groups 3 and above, as a canary")]
     Resume {
         /// NAME or lws/NAME.
-        name: Named,
+        name: ObjectName,
         /// Lowest group index to update.
         #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(i32).range(0..))]
         partition: i32,
@@ -95,80 +95,80 @@ fn duration(text: &str) -> Result<Duration, String> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
     Done(String),
-    Going(String),
+    InProgress(String),
     /// The rollout cannot complete without user action.
     Stalled(String),
 }
 
 /// Returns the failure that the conditions report for the current generation.
-fn failure(set: &impl ResourceExt, conditions: &[Condition]) -> Option<Progress> {
+fn failure(object: &impl ResourceExt, conditions: &[Condition]) -> Option<Progress> {
     let message = |kind| {
         let condition = find_true(conditions, kind)?;
-        let is_current = condition.observed_generation == set.meta().generation;
-        is_current.then(|| format!("{}: {}", set.name_any(), condition.message))
+        let is_current = condition.observed_generation == object.meta().generation;
+        is_current.then(|| format!("{}: {}", object.name_any(), condition.message))
     };
     let retried = message(REPLICA_FAILURE).filter(|_| !is_true(conditions, "Available"));
     message(STALLED)
         .map(Progress::Stalled)
-        .or(retried.map(Progress::Going))
+        .or(retried.map(Progress::InProgress))
 }
 
 /// Derives the rollout state of a LeaderWorkerSet from its status.
-pub fn progress(set: &LeaderWorkerSet) -> Progress {
-    let name = set.name_any();
-    let status = set.status.clone().unwrap_or_default();
-    if let Some(failure) = failure(set, &status.conditions) {
+pub fn progress(object: &LeaderWorkerSet) -> Progress {
+    let name = object.name_any();
+    let status = object.status.clone().unwrap_or_default();
+    if let Some(failure) = failure(object, &status.conditions) {
         return failure;
     }
-    if status.observed_generation < set.metadata.generation.unwrap_or_default() {
-        return Progress::Going(format!(
+    if status.observed_generation < object.metadata.generation.unwrap_or_default() {
+        return Progress::InProgress(format!(
             "Waiting for the controller to observe the update of {name}"
         ));
     }
-    let wanted = set.spec.replicas();
-    let partition = match set.spec.group_identity() {
-        GroupIdentity::Ordinal => set.spec.partition(),
+    let desired = object.spec.replicas();
+    let partition = match object.spec.group_identity() {
+        GroupIdentity::Ordinal => object.spec.partition(),
         GroupIdentity::Hash => 0,
     };
-    let to_update = wanted.saturating_sub(partition).max(0);
+    let to_update = desired.saturating_sub(partition).max(0);
     // Surge groups count as updated, but replace no old group. They remain until the partition is
     // 0.
-    let surge = status.replicas.saturating_sub(wanted).max(0);
+    let surge = status.replicas.saturating_sub(desired).max(0);
     let updated = status.updated_replicas.saturating_sub(surge).max(0);
     let ready = status.ready_replicas;
     if updated < to_update {
         let text = format!(
-            "{updated} of {to_update} groups of {name} are updated, {ready} of {wanted} are ready"
+            "{updated} of {to_update} groups of {name} are updated, {ready} of {desired} are ready"
         );
-        return Progress::Going(text);
+        return Progress::InProgress(text);
     }
     if surge > 0 && partition == 0 {
-        return Progress::Going(format!("{surge} groups of {name} are pending removal"));
+        return Progress::InProgress(format!("{surge} groups of {name} are pending removal"));
     }
-    if ready < wanted || !is_true(&status.conditions, "Available") {
-        return Progress::Going(format!("{ready} of {wanted} groups of {name} are ready"));
+    if ready < desired || !is_true(&status.conditions, "Available") {
+        return Progress::InProgress(format!("{ready} of {desired} groups of {name} are ready"));
     }
     if partition > 0 && is_true(&status.conditions, "UpdateInProgress") {
-        return Progress::Going(format!("{name} is waiting at partition {partition}"));
+        return Progress::InProgress(format!("{name} is waiting at partition {partition}"));
     }
-    let held = match partition {
+    let held_at = match partition {
         0 => String::new(),
-        held => format!(" down to partition {held}"),
+        held_at => format!(" down to partition {held_at}"),
     };
     Progress::Done(format!(
-        "{name} is rolled out{held}: {ready} groups are ready"
+        "{name} is rolled out{held_at}: {ready} groups are ready"
     ))
 }
 
 /// Derives the rollout state of a DisaggregatedSet from its status.
-pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
-    let name = set.name_any();
-    let status = set.status.clone().unwrap_or_default();
-    if let Some(failure) = failure(set, &status.conditions) {
+pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
+    let name = object.name_any();
+    let status = object.status.clone().unwrap_or_default();
+    if let Some(failure) = failure(object, &status.conditions) {
         return failure;
     }
-    if status.observed_generation < set.metadata.generation.unwrap_or_default() {
-        return Progress::Going(format!(
+    if status.observed_generation < object.metadata.generation.unwrap_or_default() {
+        return Progress::InProgress(format!(
             "Waiting for the controller to observe the update of {name}"
         ));
     }
@@ -176,14 +176,14 @@ pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
         .entries()
         .iter()
         .map(|role| {
-            let (updated, ready, wanted) = (
+            let (updated, ready, desired) = (
                 role.updated_replicas,
                 role.ready_replicas,
                 role.desired_replicas
                     .map_or_else(|| "?".to_owned(), |count| count.to_string()),
             );
             format!(
-                "{}: {updated} updated and {ready} ready of {wanted}",
+                "{}: {updated} updated and {ready} ready of {desired}",
                 role.name
             )
         })
@@ -196,7 +196,7 @@ pub fn progress_of_roles(set: &DisaggregatedSet) -> Progress {
     if is_settled && is_true(&status.conditions, "Available") {
         Progress::Done(format!("{name} is rolled out: {roles}"))
     } else {
-        Progress::Going(format!("{name}: {roles}"))
+        Progress::InProgress(format!("{name}: {roles}"))
     }
 }
 
@@ -205,33 +205,40 @@ fn is_true(conditions: &[Condition], kind: &str) -> bool {
 }
 
 /// Returns the partition that pauses the rollout, or the reason why it cannot be paused.
-pub fn pause(set: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32, String> {
-    let name = set.name_any();
-    if set.spec.group_identity() == GroupIdentity::Hash {
+pub fn pause(object: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32, String> {
+    let name = object.name_any();
+    if object.spec.group_identity() == GroupIdentity::Hash {
         return Err(format!(
             "{name} cannot be paused: with groupIdentity Hash there is no partition"
         ));
     }
-    let status = set.status.clone().unwrap_or_default();
-    let own = set.spec.partition();
+    let status = object.status.clone().unwrap_or_default();
+    let spec_partition = object.spec.partition();
     let reached = leaders
-        .and_then(|set| {
+        .and_then(|object| {
             // Under `OnDelete` groups are replaced out of order, so all of them must be held.
-            let rolling = set.spec.update_strategy.as_ref()?.rolling_update.as_ref();
-            rolling.map_or(set.spec.replicas, |rolling| rolling.partition)
+            let rolling = object
+                .spec
+                .update_strategy
+                .as_ref()?
+                .rolling_update
+                .as_ref();
+            rolling.map_or(object.spec.replicas, |rolling| rolling.partition)
         })
         .unwrap_or_default();
     // Until the last leader is ready, a higher partition recreates leaders from the old revision.
-    let revisions = leaders.and_then(|set| set.status.as_ref());
-    let is_finishing = own == 0
+    let revisions = leaders.and_then(|object| object.status.as_ref());
+    let is_finishing = spec_partition == 0
         && revisions.is_some_and(|status| status.current_revision != status.update_revision);
     if !is_true(&status.conditions, "UpdateInProgress") && !is_finishing {
-        let all = set.spec.replicas();
+        let all = object.spec.replicas();
         // Raising the partition above updated groups would recreate them from the old revision when
         // they fail. Surge groups count as updated, so compare with all existing groups.
         let holds_back = status.updated_replicas < all.max(status.replicas);
-        return if own > 0 && (own >= all || holds_back) {
-            Err(format!("{name} is already paused at partition {own}"))
+        return if spec_partition > 0 && (spec_partition >= all || holds_back) {
+            Err(format!(
+                "{name} is already paused at partition {spec_partition}"
+            ))
         } else {
             Ok(all)
         };
@@ -240,37 +247,41 @@ pub fn pause(set: &LeaderWorkerSet, leaders: Option<&StatefulSet>) -> Result<i32
         0 => Err(format!(
             "{name} can no longer be paused: its last groups are being updated"
         )),
-        reached if reached <= own => Err(format!("{name} is already paused at partition {own}")),
+        reached if reached <= spec_partition => Err(format!(
+            "{name} is already paused at partition {spec_partition}"
+        )),
         reached => Ok(reached),
     }
 }
 
 /// Returns `partition` if it is lower than the current one, and an error message otherwise.
-pub fn resume(set: &LeaderWorkerSet, partition: i32) -> Result<i32, String> {
-    let name = set.name_any();
-    if set.spec.group_identity() == GroupIdentity::Hash {
+pub fn resume(object: &LeaderWorkerSet, partition: i32) -> Result<i32, String> {
+    let name = object.name_any();
+    if object.spec.group_identity() == GroupIdentity::Hash {
         return Err(format!(
             "{name} cannot be paused: with groupIdentity Hash there is no partition"
         ));
     }
-    match set.spec.partition() {
+    match object.spec.partition() {
         0 => Err(format!("{name} is not paused")),
-        own if partition >= own => Err(format!("the partition of {name} is already {own}")),
+        spec_partition if partition >= spec_partition => Err(format!(
+            "the partition of {name} is already {spec_partition}"
+        )),
         _ => Ok(partition),
     }
 }
 
-fn partition_patch(set: &LeaderWorkerSet, partition: i32) -> Value {
+fn partition_patch(object: &LeaderWorkerSet, partition: i32) -> Value {
     json!({
-        "metadata": {"uid": set.metadata.uid, "resourceVersion": set.metadata.resource_version},
+        "metadata": {"uid": object.metadata.uid, "resourceVersion": object.metadata.resource_version},
         "spec": {"rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": {"partition": partition}}},
     })
 }
 
 /// Fails if a partition would keep groups from restarting.
-fn ensure_not_paused(set: &LeaderWorkerSet) -> Result<()> {
-    let (name, partition) = (set.name_any(), set.spec.partition());
-    if partition > 0 && set.spec.group_identity() == GroupIdentity::Ordinal {
+fn ensure_not_paused(object: &LeaderWorkerSet) -> Result<()> {
+    let (name, partition) = (object.name_any(), object.spec.partition());
+    if partition > 0 && object.spec.group_identity() == GroupIdentity::Ordinal {
         bail!(
             "it is paused at partition {partition}; run `kubectl lws rollout resume {name}` first"
         );
@@ -279,9 +290,9 @@ fn ensure_not_paused(set: &LeaderWorkerSet) -> Result<()> {
 }
 
 /// Builds a merge patch that sets the restart annotation on the pod templates.
-pub fn restart(set: &LeaderWorkerSet, now: Timestamp) -> Value {
+pub fn restart(object: &LeaderWorkerSet, now: Timestamp) -> Value {
     let template = template_patch(now);
-    let group = match set.spec.leader_worker_template.leader_template {
+    let group = match object.spec.leader_worker_template.leader_template {
         Some(_) => json!({"workerTemplate": template, "leaderTemplate": template}),
         None => json!({"workerTemplate": template}),
     };
@@ -289,13 +300,15 @@ pub fn restart(set: &LeaderWorkerSet, now: Timestamp) -> Value {
 }
 
 fn template_patch(now: Timestamp) -> Value {
-    json!({"metadata": {"annotations": {RESTARTED_AT: at(now)}}})
+    json!({"metadata": {"annotations": {RESTARTED_AT: format_timestamp(now)}}})
 }
 
 /// Builds a merge patch that sets the restart annotation on the pod templates of every role. It
 /// replaces the whole list, so it includes the resourceVersion to detect concurrent changes.
-pub fn restart_roles(mut set: Value, now: Timestamp) -> Value {
-    let roles = set.pointer_mut("/spec/roles").and_then(Value::as_array_mut);
+pub fn restart_roles(mut object: Value, now: Timestamp) -> Value {
+    let roles = object
+        .pointer_mut("/spec/roles")
+        .and_then(Value::as_array_mut);
     for role in roles.into_iter().flatten() {
         for name in ["workerTemplate", "leaderTemplate"] {
             let path = format!("/spec/leaderWorkerTemplate/{name}");
@@ -304,25 +317,25 @@ pub fn restart_roles(mut set: Value, now: Timestamp) -> Value {
             }
         }
     }
-    let of = |pointer: &str| set.pointer(pointer).cloned().unwrap_or_default();
+    let value_at = |pointer: &str| object.pointer(pointer).cloned().unwrap_or_default();
     json!({
-        "metadata": {"uid": of("/metadata/uid"), "resourceVersion": of("/metadata/resourceVersion")},
-        "spec": {"roles": of("/spec/roles")},
+        "metadata": {"uid": value_at("/metadata/uid"), "resourceVersion": value_at("/metadata/resourceVersion")},
+        "spec": {"roles": value_at("/spec/roles")},
     })
 }
 
 fn stamp(template: &mut Value, now: Timestamp) {
-    let mut member = template.as_object_mut();
+    let mut fields = template.as_object_mut();
     for name in ["metadata", "annotations"] {
-        let below = member.map(|found| found.entry(name).or_insert_with(|| json!({})));
-        member = below.and_then(Value::as_object_mut);
+        let below = fields.map(|found| found.entry(name).or_insert_with(|| json!({})));
+        fields = below.and_then(Value::as_object_mut);
     }
-    if let Some(annotations) = member {
-        annotations.insert(RESTARTED_AT.to_owned(), at(now).into());
+    if let Some(annotations) = fields {
+        annotations.insert(RESTARTED_AT.to_owned(), format_timestamp(now).into());
     }
 }
 
-fn at(now: Timestamp) -> String {
+fn format_timestamp(now: Timestamp) -> String {
     let seconds = Timestamp::from_second(now.as_second()).unwrap_or(now);
     seconds.to_string()
 }
@@ -338,57 +351,63 @@ pub async fn run(connection: &Connection, command: &Command) -> Result<ExitCode>
         } => follow(&cluster, name, *watch, *timeout).await,
         Command::Restart { name } => restart_now(&cluster, name).await,
         Command::Pause { name } => {
-            let set = only_sets(&cluster, name).await?;
+            let object = get_pausable_lws(&cluster, name).await?;
             let leaders: Api<Lenient<StatefulSet>> =
                 Api::namespaced(cluster.client.clone(), &cluster.namespace);
             let leaders = leaders
                 .get_opt(&name.name)
                 .await?
                 .map(objects::with_warning);
-            write_partition(&cluster, &set, pause(&set, leaders.as_ref()), "paused").await
+            write_partition(
+                &cluster,
+                &object,
+                pause(&object, leaders.as_ref()),
+                "paused",
+            )
+            .await
         }
         Command::Resume { name, partition } => {
-            let set = only_sets(&cluster, name).await?;
-            write_partition(&cluster, &set, resume(&set, *partition), "resumed").await
+            let object = get_pausable_lws(&cluster, name).await?;
+            write_partition(&cluster, &object, resume(&object, *partition), "resumed").await
         }
     }
 }
 
-async fn only_sets(cluster: &Cluster, name: &Named) -> Result<LeaderWorkerSet> {
+async fn get_pausable_lws(cluster: &Cluster, name: &ObjectName) -> Result<LeaderWorkerSet> {
     if name.kind == Kind::DisaggregatedSet {
         bail!("{name} cannot be paused: a DisaggregatedSet has no partition");
     }
-    sets(cluster)
+    lws_api(cluster)
         .get(&name.name)
         .await
         .with_context(|| format!("cannot read {name}"))
         .and_then(objects::with_complete_spec)
 }
 
-fn sets(cluster: &Cluster) -> Api<Lenient<LeaderWorkerSet>> {
+fn lws_api(cluster: &Cluster) -> Api<Lenient<LeaderWorkerSet>> {
     Api::namespaced(cluster.client.clone(), &cluster.namespace)
 }
 
-fn role_sets(cluster: &Cluster) -> Api<Lenient<DisaggregatedSet>> {
+fn ds_api(cluster: &Cluster) -> Api<Lenient<DisaggregatedSet>> {
     Api::namespaced(cluster.client.clone(), &cluster.namespace)
 }
 
 async fn write_partition(
     cluster: &Cluster,
-    set: &LeaderWorkerSet,
+    object: &LeaderWorkerSet,
     partition: Result<i32, String>,
     done: &str,
 ) -> Result<ExitCode> {
     let partition = partition.map_err(anyhow::Error::msg)?;
-    let name = set.name_any();
-    let own = set.spec.partition();
-    let patch = Patch::Merge(partition_patch(set, partition));
-    sets(cluster)
+    let name = object.name_any();
+    let spec_partition = object.spec.partition();
+    let patch = Patch::Merge(partition_patch(object, partition));
+    lws_api(cluster)
         .patch(&name, &patch_params(), &patch)
         .await
         .context("cannot update the partition")?;
     output::print(&format!(
-        "leaderworkerset/{name} {done}: partition {own} -> {partition}\n"
+        "leaderworkerset/{name} {done}: partition {spec_partition} -> {partition}\n"
     ))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -401,26 +420,26 @@ pub fn patch_params() -> PatchParams {
     }
 }
 
-async fn restart_now(cluster: &Cluster, name: &Named) -> Result<ExitCode> {
+async fn restart_now(cluster: &Cluster, name: &ObjectName) -> Result<ExitCode> {
     let now = Timestamp::now();
     let failed = || format!("cannot restart {name}");
     let kind = match name.kind {
         Kind::LeaderWorkerSet => {
-            let sets = sets(cluster);
-            let set = sets.get(&name.name).await.with_context(failed)?;
-            let set = objects::with_complete_spec(set)?;
-            ensure_not_paused(&set).with_context(failed)?;
-            let patch = Patch::Merge(restart(&set, now));
+            let sets = lws_api(cluster);
+            let object = sets.get(&name.name).await.with_context(failed)?;
+            let object = objects::with_complete_spec(object)?;
+            ensure_not_paused(&object).with_context(failed)?;
+            let patch = Patch::Merge(restart(&object, now));
             sets.patch(&name.name, &patch_params(), &patch)
                 .await
                 .with_context(failed)?;
             "leaderworkerset"
         }
         Kind::DisaggregatedSet => {
-            let sets = role_sets(cluster);
-            let set = sets.get(&name.name).await.with_context(failed)?;
-            let set = objects::with_complete_spec(set)?;
-            let patch = Patch::Merge(restart_roles(serde_json::to_value(set)?, now));
+            let sets = ds_api(cluster);
+            let object = sets.get(&name.name).await.with_context(failed)?;
+            let object = objects::with_complete_spec(object)?;
+            let patch = Patch::Merge(restart_roles(serde_json::to_value(object)?, now));
             sets.patch(&name.name, &patch_params(), &patch)
                 .await
                 .with_context(failed)?;
@@ -433,32 +452,30 @@ async fn restart_now(cluster: &Cluster, name: &Named) -> Result<ExitCode> {
 
 async fn follow(
     cluster: &Cluster,
-    name: &Named,
+    name: &ObjectName,
     watch: bool,
     timeout: Option<Duration>,
 ) -> Result<ExitCode> {
-    let told = follow_and_verify(cluster, name, watch);
+    let result = follow_and_verify(cluster, name, watch);
     match timeout {
-        None => told.await,
-        Some(limit) => match tokio::time::timeout(limit, told).await {
-            Ok(told) => told,
+        None => result.await,
+        Some(limit) => match tokio::time::timeout(limit, result).await {
+            Ok(result) => result,
             Err(_) => bail!(
                 "timed out after {limit:?} waiting for the rollout of {name}; run `kubectl lws status {}` for details",
-                name.word()
+                name.to_arg()
             ),
         },
     }
 }
 
 /// Follows the status, and reports success only if the pods confirm it.
-async fn follow_and_verify(cluster: &Cluster, name: &Named, watch: bool) -> Result<ExitCode> {
+async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) -> Result<ExitCode> {
     let mut contradicted = Duration::ZERO;
     loop {
         let done = match name.kind {
-            Kind::LeaderWorkerSet => follow_in(sets(cluster), name, watch, progress).await?,
-            Kind::DisaggregatedSet => {
-                follow_in(role_sets(cluster), name, watch, progress_of_roles).await?
-            }
+            Kind::LeaderWorkerSet => follow_in(lws_api(cluster), name, watch, progress).await?,
+            Kind::DisaggregatedSet => follow_in(ds_api(cluster), name, watch, ds_progress).await?,
         };
         let Some(done) = done else {
             return Ok(ExitCode::SUCCESS);
@@ -488,7 +505,7 @@ async fn follow_and_verify(cluster: &Cluster, name: &Named, watch: bool) -> Resu
 fn show(progress: &Progress) -> Result<Option<String>> {
     match progress {
         Progress::Done(summary) => return Ok(Some(summary.clone())),
-        Progress::Going(text) => output::print(&format!("{text}\n"))?,
+        Progress::InProgress(text) => output::print(&format!("{text}\n"))?,
         Progress::Stalled(cause) => bail!("the rollout is stalled: {cause}"),
     }
     Ok(None)
@@ -497,7 +514,7 @@ fn show(progress: &Progress) -> Result<Option<String>> {
 /// Prints every change of the progress, and returns the summary if the rollout completes.
 async fn follow_in<K>(
     api: Api<Lenient<K>>,
-    name: &Named,
+    name: &ObjectName,
     watch: bool,
     progress: fn(&K) -> Progress,
 ) -> Result<Option<String>>
@@ -529,25 +546,28 @@ where
 /// Follows a watch until the rollout completes. Retries all watch errors except 401 and 403.
 async fn follow_changes<K>(
     changes: impl Stream<Item = watcher::Result<Option<K>>>,
-    name: &Named,
+    name: &ObjectName,
     mut last: Progress,
     progress: fn(&K) -> Progress,
 ) -> Result<String> {
     pin_mut!(changes);
     loop {
-        let set = match changes.next().await.context("the watch ended")? {
-            Ok(set) => set.with_context(|| format!("{name} was deleted"))?,
+        let object = match changes.next().await.context("the watch ended")? {
+            Ok(object) => object.with_context(|| format!("{name} was deleted"))?,
             Err(error) => {
-                let answer = answer(&error);
-                let words = answer.map_or_else(|| error.to_string(), |said| said.message.clone());
-                if answer.is_some_and(|said| matches!(said.code, 401 | 403)) {
-                    bail!("cannot watch {name}: {words}");
+                let response = api_status(&error);
+                let message =
+                    response.map_or_else(|| error.to_string(), |status| status.message.clone());
+                if response.is_some_and(|status| matches!(status.code, 401 | 403)) {
+                    bail!("cannot watch {name}: {message}");
                 }
-                output::complain(&format!("warning: cannot watch {name}, retrying: {words}"));
+                output::print_stderr(&format!(
+                    "warning: cannot watch {name}, retrying: {message}"
+                ));
                 continue;
             }
         };
-        let next = progress(&set);
+        let next = progress(&object);
         if next != last
             && let Some(done) = show(&next)?
         {
@@ -558,7 +578,7 @@ async fn follow_changes<K>(
 }
 
 /// Returns the API server's status, if it caused the watch error.
-fn answer(error: &watcher::Error) -> Option<&Status> {
+fn api_status(error: &watcher::Error) -> Option<&Status> {
     match error {
         watcher::Error::InitialListFailed(kube::Error::Api(status))
         | watcher::Error::WatchStartFailed(kube::Error::Api(status))

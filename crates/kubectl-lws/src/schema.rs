@@ -35,7 +35,7 @@ fn schema_of(kind: impl std::fmt::Display) -> Result<&'static Value> {
 ///
 /// # Errors
 /// Fails if the embedded CRDs cannot be loaded.
-pub fn refusal(kind: Kind, object: &Value) -> Result<Option<String>> {
+pub fn structural_errors(kind: Kind, object: &Value) -> Result<Option<String>> {
     let mut validator = Validator::default();
     validator.object("", schema_of(kind)?, &defaulted(kind, object)?);
     Ok(validator.into_message())
@@ -84,7 +84,7 @@ fn apply_defaults(schema: &Value, value: &mut Value) {
         return;
     };
     fields.retain(|name, field| !field.is_null() || field_schema(schema, name).is_none());
-    for (name, property) in present(&schema["properties"]) {
+    for (name, property) in non_null_fields(&schema["properties"]) {
         if let Some(default) = property.get("default") {
             fields.entry(name).or_insert_with(|| default.clone());
         }
@@ -156,7 +156,7 @@ impl Validator {
             }
         }
         for name in entries(&schema["required"]).filter_map(Value::as_str) {
-            if member(value, name).is_null() {
+            if field_or_null(value, name).is_null() {
                 self.errors
                     .push(FieldError::new(child_path(path, name), Required, ""));
             }
@@ -165,7 +165,7 @@ impl Validator {
 
     /// Checks `metadata`, which the CRD does not describe, by decoding it field by field.
     fn metadata(&mut self, metadata: &Value) {
-        for (name, field) in present(metadata) {
+        for (name, field) in non_null_fields(metadata) {
             let path = child_path("metadata", name);
             let mut field = field.clone();
             if let Value::Object(map) = &mut field {
@@ -185,7 +185,7 @@ impl Validator {
         let Some(decoded) = decoded else {
             return self.unknown.push(path);
         };
-        for (name, field) in present(value) {
+        for (name, field) in non_null_fields(value) {
             self.dropped(child_path(&path, name), field, decoded.get(name));
         }
         for (index, item) in entries(value).enumerate() {
@@ -218,21 +218,24 @@ fn list_key(list_schema: &Value, item: &Value) -> Option<Value> {
         "map" => {
             let keys =
                 entries(&list_schema["x-kubernetes-list-map-keys"]).filter_map(Value::as_str);
-            Some(keys.map(|key| (key, member(item, key).clone())).collect())
+            Some(
+                keys.map(|key| (key, field_or_null(item, key).clone()))
+                    .collect(),
+            )
         }
         _ => None,
     }
 }
 
 /// Returns a field, or null if it is absent.
-fn member<'a>(value: &'a Value, name: &str) -> &'a Value {
+fn field_or_null<'a>(value: &'a Value, name: &str) -> &'a Value {
     value.get(name).unwrap_or(&Value::Null)
 }
 
 /// Returns the fields that are not null.
-fn present(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    let members = value.as_object().into_iter().flat_map(Map::iter);
-    members
+fn non_null_fields(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    let fields = value.as_object().into_iter().flat_map(Map::iter);
+    fields
         .filter(|(_, value)| !value.is_null())
         .map(|(name, value)| (name.as_str(), value))
 }
@@ -240,13 +243,13 @@ fn present(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
 /// Validates a value without its nested fields.
 fn check_value(path: &str, schema: &Value, value: &Value) -> Option<FieldError> {
     let kind = kind(value);
-    let wanted = match &schema["x-kubernetes-int-or-string"] {
+    let expected = match &schema["x-kubernetes-int-or-string"] {
         Value::Bool(true) if kind == "string" => kind,
         Value::Bool(true) if kind != "integer" => "integer,string",
         _ => schema["type"].as_str().unwrap_or(kind),
     };
-    if wanted != kind && (wanted, kind) != ("number", "integer") {
-        let detail = format!("{path} in body must be of type {wanted}: \"{kind}\"");
+    if expected != kind && (expected, kind) != ("number", "integer") {
+        let detail = format!("{path} in body must be of type {expected}: \"{kind}\"");
         return Some(FieldError::new(path, Invalid, detail).with_value(kind));
     }
     if let Some(known) = schema["enum"].as_array()
@@ -266,7 +269,7 @@ fn check_value(path: &str, schema: &Value, value: &Value) -> Option<FieldError> 
 
 /// Describes the bound, pattern or format that `value` does not meet.
 fn unmet_constraint(schema: &Value, value: &Value) -> Option<String> {
-    let bound = |keyword: &str| member(schema, keyword).as_i64();
+    let bound = |keyword: &str| field_or_null(schema, keyword).as_i64();
     let size = |size: usize, min, max, unit| {
         let size = i64::try_from(size).ok()?;
         match (bound(min), bound(max)) {
@@ -314,16 +317,16 @@ fn kind(value: &Value) -> &'static str {
 mod tests {
     use super::*;
 
-    fn refused(spec: Value) -> Option<String> {
+    fn errors_for(spec: Value) -> Option<String> {
         let template = json!({"spec": {"containers": [{"name": "c", "image": "i"}]}});
-        let mut set = json!({"apiVersion": "x", "kind": "y", "metadata": {"name": "llm"}, "spec": {"leaderWorkerTemplate": {"workerTemplate": template}}});
-        json_patch::merge(&mut set, &json!({"spec": spec}));
-        refusal(Kind::LeaderWorkerSet, &set).unwrap()
+        let mut object = json!({"apiVersion": "x", "kind": "y", "metadata": {"name": "llm"}, "spec": {"leaderWorkerTemplate": {"workerTemplate": template}}});
+        json_patch::merge(&mut object, &json!({"spec": spec}));
+        structural_errors(Kind::LeaderWorkerSet, &object).unwrap()
     }
 
     #[test]
     fn reports_the_same_errors_as_the_api_server() {
-        let template = |members: Value| json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [members]}}}});
+        let template = |fields: Value| json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [fields]}}}});
         for (spec, denial) in [
             (
                 json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": "50%"}}}),
@@ -360,21 +363,21 @@ mod tests {
                 "spec.leaderWorkerTemplate.workerTemplate.spec.containers[0].name: Required value",
             ),
         ] {
-            assert_eq!(refused(spec).unwrap_or_default(), denial);
+            assert_eq!(errors_for(spec).unwrap_or_default(), denial);
         }
     }
 
     #[test]
     fn rules_see_the_old_object() {
-        let set = |identity: &str, size: i64| {
+        let object = |identity: &str, size: i64| {
             let group = json!({"size": size, "subGroupPolicy": {"subGroupSize": 4}});
             json!({"spec": {"groupIdentity": identity, "leaderWorkerTemplate": group}})
         };
         for (new, old, is_valid) in [
-            (set("Hash", 8), None, true),
-            (set("Hash", 6), None, false),
-            (set("Hash", 6), Some(set("Hash", 6)), true),
-            (set("Hash", 8), Some(set("Ordinal", 8)), false),
+            (object("Hash", 8), None, true),
+            (object("Hash", 6), None, false),
+            (object("Hash", 6), Some(object("Hash", 6)), true),
+            (object("Hash", 8), Some(object("Ordinal", 8)), false),
         ] {
             let violated = violated_rules(Kind::LeaderWorkerSet, &new, old.as_ref()).unwrap();
             assert_eq!(violated.is_none(), is_valid, "{new}: {violated:?}");
@@ -383,8 +386,10 @@ mod tests {
 
     #[test]
     fn rejects_unknown_fields_in_roles() {
-        let set = json!({"spec": {"roles": [{"name": "a", "spce": {}}]}});
-        let words = refusal(Kind::DisaggregatedSet, &set).unwrap().unwrap();
-        assert!(words.contains("spec.roles[0].spce"), "{words}");
+        let object = json!({"spec": {"roles": [{"name": "a", "spce": {}}]}});
+        let message = structural_errors(Kind::DisaggregatedSet, &object)
+            .unwrap()
+            .unwrap();
+        assert!(message.contains("spec.roles[0].spce"), "{message}");
     }
 }

@@ -16,8 +16,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use crate::cluster::{Connection, Kind, Named};
-use crate::output::{self, Format, Paint};
+use crate::cluster::{Connection, Kind, ObjectName};
+use crate::output::{self, Colors, Format};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws status                List the LeaderWorkerSets in the namespace
@@ -31,7 +31,7 @@ const EXAMPLES: &str = "Examples:
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     /// NAME, lws/NAME or ds/NAME. If omitted, lists all LeaderWorkerSets.
-    name: Option<Named>,
+    name: Option<ObjectName>,
     /// List LeaderWorkerSets in all namespaces.
     #[arg(short = 'A', long, conflicts_with = "name")]
     all_namespaces: bool,
@@ -41,25 +41,29 @@ pub struct Arguments {
 }
 
 /// Runs the command.
-pub async fn run(connection: &Connection, arguments: &Arguments, paint: Paint) -> Result<ExitCode> {
+pub async fn run(
+    connection: &Connection,
+    arguments: &Arguments,
+    colors: Colors,
+) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
     let is_wide = arguments.output == Format::Wide;
     let text = match &arguments.name {
         Some(name) if name.kind == Kind::DisaggregatedSet => {
             let roles = fetch::roles(&cluster, name).await?;
-            output::format(&roles, arguments.output, || roles.render(is_wide, paint))?
+            output::format(&roles, arguments.output, || roles.render(is_wide, colors))?
         }
         Some(name) => {
-            let report = report::report(&fetch::set(&cluster, name).await?);
+            let report = report::report(&fetch::lws(&cluster, name).await?);
             output::format(&report, arguments.output, || {
-                render::tree(&report, is_wide, paint)
+                render::tree(&report, is_wide, colors)
             })?
         }
         None => {
             let sets = fetch::all(&cluster, arguments.all_namespaces).await?;
             let lines: Vec<_> = sets.iter().map(report::summary).collect();
             output::format(&lines, arguments.output, || {
-                render::list(&lines, arguments.all_namespaces, paint)
+                render::list(&lines, arguments.all_namespaces, colors)
             })?
         }
     };

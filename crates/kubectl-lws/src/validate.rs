@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::ValueEnum;
 use lws_core::admission;
-use lws_core::model::{Environment, SchedulerProvider, ServedKinds};
+use lws_core::model::{Capabilities, SchedulerProvider, ServedKinds};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -31,7 +31,7 @@ pub struct Arguments {
     #[arg(short, long, value_name = "FILE", required = true)]
     filename: Vec<PathBuf>,
     #[command(flatten)]
-    assumed: Assumed,
+    assumed: AssumedConfig,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
@@ -39,7 +39,7 @@ pub struct Arguments {
 
 /// The manager configuration to assume when there is no cluster.
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
-pub struct Assumed {
+pub struct AssumedConfig {
     /// Assume that gang scheduling is enabled with this provider.
     #[arg(long, value_enum)]
     pub scheduler_provider: Option<Provider>,
@@ -52,14 +52,14 @@ pub enum Provider {
     Volcano,
 }
 
-impl Assumed {
-    fn environment(self) -> Environment {
+impl AssumedConfig {
+    fn capabilities(self) -> Capabilities {
         let provider = self.scheduler_provider.map(|provider| match provider {
             Provider::Kubernetes => SchedulerProvider::Kubernetes,
             Provider::Volcano => SchedulerProvider::Volcano,
         });
         let is_native = self.scheduler_provider == Some(Provider::Kubernetes);
-        Environment {
+        Capabilities {
             workload_aware_scheduling: provider.is_some(),
             scheduler_provider: provider,
             served: ServedKinds {
@@ -72,7 +72,7 @@ impl Assumed {
 
 /// The validation result of one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Judgement {
+pub struct ValidationResult {
     pub kind: Kind,
     pub name: String,
     /// The rejection message, if the object is invalid.
@@ -86,36 +86,44 @@ pub struct Judgement {
 ///
 /// # Errors
 /// Fails if the embedded CRDs cannot be loaded.
-pub fn judge(manifest: &Manifest, old: Option<&Value>, assumed: Assumed) -> Result<Judgement> {
-    let environment = assumed.environment();
-    let object = schema::defaulted(manifest.kind, &complete(manifest))?;
+pub fn validate(
+    manifest: &Manifest,
+    old: Option<&Value>,
+    assumed: AssumedConfig,
+) -> Result<ValidationResult> {
+    let capabilities = assumed.capabilities();
+    let object = schema::defaulted(manifest.kind, &with_defaults(manifest))?;
     let old = old
         .map(|old| schema::defaulted(manifest.kind, old))
         .transpose()?;
     let old = old.as_ref();
-    let findings = match manifest.kind {
-        Kind::LeaderWorkerSet => admission::lws::validate(&object, old, &environment),
-        Kind::DisaggregatedSet => admission::disaggregatedset::validate(&object, old, &environment),
+    let errors = match manifest.kind {
+        Kind::LeaderWorkerSet => admission::lws::validate(&object, old, &capabilities),
+        Kind::DisaggregatedSet => {
+            admission::disaggregatedset::validate(&object, old, &capabilities)
+        }
     };
     let metadata = admission::lws::validate_metadata(&object);
-    let found = [&findings, &metadata]
+    let found = [&errors, &metadata]
         .into_iter()
         .find(|found| !found.is_empty());
     // Most CEL rules repeat a check of the webhook, whose message also shows the value.
-    let denial = match schema::refusal(manifest.kind, &object)?.or(found.map(ToString::to_string)) {
+    let denial = match schema::structural_errors(manifest.kind, &object)?
+        .or(found.map(ToString::to_string))
+    {
         None => schema::violated_rules(manifest.kind, &object, old)?,
         denial => denial,
     };
-    Ok(Judgement {
+    Ok(ValidationResult {
         kind: manifest.kind,
         name: manifest.name().to_owned(),
         denial,
-        warnings: findings.warnings().to_vec(),
+        warnings: errors.warnings().to_vec(),
     })
 }
 
 /// Applies the webhook's defaults, and sets a missing namespace as kubectl would.
-pub fn complete(manifest: &Manifest) -> Value {
+pub fn with_defaults(manifest: &Manifest) -> Value {
     let mut object = manifest.object.clone();
     let metadata = object
         .pointer_mut("/metadata")
@@ -135,17 +143,15 @@ pub fn complete(manifest: &Manifest) -> Value {
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode> {
     let manifests = manifest::read(&arguments.filename)?;
-    let judgements = manifests
+    let results = manifests
         .iter()
-        .map(|manifest| judge(manifest, None, arguments.assumed))
+        .map(|manifest| validate(manifest, None, arguments.assumed))
         .collect::<Result<Vec<_>>>()?;
-    let text = output::format(&judgements, arguments.output, || {
-        judgements.iter().map(describe).collect()
+    let text = output::format(&results, arguments.output, || {
+        results.iter().map(describe).collect()
     })?;
     output::print(&text)?;
-    let is_denied = judgements
-        .iter()
-        .any(|judgement| judgement.denial.is_some());
+    let is_denied = results.iter().any(|result| result.denial.is_some());
     Ok(if is_denied {
         ExitCode::FAILURE
     } else {
@@ -154,13 +160,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode> {
 }
 
 /// Formats a result as human-readable text.
-pub fn describe(judgement: &Judgement) -> String {
-    let Judgement {
+pub fn describe(result: &ValidationResult) -> String {
+    let ValidationResult {
         kind,
         name,
         denial,
         warnings,
-    } = judgement;
+    } = result;
     let mut text = match denial {
         Some(denial) => format!("{kind} {name}: denied: {denial}\n"),
         None => format!("{kind} {name}: valid\n"),
@@ -175,12 +181,12 @@ pub fn describe(judgement: &Judgement) -> String {
 mod tests {
     use super::*;
 
-    fn judged(text: &str) -> Judgement {
+    fn validate_yaml(text: &str) -> ValidationResult {
         let manifests = manifest::parse(text).unwrap();
-        judge(&manifests[0], None, Assumed::default()).unwrap()
+        validate(&manifests[0], None, AssumedConfig::default()).unwrap()
     }
 
-    fn set(spec: &str) -> String {
+    fn lws_yaml(spec: &str) -> String {
         format!(
             "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {spec}}}"
         )
@@ -215,11 +221,11 @@ mod tests {
                 Some("spec.replicas in body must be of type integer"),
             ),
         ] {
-            let judgement = judged(&set(&spec));
+            let result = validate_yaml(&lws_yaml(&spec));
             match denial {
-                None => assert_eq!(judgement.denial, None, "{spec}"),
+                None => assert_eq!(result.denial, None, "{spec}"),
                 Some(part) => {
-                    let denial = judgement.denial.unwrap_or_default();
+                    let denial = result.denial.unwrap_or_default();
                     assert!(denial.contains(part), "{spec}: {denial}");
                 }
             }
@@ -228,36 +234,36 @@ mod tests {
 
     #[test]
     fn gang_scheduling_requires_a_provider() {
-        let text = set(&format!(
+        let text = lws_yaml(&format!(
             "{{scheduling: {{}}, leaderWorkerTemplate: {{{TEMPLATE}}}}}"
         ));
         let manifests = manifest::parse(&text).unwrap();
         for provider in [Provider::Kubernetes, Provider::Volcano] {
-            let assumed = Assumed {
+            let assumed = AssumedConfig {
                 scheduler_provider: Some(provider),
             };
-            let judgement = judge(&manifests[0], None, assumed).unwrap();
-            assert_eq!(judgement.denial, None, "{provider:?}");
+            let result = validate(&manifests[0], None, assumed).unwrap();
+            assert_eq!(result.denial, None, "{provider:?}");
         }
-        assert!(judged(&text).denial.is_some());
+        assert!(validate_yaml(&text).denial.is_some());
     }
 
     #[test]
     fn prints_webhook_warnings() {
         let name = &"n".repeat(52);
-        let text = set(&format!(
+        let text = lws_yaml(&format!(
             "{{leaderWorkerTemplate: {{size: 2, {TEMPLATE}}}}}"
         ));
-        let judgement = judged(&text.replace("llm", name));
-        assert_eq!(judgement.denial, None);
-        assert_eq!(judgement.warnings.len(), 1);
-        assert!(describe(&judgement).contains("\n  warning: "));
+        let result = validate_yaml(&text.replace("llm", name));
+        assert_eq!(result.denial, None);
+        assert_eq!(result.warnings.len(), 1);
+        assert!(describe(&result).contains("\n  warning: "));
     }
 
     #[test]
     fn reports_ds_webhook_errors() {
         let text = "{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSet, metadata: {name: pd}, spec: {slices: 2, roles: [{name: a, scaling: {mode: External}, spec: {leaderWorkerTemplate: {workerTemplate: {spec: {containers: [{name: c, image: i}]}}}}}]}}";
-        let denial = judged(text).denial.unwrap_or_default();
+        let denial = validate_yaml(text).denial.unwrap_or_default();
         assert!(denial.starts_with("spec.slices: Forbidden"), "{denial}");
     }
 }

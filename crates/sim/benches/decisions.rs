@@ -5,7 +5,7 @@ mod fixture;
 
 use criterion::{Criterion, criterion_group, criterion_main};
 use lws_core::admission::pod;
-use lws_core::model::{Environment, ObjectKey};
+use lws_core::model::{Capabilities, ObjectKey};
 use lws_core::runtime::Controller;
 use lws_sim::{Cluster, Kind, direct};
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ fn pod_admission(criterion: &mut Criterion) {
                 namespace: "default",
                 random: 1,
             };
-            let patch = pod::mutate(&request, &Environment::default()).unwrap();
+            let patch = pod::mutate(&request, &Capabilities::default()).unwrap();
             serde_json::to_vec(&patch.expect("the pod is mutated")).unwrap()
         })
     });

@@ -1,7 +1,7 @@
 //! Prints the kind, name and owner of every object of a running LeaderWorkerSet, as JSON.
 
 use lws_sim::actors::user::UserAction;
-use lws_sim::apiserver::{Kind, text};
+use lws_sim::apiserver::{Kind, str_at};
 use lws_sim::runner;
 use lws_sim::world::Setup;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ fn main() -> Result<(), String> {
         .all()
         .filter(|(key, _)| !around.contains(&key.kind));
     let objects = objects.map(|(key, object)| {
-        let owner = |member: &str| text(object, &format!("/metadata/ownerReferences/0/{member}"));
+        let owner = |member: &str| str_at(object, &format!("/metadata/ownerReferences/0/{member}"));
         json!({"kind": key.kind.name(), "name": key.name.as_ref(), "owner": [owner("kind"), owner("name")]})
     });
     println!("{}", Value::from_iter(objects));

@@ -22,11 +22,11 @@ pub mod user;
 
 use serde_json::Value;
 
-use crate::apiserver::{part, text};
+use crate::apiserver::{str_at, value_at};
 
 /// Returns the UID of an object.
 pub fn uid(object: &Value) -> &str {
-    text(object, "/metadata/uid").unwrap_or_default()
+    str_at(object, "/metadata/uid").unwrap_or_default()
 }
 
 /// Returns the owner reference with `controller: true`.
@@ -36,35 +36,35 @@ pub fn controller(object: &Value) -> Option<&Value> {
 
 /// Returns all owner references.
 pub fn owners(object: &Value) -> impl Iterator<Item = &Value> {
-    let owners = part(object, "/metadata/ownerReferences").and_then(Value::as_array);
+    let owners = value_at(object, "/metadata/ownerReferences").and_then(Value::as_array);
     owners.into_iter().flatten()
 }
 
 /// Returns a label, or an empty string.
 pub fn label<'a>(object: &'a Value, name: &str) -> &'a str {
-    member(object, "labels", name)
+    metadata_entry(object, "labels", name)
 }
 
 /// Returns an annotation, or an empty string.
 pub fn annotation<'a>(object: &'a Value, name: &str) -> &'a str {
-    member(object, "annotations", name)
+    metadata_entry(object, "annotations", name)
 }
 
-fn member<'a>(object: &'a Value, map: &str, name: &str) -> &'a str {
+fn metadata_entry<'a>(object: &'a Value, map: &str, name: &str) -> &'a str {
     object["metadata"][map][name].as_str().unwrap_or_default()
 }
 
 /// Returns the integer at a JSON pointer, or 0.
 pub fn number(object: &Value, pointer: &str) -> i64 {
-    part(object, pointer)
+    value_at(object, pointer)
         .and_then(Value::as_i64)
         .unwrap_or_default()
 }
 
 /// Returns whether a pod is Running and Ready.
 pub fn is_ready(pod: &Value) -> bool {
-    let ready = part(pod, "/status/conditions").and_then(Value::as_array);
-    text(pod, "/status/phase") == Some("Running")
+    let ready = value_at(pod, "/status/conditions").and_then(Value::as_array);
+    str_at(pod, "/status/phase") == Some("Running")
         && ready
             .into_iter()
             .flatten()

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 pub use kind::{Key, Kind};
-use lws_core::model::Environment;
+use lws_core::model::Capabilities;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::{Map, Value, json};
 
@@ -90,7 +90,7 @@ pub struct Store {
     versions: BTreeMap<Kind, u64>,
     instances: BTreeMap<Key, u32>,
     generated: u64,
-    admission: Environment,
+    admission: Capabilities,
     now: Timestamp,
     objects: BTreeMap<Key, Arc<Value>>,
     log: Vec<Commit>,
@@ -104,7 +104,7 @@ impl Store {
             versions: BTreeMap::new(),
             instances: BTreeMap::new(),
             generated: 0,
-            admission: Environment::default(),
+            admission: Capabilities::default(),
             now,
             objects: BTreeMap::new(),
             log: Vec::new(),
@@ -122,12 +122,12 @@ impl Store {
     }
 
     /// Returns the configuration of the admission webhooks.
-    pub fn admission(&self) -> Environment {
+    pub fn admission(&self) -> Capabilities {
         self.admission
     }
 
     /// Configures the admission webhooks.
-    pub fn set_admission(&mut self, environment: Environment) {
+    pub fn set_admission(&mut self, environment: Capabilities) {
         self.admission = environment;
     }
 
@@ -186,14 +186,14 @@ impl Store {
     pub fn create(&mut self, by: &'static str, key: Key, mut object: Value) -> Response {
         if self.objects.contains_key(&key) {
             let being_deleted = self.objects.get(&key).is_some_and(|o| is_terminating(o));
-            let words = if being_deleted {
+            let prefix = if being_deleted {
                 "object is being deleted: "
             } else {
                 ""
             };
             return Err(fail(
                 ErrorKind::AlreadyExists,
-                format!("{words}{key} already exists"),
+                format!("{prefix}{key} already exists"),
             ));
         }
         let namespace = Key::new(Kind::Namespace, "", &key.namespace);
@@ -202,11 +202,11 @@ impl Store {
             .get(&namespace)
             .is_some_and(|o| is_terminating(o))
         {
-            let why = format!(
+            let reason = format!(
                 "{key}: unable to create new content in namespace {} because it is being terminated",
                 key.namespace
             );
-            return Err(fail(ErrorKind::NamespaceTerminating, why));
+            return Err(fail(ErrorKind::NamespaceTerminating, reason));
         }
         defaults::fill(key.kind, &mut object);
         validate::check(key.kind, None, &object)?;
@@ -225,8 +225,8 @@ impl Store {
         meta.remove("resourceVersion");
         validate::check_name(key.kind, &object)?;
         drop_empty(metadata(&mut object));
-        begin(key.kind, &mut object);
-        apply::posted(by, &posted, &mut object);
+        init_status(key.kind, &mut object);
+        apply::record_create(by, &posted, &mut object);
         Ok(self.commit(by, key, object, Change::Added))
     }
 
@@ -238,7 +238,7 @@ impl Store {
         namespace: &str,
         object: Value,
     ) -> Response {
-        let prefix = text(&object, "/metadata/generateName").unwrap_or_default();
+        let prefix = str_at(&object, "/metadata/generateName").unwrap_or_default();
         self.generated += 1;
         let name = format!("{prefix}{:05x}", self.generated);
         self.create(by, Key::new(kind, namespace, &name), object)
@@ -309,9 +309,9 @@ impl Store {
         let Some(live) = self.objects.get(key).cloned() else {
             return Err(fail(ErrorKind::NotFound, format!("{key} not found")));
         };
-        let wanted =
+        let desired =
             json!({"metadata": {"uid": deletion.uid, "resourceVersion": deletion.version}});
-        check_identity(key, &live, &wanted)?;
+        check_identity(key, &live, &desired)?;
         let grace = deletion.grace.unwrap_or_else(|| own_grace(key.kind, &live));
         let finalizer = match deletion.cascade {
             Cascade::Background => None,
@@ -331,7 +331,7 @@ impl Store {
     }
 
     /// Completes a pod's graceful deletion, as the kubelet does once the containers exit.
-    pub fn end(&mut self, by: &'static str, key: &Key) {
+    pub fn finish_termination(&mut self, by: &'static str, key: &Key) {
         let Some(live) = self.objects.get(key).cloned() else {
             return;
         };
@@ -366,9 +366,9 @@ impl Store {
                 .saturating_add(1);
             metadata(&mut object).insert("generation".into(), json!(generation));
         }
-        let is_over =
+        let is_terminal =
             is_terminating(&object) && finalizers(&object).is_empty() && grace_left(&object) == 0;
-        if is_over {
+        if is_terminal {
             return Ok(self.remove(by, key, object));
         }
         Ok(self.commit(by, key.clone(), object, Change::Modified))
@@ -418,17 +418,17 @@ impl Store {
 }
 
 /// Removes null and empty fields, which the API server does not store.
-fn drop_empty(members: &mut Map<String, Value>) {
-    members.retain(|_, member| match member {
+fn drop_empty(fields: &mut Map<String, Value>) {
+    fields.retain(|_, field| match field {
         Value::Null => false,
         Value::Array(items) => !items.is_empty(),
-        Value::Object(members) => !members.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
         Value::Bool(_) | Value::Number(_) | Value::String(_) => true,
     });
 }
 
 /// Replaces a submitted status with the kind's initial status.
-fn begin(kind: Kind, object: &mut Value) {
+fn init_status(kind: Kind, object: &mut Value) {
     match kind {
         Kind::Pod => set(object, "status", json!({"phase": "Pending"})),
         Kind::StatefulSet
@@ -438,8 +438,8 @@ fn begin(kind: Kind, object: &mut Value) {
         | Kind::Deployment
         | Kind::ReplicaSet
         | Kind::Workload => {
-            if let Some(members) = object.as_object_mut() {
-                members.remove("status");
+            if let Some(fields) = object.as_object_mut() {
+                fields.remove("status");
             }
         }
         Kind::ControllerRevision
@@ -449,13 +449,13 @@ fn begin(kind: Kind, object: &mut Value) {
         | Kind::PersistentVolumeClaim
         | Kind::Lease
         | Kind::VolcanoPodGroup => {}
-        Kind::PodGroup => gang::begin_pod_group(object),
+        Kind::PodGroup => gang::init_pod_group(object),
     }
 }
 
 fn fail(class: ErrorKind, message: String) -> Failure {
     Failure {
-        class,
+        kind: class,
         message,
         retry_after: None,
     }
@@ -466,8 +466,8 @@ fn check_identity(key: &Key, live: &Value, body: &Value) -> Result<(), Failure> 
         ("/metadata/uid", "UID"),
         ("/metadata/resourceVersion", "resourceVersion"),
     ] {
-        let wanted = text(body, path);
-        if wanted.is_some() && wanted != text(live, path) {
+        let desired = str_at(body, path);
+        if desired.is_some() && desired != str_at(live, path) {
             return Err(fail(
                 ErrorKind::Conflict,
                 format!("{key}: precondition failed: {what}"),
@@ -538,30 +538,33 @@ fn mark_deleted(object: &mut Value, now: Timestamp, grace: i64, finalizer: Optio
 }
 
 fn own_grace(kind: Kind, object: &Value) -> i64 {
-    let is_over = matches!(text(object, "/status/phase"), Some("Failed" | "Succeeded"));
-    let is_bound = text(object, "/spec/nodeName").is_some_and(|node| !node.is_empty());
-    if kind != Kind::Pod || !is_bound || is_over {
+    let is_terminal = matches!(
+        str_at(object, "/status/phase"),
+        Some("Failed" | "Succeeded")
+    );
+    let is_bound = str_at(object, "/spec/nodeName").is_some_and(|node| !node.is_empty());
+    if kind != Kind::Pod || !is_bound || is_terminal {
         return 0;
     }
-    part(object, "/spec/terminationGracePeriodSeconds")
+    value_at(object, "/spec/terminationGracePeriodSeconds")
         .and_then(Value::as_i64)
         .unwrap_or(30)
 }
 
 fn grace_left(object: &Value) -> i64 {
-    part(object, "/metadata/deletionGracePeriodSeconds")
+    value_at(object, "/metadata/deletionGracePeriodSeconds")
         .and_then(Value::as_i64)
         .unwrap_or(0)
 }
 
 /// Returns whether an object has a deletion timestamp.
 pub fn is_terminating(object: &Value) -> bool {
-    part(object, "/metadata/deletionTimestamp").is_some_and(|t| !t.is_null())
+    value_at(object, "/metadata/deletionTimestamp").is_some_and(|t| !t.is_null())
 }
 
 /// Returns an object's finalizers.
 pub fn finalizers(object: &Value) -> Vec<&str> {
-    part(object, "/metadata/finalizers")
+    value_at(object, "/metadata/finalizers")
         .and_then(Value::as_array)
         .into_iter()
         .flatten()
@@ -570,15 +573,15 @@ pub fn finalizers(object: &Value) -> Vec<&str> {
 }
 
 /// Returns the string at a JSON pointer.
-pub fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
-    part(object, pointer).and_then(Value::as_str)
+pub fn str_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
+    value_at(object, pointer).and_then(Value::as_str)
 }
 
 /// Resolves a JSON pointer. It does not unescape, which is faster than [`Value::pointer`].
-pub fn part<'a>(object: &'a Value, pointer: &str) -> Option<&'a Value> {
+pub fn value_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a Value> {
     let mut names = pointer.split('/').skip(1);
     names.try_fold(object, |value, name| match value {
-        Value::Object(members) => members.get(name),
+        Value::Object(fields) => fields.get(name),
         Value::Array(items) => items.get(name.parse::<usize>().ok()?),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
     })

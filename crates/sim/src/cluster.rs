@@ -5,7 +5,7 @@ use lws_core::plan::outcome::Failure;
 use serde_json::Value;
 use strum::IntoEnumIterator;
 
-use crate::apiserver::{Key, Kind, Response, api, text};
+use crate::apiserver::{Key, Kind, Response, api, str_at};
 use crate::world::{GangConfig, Setup, World};
 
 /// A three-node cluster that runs all lws controllers, without faults or invariant checks.
@@ -108,11 +108,11 @@ impl TryFrom<&Value> for Key {
             Some(kind) => kind,
             None => return Err(api::rejected(format!("unknown kind {}", object["kind"]))),
         };
-        let name = text(object, "/metadata/name")
+        let name = str_at(object, "/metadata/name")
             .ok_or_else(|| api::rejected("metadata.name: Required value".to_owned()))?;
         let namespace = match kind {
             Kind::Node | Kind::Namespace => "",
-            _ => text(object, "/metadata/namespace").unwrap_or("default"),
+            _ => str_at(object, "/metadata/namespace").unwrap_or("default"),
         };
         Ok(Key::new(kind, namespace, name))
     }

@@ -10,6 +10,6 @@ mod simulated;
 mod trace;
 mod view;
 
-pub use simulated::{Break, Simulated};
-pub use trace::{Fence, NO_VERSION, NOBODY, Named, Operation, Trace};
-pub use view::{Names, View, differences};
+pub use simulated::{ApiServerBug, Simulated};
+pub use trace::{ObjectName, Operation, Precondition, Trace, UNKNOWN_UID, UNKNOWN_VERSION};
+pub use view::{Aliases, View, differences};

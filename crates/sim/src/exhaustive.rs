@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use crate::actors::user::UserAction;
 use crate::fingerprint::Fingerprint;
 use crate::invariants::Violation;
-use crate::random::Random;
+use crate::random::Rng;
 use crate::world::{Setup, World};
 
 /// One in this many states at the depth limit is run to convergence.
@@ -35,7 +35,7 @@ pub struct Explored {
     /// Transitions taken.
     pub steps: u64,
     /// States at the depth limit.
-    pub ends: u64,
+    pub leaves: u64,
     /// Elapsed time.
     pub time: Duration,
 }
@@ -45,32 +45,32 @@ impl fmt::Display for Explored {
         let Self {
             states,
             steps,
-            ends,
+            leaves,
             time,
         } = self;
         write!(
             f,
-            "{states} states, {steps} steps, {ends} at the depth limit, {time:.1?}"
+            "{states} states, {steps} steps, {leaves} at the depth limit, {time:.1?}"
         )
     }
 }
 
 /// A counterexample.
 #[derive(Clone, Debug)]
-pub struct Found {
+pub struct Counterexample {
     /// The violation.
     pub violation: Violation,
     /// The steps that lead to it.
-    pub way: Vec<String>,
+    pub path: Vec<String>,
 }
 
 struct Search {
     bound: Bound,
     /// The greatest remaining depth with which each state was visited.
-    seen: Mutex<HashMap<u64, u8>>,
+    visited: Mutex<HashMap<u64, u8>>,
     steps: AtomicU64,
-    ends: AtomicU64,
-    found: Mutex<Option<Found>>,
+    leaves: AtomicU64,
+    found: Mutex<Option<Counterexample>>,
 }
 
 /// Runs `setup` to convergence, then explores every interleaving that follows `user_actions`.
@@ -81,12 +81,12 @@ pub fn explore(
     setup: &Setup,
     user_actions: &[UserAction],
     bound: Bound,
-) -> Result<Explored, Box<Found>> {
+) -> Result<Explored, Box<Counterexample>> {
     let started = Instant::now();
     let lost = |violation| {
-        Box::new(Found {
+        Box::new(Counterexample {
             violation,
-            way: Vec::new(),
+            path: Vec::new(),
         })
     };
     let mut start = World::new(setup.clone());
@@ -94,9 +94,9 @@ pub fn explore(
     start.explore_with(user_actions);
     let search = Search {
         bound,
-        seen: Mutex::new(HashMap::new()),
+        visited: Mutex::new(HashMap::new()),
         steps: AtomicU64::new(0),
-        ends: AtomicU64::new(0),
+        leaves: AtomicU64::new(0),
         found: Mutex::new(None),
     };
     search.all(&start);
@@ -104,9 +104,12 @@ pub fn explore(
         return Err(Box::new(found));
     }
     Ok(Explored {
-        states: search.seen.into_inner().map_or(0, |seen| seen.len() as u64),
+        states: search
+            .visited
+            .into_inner()
+            .map_or(0, |visited| visited.len() as u64),
         steps: search.steps.into_inner(),
-        ends: search.ends.into_inner(),
+        leaves: search.leaves.into_inner(),
         time: started.elapsed(),
     })
 }
@@ -120,16 +123,16 @@ impl Search {
             left -= 1;
             let next = roots
                 .iter()
-                .flat_map(|(world, crashes, way)| self.next(world, *crashes, way))
+                .flat_map(|(world, crashes, path)| self.next(world, *crashes, path))
                 .filter(|(world, crashes, _)| self.is_new(world, *crashes, left))
                 .collect();
             roots = next;
         }
         let next = AtomicUsize::new(0);
         let work = || {
-            while let Some((world, crashes, way)) = roots.get(next.fetch_add(1, Ordering::Relaxed))
+            while let Some((world, crashes, path)) = roots.get(next.fetch_add(1, Ordering::Relaxed))
             {
-                self.down(world, *crashes, left, way);
+                self.visit(world, *crashes, left, path);
             }
         };
         thread::scope(|scope| {
@@ -139,24 +142,24 @@ impl Search {
         });
     }
 
-    fn down(&self, world: &World, crashes: u8, left: u8, way: &[String]) {
+    fn visit(&self, world: &World, crashes: u8, left: u8, path: &[String]) {
         if left == 0 {
-            return self.end(world, way);
+            return self.visit_leaf(world, path);
         }
-        for (next, crashes, way) in self.next(world, crashes, way) {
+        for (next, crashes, path) in self.next(world, crashes, path) {
             if self.found.lock().is_ok_and(|found| found.is_some()) {
                 return;
             }
             // Most states are leaves, and hashing them would save no further exploration.
             if left == 1 || self.is_new(&next, crashes, left - 1) {
-                self.down(&next, crashes, left - 1, &way);
+                self.visit(&next, crashes, left - 1, &path);
             }
         }
     }
 
     /// Returns the successors of a state.
-    fn next(&self, world: &World, crashes: u8, way: &[String]) -> Vec<(World, u8, Vec<String>)> {
-        let longer = |step: String| way.iter().cloned().chain([step]).collect::<Vec<_>>();
+    fn next(&self, world: &World, crashes: u8, path: &[String]) -> Vec<(World, u8, Vec<String>)> {
+        let longer = |step: String| path.iter().cloned().chain([step]).collect::<Vec<_>>();
         let mut all = Vec::new();
         let mut world = world.clone();
         for number in 0..world.choices() {
@@ -165,7 +168,7 @@ impl Search {
             self.steps.fetch_add(1, Ordering::Relaxed);
             match result {
                 Ok(()) => all.push((next, crashes, longer(step))),
-                Err(violation) => self.note(violation, longer(step)),
+                Err(violation) => self.record(violation, longer(step)),
             }
         }
         if crashes > 0 && world.is_running() {
@@ -180,13 +183,13 @@ impl Search {
         let mut hasher = Fingerprint::default();
         hasher.hash(&crashes);
         world.fingerprint(&mut hasher);
-        let Ok(mut seen) = self.seen.lock() else {
+        let Ok(mut visited) = self.visited.lock() else {
             return false;
         };
-        let before = seen.insert(hasher.finish(), left);
+        let before = visited.insert(hasher.finish(), left);
         match before {
             Some(before) if before >= left => {
-                seen.insert(hasher.finish(), before);
+                visited.insert(hasher.finish(), before);
                 false
             }
             Some(_) | None => true,
@@ -194,22 +197,22 @@ impl Search {
     }
 
     /// Runs a sample of the leaves to convergence.
-    fn end(&self, world: &World, way: &[String]) {
-        let number = self.ends.fetch_add(1, Ordering::Relaxed);
+    fn visit_leaf(&self, world: &World, path: &[String]) {
+        let number = self.leaves.fetch_add(1, Ordering::Relaxed);
         if !number.is_multiple_of(SAMPLE) {
             return;
         }
         let mut world = world.clone();
-        world.resume_randomly(Random::new(number));
+        world.resume_randomly(Rng::new(number));
         let result = world.run().and_then(|()| world.check_converged());
         if let Err(violation) = result {
-            self.note(violation, way.to_vec());
+            self.record(violation, path.to_vec());
         }
     }
 
-    fn note(&self, violation: Violation, way: Vec<String>) {
+    fn record(&self, violation: Violation, path: Vec<String>) {
         if let Ok(mut found) = self.found.lock() {
-            found.get_or_insert(Found { violation, way });
+            found.get_or_insert(Counterexample { violation, path });
         }
     }
 }

@@ -9,7 +9,7 @@ pub struct Fingerprint(DefaultHasher);
 
 impl Fingerprint {
     /// Adds the `Debug` representation of a value that does not implement `Hash`.
-    pub fn take(&mut self, value: &impl fmt::Debug) {
+    pub fn hash_debug(&mut self, value: &impl fmt::Debug) {
         // Writing to a hasher cannot fail.
         let _ = write!(self, "{value:?};");
     }

@@ -126,7 +126,7 @@ pub fn violated(invariant: Invariant, message: impl Into<String>) -> Violation {
 
 /// The record of an object, which outlives its deletion.
 #[derive(Clone, Debug)]
-pub struct Known {
+pub struct ObjectRecord {
     /// Kind.
     pub kind: Kind,
     /// Name.
@@ -139,11 +139,11 @@ pub struct Known {
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// Every object by UID.
-    pub known: BTreeMap<String, Known>,
+    pub known: BTreeMap<String, ObjectRecord>,
     /// Number of pod deletions and restarts in each group, by leader UID.
-    pub incidents: BTreeMap<String, u32>,
+    pub failures: BTreeMap<String, u32>,
     /// Leaders that must be recreated, with the managers that had the failed pod in their cache.
-    pub owed: BTreeMap<String, BTreeSet<usize>>,
+    pub required_recreations: BTreeMap<String, BTreeSet<usize>>,
     /// Leaders that a manager deleted.
     pub deleted_leaders: BTreeSet<String>,
     /// A write may be repeated, because of a lost response, a crash or two active managers.
@@ -161,7 +161,7 @@ pub struct History {
     /// Number of deletions, by pod name.
     pub pod_deletions: BTreeMap<String, u32>,
     /// Worker StatefulSets that were planned before a conflicting pod had reached the cache.
-    pub blind_sets: BTreeSet<String>,
+    pub planned_from_stale_cache: BTreeSet<String>,
     /// Times of the StatefulSet controller's failed creates in the last minute, by pod name.
     pub failed_creates: BTreeMap<String, Vec<u64>>,
 }
@@ -204,12 +204,12 @@ impl History {
     }
 
     /// Returns whether an object's controller references lead to a LeaderWorkerSet.
-    pub fn is_ours(&self, uid: &str) -> bool {
+    pub fn is_managed(&self, uid: &str) -> bool {
         let mut uid = uid.to_owned();
         for _ in 0..6 {
             match self.known.get(&uid) {
                 Some(known) if known.kind == Kind::LeaderWorkerSet => return true,
-                Some(Known {
+                Some(ObjectRecord {
                     controller: Some(above),
                     ..
                 }) => uid.clone_from(above),

@@ -12,8 +12,8 @@ use lws_api::names::ds_annotation::INITIAL_REPLICAS;
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::{disaggregatedset, leaderworkerset};
-use lws_core::model::{Kind, Lws, Meta, Owner, Phase, Pod, Target, Uid};
-use lws_core::plan::{Intent, Propagation, Step, Subresource, Why};
+use lws_core::model::{ControllerRef, Kind, Lws, Meta, Phase, Pod, Target, Uid};
+use lws_core::plan::{Intent, Propagation, Reason, Step, Subresource};
 use serde_json::{Value, json};
 
 /// A bug that can be injected into the manager.
@@ -132,15 +132,17 @@ impl Mutation {
     pub(crate) fn mutate_lws_snapshot(self, snapshot: &mut leaderworkerset::Snapshot) {
         self.mutate_spec(&mut snapshot.lws);
         match self.0 {
-            Some(IgnoresTermination) => Arc::make_mut(&mut snapshot.lws).meta.deleted = None,
+            Some(IgnoresTermination) => {
+                Arc::make_mut(&mut snapshot.lws).meta.deletion_timestamp = None
+            }
             Some(AdoptsForeignObjects) => {
                 let owner = owner(
                     "leaderworkerset.x-k8s.io/v1",
                     "LeaderWorkerSet",
                     &snapshot.lws.meta,
                 );
-                if let Some(sts) = &mut snapshot.leader_set {
-                    Arc::make_mut(sts).meta.owner = Some(owner);
+                if let Some(sts) = &mut snapshot.leader_sts {
+                    Arc::make_mut(sts).meta.controller_ref = Some(owner);
                 }
             }
             Some(IgnoresTerminatingGroups) => {
@@ -163,14 +165,16 @@ impl Mutation {
         match mutant {
             IgnoresNamespaceDeletion => snapshot.namespace_terminating = false,
             IgnoresLeaderReadiness => Arc::make_mut(leader).ready = true,
-            SkipsBackoff => Arc::make_mut(leader).meta.created = Some(Timestamp::UNIX_EPOCH),
+            SkipsBackoff => {
+                Arc::make_mut(leader).meta.creation_timestamp = Some(Timestamp::UNIX_EPOCH)
+            }
             IgnoresPendingPods => {
                 for pod in &mut snapshot.peers {
                     Arc::make_mut(pod).phase = Phase::Running;
                 }
             }
             IgnoresPredecessors => {
-                snapshot.holders.clear();
+                snapshot.name_holders.clear();
                 if leader.is_gated() {
                     snapshot.peers.clear();
                 }
@@ -178,10 +182,10 @@ impl Mutation {
             BlamesNewLeader => {
                 let owner = owner("v1", "Pod", &leader.meta);
                 for worker in &mut snapshot.workers {
-                    Arc::make_mut(worker).meta.owner = Some(owner.clone());
+                    Arc::make_mut(worker).meta.controller_ref = Some(owner.clone());
                 }
                 for tombstone in &mut snapshot.tombstones {
-                    tombstone.set_owner = Some(owner.clone());
+                    tombstone.sts_owner = Some(owner.clone());
                 }
             }
             _ => {}
@@ -190,7 +194,9 @@ impl Mutation {
 
     pub(crate) fn mutate_ds_snapshot(self, snapshot: &mut disaggregatedset::Snapshot) {
         match self.0 {
-            Some(IgnoresTermination) => Arc::make_mut(&mut snapshot.set).meta.deleted = None,
+            Some(IgnoresTermination) => {
+                Arc::make_mut(&mut snapshot.ds).meta.deletion_timestamp = None
+            }
             Some(AssumesGroupsReady) => {
                 let children = snapshot.observations.values_mut().flatten();
                 for group in children.flat_map(|child| &mut child.groups) {
@@ -222,7 +228,10 @@ impl Mutation {
     ) -> Vec<Step> {
         let mut steps = self.mutate_plan(steps);
         let Some(mutant) = self.0 else { return steps };
-        for step in steps.iter_mut().filter(|step| step.why == Why::ChildRolled) {
+        for step in steps
+            .iter_mut()
+            .filter(|step| step.reason == Reason::ChildRolled)
+        {
             let Intent::Patch {
                 target,
                 uid,
@@ -250,7 +259,7 @@ impl Mutation {
                     body["metadata"]["annotations"][INITIAL_REPLICAS] = json!(next.to_string());
                 }
                 DeletesUndrained => {
-                    step.why = Why::RevisionDrained;
+                    step.reason = Reason::RevisionDrained;
                     step.intent = delete(target, uid);
                 }
                 _ => {}
@@ -260,8 +269,8 @@ impl Mutation {
     }
 }
 
-fn owner(api_version: &'static str, kind: &'static str, meta: &Meta) -> Owner {
-    Owner {
+fn owner(api_version: &'static str, kind: &'static str, meta: &Meta) -> ControllerRef {
+    ControllerRef {
         api_version: api_version.into(),
         kind: kind.into(),
         name: meta.key.name.clone(),
@@ -280,28 +289,28 @@ fn delete(target: &Target, uid: &Uid) -> Intent {
 
 fn drops(mutant: Mutant, step: &Step) -> bool {
     let is_patch = matches!(step.intent, Intent::Patch { .. });
-    match (mutant, step.why) {
-        (SkipsService, Why::ServiceMissing)
-        | (KeepsDrainedRevisions, Why::RevisionDrained)
-        | (KeepsControllerRevisions, Why::RevisionObsolete)
-        | (NeverRecreates, Why::GroupFailed)
-        | (SkipsCountHandover, Why::CountHandedOver)
-        | (KeepsPodGroups, Why::PodGroupObsolete) => true,
-        (SkipsRestartCount, Why::GroupFailed) => is_patch,
+    match (mutant, step.reason) {
+        (SkipsService, Reason::ServiceMissing)
+        | (KeepsDrainedRevisions, Reason::RevisionDrained)
+        | (KeepsControllerRevisions, Reason::RevisionObsolete)
+        | (NeverRecreates, Reason::GroupFailed)
+        | (SkipsCountHandover, Reason::CountInherited)
+        | (KeepsPodGroups, Reason::PodGroupObsolete) => true,
+        (SkipsRestartCount, Reason::GroupFailed) => is_patch,
         _ => false,
     }
 }
 
 fn mutate_step(mutant: Mutant, step: &mut Step) {
-    match (mutant, step.why, &mut step.intent) {
-        (_, why, Intent::Create { body, .. } | Intent::Apply { body, .. }) => {
-            if let Some(patch) = object_patch(mutant, why, body) {
+    match (mutant, step.reason, &mut step.intent) {
+        (_, reason, Intent::Create { body, .. } | Intent::Apply { body, .. }) => {
+            if let Some(patch) = object_patch(mutant, reason, body) {
                 json_patch::merge(Arc::make_mut(body), &patch);
             }
         }
         (
             WritesSpec,
-            Why::StatusDiffers,
+            Reason::StatusDiffers,
             Intent::Patch {
                 body, subresource, ..
             },
@@ -309,7 +318,7 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
             body["spec"] = json!({"replicas": 1});
             *subresource = Subresource::None;
         }
-        (AlwaysAvailable, Why::StatusDiffers, Intent::Patch { body, .. }) => {
+        (AlwaysAvailable, Reason::StatusDiffers, Intent::Patch { body, .. }) => {
             for condition in body["status"]["conditions"]
                 .as_array_mut()
                 .into_iter()
@@ -319,7 +328,7 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
                 condition["status"] = json!(if is_available { "True" } else { "False" });
             }
         }
-        (InflatesUpdatedReplicas, Why::StatusDiffers, Intent::Patch { body, .. }) => {
+        (InflatesUpdatedReplicas, Reason::StatusDiffers, Intent::Patch { body, .. }) => {
             body["status"]["updatedReplicas"] = json!(99);
         }
         (AlwaysGroupReady, _, Intent::SetCondition { condition, .. }) => {
@@ -333,37 +342,39 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
         {
             step.intent = delete(target, uid);
         }
-        (DeletesRunningLeader, Why::GroupFailed, _) => step.why = Why::LeaderOver,
-        (RemovesLiveSlice, Why::RevisionDrained, _) => step.why = Why::SliceRemoved,
+        (DeletesRunningLeader, Reason::GroupFailed, _) => step.reason = Reason::LeaderTerminated,
+        (RemovesLiveSlice, Reason::RevisionDrained, _) => step.reason = Reason::SliceRemoved,
         _ => {}
     }
 }
 
 /// Returns the merge patch that a mutant applies to a created or applied object.
-fn object_patch(mutant: Mutant, why: Why, object: &Value) -> Option<Value> {
+fn object_patch(mutant: Mutant, reason: Reason, object: &Value) -> Option<Value> {
     let replicas = object["spec"]["replicas"].as_i64()?;
     let is_last_step = object["spec"]["updateStrategy"]["rollingUpdate"]["partition"] == 0;
     let partition = |value: i64| json!({"updateStrategy": {"rollingUpdate": {"partition": value}}});
-    let spec = match (mutant, why) {
-        (ExtraWorker, Why::WorkerSetMissing) | (ExtraGroup, Why::LeaderSetMissing) => {
+    let spec = match (mutant, reason) {
+        (ExtraWorker, Reason::WorkerStsMissing) | (ExtraGroup, Reason::LeaderWorkloadMissing) => {
             json!({"replicas": replicas + 1})
         }
-        (StartsNonEmpty, Why::ChildMissing) => json!({"replicas": replicas.max(1)}),
-        (ZeroPartition, Why::LeaderSetDiffers) => partition(0),
-        (RaisesPartition, Why::LeaderSetDiffers) if is_last_step => partition(replicas),
-        (SkipsLastGroup, Why::LeaderSetMissing | Why::LeaderSetDiffers) if is_last_step => {
+        (StartsNonEmpty, Reason::ChildMissing) => json!({"replicas": replicas.max(1)}),
+        (ZeroPartition, Reason::LeaderWorkloadDiffers) => partition(0),
+        (RaisesPartition, Reason::LeaderWorkloadDiffers) if is_last_step => partition(replicas),
+        (SkipsLastGroup, Reason::LeaderWorkloadMissing | Reason::LeaderWorkloadDiffers)
+            if is_last_step =>
+        {
             partition(1)
         }
-        (WrongWorkerRevision, Why::WorkerSetMissing) => {
+        (WrongWorkerRevision, Reason::WorkerStsMissing) => {
             return Some(json!({"metadata": {"labels": {label::REVISION: "other"}}}));
         }
-        (OmitsRevisionLabel, Why::WorkerSetMissing) => {
+        (OmitsRevisionLabel, Reason::WorkerStsMissing) => {
             json!({"template": {"metadata": {"labels": {label::REVISION: null}}}})
         }
-        (OmitsNodeSelector, Why::WorkerSetMissing) => {
+        (OmitsNodeSelector, Reason::WorkerStsMissing) => {
             json!({"template": {"spec": {"nodeSelector": null}}})
         }
-        (WorkersLeaveGang, Why::WorkerSetMissing) => {
+        (WorkersLeaveGang, Reason::WorkerStsMissing) => {
             let annotations = json!({annotation::WORKLOAD_AWARE_SCHEDULING: null});
             json!({"template": {"metadata": {"annotations": annotations}}})
         }

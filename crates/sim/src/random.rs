@@ -2,9 +2,9 @@
 
 /// A seeded generator.
 #[derive(Clone, Debug)]
-pub struct Random(u64);
+pub struct Rng(u64);
 
-impl Random {
+impl Rng {
     /// Creates a generator.
     pub fn new(seed: u64) -> Self {
         Self(seed ^ 0x5851_f42d_4c95_7f2d)
@@ -55,8 +55,8 @@ mod tests {
     #[test]
     fn seed_determines_the_sequence() {
         let draw = |seed| {
-            let mut random = Random::new(seed);
-            (0..4).map(|_| random.below(1000)).collect::<Vec<_>>()
+            let mut rng = Rng::new(seed);
+            (0..4).map(|_| rng.below(1000)).collect::<Vec<_>>()
         };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));

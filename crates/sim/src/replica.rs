@@ -15,9 +15,9 @@ use lws_core::model::{ObjectKey, Target};
 pub use lws_core::runtime::Controller;
 use lws_core::runtime::{Action, Config, Dequeued, ReconcileOutcome, Runtime};
 pub use watches::apply as apply_event;
-use watches::{apply, is_selected, relist, written};
+use watches::{apply, is_selected, relist, writable_kind};
 use work::Phase;
-pub use work::{Decision, Flight, Work};
+pub use work::{Decision, RequestState, RunningReconcile};
 
 use crate::apiserver;
 use crate::apiserver::{Commit, Key, Kind, Response, Store};
@@ -60,13 +60,13 @@ pub struct EnabledControllers {
 
 impl EnabledControllers {
     /// LeaderWorkerSets and their groups.
-    pub const SETS: Self = Self {
+    pub const ORDINAL: Self = Self {
         controllers: &[Controller::LeaderWorkerSet, Controller::Group],
         watched: &WATCHED,
     };
 
     /// The same with volume claims.
-    pub const SETS_WITH_CLAIMS: Self = Self {
+    pub const ORDINAL_WITH_CLAIMS: Self = Self {
         watched: &[
             Kind::LeaderWorkerSet,
             Kind::StatefulSet,
@@ -77,11 +77,11 @@ impl EnabledControllers {
             Kind::Namespace,
             Kind::PersistentVolumeClaim,
         ],
-        ..Self::SETS
+        ..Self::ORDINAL
     };
 
     /// The same with Hash identity.
-    pub const HASH_SETS: Self = Self {
+    pub const HASH: Self = Self {
         controllers: &[Controller::LeaderWorkerSet, Controller::Group],
         watched: &WATCHED_WITH_DEPLOYMENTS,
     };
@@ -102,9 +102,9 @@ pub enum Watch {
 #[derive(Clone, Debug)]
 pub struct ManagerState {
     /// Whether the controllers are running.
-    pub leads: bool,
+    pub is_active: bool,
     /// Whether a graceful shutdown has started.
-    pub ends: bool,
+    pub is_shutting_down: bool,
     /// The leader election state, if election is enabled.
     pub candidate: Option<Candidate>,
     /// The production runtime.
@@ -112,11 +112,11 @@ pub struct ManagerState {
     /// Watches.
     pub watches: BTreeMap<Kind, Watch>,
     /// Stalled watches, with the time at which each resumes.
-    pub held: BTreeMap<Kind, Duration>,
+    pub stalled: BTreeMap<Kind, Duration>,
     /// The kinds whose initial LIST has completed.
     pub listed: std::collections::BTreeSet<Kind>,
     /// The running reconciles.
-    pub works: Vec<Work>,
+    pub reconciles: Vec<RunningReconcile>,
     controllers: EnabledControllers,
     mutation: Mutation,
 }
@@ -125,8 +125,8 @@ impl ManagerState {
     /// Creates a replica that has just started.
     pub fn new(mutation: Mutation, controllers: EnabledControllers, cooldown: Duration) -> Self {
         Self {
-            leads: false,
-            ends: false,
+            is_active: false,
+            is_shutting_down: false,
             candidate: None,
             runtime: Runtime::new(Config {
                 workers: controllers
@@ -139,18 +139,23 @@ impl ManagerState {
                 resync_period: None,
             }),
             watches: unlisted(controllers),
-            held: BTreeMap::new(),
+            stalled: BTreeMap::new(),
             listed: std::collections::BTreeSet::new(),
-            works: Vec::new(),
+            reconciles: Vec::new(),
             controllers,
             mutation,
         }
     }
 
     /// Returns whether a shutdown has drained the reconciles and can release the Lease.
-    pub fn can_leave(&self) -> bool {
-        let is_done = self.works.is_empty();
-        self.ends && is_done && self.candidate.as_ref().is_some_and(|one| !one.is_leaving())
+    pub fn can_release(&self) -> bool {
+        let is_done = self.reconciles.is_empty();
+        self.is_shutting_down
+            && is_done
+            && self
+                .candidate
+                .as_ref()
+                .is_some_and(|one| !one.is_releasing())
     }
 
     /// Returns whether the Lease allows a write to start.
@@ -171,8 +176,13 @@ impl ManagerState {
 
     /// Hashes the state that affects future behavior. A watch counts as its undelivered events.
     pub fn fingerprint(&self, store: &Store, into: &mut Fingerprint) {
-        into.take(&(self.leads, &self.candidate, &self.runtime, &self.held));
-        into.take(&(&self.listed, &self.works));
+        into.hash_debug(&(
+            self.is_active,
+            &self.candidate,
+            &self.runtime,
+            &self.stalled,
+        ));
+        into.hash_debug(&(&self.listed, &self.reconciles));
         for (kind, watch) in &self.watches {
             let version = match watch {
                 Watch::Unlisted => continue,
@@ -183,12 +193,12 @@ impl ManagerState {
                     into.hash(&**object);
                 }
             }
-            into.take(kind);
+            into.hash_debug(kind);
             for commit in store
                 .since(version)
                 .filter(|commit| commit.key.kind == *kind)
             {
-                into.take(&commit.change);
+                into.hash_debug(&commit.change);
                 into.hash(&*commit.object);
             }
         }
@@ -199,7 +209,7 @@ impl ManagerState {
         self.listed.len() == self.controllers.watched.len()
     }
 
-    fn pods_seen(&self) -> u64 {
+    fn pod_watch_version(&self) -> u64 {
         match self.watches.get(&Kind::Pod) {
             Some(Watch::At(version)) => *version,
             Some(Watch::Listing(_) | Watch::Unlisted) | None => 0,
@@ -213,13 +223,13 @@ impl ManagerState {
 
     /// Starts the controllers.
     pub fn lead(&mut self, now: Duration) {
-        self.leads = true;
+        self.is_active = true;
         self.runtime.start_leading(now);
     }
 
     /// Sends a LIST that will return `version`.
     pub fn begin_list(&mut self, kind: Kind, version: u64, now: Duration) {
-        if let Some(kind) = written(kind) {
+        if let Some(kind) = writable_kind(kind) {
             self.runtime.list_started(kind, now);
         }
         self.watches.insert(kind, Watch::Listing(version));
@@ -232,8 +242,9 @@ impl ManagerState {
             .into_values()
             .filter(|object| is_selected(kind, object))
             .collect();
-        self.runtime
-            .apply_list(written(kind), now, |cache| relist(cache, kind, &objects));
+        self.runtime.apply_list(writable_kind(kind), now, |cache| {
+            relist(cache, kind, &objects)
+        });
         self.watches.insert(kind, Watch::At(version));
         self.listed.insert(kind);
     }
@@ -259,7 +270,7 @@ impl ManagerState {
         let is_deleted = commit.change == apiserver::Change::Deleted || (was_selected && !is);
         if was_selected || is {
             let key = object_key(&commit.key);
-            let target = written(kind).map(|kind| Target { kind, key });
+            let target = writable_kind(kind).map(|kind| Target { kind, key });
             self.runtime.apply_event(target, now, |cache| {
                 apply(cache, kind, &commit.object, is_deleted)
             });
@@ -268,13 +279,13 @@ impl ManagerState {
 
     /// Returns whether `controller` can dequeue a key.
     pub fn has_work(&self, controller: Controller, now: Duration) -> bool {
-        !self.ends && self.runtime.has_work(controller, now)
+        !self.is_shutting_down && self.runtime.has_work(controller, now)
     }
 
     /// Returns when the next timer, watch stall or injected latency expires.
     pub fn next_deadline(&self, now: Duration) -> Option<Duration> {
-        let slow = self.works.iter().map(|work| work.slow_until);
-        let faults = self.held.values().copied().chain(slow);
+        let slow = self.reconciles.iter().map(|work| work.slow_until);
+        let faults = self.stalled.values().copied().chain(slow);
         faults
             .filter(|until| *until > now)
             .chain(self.runtime.next_deadline())
@@ -282,7 +293,7 @@ impl ManagerState {
     }
 
     /// Dequeues a key, plans it, and passes the plan to `check`.
-    pub fn take(
+    pub fn dequeue(
         &mut self,
         controller: Controller,
         now: Duration,
@@ -293,7 +304,7 @@ impl ManagerState {
             None => return,
             Some(Dequeued::Item(item)) => item.key,
             Some(Dequeued::Relist(kind, _)) => {
-                self.held.remove(&kind.into());
+                self.stalled.remove(&kind.into());
                 self.watches.insert(kind.into(), Watch::Unlisted);
                 return;
             }
@@ -304,18 +315,18 @@ impl ManagerState {
                 .done(controller, &key, &ReconcileOutcome::NotFound, now, 0.5);
         };
         let snapshot = observed.into_snapshot();
-        let mut work = Work {
+        let mut work = RunningReconcile {
             controller,
             key,
-            flight: Flight::Idle,
+            request_state: RequestState::Idle,
             request: 0,
-            pods_seen: self.pods_seen(),
+            pod_watch_version: self.pod_watch_version(),
             slow_until: Duration::ZERO,
             reconcile: work::plan(snapshot.clone(), self.mutation, at),
             snapshot,
         };
         work.mutate_and_check(Phase::Plan, self.mutation, at, check);
-        self.works.push(work);
+        self.reconciles.push(work);
     }
 
     /// Performs the next action of a reconcile, and returns whether it sent a request.
@@ -326,12 +337,12 @@ impl ManagerState {
         at: Timestamp,
         check: &mut impl FnMut(Decision<'_>),
     ) -> bool {
-        let Some(work) = self.works.get_mut(index) else {
+        let Some(work) = self.reconciles.get_mut(index) else {
             return false;
         };
         match work.reconcile.next_action() {
             Action::Send(request) => {
-                work.flight = Flight::Sent(request);
+                work.request_state = RequestState::Sent(request);
                 return true;
             }
             Action::PlanStatus => {
@@ -339,7 +350,7 @@ impl ManagerState {
                 work.mutate_and_check(Phase::Status, self.mutation, at, check);
             }
             Action::Finish => {
-                let work = self.works.remove(index);
+                let work = self.reconciles.remove(index);
                 let outcome = ReconcileOutcome::Completed(work.reconcile.finish(at).into());
                 self.runtime
                     .done(work.controller, &work.key, &outcome, now, 0.5);
@@ -349,12 +360,12 @@ impl ManagerState {
     }
 
     /// Delivers the response to a request.
-    pub fn answered(&mut self, index: usize, answer: Response) {
-        if let Some(work) = self.works.get_mut(index) {
-            work.flight = Flight::Idle;
+    pub fn handle_response(&mut self, index: usize, response: Response) {
+        if let Some(work) = self.reconciles.get_mut(index) {
+            work.request_state = RequestState::Idle;
             work.reconcile
                 .executor
-                .handle_response(answer.map(|object| (*object).clone()));
+                .handle_response(response.map(|object| (*object).clone()));
         }
     }
 }

@@ -133,9 +133,9 @@ fn shrink(mut setup: Setup, invariant: Invariant) -> Setup {
     let drops: [fn(&mut Faults); 20] = [
         |f| f.crash = 0,
         |f| f.lag = 0,
-        |f| f.old_lists = 0,
+        |f| f.stale_lists = 0,
         |f| f.coalesce = 0,
-        |f| f.cut = 0,
+        |f| f.disconnect = 0,
         |f| f.hang = 0,
         |f| f.conflict = 0,
         |f| f.error = 0,
@@ -143,10 +143,10 @@ fn shrink(mut setup: Setup, invariant: Invariant) -> Setup {
         |f| f.two_leaders = 0,
         |f| f.slow = false,
         |f| f.pod_failure = 0,
-        |f| f.monkey = 0,
+        |f| f.tampering = 0,
         |f| f.edit = 0,
         |f| f.server_restart = 0,
-        |f| f.refuse_pods = 0,
+        |f| f.reject_pods = 0,
         |f| f.clock = 0,
         |f| f.pause = 0,
         |f| f.latency = 0,
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn violation_is_reported_without_irrelevant_faults() {
-        let mut case = Case::lws(LwsSpec::default()).faults(Faults::view(), 100);
+        let mut case = Case::lws(LwsSpec::default()).faults(Faults::control_plane(), 100);
         case.setup.mutation = Mutation(Some(Mutant::ExtraGroup));
         let (world, result) = run_case(case);
         assert!(result.unwrap_err().contains("MaxSurge: "));

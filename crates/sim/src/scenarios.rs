@@ -32,8 +32,8 @@ mod prelude {
     pub use crate::actors::user::UserAction::*;
     pub use crate::actors::user::*;
     pub use crate::actors::{annotation, controller, is_ready, label, number, uid};
-    pub use crate::apiserver::{Cascade, Change, Key, Kind, is_terminating, text};
-    pub use crate::random::Random;
+    pub use crate::apiserver::{Cascade, Change, Key, Kind, is_terminating, str_at};
+    pub use crate::random::Rng;
     pub use crate::world::{ChildMode, Faults, GangConfig, World};
 }
 

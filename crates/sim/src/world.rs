@@ -27,7 +27,7 @@ use crate::actors::user::UserAction;
 use crate::actors::{child_lws, deployment, garbage, namespace, scheduler, stateful_set};
 use crate::apiserver::{Key, Kind, Store};
 use crate::invariants::{History, Invariant, Violation, ds, gang, violated};
-use crate::random::Random;
+use crate::random::Rng;
 use crate::replica::{Controller, ManagerState};
 
 const NAMES: [&str; 2] = ["lws-a", "lws-b"];
@@ -39,22 +39,22 @@ const STEP: Duration = Duration::from_millis(5);
 enum Action {
     Deliver(usize, Kind),
     List(usize, Kind),
-    Take(usize, Controller),
-    Work(usize, usize),
+    Dequeue(usize, Controller),
+    Reconcile(usize, usize),
     Start(usize),
     Lead(usize),
     Elect(usize),
-    SeeLease(usize),
-    Sets(stateful_set::Write),
-    Leaders(deployment::Write),
+    DeliverLease(usize),
+    StatefulSet(stateful_set::Write),
+    Deployment(deployment::Write),
     Collect(garbage::Write),
-    Empty(namespace::Write),
+    Namespace(namespace::Write),
     Kubelet(Key, Event),
-    Child(Key, child_lws::Move),
-    Schedule(scheduler::Move),
+    Child(Key, child_lws::Operation),
+    Schedule(scheduler::Operation),
     Release(Key, Value),
     Scale(Key, i64),
-    GiveUp(Key),
+    Evict(Key),
     UserAction,
 }
 
@@ -64,15 +64,15 @@ struct ActiveFaults {
     /// The end of an API server outage.
     server_down: Duration,
     /// The time until which pod creations are rejected.
-    pods_refused: Duration,
+    pods_rejected: Duration,
     /// The time until which the manager's requests fail.
-    we_fail: Duration,
+    requests_fail: Duration,
     /// The skew of the manager's clock.
-    clock_off: SignedDuration,
+    clock_skew: SignedDuration,
     /// A paused actor and the time at which it resumes.
     paused: (u64, Duration),
     /// An unreachable node.
-    away: Option<nodes::Away>,
+    outage: Option<nodes::NodeOutage>,
     /// Frozen managers and the times at which they resume.
     stopped: BTreeMap<usize, Duration>,
 }
@@ -97,16 +97,16 @@ pub struct World {
     /// Number of requests that managers have sent.
     pub requests: u64,
     /// The reason of each write by a manager, by store version.
-    pub whys: BTreeMap<u64, String>,
+    pub reasons: BTreeMap<u64, String>,
     /// Number of requests hit by a fault, by fault and request reason.
     pub coverage: BTreeMap<(&'static str, &'static str), u64>,
     /// True once the crash in the setup has happened.
     pub reached_crash_point: bool,
     setup: Setup,
     user_actions: VecDeque<UserAction>,
-    random: Random,
+    rng: Rng,
     faults_over: bool,
-    judged: usize,
+    checked_commits: usize,
     last_write: Duration,
     wait_until: Duration,
     failed_creates: BTreeMap<Key, (u32, Duration)>,
@@ -118,11 +118,11 @@ pub struct World {
     /// True while exhaustive search chooses the steps.
     exploring: bool,
     /// The autoscaler's load, in groups, or `None` without an autoscaler.
-    work: Option<i64>,
+    load: Option<i64>,
     /// The scheduler's reservations.
     assumed: scheduler::Assumed,
     /// The actors' possible actions, cached for a store version.
-    cluster: (u64, Vec<(Arc<Action>, u64)>),
+    cached_actions: (u64, Vec<(Arc<Action>, u64)>),
 }
 
 impl World {
@@ -131,17 +131,17 @@ impl World {
         let mut store = Store::new(at(Duration::ZERO));
         for name in NODES {
             let body = json!({"kind": "Node", "metadata": {"labels": {"rack": name}}});
-            let made = store.create("admin", Key::new(Kind::Node, "", name), body);
-            assert!(made.is_ok(), "failed to create a node");
+            let created = store.create("admin", Key::new(Kind::Node, "", name), body);
+            assert!(created.is_ok(), "failed to create a node");
         }
-        if let Some(field) = &setup.gangs {
+        if let Some(config) = &setup.gangs {
             store.set_admission(GangConfig::environment());
-            gangs::set_capacity(&mut store, &field.capacity);
+            gangs::set_capacity(&mut store, &config.capacity);
         }
-        let mut random = Random::new(setup.seed);
-        let starved = random.below(setup.actors());
+        let mut rng = Rng::new(setup.seed);
+        let starved = rng.below(setup.actors());
         Self {
-            judged: store.log().len(),
+            checked_commits: store.log().len(),
             store,
             now: Duration::ZERO,
             processes: vec![None; setup.processes],
@@ -150,10 +150,10 @@ impl World {
             gang_history: gang::History::default(),
             steps: 0,
             requests: 0,
-            whys: BTreeMap::new(),
+            reasons: BTreeMap::new(),
             coverage: BTreeMap::new(),
             user_actions: setup.user_actions.iter().cloned().collect(),
-            random,
+            rng,
             reached_crash_point: false,
             faults_over: false,
             last_write: Duration::ZERO,
@@ -164,9 +164,9 @@ impl World {
             active_faults: ActiveFaults::default(),
             started: 0,
             exploring: false,
-            work: None,
+            load: None,
             assumed: scheduler::Assumed::default(),
-            cluster: (0, Vec::new()),
+            cached_actions: (0, Vec::new()),
             setup,
         }
     }
@@ -202,7 +202,7 @@ impl World {
         }
         let actions = self.enabled();
         let total: u64 = actions.iter().map(|(_, weight)| weight).sum();
-        let mut draw = self.random.below(total);
+        let mut draw = self.rng.below(total);
         let chosen = actions.into_iter().find(|(_, weight)| {
             let hit = draw < *weight;
             draw = draw.saturating_sub(*weight);
@@ -220,8 +220,8 @@ impl World {
         Ok(true)
     }
 
-    fn our_clock(&self) -> Timestamp {
-        at(self.now) + self.active_faults.clock_off
+    fn manager_clock(&self) -> Timestamp {
+        at(self.now) + self.active_faults.clock_skew
     }
 
     fn is_server_down(&self) -> bool {
@@ -237,14 +237,14 @@ impl World {
         // Restart the convergence timer, because stalled watches deliver their events only now.
         self.last_write = self.now;
         self.active_faults = ActiveFaults::default();
-        for memory in self.processes.iter_mut().flatten() {
-            memory.held.clear();
-            for work in &mut memory.works {
+        for manager in self.processes.iter_mut().flatten() {
+            manager.stalled.clear();
+            for work in &mut manager.reconciles {
                 work.slow_until = Duration::ZERO;
             }
         }
         self.one_leader();
-        self.end_changes_of_places();
+        self.apply_final_capacity();
     }
 
     /// Stops one of two active managers, as losing the Lease would.
@@ -252,11 +252,11 @@ impl World {
         if self.setup.election {
             return;
         }
-        let leads = |m: &Option<ManagerState>| m.as_ref().is_some_and(|m| m.leads);
+        let leads = |m: &Option<ManagerState>| m.as_ref().is_some_and(|m| m.is_active);
         if self.processes.iter().filter(|m| leads(m)).count() > 1
             && let Some(first) = self.processes.iter().position(leads)
         {
-            self.end_process(first);
+            self.stop_process(first);
         }
     }
 
@@ -266,28 +266,29 @@ impl World {
             .processes
             .iter()
             .flatten()
-            .filter_map(|memory| memory.next_deadline(self.now))
+            .filter_map(|manager| manager.next_deadline(self.now))
             .chain(self.failed_creates.values().map(|(_, until)| *until))
-            .chain(self.ends_of_pods())
-            .chain(self.ends_of_absence())
+            .chain(self.exit_times())
+            .chain(self.outage_deadlines())
             .chain([
                 self.wait_until,
                 self.active_faults.server_down,
-                self.active_faults.pods_refused,
+                self.active_faults.pods_rejected,
                 self.active_faults.paused.1,
             ])
             .chain(self.active_faults.stopped.values().copied())
             .filter(|due| *due > self.now)
             .min();
-        let is_quiet = self.somebody_leads()
-            && deadline
-                .is_none_or(|due| due > self.last_write.max(self.wait_until) + self.setup.quiet());
+        let is_converged = self.has_active_manager()
+            && deadline.is_none_or(|due| {
+                due > self.last_write.max(self.wait_until) + self.setup.convergence_period()
+            });
         let deadline = deadline.into_iter().chain(self.next_election()).min();
-        if is_quiet && self.is_faulty() {
+        if is_converged && self.is_faulty() {
             return Ok(true);
         }
         // A backoff can outlast the quiet period. Skip to its end instead of using up the steps.
-        if is_quiet && !matches!(self.user_actions.front(), Some(UserAction::UntilAvailable)) {
+        if is_converged && !matches!(self.user_actions.front(), Some(UserAction::UntilAvailable)) {
             match self.user_actions.front() {
                 None => return Ok(false),
                 Some(UserAction::Settle) => {
@@ -308,14 +309,18 @@ impl World {
 }
 
 impl World {
-    fn somebody_leads(&self) -> bool {
-        self.processes.iter().flatten().any(|memory| memory.leads) || !self.setup.election
+    fn has_active_manager(&self) -> bool {
+        self.processes
+            .iter()
+            .flatten()
+            .any(|manager| manager.is_active)
+            || !self.setup.election
     }
 
     /// Returns the earliest leader election timer.
     fn next_election(&self) -> Option<Duration> {
         let processes = self.processes.iter().flatten();
-        let candidates = processes.filter_map(|memory| memory.candidate.as_ref());
+        let candidates = processes.filter_map(|manager| manager.candidate.as_ref());
         let due = candidates.filter_map(|candidate| candidate.deadline(self.now));
         due.filter(|due| *due > self.now).min()
     }

@@ -9,19 +9,19 @@ use kube::api::{
 };
 use lws_e2e::{Kind, TestContext};
 use lws_sim::apiserver::{self, Cascade};
-use lws_sim::conformance::{NO_VERSION, NOBODY, Named, Names, Operation, View};
+use lws_sim::conformance::{Aliases, ObjectName, Operation, UNKNOWN_UID, UNKNOWN_VERSION, View};
 use serde_json::Value;
 
 /// Time allowed for objects to reach the expected state, including garbage collection.
-const LIMIT: Duration = Duration::from_secs(60);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The period without changes after which the namespace counts as converged.
-const QUIET: Duration = Duration::from_millis(800);
-const OURS: &str = "lws";
+const IDLE_PERIOD: Duration = Duration::from_millis(800);
+const FIELD_MANAGER: &str = "lws";
 
 /// The namespace in which a trace runs.
-pub struct Real<'a> {
+pub struct RealCluster<'a> {
     ctx: &'a TestContext,
-    names: Names,
+    names: Aliases,
 }
 
 /// The kinds that traces use, as (simulator kind, harness kind, API version).
@@ -41,25 +41,27 @@ const KINDS: [(apiserver::Kind, Kind, &str); 5] = [
     (apiserver::Kind::Pod, Kind::Pod, "v1"),
 ];
 
-fn kind(of: apiserver::Kind) -> (Kind, &'static str) {
-    let known = KINDS.into_iter().find(|(simulated, ..)| *simulated == of);
+fn kind(sim_kind: apiserver::Kind) -> (Kind, &'static str) {
+    let known = KINDS
+        .into_iter()
+        .find(|(simulated, ..)| *simulated == sim_kind);
     known.map_or_else(
-        || panic!("traces do not use kind {of:?}"),
+        || panic!("traces do not use kind {sim_kind:?}"),
         |(_, kind, version)| (kind, version),
     )
 }
 
-impl<'a> Real<'a> {
+impl<'a> RealCluster<'a> {
     pub fn new(ctx: &'a TestContext) -> Self {
-        let names = Names::default();
+        let names = Aliases::default();
         Self { ctx, names }
     }
 
     /// Sends a request and returns the response in the simulator's format, e.g. `409 Conflict`.
-    pub async fn make(&self, operation: &Operation) -> Result<String> {
+    pub async fn execute(&self, operation: &Operation) -> Result<String> {
         let target = operation.target();
         let live = self.get(target).await?;
-        let owner = |named: &Named| {
+        let owner = |named: &ObjectName| {
             let state = self.ctx.state();
             let owner = state.find(kind(named.kind).0, &named.name)?;
             Some(owner.uid().to_owned())
@@ -83,7 +85,7 @@ impl<'a> Real<'a> {
         }
     }
 
-    async fn get(&self, named: &Named) -> Result<Option<Value>> {
+    async fn get(&self, named: &ObjectName) -> Result<Option<Value>> {
         let object = self
             .ctx
             .api(kind(named.kind).0)
@@ -101,40 +103,48 @@ impl<'a> Real<'a> {
         let target = operation.target();
         let name = target.name.as_str();
         let api = self.ctx.api(kind(target.kind).0);
-        let (plain, ours) = (PatchParams::default(), PatchParams::apply(OURS).force());
+        let (patch_params, apply_params) = (
+            PatchParams::default(),
+            PatchParams::apply(FIELD_MANAGER).force(),
+        );
         match operation {
             Operation::Create(..) | Operation::Generate(..) => {
-                let member = match operation {
+                let name_field = match operation {
                     Operation::Generate(..) => "generateName",
                     _ => "name",
                 };
-                let object = Self::typed(target.kind, member, name, body)?;
+                let object = Self::dynamic_object(target.kind, name_field, name, body)?;
                 api.create(&PostParams::default(), &object).await.map(drop)
             }
             Operation::Apply(..) => {
-                let object = Self::typed(target.kind, "name", name, body)?;
-                api.patch(name, &ours, &Patch::Apply(object))
+                let object = Self::dynamic_object(target.kind, "name", name, body)?;
+                api.patch(name, &apply_params, &Patch::Apply(object))
                     .await
                     .map(drop)
             }
-            Operation::Patch(..) => api.patch(name, &plain, &Patch::Merge(body)).await.map(drop),
+            Operation::Patch(..) => api
+                .patch(name, &patch_params, &Patch::Merge(body))
+                .await
+                .map(drop),
             Operation::PatchStatus(..) => {
                 let patch = Patch::Merge(body);
-                api.patch_status(name, &plain, &patch).await.map(drop)
+                api.patch_status(name, &patch_params, &patch)
+                    .await
+                    .map(drop)
             }
             Operation::Scale(..) => {
                 let patch = Patch::Merge(body);
-                api.patch_scale(name, &plain, &patch).await.map(drop)
+                api.patch_scale(name, &patch_params, &patch).await.map(drop)
             }
             Operation::Delete(_, by_uid, by_version, cascade, grace) => {
-                let text = |pointer| live.and_then(|o| apiserver::text(o, pointer));
+                let text = |pointer| live.and_then(|o| apiserver::str_at(o, pointer));
                 let parameters = DeleteParams {
                     grace_period_seconds: grace.and_then(|seconds| u32::try_from(seconds).ok()),
                     propagation_policy: cascade.map(policy),
                     preconditions: Some(Preconditions {
-                        uid: by_uid.value(text("/metadata/uid"), NOBODY),
+                        uid: by_uid.value(text("/metadata/uid"), UNKNOWN_UID),
                         resource_version: by_version
-                            .value(text("/metadata/resourceVersion"), NO_VERSION),
+                            .value(text("/metadata/resourceVersion"), UNKNOWN_VERSION),
                     }),
                     ..DeleteParams::default()
                 };
@@ -143,35 +153,35 @@ impl<'a> Real<'a> {
         }
     }
 
-    fn typed(
-        of: apiserver::Kind,
-        member: &str,
+    fn dynamic_object(
+        sim_kind: apiserver::Kind,
+        name_field: &str,
         name: &str,
         mut body: Value,
     ) -> Result<DynamicObject, Error> {
-        body["metadata"][member] = name.into();
-        body["apiVersion"] = kind(of).1.into();
-        body["kind"] = of.name().into();
+        body["metadata"][name_field] = name.into();
+        body["apiVersion"] = kind(sim_kind).1.into();
+        body["kind"] = sim_kind.name().into();
         serde_json::from_value(body).map_err(Error::SerdeError)
     }
 
     /// Waits until the objects match `expected` and stop changing, then returns them. On timeout,
     /// returns the last observed state so that the caller can print the differences.
-    pub async fn rest(&mut self, expected: &View) -> Result<View> {
-        let deadline = tokio::time::Instant::now() + LIMIT;
+    pub async fn wait_for_convergence(&mut self, expected: &View) -> Result<View> {
+        let deadline = tokio::time::Instant::now() + CONVERGENCE_TIMEOUT;
         loop {
-            let left = deadline.saturating_duration_since(tokio::time::Instant::now());
+            let remaining = deadline.saturating_duration_since(tokio::time::Instant::now());
             let names = &self.names;
             let is_equal =
-                |state: &lws_e2e::NamespaceState| look(state, &mut names.clone()) == *expected;
+                |state: &lws_e2e::NamespaceState| observe(state, &mut names.clone()) == *expected;
             let reached = self
                 .ctx
-                .wait_for_within(left, "objects are equal", is_equal)
+                .wait_for_within(remaining, "objects are equal", is_equal)
                 .await;
             if reached.is_ok() {
-                self.ctx.wait_for_idle(QUIET).await?;
+                self.ctx.wait_for_idle(IDLE_PERIOD).await?;
             }
-            let view = look(&self.ctx.state(), &mut self.names);
+            let view = observe(&self.ctx.state(), &mut self.names);
             if view == *expected || reached.is_err() {
                 return Ok(view);
             }
@@ -179,15 +189,21 @@ impl<'a> Real<'a> {
     }
 }
 
-fn look(state: &lws_e2e::NamespaceState, names: &mut Names) -> View {
+fn observe(state: &lws_e2e::NamespaceState, names: &mut Aliases) -> View {
     let mut objects = Vec::new();
-    for (of, watched, _) in KINDS {
+    for (sim_kind, watched, _) in KINDS {
         for object in state.all(watched) {
             let name = object.name().to_owned();
-            objects.push((Named { kind: of, name }, object.at("").clone()));
+            objects.push((
+                ObjectName {
+                    kind: sim_kind,
+                    name,
+                },
+                object.at("").clone(),
+            ));
         }
     }
-    View::of(&objects, names)
+    View::new(&objects, names)
 }
 
 fn policy(cascade: Cascade) -> PropagationPolicy {

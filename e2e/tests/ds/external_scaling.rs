@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::lws::autoscaling::{report_usage, serve_metrics};
 
-fn pair() -> DsBuilder {
+fn two_roles() -> DsBuilder {
     DsBuilder::new("pd", &[("prefill", 3), ("decode", 2)])
 }
 
@@ -27,10 +27,10 @@ async fn wait_for_size(ctx: &TestContext, role: &str, groups: i64) -> Result<()>
 #[tokio::test]
 async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(pair()).await?;
+        ctx.create(two_roles()).await?;
         ctx.wait_for_ds_available("pd").await?;
         let mark = ctx.mark();
-        ctx.replace_ds_spec(external(pair())).await?;
+        ctx.replace_ds_spec(external(two_roles())).await?;
         ctx
             .wait_for("the scaler is bound", |state| {
                 state.find(Kind::Scaler, "pd-prefill").is_some_and(|scaler| scaler.is("Ready"))
@@ -51,10 +51,10 @@ async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
         {
             let state = ctx.state();
             let sizes = state.history()[mark..].iter().filter(|change| change.kind == Kind::Lws);
-            let least = sizes.filter(|change| change.object.name().ends_with("prefill")).map(|change| change.object.int_at("/spec/replicas")).min();
-            assert!(least >= Some(3), "the role was scaled down temporarily");
+            let minimum = sizes.filter(|change| change.object.name().ends_with("prefill")).map(|change| change.object.int_at("/spec/replicas")).min();
+            assert!(minimum >= Some(3), "the role was scaled down temporarily");
         }
-        ctx.replace_ds_spec(external(pair()).image("nginx:1.28")).await?;
+        ctx.replace_ds_spec(external(two_roles()).image("nginx:1.28")).await?;
         ctx
             .wait_for("the rollout completes", |state| {
                 let is_new = state.all(Kind::Pod).all(|pod| pod.container("c")["image"] == "nginx:1.28");
@@ -62,7 +62,7 @@ async fn role_keeps_its_size_when_it_becomes_external() -> Result<()> {
             })
             .await?;
         assert_eq!(ctx.state().role_status("pd", "prefill"), [5, 5, 5, 5]);
-        ctx.replace_ds_spec(pair().image("nginx:1.28")).await?;
+        ctx.replace_ds_spec(two_roles().image("nginx:1.28")).await?;
         ctx
             .wait_for("the scaler is deleted", |state| !state.has(Kind::Scaler, "pd-prefill"))
             .await?;
@@ -88,12 +88,12 @@ async fn foreign_scaler_is_unchanged_and_blocks_child_creation() -> Result<()> {
             "spec": {"replicas": 7},
         });
         let foreign: Object = ctx.create(foreign).await?;
-        ctx.create(external(pair())).await?;
+        ctx.create(external(two_roles())).await?;
         ctx.wait_for("the conflict is reported", |state| {
             let set = state.find(Kind::DisaggregatedSet, "pd");
-            let is_told = set.and_then(|set| set.condition_entry("Progressing"));
+            let progressing = set.and_then(|set| set.condition_entry("Progressing"));
             state.has_event("Warning", "ScalerConflict", "pd-prefill")
-                && is_told
+                && progressing
                     .is_some_and(|condition| condition["reason"] == "ReplicaTargetsUnresolved")
         })
         .await?;
@@ -121,10 +121,10 @@ async fn foreign_scaler_is_unchanged_and_blocks_child_creation() -> Result<()> {
 async fn external_role_requires_a_single_slice() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let denial = ctx
-            .expect_create_denied(external(pair()).spec(json!({"slices": 2})))
+            .expect_create_denied(external(two_roles()).spec(json!({"slices": 2})))
             .await?;
         denial.assert_mentions("spec.slices", "set slices to 1 or make the role Static");
-        ctx.dry_run_create(pair().role("prefill", json!({"scaling": {"mode": "External"}})))
+        ctx.dry_run_create(two_roles().role("prefill", json!({"scaling": {"mode": "External"}})))
             .await?;
         Ok(())
     })

@@ -12,7 +12,7 @@ fn nginx() -> DsBuilder {
         .pods(json!({"spec": {"containers": [container]}}))
 }
 
-fn pair() -> DsBuilder {
+fn two_roles() -> DsBuilder {
     DsBuilder::new("pd", &[("prefill", 2), ("decode", 1)])
 }
 
@@ -62,12 +62,12 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
         let variables = state
             .pod("nginx-disagg-0-907fa611-decode-1")
             .env_vars("nginx");
-        let ours: Vec<&String> = variables
+        let injected: Vec<&String> = variables
             .iter()
             .filter(|name| name.starts_with("DISAGGREGATEDSET_"))
             .collect();
         assert_eq!(
-            ours,
+            injected,
             [
                 "DISAGGREGATEDSET_NAME=nginx-disagg",
                 "DISAGGREGATEDSET_ROLE=decode",
@@ -131,7 +131,7 @@ async fn removing_a_slice_stops_the_leader_before_its_workers() -> Result<()> {
 #[tokio::test]
 async fn scaling_and_reordering_roles_keeps_the_children() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(pair()).await?;
+        ctx.create(two_roles()).await?;
         ctx.wait_for_ds_available("pd").await?;
         let names: Vec<String> = ctx
             .state()
@@ -139,14 +139,14 @@ async fn scaling_and_reordering_roles_keeps_the_children() -> Result<()> {
             .into_iter()
             .map(str::to_owned)
             .collect();
-        ctx.replace_ds_spec(pair().role("prefill", json!({"spec": {"replicas": 4}})))
+        ctx.replace_ds_spec(two_roles().role("prefill", json!({"spec": {"replicas": 4}})))
             .await?;
         ctx.wait_for("prefill has four groups", |state| {
             state.is_ds_available("pd") && state.role_status("pd", "prefill") == [4, 4, 4, 4]
         })
         .await?;
-        let turned = DsBuilder::new("pd", &[("decode", 1), ("prefill", 4)]);
-        ctx.replace_ds_spec(turned).await?;
+        let reordered = DsBuilder::new("pd", &[("decode", 1), ("prefill", 4)]);
+        ctx.replace_ds_spec(reordered).await?;
         ctx.wait_for("the status is in the new order", |state| {
             let set = state.get(Kind::DisaggregatedSet, "pd");
             set.str_at("/status/roleStatuses/0/name") == "decode"
@@ -169,7 +169,7 @@ async fn scaling_and_reordering_roles_keeps_the_children() -> Result<()> {
 #[tokio::test]
 async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(pair()).await?;
+        ctx.create(two_roles()).await?;
         ctx.wait_for_ds_available("pd").await?;
         let first = ctx.state().ds_pod_uids("pd");
         let slices = |n: i64| json!({"spec": {"slices": n}});
@@ -210,9 +210,9 @@ async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
 #[tokio::test]
 async fn adds_removes_and_renames_roles() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(pair()).await?;
+        ctx.create(two_roles()).await?;
         ctx.wait_for_ds_available("pd").await?;
-        let three = pair().role("encode", json!({}));
+        let three = two_roles().role("encode", json!({}));
         ctx.replace_ds_spec(three.clone()).await?;
         ctx.wait_for_ds_available("pd").await?;
         assert_eq!(
@@ -247,7 +247,7 @@ fn roles(children: &[&lws_e2e::Object]) -> Vec<String> {
 #[tokio::test]
 async fn recreates_a_deleted_child() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(pair()).await?;
+        ctx.create(two_roles()).await?;
         ctx.wait_for_ds_available("pd").await?;
         let (name, uid) = {
             let state = ctx.state();
@@ -269,7 +269,7 @@ async fn recreates_a_deleted_child() -> Result<()> {
 #[tokio::test]
 async fn foreground_deletion_removes_children_without_recreating_them() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(pair().role("prefill", json!({"scaling": {"mode": "External"}})))
+        ctx.create(two_roles().role("prefill", json!({"scaling": {"mode": "External"}})))
             .await?;
         ctx.wait_for_ds_available("pd").await?;
         ctx.wait_for_steady_state().await?;
@@ -288,14 +288,14 @@ async fn foreground_deletion_removes_children_without_recreating_them() -> Resul
         })
         .await?;
         let state = ctx.state();
-        let born = state.history()[mark..]
+        let created = state.history()[mark..]
             .iter()
             .filter(|change| change.verb == Verb::Added);
-        let born: Vec<_> = born
+        let created: Vec<_> = created
             .filter(|change| change.kind == Kind::Lws)
             .map(|change| change.object.name())
             .collect();
-        assert!(born.is_empty(), "{born:?}");
+        assert!(created.is_empty(), "{created:?}");
         Ok(())
     })
     .await
@@ -305,7 +305,7 @@ async fn foreground_deletion_removes_children_without_recreating_them() -> Resul
 async fn exclusive_slices_run_on_separate_nodes() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let policy = json!({"slices": 2, "placementPolicy": {"type": "ExclusiveSlice", "topology": "kubernetes.io/hostname"}});
-        ctx.create(pair().spec(policy)).await?;
+        ctx.create(two_roles().spec(policy)).await?;
         ctx.wait_for_ds_available("pd").await?;
         let state = ctx.state();
         let nodes = |slice: &str| {

@@ -10,7 +10,7 @@ use serde_json::json;
 const IMAGE: &str = "nginx:1.28";
 
 /// Returns the desired replicas by (revision, role) after each change to a child since `mark`.
-fn states(state: &NamespaceState, mark: usize) -> Vec<BTreeMap<(String, String), i64>> {
+fn replica_history(state: &NamespaceState, mark: usize) -> Vec<BTreeMap<(String, String), i64>> {
     let mut replicas = BTreeMap::new();
     let mut states = Vec::new();
     for (index, change) in state.history().iter().enumerate() {
@@ -59,16 +59,22 @@ fn ready_groups(state: &NamespaceState, mark: usize, role: &str) -> Vec<usize> {
 
 /// Asserts that every observed state respects `maxSurge` and `maxUnavailable`, and that no revision
 /// keeps running with only one of its two roles.
-fn check(state: &NamespaceState, mark: usize, roles: &[(&str, i64)], surge: i64, unavailable: i64) {
-    let states = states(state, mark);
+fn assert_within_limits(
+    state: &NamespaceState,
+    mark: usize,
+    roles: &[(&str, i64)],
+    surge: i64,
+    unavailable: i64,
+) {
+    let states = replica_history(state, mark);
     for state in &states {
-        for (role, wanted) in roles {
+        for (role, desired) in roles {
             let groups: i64 = state
                 .iter()
-                .filter(|((_, of), _)| of == role)
+                .filter(|((_, key), _)| key == role)
                 .map(|(_, groups)| groups)
                 .sum();
-            assert!(groups <= wanted + surge, "{role}: {state:?}");
+            assert!(groups <= desired + surge, "{role}: {state:?}");
         }
     }
     let is_uneven = |state: &BTreeMap<(String, String), i64>| {
@@ -76,7 +82,7 @@ fn check(state: &NamespaceState, mark: usize, roles: &[(&str, i64)], surge: i64,
         revisions.into_iter().any(|revision| {
             let groups = state
                 .iter()
-                .filter(|((of, _), _)| of == revision)
+                .filter(|((key, _), _)| key == revision)
                 .map(|(_, groups)| *groups > 0);
             groups.collect::<BTreeSet<bool>>().len() > 1
         })
@@ -88,20 +94,20 @@ fn check(state: &NamespaceState, mark: usize, roles: &[(&str, i64)], surge: i64,
             "one role is left behind: {pair:?}"
         );
     }
-    for (role, wanted) in roles {
-        let least = ready_groups(state, mark, role)
+    for (role, desired) in roles {
+        let minimum = ready_groups(state, mark, role)
             .into_iter()
             .min()
             .unwrap_or_default();
-        let least = i64::try_from(least).expect("a number of groups");
+        let minimum = i64::try_from(minimum).expect("a number of groups");
         assert!(
-            least >= wanted - unavailable,
-            "{role} had only {least} of {wanted} ready"
+            minimum >= desired - unavailable,
+            "{role} had only {minimum} of {desired} ready"
         );
     }
 }
 
-async fn roll(ctx: &TestContext, set: DsBuilder) -> Result<usize> {
+async fn start_rollout(ctx: &TestContext, set: DsBuilder) -> Result<usize> {
     let name = set.name().to_owned();
     ctx.create(set.clone()).await?;
     ctx.wait_for_ds_available(&name).await?;
@@ -111,9 +117,9 @@ async fn roll(ctx: &TestContext, set: DsBuilder) -> Result<usize> {
     Ok(mark)
 }
 
-async fn wait_for_rolled(ctx: &TestContext, set: &str, limit: u64) -> Result<()> {
-    let limit = std::time::Duration::from_secs(limit);
-    ctx.wait_for_within(limit, "the rollout completes", |state| {
+async fn wait_for_rollout(ctx: &TestContext, set: &str, timeout: u64) -> Result<()> {
+    let timeout = std::time::Duration::from_secs(timeout);
+    ctx.wait_for_within(timeout, "the rollout completes", |state| {
         let pods = state.all(Kind::Pod);
         let is_new = pods
             .filter(|pod| !pod.is_terminating())
@@ -136,11 +142,11 @@ async fn rollout_of_100_groups_respects_the_limits_of_both_roles() -> Result<()>
 
 async fn rollout_keeps_bounds(sizes: [(&str, i64); 2]) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let mark = roll(ctx, DsBuilder::new("pd", &sizes)).await?;
-        wait_for_rolled(ctx, "pd", 900).await?;
+        let mark = start_rollout(ctx, DsBuilder::new("pd", &sizes)).await?;
+        wait_for_rollout(ctx, "pd", 900).await?;
         {
             let state = ctx.state();
-            check(&state, mark, &sizes, 0, 1);
+            assert_within_limits(&state, mark, &sizes, 0, 1);
             assert_eq!(state.children("pd").len(), 2, "old children are deleted");
         }
         ctx.wait_for("the rollout events are emitted", |state| {
@@ -166,9 +172,9 @@ async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
         let set = DsBuilder::new("pd", &[("prefill", 4), ("decode", 2)])
             .budget("prefill", json!(1), json!(0))
             .budget("decode", json!(1), json!(0));
-        let mark = roll(ctx, set).await?;
-        wait_for_rolled(ctx, "pd", 180).await?;
-        check(&ctx.state(), mark, &[("prefill", 4), ("decode", 2)], 1, 0);
+        let mark = start_rollout(ctx, set).await?;
+        wait_for_rollout(ctx, "pd", 180).await?;
+        assert_within_limits(&ctx.state(), mark, &[("prefill", 4), ("decode", 2)], 1, 0);
         Ok(())
     })
     .await
@@ -207,7 +213,7 @@ async fn hash_role_rolls_out_and_scales_with_an_ordinal_role() -> Result<()> {
                 names.iter().all(is_new) && is_hash(state) && state.is_ds_available("pd")
             })
             .await?;
-            check(&ctx.state(), mark, &sizes, 1, 0);
+            assert_within_limits(&ctx.state(), mark, &sizes, 1, 0);
         }
         let fewer = json!({"spec": {"replicas": 1}});
         let smaller = hash(DsBuilder::new("pd", &sizes))
@@ -305,8 +311,8 @@ async fn rollback_reuses_the_original_children() -> Result<()> {
 async fn rollout_updates_every_slice() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = DsBuilder::new("pd", &[("prefill", 2), ("decode", 2)]).spec(json!({"slices": 2}));
-        roll(ctx, set).await?;
-        wait_for_rolled(ctx, "pd", 180).await?;
+        start_rollout(ctx, set).await?;
+        wait_for_rollout(ctx, "pd", 180).await?;
         assert_eq!(ctx.state().children("pd").len(), 4);
         ctx.wait_for("the completion event is emitted", |state| {
             state.has_event("Normal", "RollingUpdateCompleted", "")

@@ -8,19 +8,21 @@ use lws_e2e::{DsBuilder, Kind, NamespaceState, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
 /// Builds a DisaggregatedSet whose `decode` role has the given sub-roles and two pods per group.
-fn divided(sub_roles: Value) -> DsBuilder {
+fn with_sub_roles(sub_roles: Value) -> DsBuilder {
     let patch = json!({"subRoles": sub_roles, "spec": {"replicas": null, "leaderWorkerTemplate": {"size": 2}}});
     DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)])
         .role("decode", patch)
         .budget("decode", json!(1), json!(0))
 }
 
-fn shares(long: i64, short: i64) -> DsBuilder {
-    divided(json!([{"name": "long", "replicas": long}, {"name": "short", "replicas": short}]))
+fn with_sub_role_replicas(long: i64, short: i64) -> DsBuilder {
+    with_sub_roles(
+        json!([{"name": "long", "replicas": long}, {"name": "short", "replicas": short}]),
+    )
 }
 
 /// Counts the `decode` pods by sub-role. Unlabeled pods are counted under the empty string.
-fn labelled(state: &NamespaceState) -> BTreeMap<&str, usize> {
+fn pods_by_sub_role(state: &NamespaceState) -> BTreeMap<&str, usize> {
     let mut counts = BTreeMap::new();
     for pod in state.all(Kind::Pod) {
         if pod.label(ds_label::ROLE) == Some("decode") && !pod.is_terminating() {
@@ -33,22 +35,27 @@ fn labelled(state: &NamespaceState) -> BTreeMap<&str, usize> {
 }
 
 /// Returns whether the set is available with the given number of pods in each sub-role.
-fn is_settled(state: &NamespaceState, pods: &[(&str, usize)]) -> bool {
+fn has_converged(state: &NamespaceState, pods: &[(&str, usize)]) -> bool {
     let set = state.get(Kind::DisaggregatedSet, "pd");
     state.is_ds_available("pd")
         && set.is("SubRolesAssigned")
-        && labelled(state) == pods.iter().copied().collect()
+        && pods_by_sub_role(state) == pods.iter().copied().collect()
 }
 
-async fn wait_for_settled(ctx: &TestContext, what: &str, pods: &[(&str, usize)]) -> Result<()> {
-    ctx.wait_for(what, |state| is_settled(state, pods)).await
+async fn wait_for_assignment(
+    ctx: &TestContext,
+    description: &str,
+    pods: &[(&str, usize)],
+) -> Result<()> {
+    ctx.wait_for(description, |state| has_converged(state, pods))
+        .await
 }
 
 #[tokio::test]
 async fn assigns_every_group_to_one_sub_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(shares(1, 2)).await?;
-        wait_for_settled(ctx, "all groups are assigned", &[("long", 2), ("short", 4)]).await?;
+        ctx.create(with_sub_role_replicas(1, 2)).await?;
+        wait_for_assignment(ctx, "all groups are assigned", &[("long", 2), ("short", 4)]).await?;
         let child = {
             let state = ctx.state();
             for (entry, groups) in [("decode", 3), ("decode/long", 1), ("decode/short", 2)] {
@@ -68,17 +75,17 @@ async fn assigns_every_group_to_one_sub_role() -> Result<()> {
         };
         let before = ctx.state().all_uids(&child);
 
-        ctx.replace_ds_spec(shares(2, 1)).await?;
-        wait_for_settled(ctx, "a group is reassigned", &[("long", 4), ("short", 2)]).await?;
+        ctx.replace_ds_spec(with_sub_role_replicas(2, 1)).await?;
+        wait_for_assignment(ctx, "a group is reassigned", &[("long", 4), ("short", 2)]).await?;
         assert_eq!(
             ctx.state().all_uids(&child),
             before,
             "reassignment must not restart pods"
         );
 
-        ctx.replace_ds_spec(shares(1, 1)).await?;
+        ctx.replace_ds_spec(with_sub_role_replicas(1, 1)).await?;
         ctx.wait_for("one group is deleted", |state| {
-            is_settled(state, &[("long", 2), ("short", 2)]) && state.all_uids(&child).len() == 4
+            has_converged(state, &[("long", 2), ("short", 2)]) && state.all_uids(&child).len() == 4
         })
         .await?;
         let after = ctx.state().all_uids(&child);
@@ -88,7 +95,7 @@ async fn assigns_every_group_to_one_sub_role() -> Result<()> {
         ctx.wait_for("the group is back with its label", |state| {
             let now = state.all_uids(&child);
             let is_new = now.get(&format!("{child}-0-1")) != after.get(&format!("{child}-0-1"));
-            is_new && is_settled(state, &[("long", 2), ("short", 2)])
+            is_new && has_converged(state, &[("long", 2), ("short", 2)])
         })
         .await
     })
@@ -98,15 +105,15 @@ async fn assigns_every_group_to_one_sub_role() -> Result<()> {
 #[tokio::test]
 async fn rollout_replaces_the_groups_of_each_sub_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(shares(2, 2)).await?;
-        wait_for_settled(ctx, "all groups are assigned", &[("long", 4), ("short", 4)]).await?;
+        ctx.create(with_sub_role_replicas(2, 2)).await?;
+        wait_for_assignment(ctx, "all groups are assigned", &[("long", 4), ("short", 4)]).await?;
         let old = ctx.state().ds_pod_uids("pd");
-        ctx.replace_ds_spec(shares(2, 2).image("nginx:1.28"))
+        ctx.replace_ds_spec(with_sub_role_replicas(2, 2).image("nginx:1.28"))
             .await?;
         ctx.wait_for("the rollout completes", |state| {
             let pods = state.ds_pod_uids("pd");
             pods.keys().all(|pod| !old.contains_key(pod))
-                && is_settled(state, &[("long", 4), ("short", 4)])
+                && has_converged(state, &[("long", 4), ("short", 4)])
         })
         .await?;
         ctx.wait_for("the completion event is emitted", |state| {
@@ -124,8 +131,8 @@ async fn scales_a_sub_role_externally_then_removes_sub_roles() -> Result<()> {
             {"name": "long", "scaling": {"mode": "External"}},
             {"name": "short", "replicas": 1},
         ]);
-        ctx.create(divided(external)).await?;
-        wait_for_settled(ctx, "all groups are assigned", &[("long", 2), ("short", 2)]).await?;
+        ctx.create(with_sub_roles(external)).await?;
+        wait_for_assignment(ctx, "all groups are assigned", &[("long", 2), ("short", 2)]).await?;
         ctx.kubectl(&[
             "scale",
             "disaggregatedsetrolescaler",
@@ -133,7 +140,7 @@ async fn scales_a_sub_role_externally_then_removes_sub_roles() -> Result<()> {
             "--replicas=2",
         ])
         .await?;
-        wait_for_settled(ctx, "the sub-role has grown", &[("long", 4), ("short", 2)]).await?;
+        wait_for_assignment(ctx, "the sub-role has grown", &[("long", 4), ("short", 2)]).await?;
         ctx.wait_for("the scaler counts the groups of its sub-role", |state| {
             state
                 .get(Kind::Scaler, "pd-decode-long")
@@ -142,13 +149,14 @@ async fn scales_a_sub_role_externally_then_removes_sub_roles() -> Result<()> {
         })
         .await?;
         let before = ctx.state().ds_pod_uids("pd");
-        let whole = divided(Value::Null).role("decode", json!({"spec": {"replicas": 3}}));
-        ctx.replace_ds_spec(whole).await?;
+        let without_sub_roles =
+            with_sub_roles(Value::Null).role("decode", json!({"spec": {"replicas": 3}}));
+        ctx.replace_ds_spec(without_sub_roles).await?;
         ctx.wait_for("no group has a label", |state| {
             let set = state.get(Kind::DisaggregatedSet, "pd");
             let children = state.children_of_role("pd", "decode");
             state.is_ds_available("pd")
-                && labelled(state) == BTreeMap::from([("", 6)])
+                && pods_by_sub_role(state) == BTreeMap::from([("", 6)])
                 && set.condition("SubRolesAssigned").is_none()
                 && !state.has(Kind::Scaler, "pd-decode-long")
                 && children
@@ -166,7 +174,8 @@ async fn scales_a_sub_role_externally_then_removes_sub_roles() -> Result<()> {
 async fn hash_scale_down_removes_from_the_shrinking_sub_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let hash = |long, short| {
-            shares(long, short).role("decode", json!({"spec": {"groupIdentity": "Hash"}}))
+            with_sub_role_replicas(long, short)
+                .role("decode", json!({"spec": {"groupIdentity": "Hash"}}))
         };
         let labels = |state: &NamespaceState| -> BTreeMap<String, String> {
             let pods = state.all(Kind::Pod).filter(|pod| !pod.is_terminating());
@@ -180,12 +189,12 @@ async fn hash_scale_down_removes_from_the_shrinking_sub_role() -> Result<()> {
         };
         // The groups of `long` are the oldest, so the ReplicaSet would keep them by default.
         ctx.create(hash(2, 0)).await?;
-        wait_for_settled(ctx, "long runs", &[("long", 4)]).await?;
+        wait_for_assignment(ctx, "long runs", &[("long", 4)]).await?;
         ctx.replace_ds_spec(hash(2, 2)).await?;
-        wait_for_settled(ctx, "short runs", &[("long", 4), ("short", 4)]).await?;
+        wait_for_assignment(ctx, "short runs", &[("long", 4), ("short", 4)]).await?;
         let before = labels(&ctx.state());
         ctx.replace_ds_spec(hash(1, 2)).await?;
-        wait_for_settled(ctx, "long has shrunk", &[("long", 2), ("short", 4)]).await?;
+        wait_for_assignment(ctx, "long has shrunk", &[("long", 2), ("short", 4)]).await?;
         let after = labels(&ctx.state());
         assert!(
             after

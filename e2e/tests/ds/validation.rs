@@ -4,18 +4,18 @@ use anyhow::Result;
 use lws_e2e::{DsBuilder, Kind, on_shared_cluster};
 use serde_json::{Value, json};
 
-fn pair() -> DsBuilder {
+fn two_roles() -> DsBuilder {
     DsBuilder::new("pd", &[("prefill", 2), ("decode", 1)])
 }
 
-fn many(count: usize) -> DsBuilder {
+fn with_role_count(count: usize) -> DsBuilder {
     let names: Vec<String> = (0..count).map(|index| format!("r{index}")).collect();
     let roles: Vec<(&str, i64)> = names.iter().map(|name| (name.as_str(), 1)).collect();
     DsBuilder::new("pd", &roles)
 }
 
 fn with_sub_roles(list: Value) -> DsBuilder {
-    pair().role("prefill", json!({"subRoles": list}))
+    two_roles().role("prefill", json!({"subRoles": list}))
 }
 
 #[tokio::test]
@@ -23,9 +23,9 @@ async fn schema_errors_include_field_path_and_message() -> Result<()> {
     const ZERO_OR_NOT: &str = "replicas must be zero for all non-External unpartitioned roles or non-zero for all non-External unpartitioned roles";
     const EXTERNAL: &str = "replicas must be omitted when scaling.mode is External";
     on_shared_cluster(async |ctx| {
-        for (set, path, words) in [
-            (many(0), "spec.roles", "at least 1"),
-            (many(11), "spec.roles", "at most 10"),
+        for (set, path, message) in [
+            (with_role_count(0), "spec.roles", "at least 1"),
+            (with_role_count(11), "spec.roles", "at most 10"),
             (
                 DsBuilder::new("pd", &[("Prefill", 1)]),
                 "spec.roles[0].name",
@@ -42,17 +42,17 @@ async fn schema_errors_include_field_path_and_message() -> Result<()> {
                 ZERO_OR_NOT,
             ),
             (
-                pair().spec(json!({"slices": 0})),
+                two_roles().spec(json!({"slices": 0})),
                 "spec.slices",
                 "greater than or equal to 1",
             ),
             (
-                pair().spec(json!({"slices": 101})),
+                two_roles().spec(json!({"slices": 101})),
                 "spec.slices",
                 "less than or equal to 100",
             ),
             (
-                pair().role("decode", json!({"scaling": {"mode": "Auto"}})),
+                two_roles().role("decode", json!({"scaling": {"mode": "Auto"}})),
                 "spec.roles[1].scaling.mode",
                 "Unsupported value",
             ),
@@ -76,12 +76,12 @@ async fn schema_errors_include_field_path_and_message() -> Result<()> {
         ] {
             ctx.expect_create_denied(set)
                 .await?
-                .assert_mentions(path, words);
+                .assert_mentions(path, message);
         }
         for set in [
             DsBuilder::new("pd", &[("a", 0), ("b", 0)]),
             with_sub_roles(json!([{"name": "x", "replicas": 0}])),
-            many(10),
+            with_role_count(10),
         ] {
             ctx.dry_run_create(set).await?;
         }
@@ -99,8 +99,8 @@ async fn webhook_reports_all_errors_on_create_and_update() -> Result<()> {
             set.role("prefill", json!({"spec": {"rolloutStrategy": strategy}}))
                 .spec(json!({"placementPolicy": {"type": "ExclusiveSlice"}}))
         };
-        ctx.create(pair()).await?;
-        let spec = Value::from(broken(pair()))["spec"].take();
+        ctx.create(two_roles()).await?;
+        let spec = Value::from(broken(two_roles()))["spec"].take();
         let update = ctx
             .expect_patch_denied(Kind::DisaggregatedSet, "pd", json!({"spec": spec}))
             .await?;

@@ -19,7 +19,7 @@ const GROUP_NAME: &str = "kueue.x-k8s.io/pod-group-name";
 const GROUP_SIZE: &str = "kueue.x-k8s.io/pod-group-total-count";
 const ROLE: &str = "kueue.x-k8s.io/role-hash";
 /// Annotations that Kueue adds to the pod templates.
-const WRITTEN: [(&str, &str); 2] = [
+const KUEUE_ANNOTATIONS: [(&str, &str); 2] = [
     (
         "kueue.x-k8s.io/pod-suspending-parent",
         "leaderworkerset.x-k8s.io/leaderworkerset",
@@ -55,9 +55,9 @@ fn groups(state: &NamespaceState, set: &str) -> BTreeMap<String, (usize, usize, 
     let mut groups: BTreeMap<_, (usize, usize, usize)> = BTreeMap::new();
     for pod in state.pods_of(set) {
         let index = pod.label(label::GROUP_INDEX).unwrap_or_default();
-        let (all, held, ready) = groups.entry(index.to_owned()).or_default();
+        let (all, gated, ready) = groups.entry(index.to_owned()).or_default();
         *all += 1;
-        *held += usize::from(is_gated(pod));
+        *gated += usize::from(is_gated(pod));
         *ready += usize::from(pod.is_ready());
     }
     groups
@@ -71,12 +71,12 @@ async fn wait_for_split(
     run: usize,
     wait: usize,
 ) -> Result<Vec<String>> {
-    let what = format!("{run} groups of {set} run and {wait} wait");
-    ctx.wait_for(&what, |state| {
-        let count = |wanted| {
+    let description = format!("{run} groups of {set} run and {wait} wait");
+    ctx.wait_for(&description, |state| {
+        let count = |expected| {
             groups(state, set)
                 .values()
-                .filter(|of| **of == wanted)
+                .filter(|item| **item == expected)
                 .count()
         };
         (count((3, 0, 3)), count((3, 3, 0))) == (run, wait)
@@ -85,13 +85,13 @@ async fn wait_for_split(
     .await?;
     let groups = groups(&ctx.state(), set).into_iter();
     Ok(groups
-        .filter(|(_, (_, held, _))| *held > 0)
+        .filter(|(_, (_, gated, _))| *gated > 0)
         .map(|(index, _)| index)
         .collect())
 }
 
 /// Returns whether any pod of a group was observed without Kueue's gate after the mark `since`.
-fn was_let_in(state: &NamespaceState, set: &str, group: &str, since: usize) -> bool {
+fn was_ungated(state: &NamespaceState, set: &str, group: &str, since: usize) -> bool {
     state.history()[since..].iter().any(|change| {
         let pod = &change.object;
         change.kind == Kind::Pod
@@ -105,14 +105,14 @@ fn was_let_in(state: &NamespaceState, set: &str, group: &str, since: usize) -> b
 fn check_templates(state: &NamespaceState, set: &str) {
     let templates = state
         .all(Kind::StatefulSet)
-        .filter(|of| of.label(label::NAME) == Some(set));
-    let templates = templates.map(|of| of.at("/spec/template/metadata").clone());
+        .filter(|item| item.label(label::NAME) == Some(set));
+    let templates = templates.map(|item| item.at("/spec/template/metadata").clone());
     let pods = state.pods_of(set).map(|pod| pod["metadata"].clone());
     let all: Vec<Value> = templates.chain(pods).collect();
     // One leader StatefulSet, three worker StatefulSets and nine pods.
     assert_eq!(all.len(), 4 + 9);
     for metadata in all {
-        for (key, value) in WRITTEN {
+        for (key, value) in KUEUE_ANNOTATIONS {
             assert_eq!(metadata["annotations"][key], value, "{metadata}");
         }
         assert_eq!(
@@ -126,9 +126,9 @@ fn check_templates(state: &NamespaceState, set: &str) {
 fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
     let mut named = BTreeSet::new();
     for pod in state.pods_of(set) {
-        let leads = pod.annotation(annotation::LEADER_NAME).is_none();
-        assert_eq!(leads, pod.is_leader(), "{pod:?}");
-        let role = if leads { "leader" } else { "worker" };
+        let is_leader = pod.annotation(annotation::LEADER_NAME).is_none();
+        assert_eq!(is_leader, pod.is_leader(), "{pod:?}");
+        let role = if is_leader { "leader" } else { "worker" };
         assert_eq!(pod.annotation(ROLE), Some(role), "{pod:?}");
         assert_eq!(pod.annotation(GROUP_SIZE), Some("3"), "{pod:?}");
         let workload = pod.label(GROUP_NAME).unwrap_or_default();
@@ -139,7 +139,9 @@ fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
         );
         named.insert(workload.to_owned());
     }
-    let names = workloads.iter().map(|of| of["metadata"]["name"].clone());
+    let names = workloads
+        .iter()
+        .map(|item| item["metadata"]["name"].clone());
     assert_eq!(json!(named), Value::from_iter(names));
     for workload in workloads {
         assert_eq!(pod_sets(workload), json!([["leader", 1], ["worker", 2]]));
@@ -149,7 +151,8 @@ fn check_workloads(state: &NamespaceState, set: &str, workloads: &[Value]) {
 /// Returns the `[name, count]` pairs of a Workload's pod sets.
 fn pod_sets(workload: &Value) -> Value {
     let sets = workload["spec"]["podSets"].as_array().into_iter().flatten();
-    sets.map(|of| json!([of["name"], of["count"]])).collect()
+    sets.map(|item| json!([item["name"], item["count"]]))
+        .collect()
 }
 
 /// Asserts that no pod lost Kueue's label or regained a gate that Kueue removed.
@@ -177,12 +180,12 @@ async fn kueue_admits_whole_groups() -> Result<()> {
         let kueue = Kueue::start(ctx, 8).await?;
         quota_for_two_of_three_groups(ctx, &kueue).await?;
         more_groups_than_quota(ctx, &kueue).await?;
-        a_rollout_without_surge_needs_no_quota(ctx, &kueue).await?;
-        a_surge_group_needs_quota(ctx, &kueue).await?;
-        a_recreated_group_keeps_its_quota(ctx).await?;
-        the_end_of_a_set_frees_its_quota(ctx, &kueue).await?;
+        rollout_without_surge_reuses_quota(ctx, &kueue).await?;
+        surge_group_needs_quota(ctx, &kueue).await?;
+        recreated_group_keeps_its_quota(ctx).await?;
+        deletion_releases_quota(ctx, &kueue).await?;
         groups_without_leader_template(ctx, &kueue).await?;
-        the_example_runs(ctx).await?;
+        example_runs(ctx).await?;
         workers_on_one_host(ctx).await?;
         check_nothing_is_reverted(&ctx.state());
         let requests = ctx.env().audit_log().since(start)?;
@@ -207,14 +210,16 @@ async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> 
     let workloads = kueue.workloads("demo").await?;
     check_templates(&ctx.state(), "demo");
     check_workloads(&ctx.state(), "demo", &workloads);
-    assert!(!was_let_in(&ctx.state(), "demo", waiting, 0));
+    assert!(!was_ungated(&ctx.state(), "demo", waiting, 0));
     ctx.wait_for("the status counts the running groups", |state| {
         state.lws("demo").int_at("/status/readyReplicas") == 2
     })
     .await?;
-    let said = ctx.plugin(&["status", "demo"]).await?;
-    let reasons = said.stdout.matches("waiting for Kueue to admit its group");
-    assert_eq!(reasons.count(), 3, "{}", said.stdout);
+    let output = ctx.plugin(&["status", "demo"]).await?;
+    let reasons = output
+        .stdout
+        .matches("waiting for Kueue to admit its group");
+    assert_eq!(reasons.count(), 3, "{}", output.stdout);
 
     kueue.set_quota(12)?;
     ctx.wait_for_available("demo").await?;
@@ -236,7 +241,7 @@ async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<
     kueue.wait_for_admitted("demo", 3, 2).await?;
     assert_eq!(wait_for_split(ctx, "demo", 2, 1).await?, ["2"]);
     ctx.wait_for_steady_state().await?;
-    assert!(!was_let_in(&ctx.state(), "demo", "2", mark));
+    assert!(!was_ungated(&ctx.state(), "demo", "2", mark));
     ctx.delete(Kind::Lws, "other").await?;
     ctx.wait_for_available("demo").await?;
     ctx.scale("demo", 2).await?;
@@ -254,15 +259,14 @@ fn with_image(image: &str, max_surge: i64, max_unavailable: i64) -> LwsBuilder {
 /// Returns the UIDs of the Workloads of `demo`.
 async fn workload_uids(kueue: &Kueue<'_>) -> Result<BTreeSet<String>> {
     let workloads = kueue.workloads("demo").await?;
-    let uids = workloads.iter().map(|of| of["metadata"]["uid"].to_string());
+    let uids = workloads
+        .iter()
+        .map(|item| item["metadata"]["uid"].to_string());
     Ok(uids.collect())
 }
 
 /// Checks that an image update reuses each group's quota. Kueue rejects changes to resources.
-async fn a_rollout_without_surge_needs_no_quota(
-    ctx: &TestContext,
-    kueue: &Kueue<'_>,
-) -> Result<()> {
+async fn rollout_without_surge_reuses_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     let change = json!({"leaderWorkerTemplate": {"workerTemplate": template(2, IMAGE)}});
     let denial = ctx
         .expect_patch_denied(Kind::Lws, "demo", json!({"spec": change}))
@@ -277,25 +281,25 @@ async fn a_rollout_without_surge_needs_no_quota(
     assert_eq!(workload_uids(kueue).await?, before);
     let state = ctx.state();
     assert!(state.min_ready_groups("demo", mark) >= 1);
-    assert!(runs(&state, "nginx:1.28"));
+    assert!(workers_use_image(&state, "nginx:1.28"));
     Ok(())
 }
 
 /// Returns whether all workers of `demo` use `image`.
-fn runs(state: &NamespaceState, image: &str) -> bool {
+fn workers_use_image(state: &NamespaceState, image: &str) -> bool {
     let mut workers = state.pods_of("demo").filter(|pod| !pod.is_leader());
     workers.all(|pod| pod.container("c")["image"] == image)
 }
 
 /// Checks that a surge rollout waits, without deleting pods, while the quota is exhausted.
-async fn a_surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
+async fn surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     let before = ctx.state().all_uids("demo");
     let mark = ctx.mark();
     ctx.replace_spec(with_image("nginx:1.29", 1, 0)).await?;
     kueue.wait_for_admitted("demo", 3, 2).await?;
     assert_eq!(wait_for_split(ctx, "demo", 2, 1).await?, ["2"]);
     ctx.wait_for_steady_state().await?;
-    assert!(!was_let_in(&ctx.state(), "demo", "2", mark));
+    assert!(!was_ungated(&ctx.state(), "demo", "2", mark));
     let mut now = ctx.state().all_uids("demo");
     now.retain(|name, _| !name.starts_with("demo-2"));
     assert_eq!(now, before);
@@ -314,11 +318,11 @@ async fn a_surge_group_needs_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Resu
     ctx.replace_spec(with_image("nginx:1.29", 0, 1)).await?;
     ctx.wait_for_available("demo").await?;
     kueue.wait_for_admitted("demo", 2, 2).await?;
-    assert!(runs(&ctx.state(), "nginx:1.29"));
+    assert!(workers_use_image(&ctx.state(), "nginx:1.29"));
     Ok(())
 }
 
-async fn a_recreated_group_keeps_its_quota(ctx: &TestContext) -> Result<()> {
+async fn recreated_group_keeps_its_quota(ctx: &TestContext) -> Result<()> {
     let before = ctx.state().uids("demo", 0);
     ctx.restart("demo-0-1", "c").await?;
     ctx.wait_for("the group is recreated", |state| {
@@ -328,7 +332,7 @@ async fn a_recreated_group_keeps_its_quota(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_available("demo").await
 }
 
-async fn the_end_of_a_set_frees_its_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
+async fn deletion_releases_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     kueue.set_quota(8)?;
     ctx.create(with_leader("next", 1)).await?;
     kueue.wait_for_admitted("next", 1, 0).await?;
@@ -359,7 +363,7 @@ async fn groups_without_leader_template(ctx: &TestContext, kueue: &Kueue<'_>) ->
     Ok(())
 }
 
-async fn the_example_runs(ctx: &TestContext) -> Result<()> {
+async fn example_runs(ctx: &TestContext) -> Result<()> {
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/kueue/lws.yaml");
     ctx.kubectl(&["apply", "--filename", example]).await?;
     ctx.wait_for_available("queued").await

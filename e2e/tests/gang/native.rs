@@ -10,7 +10,7 @@ use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, RESERVED, TestContext, o
 use serde_json::{Value, json};
 
 /// Builds an LWS whose pods each request one unit of `resource`.
-fn placed(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
+fn lws_requesting(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
     let amounts = json!({resource: "1"});
     let container = json!({
         "name": "c", "image": "nginx:1.27", "resources": {"requests": amounts, "limits": amounts},
@@ -22,14 +22,18 @@ fn placed(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
 }
 
 fn gang(resource: &str, replicas: i64, size: i64) -> LwsBuilder {
-    placed(resource, replicas, size).spec(json!({"scheduling": {}}))
+    lws_requesting(resource, replicas, size).spec(json!({"scheduling": {}}))
 }
 
 /// Adds a node with the given capacity of `resource` and returns its name.
-async fn add_places(ctx: &TestContext, resource: &str, places: &str) -> Result<String> {
+async fn add_node_with_capacity(
+    ctx: &TestContext,
+    resource: &str,
+    capacity: &str,
+) -> Result<String> {
     let node = format!("{}-node", ctx.namespace());
-    let more = json!({resource: places});
-    ctx.add_node_with(&node, json!({"type": "kwok"}), more)
+    let resources = json!({resource: capacity});
+    ctx.add_node_with(&node, json!({"type": "kwok"}), resources)
         .await?;
     Ok(node)
 }
@@ -55,13 +59,13 @@ fn sizes(state: &NamespaceState) -> Vec<usize> {
     sizes
 }
 
-fn is_refused(group: &Object) -> bool {
+fn is_unschedulable(group: &Object) -> bool {
     let conditions = group.at("/status/conditions").as_array();
     conditions.is_some_and(|list| {
-        list.iter().any(|of| {
-            of["type"] == "PodGroupInitiallyScheduled"
-                && of["status"] == "False"
-                && of["reason"] == "Unschedulable"
+        list.iter().any(|item| {
+            item["type"] == "PodGroupInitiallyScheduled"
+                && item["status"] == "False"
+                && item["reason"] == "Unschedulable"
         })
     })
 }
@@ -73,11 +77,11 @@ fn pod_group(pod: &Object) -> &str {
 #[tokio::test]
 async fn binds_all_pods_of_a_group_or_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        const PLACE: &str = "e2e.lws/gang";
-        let node = add_places(ctx, PLACE, "5").await?;
-        ctx.create(gang(PLACE, 2, 3)).await?;
+        const RESOURCE: &str = "e2e.lws/gang";
+        let node = add_node_with_capacity(ctx, RESOURCE, "5").await?;
+        ctx.create(gang(RESOURCE, 2, 3)).await?;
         ctx.wait_for("one group runs and the other is unschedulable", |state| {
-            sizes(state) == [0, 3] && state.all(Kind::PodGroup).any(is_refused)
+            sizes(state) == [0, 3] && state.all(Kind::PodGroup).any(is_unschedulable)
         })
         .await?;
         ctx.wait_for_steady_state().await?;
@@ -92,7 +96,7 @@ async fn binds_all_pods_of_a_group_or_none() -> Result<()> {
             change.kind == Kind::Pod && waiting.contains(group) && is_bound(&change.object)
         });
         assert!(!ever_bound, "no pod of the waiting group was ever bound");
-        ctx.resize_node(&node, PLACE, "6").await?;
+        ctx.resize_node(&node, RESOURCE, "6").await?;
         ctx.wait_for_available("demo").await?;
         assert_eq!(sizes(&ctx.state()), [3, 3]);
         Ok(())
@@ -103,9 +107,9 @@ async fn binds_all_pods_of_a_group_or_none() -> Result<()> {
 #[tokio::test]
 async fn group_is_partially_bound_without_gang_scheduling() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        const PLACE: &str = "e2e.lws/single";
-        add_places(ctx, PLACE, "5").await?;
-        ctx.create(placed(PLACE, 2, 3)).await?;
+        const RESOURCE: &str = "e2e.lws/single";
+        add_node_with_capacity(ctx, RESOURCE, "5").await?;
+        ctx.create(lws_requesting(RESOURCE, 2, 3)).await?;
         ctx.wait_for("five pods are bound", |state| sizes(state) == [2, 3])
             .await?;
         ctx.wait_for_steady_state().await?;
@@ -121,17 +125,18 @@ async fn group_is_partially_bound_without_gang_scheduling() -> Result<()> {
 #[tokio::test]
 async fn whole_set_gang_binds_all_pods_or_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        const PLACE: &str = "e2e.lws/whole";
-        let node = add_places(ctx, PLACE, "5").await?;
+        const RESOURCE: &str = "e2e.lws/whole";
+        let node = add_node_with_capacity(ctx, RESOURCE, "5").await?;
         let whole = json!({"scheduling": {"schedulingPolicy": {"gang": {}}}});
-        ctx.create(placed(PLACE, 2, 3).spec(whole)).await?;
+        ctx.create(lws_requesting(RESOURCE, 2, 3).spec(whole))
+            .await?;
         ctx.wait_for("the set is unschedulable", |state| {
-            state.pods_of("demo").count() == 6 && state.all(Kind::PodGroup).any(is_refused)
+            state.pods_of("demo").count() == 6 && state.all(Kind::PodGroup).any(is_unschedulable)
         })
         .await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(sizes(&ctx.state()), [0, 0]);
-        ctx.resize_node(&node, PLACE, "6").await?;
+        ctx.resize_node(&node, RESOURCE, "6").await?;
         ctx.wait_for_available("demo").await
     })
     .await
@@ -165,7 +170,7 @@ async fn whole_set_gang_reschedules_a_group_while_another_is_exhausted() -> Resu
 }
 
 /// Returns (`minCount`, number of pods) for each PodGroup that the pods of `demo` reference.
-fn named(state: &NamespaceState) -> BTreeMap<String, (i64, usize)> {
+fn referenced_pod_groups(state: &NamespaceState) -> BTreeMap<String, (i64, usize)> {
     let mut named: BTreeMap<String, (i64, usize)> = BTreeMap::new();
     for pod in state.pods_of("demo").filter(|pod| !pod.is_terminating()) {
         let group = state.find(Kind::PodGroup, pod_group(pod));
@@ -183,21 +188,21 @@ async fn recreated_group_gets_a_new_pod_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 2, 2).spec(json!({"scheduling": {}}));
         ctx.create_and_wait(set).await?;
-        let before = named(&ctx.state());
-        let of_failed = pod_group(ctx.state().pod("demo-0")).to_owned();
-        assert!(before.values().all(|of| *of == (2, 2)), "{before:?}");
+        let before = referenced_pod_groups(&ctx.state());
+        let old_pod_group = pod_group(ctx.state().pod("demo-0")).to_owned();
+        assert!(before.values().all(|item| *item == (2, 2)), "{before:?}");
         ctx.restart("demo-0-1", "c").await?;
         ctx.wait_for("the group has another PodGroup", |state| {
-            state.has(Kind::Pod, "demo-0") && pod_group(state.pod("demo-0")) != of_failed
+            state.has(Kind::Pod, "demo-0") && pod_group(state.pod("demo-0")) != old_pod_group
         })
         .await?;
         ctx.wait_for(
             "both groups are complete and the old PodGroup is deleted",
             |state| {
-                let after = named(state);
+                let after = referenced_pod_groups(state);
                 after.values().eq([&(2, 2), &(2, 2)])
-                    && !after.contains_key(&of_failed)
-                    && !state.has(Kind::PodGroup, &of_failed)
+                    && !after.contains_key(&old_pod_group)
+                    && !state.has(Kind::PodGroup, &old_pod_group)
             },
         )
         .await?;
@@ -215,12 +220,12 @@ async fn each_hash_group_has_its_own_pod_group() -> Result<()> {
         let both = json!({"groupIdentity": "Hash", "scheduling": {}});
         let set = LwsBuilder::new("demo", 2, 3).spec(both);
         ctx.create_and_wait(set.budget(json!(1), json!(0))).await?;
-        let before = named(&ctx.state());
+        let before = referenced_pod_groups(&ctx.state());
         assert_eq!(before.values().collect::<Vec<_>>(), [&(3, 3), &(3, 3)]);
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.wait_for_available("demo").await?;
         ctx.wait_for("two complete groups remain, with new PodGroups", |state| {
-            let after = named(state);
+            let after = referenced_pod_groups(state);
             after.values().eq([&(3, 3), &(3, 3)])
                 && after.keys().all(|name| !before.contains_key(name))
         })
@@ -341,7 +346,7 @@ async fn uses_the_workload_of_the_owner() -> Result<()> {
         ctx.wait_for_available("demo").await?;
         let state = ctx.state();
         assert_eq!(state.all(Kind::Workload).count(), 1);
-        assert_eq!(named(&state).into_values().collect::<Vec<_>>(), [(2, 2), (2, 2)]);
+        assert_eq!(referenced_pod_groups(&state).into_values().collect::<Vec<_>>(), [(2, 2), (2, 2)]);
         for group in state.all(Kind::PodGroup) {
             let from = json!({"workloadName": "train", "templateName": "decode"});
             assert_eq!(*group.at("/spec/workloadRef"), from);

@@ -4,7 +4,7 @@ use anyhow::Result;
 use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, on_own_cluster};
 use serde_json::json;
 
-fn counts(state: &NamespaceState) -> Vec<i64> {
+fn min_counts(state: &NamespaceState) -> Vec<i64> {
     let live = state.all(Kind::Pod).filter(|pod| pod.is_leader());
     live.map(|leader| {
         let name = leader.str_at("/spec/schedulingGroup/podGroupName");
@@ -46,7 +46,7 @@ async fn disabled_gate_rejects_new_gangs_but_keeps_existing_ones() -> Result<()>
         ctx.wait_for_available("demo").await?;
         let has_group = |pod: &Object| !pod.str_at("/spec/schedulingGroup/podGroupName").is_empty();
         assert!(ctx.state().pods_of("demo").all(has_group));
-        assert_eq!(counts(&ctx.state()), [2, 2]);
+        assert_eq!(min_counts(&ctx.state()), [2, 2]);
         ctx.patch(
             Kind::Lws,
             "demo",
@@ -54,7 +54,7 @@ async fn disabled_gate_rejects_new_gangs_but_keeps_existing_ones() -> Result<()>
         )
         .await?;
         ctx.wait_for("the counts follow the size", |state| {
-            counts(state) == [3, 3] && state.pods_of("demo").count() == 6
+            min_counts(state) == [3, 3] && state.pods_of("demo").count() == 6
         })
         .await?;
         ctx.wait_for_available("demo").await?;

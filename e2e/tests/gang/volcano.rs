@@ -32,8 +32,8 @@ async fn groups(ctx: &TestContext, set: &str) -> Result<BTreeMap<String, Value>>
     for group in list {
         let group = serde_json::to_value(group)?;
         let metadata = &group["metadata"];
-        let is_of_set = metadata["labels"][label::NAME] == set;
-        if is_of_set && metadata.get("deletionTimestamp").is_none() {
+        let belongs_to_lws = metadata["labels"][label::NAME] == set;
+        if belongs_to_lws && metadata.get("deletionTimestamp").is_none() {
             let name = metadata["name"].as_str().context("a name")?.to_owned();
             groups.insert(name, group);
         }
@@ -48,7 +48,7 @@ async fn group(ctx: &TestContext, set: &str) -> Result<Value> {
     groups.into_values().next().context("a PodGroup")
 }
 
-fn named(pod: &Object) -> &str {
+fn pod_group_name(pod: &Object) -> &str {
     let name = pod.annotation(annotation::VOLCANO_GROUP_NAME);
     name.unwrap_or_default()
 }
@@ -61,7 +61,7 @@ fn version(object: &Value) -> u64 {
 
 /// Returns the resource version at which a StatefulSet was created. The PodGroups are never updated
 /// here, so comparing versions shows which object was created first.
-fn created(ctx: &TestContext, stateful_set: &str) -> u64 {
+fn creation_version(ctx: &TestContext, stateful_set: &str) -> u64 {
     let state = ctx.state();
     let mut history = state.history().iter();
     let first = history
@@ -73,22 +73,22 @@ fn created(ctx: &TestContext, stateful_set: &str) -> u64 {
 async fn allow_pod_groups(ctx: &TestContext) -> Result<()> {
     let roles: Api<ClusterRole> = Api::all(ctx.client());
     let mut role = roles.get(ROLE).await?;
-    let texts = |list: &[&str]| {
+    let strings = |list: &[&str]| {
         list.iter()
             .map(|text| (*text).to_owned())
             .collect::<Vec<_>>()
     };
     role.rules.get_or_insert_default().push(PolicyRule {
-        api_groups: Some(texts(&["scheduling.volcano.sh"])),
-        resources: Some(texts(&["podgroups"])),
-        verbs: texts(&["create", "delete", "get", "list", "patch", "watch"]),
+        api_groups: Some(strings(&["scheduling.volcano.sh"])),
+        resources: Some(strings(&["podgroups"])),
+        verbs: strings(&["create", "delete", "get", "list", "patch", "watch"]),
         ..PolicyRule::default()
     });
     roles.replace(ROLE, &PostParams::default(), &role).await?;
     Ok(())
 }
 
-fn configured() -> Value {
+fn volcano_config() -> Value {
     json!({
         "featureGates": {"WorkloadAwareScheduling": true},
         "gangSchedulingManagement": {"schedulerProvider": "volcano"},
@@ -114,13 +114,13 @@ async fn manages_the_lifecycle_of_pod_groups() -> Result<()> {
     on_own_cluster("volcano", async |ctx| {
         ctx.env().terminate_manager()?;
         allow_pod_groups(ctx).await?;
-        ctx.env().start_manager_configured(configured())?;
-        nothing_runs_without_the_crd(ctx).await?;
-        the_pod_group_says_what_volcano_needs(ctx).await?;
-        let old = a_set_with_scheduling_has_them_first(ctx).await?;
-        hash_groups_have_theirs_too(ctx).await?;
-        they_follow_revision_and_recreation(ctx).await?;
-        a_foreign_one_is_told_about(ctx).await?;
+        ctx.env().start_manager_configured(volcano_config())?;
+        missing_crd_blocks_workers(ctx).await?;
+        pod_group_has_expected_fields(ctx).await?;
+        let old = pod_groups_precede_leaders(ctx).await?;
+        hash_groups_have_pod_groups(ctx).await?;
+        rollout_and_recreation_replace_pod_groups(ctx).await?;
+        foreign_pod_group_is_reported(ctx).await?;
         wait_for("unused PodGroups are deleted", async || {
             let now = groups(ctx, "typed").await?;
             Ok(now.len() == 2 && old.keys().all(|name| !now.contains_key(name)))
@@ -135,7 +135,7 @@ async fn manages_the_lifecycle_of_pod_groups() -> Result<()> {
     .await
 }
 
-async fn nothing_runs_without_the_crd(ctx: &TestContext) -> Result<()> {
+async fn missing_crd_blocks_workers(ctx: &TestContext) -> Result<()> {
     ctx.create(demo()).await?;
     ctx.wait_for("the missing API is reported", |state| {
         state.has_event("Warning", "APINotAvailable", "scheduling.volcano.sh")
@@ -146,7 +146,7 @@ async fn nothing_runs_without_the_crd(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_available("demo").await
 }
 
-async fn the_pod_group_says_what_volcano_needs(ctx: &TestContext) -> Result<()> {
+async fn pod_group_has_expected_fields(ctx: &TestContext) -> Result<()> {
     let group = group(ctx, "demo").await?;
     let state = ctx.state();
     let leader = state.pod("demo-0");
@@ -171,18 +171,16 @@ async fn the_pod_group_says_what_volcano_needs(ctx: &TestContext) -> Result<()> 
     assert!(
         state
             .pods_of("demo")
-            .all(|pod| group["metadata"]["name"] == named(pod))
+            .all(|pod| group["metadata"]["name"] == pod_group_name(pod))
     );
     drop(state);
-    assert!(version(&group) < created(ctx, "demo-0"));
+    assert!(version(&group) < creation_version(ctx, "demo-0"));
     Ok(())
 }
 
 /// Checks that `spec.scheduling` creates PodGroups before the leaders, then rolls out an update.
 /// Returns the PodGroups of the old revision.
-async fn a_set_with_scheduling_has_them_first(
-    ctx: &TestContext,
-) -> Result<BTreeMap<String, Value>> {
+async fn pod_groups_precede_leaders(ctx: &TestContext) -> Result<BTreeMap<String, Value>> {
     let roles = json!({"scheduling": {"replica": {"leader": {}}}});
     let denial = ctx.expect_create_denied(LwsBuilder::new("typed", 2, 2).spec(roles));
     denial
@@ -196,7 +194,7 @@ async fn a_set_with_scheduling_has_them_first(
         let owner = &group["metadata"]["ownerReferences"][0];
         assert_eq!(owner["kind"], "LeaderWorkerSet");
         assert_eq!(group["spec"]["minMember"], 2);
-        assert!(version(group) < created(ctx, "typed"));
+        assert!(version(group) < creation_version(ctx, "typed"));
     }
     assert!(ctx.state().lws("typed").is("WorkloadSchedulingCreated"));
     ctx.update_image("typed", "nginx:1.28").await?;
@@ -204,7 +202,7 @@ async fn a_set_with_scheduling_has_them_first(
     Ok(old)
 }
 
-async fn hash_groups_have_theirs_too(ctx: &TestContext) -> Result<()> {
+async fn hash_groups_have_pod_groups(ctx: &TestContext) -> Result<()> {
     let both = json!({"groupIdentity": "Hash", "scheduling": {}});
     ctx.create_and_wait(LwsBuilder::new("hash", 1, 2).spec(both))
         .await?;
@@ -213,14 +211,14 @@ async fn hash_groups_have_theirs_too(ctx: &TestContext) -> Result<()> {
     assert!(
         state
             .pods_of("hash")
-            .all(|pod| group["metadata"]["name"] == named(pod))
+            .all(|pod| group["metadata"]["name"] == pod_group_name(pod))
     );
     assert_eq!(group["metadata"]["ownerReferences"][0]["kind"], "Pod");
     assert_eq!(group["spec"]["minMember"], 2);
     Ok(())
 }
 
-async fn they_follow_revision_and_recreation(ctx: &TestContext) -> Result<()> {
+async fn rollout_and_recreation_replace_pod_groups(ctx: &TestContext) -> Result<()> {
     let first = group(ctx, "demo").await?;
     ctx.update_image("demo", "nginx:1.28").await?;
     wait_for("the new revision has a PodGroup of its own", async || {
@@ -243,7 +241,7 @@ async fn they_follow_revision_and_recreation(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_available("demo").await
 }
 
-async fn a_foreign_one_is_told_about(ctx: &TestContext) -> Result<()> {
+async fn foreign_pod_group_is_reported(ctx: &TestContext) -> Result<()> {
     let own = group(ctx, "demo").await?;
     let own = own["metadata"]["name"].as_str().context("a name")?;
     let name = own.replacen("demo-0-", "demo-1-", 1);

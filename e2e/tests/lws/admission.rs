@@ -163,9 +163,12 @@ async fn rejects_invalid_names_and_warns_about_long_ones() -> Result<()> {
         let arguments = ["-n", ctx.namespace(), "create", "--dry-run=server", "-f"];
         let output = ctx.env().target().command(&arguments).arg(&file).output()?;
         std::fs::remove_file(&file)?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{said}");
-        assert!(said.contains("Warning:") && said.contains("50"), "{said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{stderr}");
+        assert!(
+            stderr.contains("Warning:") && stderr.contains("50"),
+            "{stderr}"
+        );
         Ok(())
     })
     .await

@@ -80,7 +80,7 @@ async fn wait_for_replicas(ctx: &TestContext, replicas: i64) -> Result<()> {
 }
 
 /// Checks that the autoscaler changes the number of groups based on leader metrics only.
-async fn scaled_by_the_cpu_of_leaders(ctx: &TestContext, set: LwsBuilder) -> Result<()> {
+async fn check_scaling_by_leader_cpu(ctx: &TestContext, set: LwsBuilder) -> Result<()> {
     serve_metrics(ctx).await?;
     let containers = json!([
         {"name": "c", "image": "nginx:1.27", "resources": {"requests": {"cpu": "100m"}}},
@@ -116,10 +116,10 @@ async fn scaled_by_the_cpu_of_leaders(ctx: &TestContext, set: LwsBuilder) -> Res
         .history()
         .iter()
         .filter(|change| change.kind == Kind::Lws);
-    let most = sizes
+    let max_replicas = sizes
         .map(|change| change.object.int_at("/spec/replicas"))
         .max();
-    assert_eq!(most, Some(3), "workers do not count");
+    assert_eq!(max_replicas, Some(3), "workers do not count");
     let revisions = state.revisions_of("demo");
     let names: Vec<_> = revisions.iter().map(|revision| revision.name()).collect();
     assert_eq!(names, [revision], "scaling must not create a revision");
@@ -130,7 +130,7 @@ async fn scaled_by_the_cpu_of_leaders(ctx: &TestContext, set: LwsBuilder) -> Res
 #[tokio::test]
 async fn scales_ordinal_groups_by_leader_cpu() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        scaled_by_the_cpu_of_leaders(ctx, LwsBuilder::new("demo", 1, 2)).await
+        check_scaling_by_leader_cpu(ctx, LwsBuilder::new("demo", 1, 2)).await
     })
     .await
 }
@@ -139,7 +139,7 @@ async fn scales_ordinal_groups_by_leader_cpu() -> Result<()> {
 async fn scales_hash_groups_by_leader_cpu() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 1, 2).spec(json!({"groupIdentity": "Hash"}));
-        scaled_by_the_cpu_of_leaders(ctx, set).await
+        check_scaling_by_leader_cpu(ctx, set).await
     })
     .await
 }

@@ -40,8 +40,8 @@ async fn sample_creates_the_documented_objects() -> Result<()> {
             .map(|line| line.split_whitespace().collect::<Vec<_>>());
         let header = lines.next().unwrap_or_default();
         assert_eq!(header, ["NAME", "READY", "DESIRED", "UP-TO-DATE", "AGE"]);
-        let row = lines.next().unwrap_or_default();
-        assert_eq!(row[..4], [SAMPLE, "2", "2", "2"]);
+        let case = lines.next().unwrap_or_default();
+        assert_eq!(case[..4], [SAMPLE, "2", "2", "2"]);
         Ok(())
     })
     .await

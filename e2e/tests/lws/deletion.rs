@@ -42,12 +42,13 @@ async fn foreground_deletion_stops_a_rollout_and_leaves_nothing() -> Result<()> 
             for change in &state.history()[mark..] {
                 let name = change.object.name();
                 // The StatefulSet controller creates its own revisions even during deletion.
-                let is_theirs = change.kind == Kind::Revision
+                let is_sts_revision = change.kind == Kind::Revision
                     && change
                         .object
                         .controller()
                         .is_some_and(|owner| owner["kind"] == "StatefulSet");
-                let is_new = change.verb == Verb::Added && change.kind != Kind::Event && !is_theirs;
+                let is_new =
+                    change.verb == Verb::Added && change.kind != Kind::Event && !is_sts_revision;
                 assert!(!is_new, "{:?} {name} was created", change.kind);
                 let earlier = state.history()[..mark]
                     .iter()

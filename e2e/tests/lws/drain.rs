@@ -37,8 +37,8 @@ async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()>
 
         let mark = ctx.mark();
         // Pods of other tests may tolerate this node.
-        let ours = "--pod-selector=leaderworkerset.sigs.k8s.io/name=llm";
-        ctx.kubectl(&["drain", &drained, ours, "--timeout=90s"])
+        let selector = "--pod-selector=leaderworkerset.sigs.k8s.io/name=llm";
+        ctx.kubectl(&["drain", &drained, selector, "--timeout=90s"])
             .await?;
         ctx.wait_for("all workers run on the spare node", |state| {
             let moved = state

@@ -8,7 +8,7 @@ use lws_e2e::{Kind, LwsBuilder, RESERVED, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
 /// A nonexistent scheduler, which lets the test bind the pods itself.
-const BY_HAND: &str = "by-hand";
+const MANUAL_SCHEDULER: &str = "by-hand";
 
 fn template(scheduler: &str) -> Value {
     json!({"spec": {
@@ -38,7 +38,7 @@ async fn node_without_the_topology_label_blocks_only_its_group() -> Result<()> {
         ctx.add_node(&node, json!({"type": "kwok"})).await?;
         let set = LwsBuilder::new("demo", 2, 2)
             .metadata(json!({"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}))
-            .group(json!({"leaderTemplate": template(BY_HAND), "workerTemplate": template("default-scheduler")}));
+            .group(json!({"leaderTemplate": template(MANUAL_SCHEDULER), "workerTemplate": template("default-scheduler")}));
         ctx.create(set).await?;
         ctx.wait_for("both leaders exist", |state| state.names(Kind::Pod).len() == 2).await?;
         ctx.wait_for_steady_state().await?;

@@ -27,7 +27,7 @@ fn stateful_set(name: &str) -> Value {
 }
 
 /// Returns the fields of a foreign object that must not change.
-fn essence(object: &Object) -> Value {
+fn protected_fields(object: &Object) -> Value {
     json!([
         object.uid(),
         object["spec"],
@@ -38,12 +38,12 @@ fn essence(object: &Object) -> Value {
 }
 
 /// Creates a foreign object and returns its name and the fields that must not change.
-async fn foreign(ctx: &TestContext, kind: Kind, object: Value) -> Result<(String, Value)> {
+async fn create_foreign(ctx: &TestContext, kind: Kind, object: Value) -> Result<(String, Value)> {
     let created = ctx.create(object).await?;
     let name = created.name().to_owned();
     ctx.wait_for_steady_state().await?;
-    let essence = essence(ctx.state().get(kind, &name));
-    Ok((name, essence))
+    let fields = protected_fields(ctx.state().get(kind, &name));
+    Ok((name, fields))
 }
 
 #[tokio::test]
@@ -55,7 +55,7 @@ async fn foreign_service_is_unchanged_and_pods_run() -> Result<()> {
             "metadata": {"name": "demo"},
             "spec": {"selector": {"app": "x"}, "ports": [{"port": 80}]},
         });
-        let (name, before) = foreign(ctx, Kind::Service, service).await?;
+        let (name, before) = create_foreign(ctx, Kind::Service, service).await?;
         ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
         ctx.wait_for(
             "the pods run and the Service conflict is reported",
@@ -70,7 +70,10 @@ async fn foreign_service_is_unchanged_and_pods_run() -> Result<()> {
             state.names(Kind::Pod).is_empty() && state.names(Kind::StatefulSet).is_empty()
         })
         .await?;
-        assert_eq!(essence(ctx.state().get(Kind::Service, &name)), before);
+        assert_eq!(
+            protected_fields(ctx.state().get(Kind::Service, &name)),
+            before
+        );
         Ok(())
     })
     .await
@@ -79,7 +82,7 @@ async fn foreign_service_is_unchanged_and_pods_run() -> Result<()> {
 #[tokio::test]
 async fn waits_while_the_leader_stateful_set_name_is_taken() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let (name, before) = foreign(ctx, Kind::StatefulSet, stateful_set("demo")).await?;
+        let (name, before) = create_foreign(ctx, Kind::StatefulSet, stateful_set("demo")).await?;
         ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
         ctx.wait_for("the conflict is reported", |state| {
             ["FailedCreate", "FailedUpdate"].iter().any(|reason| {
@@ -94,7 +97,7 @@ async fn waits_while_the_leader_stateful_set_name_is_taken() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
-            assert_eq!(essence(state.stateful_set(&name)), before);
+            assert_eq!(protected_fields(state.stateful_set(&name)), before);
             assert_eq!(state.names(Kind::Pod), Vec::<&str>::new());
             assert!(!state.lws("demo").is("Available"));
         }
@@ -107,7 +110,7 @@ async fn waits_while_the_leader_stateful_set_name_is_taken() -> Result<()> {
 #[tokio::test]
 async fn waits_while_a_worker_stateful_set_name_is_taken() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let (name, before) = foreign(ctx, Kind::StatefulSet, stateful_set("demo-0")).await?;
+        let (name, before) = create_foreign(ctx, Kind::StatefulSet, stateful_set("demo-0")).await?;
         ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
         ctx.wait_for("the conflict is reported", |state| {
             state.has_event("Warning", "FailedCreate", "is not controlled by Pod demo-0")
@@ -116,7 +119,7 @@ async fn waits_while_a_worker_stateful_set_name_is_taken() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
-            assert_eq!(essence(state.stateful_set(&name)), before);
+            assert_eq!(protected_fields(state.stateful_set(&name)), before);
             assert_eq!(state.names(Kind::Pod), ["demo-0"]);
             let set = state.lws("demo");
             assert!(!set.is("Available"));
@@ -145,7 +148,7 @@ async fn colliding_sets_do_not_corrupt_each_other() -> Result<()> {
             ];
             names
                 .iter()
-                .map(|(kind, name)| essence(state.get(*kind, name)))
+                .map(|(kind, name)| protected_fields(state.get(*kind, name)))
                 .collect()
         };
         let before = objects(ctx);
@@ -296,17 +299,17 @@ async fn unrelated_objects_cause_no_requests_warnings_or_events() -> Result<()> 
         }
         ctx.wait_for_steady_state().await?;
         let requests = log.since(position)?;
-        let ours: Vec<_> = requests
+        let manager_requests: Vec<_> = requests
             .iter()
             .filter(|request| request.is_from_manager() && request.namespace == ctx.namespace())
             .collect();
-        assert!(ours.is_empty(), "{ours:?}");
+        assert!(manager_requests.is_empty(), "{manager_requests:?}");
         let log = ctx.manager_log();
-        let loud: Vec<_> = log
+        let warnings: Vec<_> = log
             .iter()
             .filter(|line| line.contains("WARN") || line.contains("ERROR"))
             .collect();
-        assert!(loud.is_empty(), "{loud:?}");
+        assert!(warnings.is_empty(), "{warnings:?}");
         let state = ctx.state();
         let events = state
             .all(Kind::Event)

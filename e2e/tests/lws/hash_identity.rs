@@ -37,7 +37,7 @@ fn is_gated(pod: &Object) -> bool {
 }
 
 /// Returns the names of the first worker and its leader.
-fn a_worker(ctx: &TestContext) -> Result<(String, String)> {
+fn first_worker_and_leader(ctx: &TestContext) -> Result<(String, String)> {
     let state = ctx.state();
     let worker = state
         .pods_of("demo")
@@ -90,7 +90,7 @@ async fn scale_down_removes_the_unready_group_first() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(3, 2)).await?;
         ctx.wait_for_available("demo").await?;
-        let (worker, broken) = a_worker(ctx)?;
+        let (worker, broken) = first_worker_and_leader(ctx)?;
         let mut kept = leaders(&ctx.state());
         kept.remove(&broken);
         ctx.make_unready(&worker).await?;
@@ -111,9 +111,9 @@ async fn scale_down_removes_the_unready_group_first() -> Result<()> {
 }
 
 /// Returns the minimum number of Ready leaders after the mark `since`.
-fn fewest_ready_leaders(state: &NamespaceState, since: usize) -> usize {
+fn min_ready_leaders(state: &NamespaceState, since: usize) -> usize {
     let mut ready: BTreeSet<&str> = BTreeSet::new();
-    let mut fewest = usize::MAX;
+    let mut min_ready = usize::MAX;
     for (index, change) in state.history().iter().enumerate() {
         let pod = &change.object;
         if change.kind == Kind::Pod && pod.is_leader() {
@@ -124,10 +124,10 @@ fn fewest_ready_leaders(state: &NamespaceState, since: usize) -> usize {
             }
         }
         if index >= since {
-            fewest = fewest.min(ready.len());
+            min_ready = min_ready.min(ready.len());
         }
     }
-    fewest
+    min_ready
 }
 
 #[tokio::test]
@@ -140,11 +140,11 @@ async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
         ctx.update_image("demo", "nginx:1.28").await?;
         // The 20 groups are replaced sequentially.
         let limit = std::time::Duration::from_secs(600);
-        let is_over = |state: &NamespaceState| state.is_available("demo");
-        ctx.wait_for_within(limit, "the rollout completes", is_over)
+        let is_complete = |state: &NamespaceState| state.is_available("demo");
+        ctx.wait_for_within(limit, "the rollout completes", is_complete)
             .await?;
         let state = ctx.state();
-        assert_eq!(fewest_ready_leaders(&state, mark), 20);
+        assert_eq!(min_ready_leaders(&state, mark), 20);
         let after = leaders(&state);
         assert!(
             after.keys().all(|name| !before.contains_key(name)),
@@ -185,7 +185,7 @@ async fn failed_worker_replaces_only_its_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(2, 3)).await?;
         ctx.wait_for_available("demo").await?;
-        let (worker, failed) = a_worker(ctx)?;
+        let (worker, failed) = first_worker_and_leader(ctx)?;
         let mut others = leaders(&ctx.state());
         others.remove(&failed);
         ctx.restart(&worker, "c").await?;
@@ -209,7 +209,7 @@ async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(hash(2, 2)).await?;
         ctx.wait_for_available("demo").await?;
-        let (worker, failed) = a_worker(ctx)?;
+        let (worker, failed) = first_worker_and_leader(ctx)?;
         ctx.hold(&[&worker]).await?;
         ctx.delete(Kind::Pod, &failed).await?;
         ctx.wait_for("the replacement is deferred", |state| {
@@ -239,7 +239,7 @@ async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
         ctx.create(hash(2, 2).group(json!({"maxGroupRestarts": 0})))
             .await?;
         ctx.wait_for_available("demo").await?;
-        let (worker, failed) = a_worker(ctx)?;
+        let (worker, failed) = first_worker_and_leader(ctx)?;
         ctx.restart(&worker, "c").await?;
         ctx.wait_for(
             "the set is degraded and the replacement is gated",

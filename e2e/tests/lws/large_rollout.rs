@@ -7,10 +7,10 @@ use lws_api::names::annotation;
 use lws_e2e::{Kind, LwsBuilder, TestContext, Verb, on_own_cluster};
 
 /// Hundreds of pods take a while on a small machine.
-const LIMIT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 async fn wait_for_available(ctx: &TestContext) -> Result<()> {
-    ctx.wait_for_within(LIMIT, "demo is available", |state| {
+    ctx.wait_for_within(TIMEOUT, "demo is available", |state| {
         state.is_available("demo")
     })
     .await
@@ -46,16 +46,16 @@ async fn rollout_of_200_groups_keeps_its_budget() -> Result<()> {
         });
         assert_eq!(deletions.count(), 200);
         let state = ctx.state();
-        let fewest = state.min_ready_groups("demo", mark);
+        let min_ready = state.min_ready_groups("demo", mark);
         assert!(
-            fewest >= 180,
-            "only {fewest} groups were ready at some time"
+            min_ready >= 180,
+            "only {min_ready} groups were ready at some time"
         );
         assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
-        let born = state.history()[mark..].iter().filter(|change| {
+        let created = state.history()[mark..].iter().filter(|change| {
             change.kind == Kind::Pod && change.verb == Verb::Added && change.object.is_leader()
         });
-        assert_eq!(born.count(), 200);
+        assert_eq!(created.count(), 200);
         for pod in state.pods_of("demo") {
             assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
             assert_eq!(pod.annotation(annotation::SIZE), Some("4"));

@@ -21,8 +21,8 @@ async fn slowly_terminating_workers_cause_no_name_conflicts() -> Result<()> {
         let state = ctx.state();
         let workers = state.pods_of("demo").filter(|pod| !pod.is_leader());
         for pod in workers {
-            let seen = state.observed_uids(Kind::Pod, pod.name());
-            assert_eq!(seen.len(), 2, "{}", pod.name());
+            let observed = state.observed_uids(Kind::Pod, pod.name());
+            assert_eq!(observed.len(), 2, "{}", pod.name());
             assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
         }
         let log = ctx.env().log_of(Component::ControllerManager);

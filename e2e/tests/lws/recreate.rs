@@ -16,7 +16,7 @@ fn uids(ctx: &TestContext) -> [Uids; 2] {
 }
 
 /// Waits until group 0 is recreated and asserts that group 1 is unchanged.
-async fn recreated_once(ctx: &TestContext, before: &[Uids; 2]) -> Result<()> {
+async fn wait_for_recreation(ctx: &TestContext, before: &[Uids; 2]) -> Result<()> {
     ctx.wait_for("group 0 is recreated", |state| {
         state.is_replaced("demo", 0, &before[0])
     })
@@ -29,16 +29,16 @@ async fn recreated_once(ctx: &TestContext, before: &[Uids; 2]) -> Result<()> {
     ctx.wait_for_steady_state().await?;
     let state = ctx.state();
     for (pod, uid) in &before[0] {
-        let seen = state.observed_uids(Kind::Pod, pod);
+        let observed = state.observed_uids(Kind::Pod, pod);
         let now = state.pod(pod).uid();
-        assert!(now != uid && seen.contains(now), "{pod}");
+        assert!(now != uid && observed.contains(now), "{pod}");
     }
     assert_eq!(state.uids("demo", 1), before[1], "group 1 must not change");
     Ok(())
 }
 
 /// Returns the number of UIDs observed for each pod name of group 0.
-fn incarnations(state: &NamespaceState) -> Vec<usize> {
+fn uid_counts(state: &NamespaceState) -> Vec<usize> {
     let pods = state.group("demo", 0);
     pods.iter()
         .map(|pod| state.observed_uids(Kind::Pod, pod.name()).len())
@@ -51,7 +51,7 @@ async fn deleted_worker_recreates_the_group() -> Result<()> {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
         ctx.kubectl(&["delete", "pod", "demo-0-1"]).await?;
-        recreated_once(ctx, &before).await?;
+        wait_for_recreation(ctx, &before).await?;
         assert_eq!(ctx.state().events("RecreateGroup").len(), 1);
         Ok(())
     })
@@ -65,7 +65,7 @@ async fn worker_deleted_by_force_recreates_the_group() -> Result<()> {
         let before = uids(ctx);
         ctx.kubectl(&["delete", "pod", "demo-0-1", "--force", "--grace-period=0"])
             .await?;
-        recreated_once(ctx, &before).await?;
+        wait_for_recreation(ctx, &before).await?;
         assert_eq!(ctx.state().events("RecreateGroup").len(), 1);
         Ok(())
     })
@@ -88,9 +88,9 @@ async fn restart_recreates(pod: &str) -> Result<()> {
             .await?;
         let before = uids(ctx);
         ctx.restart(pod, "c").await?;
-        recreated_once(ctx, &before).await?;
+        wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
-        assert_eq!(incarnations(&state), [2, 2, 2]);
+        assert_eq!(uid_counts(&state), [2, 2, 2]);
         let events = state.events("RecreateGroup");
         assert_eq!(events.len(), 1, "{events:?}");
         for part in [
@@ -124,9 +124,9 @@ async fn restarted_init_container_recreates_the_group() -> Result<()> {
         })
         .await?;
         ctx.drive_rollout("demo").await?;
-        recreated_once(ctx, &before).await?;
+        wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
-        assert_eq!(incarnations(&state), [2, 2, 2]);
+        assert_eq!(uid_counts(&state), [2, 2, 2]);
         let events = state.events("RecreateGroup");
         assert_eq!(events.len(), 1, "{events:?}");
         assert!(
@@ -189,7 +189,7 @@ async fn old_workers_do_not_recreate_the_new_group() -> Result<()> {
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
-        assert_eq!(incarnations(&state), [2, 2]);
+        assert_eq!(uid_counts(&state), [2, 2]);
         assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
         Ok(())
     })
@@ -204,7 +204,7 @@ async fn update_replaces_each_pod_once() -> Result<()> {
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
-        assert_eq!(incarnations(&state), [2, 2]);
+        assert_eq!(uid_counts(&state), [2, 2]);
         assert_eq!(state.pod("demo-0-1").container("c")["image"], "nginx:1.28");
         assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
         Ok(())
@@ -218,7 +218,7 @@ async fn evicted_worker_recreates_the_group_once() -> Result<()> {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
         ctx.fail("demo-0-1").await?;
-        recreated_once(ctx, &before).await?;
+        wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
         let events = state.events("RecreateGroup");
         assert_eq!(events.len(), 1, "{events:?}");
@@ -254,7 +254,7 @@ async fn evicted_worker_is_replaced_alone_with_policy_none() -> Result<()> {
 
 #[tokio::test]
 async fn recreation_waits_until_the_group_has_started() -> Result<()> {
-    starting_group_is_left_alone(
+    check_recreation_waits_for_start(
         LwsBuilder::new("demo", 1, 3).group(json!({"restartPolicy": "RecreateGroupAfterStart"})),
     )
     .await
@@ -262,14 +262,14 @@ async fn recreation_waits_until_the_group_has_started() -> Result<()> {
 
 #[tokio::test]
 async fn recreate_after_start_annotation_behaves_like_the_policy() -> Result<()> {
-    starting_group_is_left_alone(
+    check_recreation_waits_for_start(
         LwsBuilder::new("demo", 1, 3)
             .metadata(json!({"annotations": {annotation::RECREATE_AFTER_START: "true"}})),
     )
     .await
 }
 
-async fn starting_group_is_left_alone(set: LwsBuilder) -> Result<()> {
+async fn check_recreation_waits_for_start(set: LwsBuilder) -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create(set.manual()).await?;
         ctx.wait_for("all pods exist", |state| state.names(Kind::Pod).len() == 3)
@@ -295,9 +295,9 @@ async fn starting_group_is_left_alone(set: LwsBuilder) -> Result<()> {
         .await?;
         ctx.drive_rollout("demo").await?;
         let other = ctx.state().uids("demo", 1);
-        recreated_once(ctx, &[before, other]).await?;
+        wait_for_recreation(ctx, &[before, other]).await?;
         let state = ctx.state();
-        assert_eq!(incarnations(&state), [2, 2, 2]);
+        assert_eq!(uid_counts(&state), [2, 2, 2]);
         assert_eq!(state.events("RecreateGroup").len(), 1);
         Ok(())
     })
@@ -312,7 +312,7 @@ async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
             .await?;
         let before = uids(ctx);
         ctx.restart("demo-0-1", "c").await?;
-        recreated_once(ctx, &before).await?;
+        wait_for_recreation(ctx, &before).await?;
         let second = uids(ctx);
         // A recovery requested before the budget is exhausted must have no effect.
         recover(ctx).await?;
@@ -338,7 +338,7 @@ async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
         assert_retained(ctx, &second);
 
         recover(ctx).await?;
-        recreated_once(ctx, &second).await?;
+        wait_for_recreation(ctx, &second).await?;
         let state = ctx.state();
         let set = state.lws("demo");
         assert_eq!(set.condition("Degraded"), Some("False"));
@@ -389,7 +389,7 @@ async fn restarts_are_unlimited_by_default() -> Result<()> {
         for _ in 0..3 {
             let before = uids(ctx);
             ctx.restart("demo-0-1", "c").await?;
-            recreated_once(ctx, &before).await?;
+            wait_for_recreation(ctx, &before).await?;
         }
         assert!(!ctx.state().lws("demo").is("Degraded"));
         Ok(())
@@ -410,7 +410,7 @@ async fn restart_backoff_delays_the_recreation() -> Result<()> {
         })
         .await?;
         assert_eq!(uids(ctx), before, "nothing is deleted while it waits");
-        recreated_once(ctx, &before).await?;
+        wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
         assert_eq!(state.events("GroupRestartBackoff").len(), 1);
         assert_eq!(state.events("RecreateGroup").len(), 1);

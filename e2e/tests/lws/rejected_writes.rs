@@ -13,14 +13,14 @@ use serde_json::json;
 const BLOCKED: Duration = Duration::from_secs(10);
 
 /// An admission policy that denies the manager's creates of one resource in the test namespace.
-struct Block<'a> {
+struct DenyPolicy<'a> {
     ctx: &'a TestContext,
     policies: Api<ValidatingAdmissionPolicy>,
     bindings: Api<ValidatingAdmissionPolicyBinding>,
 }
 
-impl<'a> Block<'a> {
-    async fn of(ctx: &'a TestContext, group: &str, resource: &str) -> Result<Self> {
+impl<'a> DenyPolicy<'a> {
+    async fn install(ctx: &'a TestContext, group: &str, resource: &str) -> Result<Self> {
         let block = Self {
             ctx,
             policies: Api::all(ctx.client()),
@@ -71,7 +71,7 @@ impl<'a> Block<'a> {
         Ok(block)
     }
 
-    async fn lift(self) -> Result<()> {
+    async fn remove(self) -> Result<()> {
         let now = DeleteParams::default();
         self.bindings.delete(self.ctx.namespace(), &now).await?;
         self.policies.delete(self.ctx.namespace(), &now).await?;
@@ -89,14 +89,14 @@ fn assert_complete(ctx: &TestContext, set: &str) {
 
 /// Checks that the controller backs off and reports the error while creates of `resource` are
 /// denied, and converges once they are allowed.
-async fn heals(group: &str, resource: &str, noun: &str) -> Result<()> {
+async fn check_recovery(group: &str, resource: &str, noun: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let block = Block::of(ctx, group, resource).await?;
+        let block = DenyPolicy::install(ctx, group, resource).await?;
         let log = ctx.env().audit_log();
         let position = log.position()?;
         ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
         ctx.sleep(BLOCKED).await;
-        let refused = log
+        let rejected = log
             .since(position)?
             .into_iter()
             .filter(|request| request.namespace == ctx.namespace())
@@ -104,18 +104,18 @@ async fn heals(group: &str, resource: &str, noun: &str) -> Result<()> {
             .filter(|request| request.code >= 400)
             .count();
         assert!(
-            (1..30).contains(&refused),
-            "{refused} attempts in {BLOCKED:?}"
+            (1..30).contains(&rejected),
+            "{rejected} attempts in {BLOCKED:?}"
         );
         assert_eq!(
             ctx.state().lws("demo").true_conditions(),
             ["Progressing", "Reconciling", "ReplicaFailure"]
         );
-        let told = ctx
+        let has_event = ctx
             .state()
             .has_event("Warning", "FailedCreate", "blocked by the test");
-        block.lift().await?;
-        assert!(told, "no event reports the rejected {noun}");
+        block.remove().await?;
+        assert!(has_event, "no event reports the rejected {noun}");
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         assert_complete(ctx, "demo");
@@ -126,15 +126,15 @@ async fn heals(group: &str, resource: &str, noun: &str) -> Result<()> {
 
 #[tokio::test]
 async fn recovers_from_rejected_revisions() -> Result<()> {
-    heals("apps", "controllerrevisions", "revision").await
+    check_recovery("apps", "controllerrevisions", "revision").await
 }
 
 #[tokio::test]
 async fn recovers_from_rejected_services() -> Result<()> {
-    heals("", "services", "service").await
+    check_recovery("", "services", "service").await
 }
 
 #[tokio::test]
 async fn recovers_from_rejected_stateful_sets() -> Result<()> {
-    heals("apps", "statefulsets", "statefulset").await
+    check_recovery("apps", "statefulsets", "statefulset").await
 }

@@ -9,16 +9,16 @@ use serde_json::{Value, json};
 
 /// State that only a rollout may change.
 #[derive(Debug, PartialEq)]
-struct Fixed {
+struct RevisionState {
     uids: BTreeMap<String, String>,
     template: Value,
     revisions: Vec<String>,
 }
 
-fn fixed(ctx: &TestContext) -> Fixed {
+fn revision_state(ctx: &TestContext) -> RevisionState {
     let state = ctx.state();
     let groups = [state.uids("demo", 0), state.uids("demo", 1)];
-    Fixed {
+    RevisionState {
         uids: groups.into_iter().flatten().collect(),
         template: state.stateful_set("demo").at("/spec/template").clone(),
         revisions: state
@@ -35,7 +35,7 @@ async fn changes_outside_the_template_start_no_rollout() -> Result<()> {
         let set = LwsBuilder::new("demo", 2, 2);
         ctx.create_and_wait(set.clone()).await?;
         ctx.wait_for_steady_state().await?;
-        let before = fixed(ctx);
+        let before = revision_state(ctx);
         let budget =
             json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": 2}}});
         let changes = [
@@ -51,7 +51,7 @@ async fn changes_outside_the_template_start_no_rollout() -> Result<()> {
             ctx.patch(Kind::Lws, "demo", change.clone()).await?;
             ctx.wait_for_available("demo").await?;
             ctx.wait_for_steady_state().await?;
-            assert_eq!(fixed(ctx), before, "{change}");
+            assert_eq!(revision_state(ctx), before, "{change}");
         }
         let state = ctx.state();
         assert_eq!(state.stateful_set("demo").label("team"), Some("y"));
@@ -82,12 +82,12 @@ async fn reapplying_a_manifest_starts_no_rollout() -> Result<()> {
         ctx.apply(set.clone()).await?;
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
-        let before = fixed(ctx);
+        let before = revision_state(ctx);
         for _ in 0..5 {
             ctx.apply(set.clone()).await?;
         }
         ctx.wait_for_steady_state().await?;
-        assert_eq!(fixed(ctx), before);
+        assert_eq!(revision_state(ctx), before);
         Ok(())
     })
     .await

@@ -12,7 +12,7 @@ use lws_e2e::{
 use serde_json::{Value, json};
 
 /// A rollout configuration and its expected outcome.
-struct Row {
+struct Case {
     replicas: i64,
     max_surge: i64,
     max_unavailable: i64,
@@ -21,10 +21,10 @@ struct Row {
     min_ready: usize,
 }
 
-async fn check(row: Row) -> Result<()> {
+async fn check(case: Case) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", row.replicas, 2);
-        ctx.create_and_make_ready(set.budget(row.max_surge.into(), row.max_unavailable.into()))
+        let set = LwsBuilder::new("demo", case.replicas, 2);
+        ctx.create_and_make_ready(set.budget(case.max_surge.into(), case.max_unavailable.into()))
             .await?;
         let mark = ctx.mark();
         ctx.update_image("demo", "nginx:1.28").await?;
@@ -33,26 +33,26 @@ async fn check(row: Row) -> Result<()> {
         ctx.wait_for_steady_state().await?;
         {
             let state = ctx.state();
-            assert_eq!(state.rollout("demo", mark), row.sequence);
-            let fewest = state.min_ready_groups("demo", mark);
+            assert_eq!(state.rollout("demo", mark), case.sequence);
+            let min_ready = state.min_ready_groups("demo", mark);
             // Without the MaxUnavailableStatefulSet feature gate, Kubernetes deletes one leader at
             // a time, so more groups may stay ready.
-            let is_careful = stored_max_unavailable(1).is_null() && fewest > row.min_ready;
-            assert!(fewest == row.min_ready || is_careful, "{fewest}");
+            let is_sequential = stored_max_unavailable(1).is_null() && min_ready > case.min_ready;
+            assert!(min_ready == case.min_ready || is_sequential, "{min_ready}");
             for pod in state.pods_of("demo") {
                 assert_eq!(pod.container("c")["image"], "nginx:1.28", "{}", pod.name());
             }
-            let budget = (row.max_surge + row.max_unavailable).max(1);
+            let budget = (case.max_surge + case.max_unavailable).max(1);
             let leaders = state.stateful_set("demo");
             assert_eq!(
                 leaders.at("/spec/updateStrategy/rollingUpdate/maxUnavailable"),
                 &stored_max_unavailable(budget)
             );
-            let surge = format!("demo-{}", row.replicas);
+            let surge = format!("demo-{}", case.replicas);
             let has_surged = !state.observed_uids(Kind::Pod, &surge).is_empty();
-            assert_eq!(has_surged, row.max_surge > 0);
+            assert_eq!(has_surged, case.max_surge > 0);
         }
-        ctx.state().assert_converged("demo", row.replicas);
+        ctx.state().assert_converged("demo", case.replicas);
         Ok(())
     })
     .await
@@ -60,7 +60,7 @@ async fn check(row: Row) -> Result<()> {
 
 #[tokio::test]
 async fn respects_max_surge_and_max_unavailable_of_two() -> Result<()> {
-    check(Row {
+    check(Case {
         replicas: 4,
         max_surge: 2,
         max_unavailable: 2,
@@ -72,7 +72,7 @@ async fn respects_max_surge_and_max_unavailable_of_two() -> Result<()> {
 
 #[tokio::test]
 async fn single_group_surges_first() -> Result<()> {
-    check(Row {
+    check(Case {
         replicas: 1,
         max_surge: 1,
         max_unavailable: 0,
@@ -84,7 +84,7 @@ async fn single_group_surges_first() -> Result<()> {
 
 #[tokio::test]
 async fn respects_max_unavailable_of_one() -> Result<()> {
-    check(Row {
+    check(Case {
         replicas: 4,
         max_surge: 0,
         max_unavailable: 1,
@@ -96,7 +96,7 @@ async fn respects_max_unavailable_of_one() -> Result<()> {
 
 #[tokio::test]
 async fn respects_max_unavailable_of_two() -> Result<()> {
-    check(Row {
+    check(Case {
         replicas: 4,
         max_surge: 0,
         max_unavailable: 2,
@@ -108,7 +108,7 @@ async fn respects_max_unavailable_of_two() -> Result<()> {
 
 #[tokio::test]
 async fn respects_max_surge_and_max_unavailable_of_one() -> Result<()> {
-    check(Row {
+    check(Case {
         replicas: 4,
         max_surge: 1,
         max_unavailable: 1,
@@ -147,7 +147,7 @@ async fn check_broken(surge: i64, unavailable: i64, sequence: &[(i64, i64)]) -> 
         ctx.wait_for_steady_state().await?;
         let mark = ctx.mark();
         ctx.update_image("demo", "nginx:1.28").await?;
-        play_new_groups(ctx).await?;
+        make_updated_groups_ready(ctx).await?;
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().rollout("demo", mark), sequence);
@@ -158,7 +158,7 @@ async fn check_broken(surge: i64, unavailable: i64, sequence: &[(i64, i64)]) -> 
 }
 
 /// Marks updated groups ready, highest index first. Old groups are not changed.
-async fn play_new_groups(ctx: &TestContext) -> Result<()> {
+async fn make_updated_groups_ready(ctx: &TestContext) -> Result<()> {
     for _ in 0..20 {
         ctx.wait_for_steady_state().await?;
         let highest = {
@@ -371,7 +371,7 @@ async fn rollback_of_a_stuck_rollout_completes() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_make_ready(LwsBuilder::new("demo", 4, 2))
             .await?;
-        let stayed = ctx.state().uids("demo", 0);
+        let original_uids = ctx.state().uids("demo", 0);
         ctx.update_image("demo", "nginx:bad").await?;
         let is_bad = |state: &NamespaceState, leader: &str| {
             let leader = state.find(Kind::Pod, leader);
@@ -391,7 +391,7 @@ async fn rollback_of_a_stuck_rollout_completes() -> Result<()> {
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
-        assert_eq!(state.uids("demo", 0), stayed);
+        assert_eq!(state.uids("demo", 0), original_uids);
         assert_eq!(state.min_ready_groups("demo", mark), 3);
         state.assert_converged("demo", 4);
         Ok(())
@@ -534,7 +534,7 @@ async fn unready_old_group_does_not_block_the_rollout() -> Result<()> {
             .await?;
             let mark = ctx.mark();
             ctx.update_image("demo", "nginx:1.28").await?;
-            play_new_groups(ctx).await?;
+            make_updated_groups_ready(ctx).await?;
             ctx.wait_for_available("demo").await?;
             let state = ctx.state();
             assert_eq!(state.min_ready_groups("demo", mark), 2);

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 const CONTAINER: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0";
 
-fn container(members: Value) -> LwsBuilder {
+fn container(fields: Value) -> LwsBuilder {
     let mut container = json!({"name": "c", "image": "nginx:1.27"});
-    if let (Some(container), Some(members)) = (container.as_object_mut(), members.as_object()) {
-        container.extend(members.clone());
+    if let (Some(container), Some(fields)) = (container.as_object_mut(), fields.as_object()) {
+        container.extend(fields.clone());
     }
     LwsBuilder::new("demo", 0, 1).pod(json!({"spec": {"containers": [container]}}))
 }
@@ -61,8 +61,8 @@ async fn wrong_types_are_rejected() -> Result<()> {
             (json!({"ports": [{"containerPort": "80"}]}), "containerPort"),
             (json!({"env": [{"name": "A", "value": 1}]}), "env[0].value"),
         ];
-        for (members, field) in wrong {
-            let denial = ctx.expect_create_denied(container(members)).await?;
+        for (fields, field) in wrong {
+            let denial = ctx.expect_create_denied(container(fields)).await?;
             assert_eq!(denial.code, 422, "{denial:?}");
             denial.assert_mentions(field, "");
         }
@@ -130,9 +130,9 @@ async fn lists_merge_by_their_keys() -> Result<()> {
         let stored = ctx.api(Kind::Lws).get("demo").await?;
         let containers =
             &stored.data["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]["containers"];
-        let names = |list: &Value, member: &str| -> Vec<String> {
+        let names = |list: &Value, field: &str| -> Vec<String> {
             let entries = list.as_array().into_iter().flatten();
-            entries.map(|entry| entry[member].to_string()).collect()
+            entries.map(|entry| entry[field].to_string()).collect()
         };
         assert_eq!(names(containers, "name"), ["\"c\"", "\"d\""]);
         assert_eq!(
@@ -148,8 +148,8 @@ async fn lists_merge_by_their_keys() -> Result<()> {
 #[tokio::test]
 async fn client_side_and_server_side_apply_mix() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let folder = std::env::temp_dir();
-        let file = folder.join(format!("{}-schema.json", ctx.namespace()));
+        let dir = std::env::temp_dir();
+        let file = dir.join(format!("{}-schema.json", ctx.namespace()));
         let text = file.display().to_string();
         std::fs::write(&file, LwsBuilder::new("client", 0, 1).json().to_string())?;
         ctx.kubectl(&["apply", "-f", &text]).await?;

@@ -6,16 +6,16 @@ use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
 /// Creates a set and waits for its pods, whether or not they can run.
-async fn pods(ctx: &TestContext, set: LwsBuilder, count: usize) -> Result<()> {
+async fn create_and_wait_for_pods(ctx: &TestContext, set: LwsBuilder, count: usize) -> Result<()> {
     let name = set.name().to_owned();
     ctx.create(set).await?;
-    let what = format!("all pods of {name} exist");
-    ctx.wait_for(&what, |state| state.pods_of(&name).count() == count)
+    let description = format!("all pods of {name} exist");
+    ctx.wait_for(&description, |state| state.pods_of(&name).count() == count)
         .await
 }
 
 /// A subgroup policy and the expected subgroup indexes of the leader and workers.
-struct SubgroupRow {
+struct SubgroupCase {
     size: i64,
     subgroup: i64,
     policy: &'static str,
@@ -25,7 +25,7 @@ struct SubgroupRow {
 
 #[tokio::test]
 async fn labels_pods_with_their_subgroup_index() -> Result<()> {
-    let row = |size, subgroup, policy, leader, workers| SubgroupRow {
+    let case = |size, subgroup, policy, leader, workers| SubgroupCase {
         size,
         subgroup,
         policy,
@@ -33,30 +33,30 @@ async fn labels_pods_with_their_subgroup_index() -> Result<()> {
         workers,
     };
     let table = [
-        row(4, 2, "LeaderWorker", Some("0"), &["0", "1", "1"]),
-        row(5, 2, "LeaderWorker", Some("0"), &["0", "0", "1", "1"]),
-        row(4, 3, "LeaderWorker", Some("0"), &["0", "0", "0"]),
-        row(3, 3, "LeaderWorker", Some("0"), &["0", "0"]),
-        row(3, 1, "LeaderWorker", Some("0"), &["1", "2"]),
-        row(5, 2, "LeaderExcluded", None, &["0", "0", "1", "1"]),
-        row(5, 4, "LeaderExcluded", None, &["0", "0", "0", "0"]),
+        case(4, 2, "LeaderWorker", Some("0"), &["0", "1", "1"]),
+        case(5, 2, "LeaderWorker", Some("0"), &["0", "0", "1", "1"]),
+        case(4, 3, "LeaderWorker", Some("0"), &["0", "0", "0"]),
+        case(3, 3, "LeaderWorker", Some("0"), &["0", "0"]),
+        case(3, 1, "LeaderWorker", Some("0"), &["1", "2"]),
+        case(5, 2, "LeaderExcluded", None, &["0", "0", "1", "1"]),
+        case(5, 4, "LeaderExcluded", None, &["0", "0", "0", "0"]),
     ];
     on_shared_cluster(async |ctx| {
-        for (number, row) in table.into_iter().enumerate() {
-            let SubgroupRow {
+        for (number, case) in table.into_iter().enumerate() {
+            let SubgroupCase {
                 size,
                 subgroup,
                 policy,
                 leader,
                 workers,
-            } = row;
+            } = case;
             let name = format!("row-{number}");
             let group = json!({"subGroupPolicy": {
                 "subGroupSize": subgroup,
                 "subGroupPolicyType": policy,
             }});
             let set = LwsBuilder::new(&name, 1, size).group(group);
-            pods(ctx, set, 1 + workers.len()).await?;
+            create_and_wait_for_pods(ctx, set, 1 + workers.len()).await?;
             let state = ctx.state();
             let all = state.group(&name, 0);
             let index = |pod: &Object| pod.label(label::SUBGROUP_INDEX).map(str::to_owned);
@@ -64,10 +64,10 @@ async fn labels_pods_with_their_subgroup_index() -> Result<()> {
             let indexes: Vec<String> = all[1..].iter().filter_map(|pod| index(pod)).collect();
             assert_eq!(indexes, workers, "{name}");
             for pod in all {
-                let wanted = subgroup.to_string();
+                let expected = subgroup.to_string();
                 assert_eq!(
                     pod.annotation(annotation::SUBGROUP_SIZE),
-                    Some(wanted.as_str())
+                    Some(expected.as_str())
                 );
                 assert_eq!(
                     pod.annotation(annotation::SUBGROUP_POLICY_TYPE),
@@ -90,7 +90,7 @@ async fn labels_pods_with_their_subgroup_index() -> Result<()> {
 async fn subgroup_keys_differ_between_groups() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let policy = json!({"subGroupPolicy": {"subGroupSize": 2}});
-        pods(ctx, LwsBuilder::new("my-lws", 2, 4).group(policy), 8).await?;
+        create_and_wait_for_pods(ctx, LwsBuilder::new("my-lws", 2, 4).group(policy), 8).await?;
         let state = ctx.state();
         let key = |pod: &str| {
             state
@@ -131,14 +131,14 @@ fn tpu_container(variables: Value) -> Value {
 }
 
 /// Returns the TPU environment variables of a pod, in order.
-fn tpu(pod: &Object) -> Vec<String> {
+fn tpu_env_vars(pod: &Object) -> Vec<String> {
     let mut variables = pod.env_vars("c");
     variables.retain(|variable| variable.starts_with("TPU_"));
     variables
 }
 
 /// Returns the expected TPU environment variables as `NAME=value`.
-fn expected(hosts: &[&str], id: i64, port: i64) -> Vec<String> {
+fn expected_tpu_env_vars(hosts: &[&str], id: i64, port: i64) -> Vec<String> {
     let addresses: Vec<String> = hosts.iter().map(|host| format!("{host}:{port}")).collect();
     let values = [
         hosts.join(","),
@@ -163,11 +163,15 @@ async fn each_subgroup_of_one_is_its_own_tpu_slice() -> Result<()> {
         let set = LwsBuilder::new("demo", 1, 3)
             .pod(json!({"spec": tpu_container(json!([{"name": "A", "value": "1"}]))}))
             .group(json!({"subGroupPolicy": {"subGroupSize": 1}}));
-        pods(ctx, set, 3).await?;
+        create_and_wait_for_pods(ctx, set, 3).await?;
         let state = ctx.state();
         for pod in ["demo-0", "demo-0-1", "demo-0-2"] {
             let host = format!("{pod}.demo");
-            assert_eq!(tpu(state.pod(pod)), expected(&[&host], 0, 8476), "{pod}");
+            assert_eq!(
+                tpu_env_vars(state.pod(pod)),
+                expected_tpu_env_vars(&[&host], 0, 8476),
+                "{pod}"
+            );
             let variables = state.pod(pod).env_vars("c");
             assert_eq!(
                 variables[3], "A=1",
@@ -190,11 +194,17 @@ async fn leader_without_tpus_is_not_part_of_the_slice() -> Result<()> {
         let set = LwsBuilder::new("demo", 1, 3)
             .pod(json!({"spec": tpu_container(json!([]))}))
             .group(plain_leader());
-        pods(ctx, set, 3).await?;
+        create_and_wait_for_pods(ctx, set, 3).await?;
         let state = ctx.state();
-        assert_eq!(tpu(state.pod("demo-0")), Vec::<String>::new());
-        assert_eq!(tpu(state.pod("demo-0-1")), expected(&hosts, 0, 8476));
-        assert_eq!(tpu(state.pod("demo-0-2")), expected(&hosts, 1, 8476));
+        assert_eq!(tpu_env_vars(state.pod("demo-0")), Vec::<String>::new());
+        assert_eq!(
+            tpu_env_vars(state.pod("demo-0-1")),
+            expected_tpu_env_vars(&hosts, 0, 8476)
+        );
+        assert_eq!(
+            tpu_env_vars(state.pod("demo-0-2")),
+            expected_tpu_env_vars(&hosts, 1, 8476)
+        );
         let value = state
             .pod("demo-0-1")
             .annotation(annotation::LEADER_REQUESTS_TPUS);
@@ -211,21 +221,21 @@ async fn respects_user_defined_tpu_port_and_worker_id() -> Result<()> {
         let set = LwsBuilder::new("demo", 1, 3)
             .pod(json!({"spec": tpu_container(port)}))
             .group(plain_leader());
-        pods(ctx, set, 3).await?;
+        create_and_wait_for_pods(ctx, set, 3).await?;
         let id = json!([{"name": "TPU_WORKER_ID", "value": "7"}]);
         let set = LwsBuilder::new("own-id", 1, 3)
             .pod(json!({"spec": tpu_container(id)}))
             .group(plain_leader());
-        pods(ctx, set, 3).await?;
+        create_and_wait_for_pods(ctx, set, 3).await?;
         let state = ctx.state();
-        let variables = tpu(state.pod("demo-0-2"));
+        let variables = tpu_env_vars(state.pod("demo-0-2"));
         let addresses = "TPU_PROCESS_ADDRESSES=demo-0-1.demo:9000,demo-0-2.demo:9000".to_owned();
         assert!(variables.contains(&addresses), "{variables:?}");
         let ports = variables
             .iter()
             .filter(|variable| variable.starts_with("TPU_PROCESS_PORT"));
         assert_eq!(ports.collect::<Vec<_>>(), ["TPU_PROCESS_PORT=9000"]);
-        assert_eq!(tpu(state.pod("own-id-0-1")), ["TPU_WORKER_ID=7"]);
+        assert_eq!(tpu_env_vars(state.pod("own-id-0-1")), ["TPU_WORKER_ID=7"]);
         assert!(state.has(Kind::Pod, "own-id-0-2"));
         Ok(())
     })

@@ -14,7 +14,7 @@ use kube::api::{Api, Patch, PatchParams};
 use lws::health::Health;
 use lws::metrics::Metrics;
 use lws::webhooks::Webhooks;
-use lws_core::model::Environment;
+use lws_core::model::Capabilities;
 use lws_e2e::{LwsBuilder, TestContext, on_new_installation, served_certificate, wait_for};
 use lws_testenv::free_port;
 use lws_webhook::Tls;
@@ -42,7 +42,7 @@ async fn store(ctx: &TestContext, data: Value) -> Result<()> {
 }
 
 /// Returns the `caBundle` of every mutating and validating webhook.
-async fn bundles(ctx: &TestContext) -> Result<Vec<Vec<u8>>> {
+async fn ca_bundles(ctx: &TestContext) -> Result<Vec<Vec<u8>>> {
     let mutating: Api<MutatingWebhookConfiguration> = Api::all(ctx.client());
     let validating: Api<ValidatingWebhookConfiguration> = Api::all(ctx.client());
     let mutating = mutating.get(MUTATING).await?;
@@ -62,17 +62,17 @@ async fn bundles(ctx: &TestContext) -> Result<Vec<Vec<u8>>> {
 /// Returns whether `port` serves the Secret's certificate and every webhook trusts its CA.
 async fn is_current(ctx: &TestContext, port: u16) -> Result<bool> {
     let certs = stored(ctx).await?;
-    let Ok(shown) = served_certificate(port, SERVER, &certs.ca).await else {
+    let Ok(served) = served_certificate(port, SERVER, &certs.ca).await else {
         return Ok(false);
     };
-    let announced = bundles(ctx).await?;
-    Ok(contains_certificate(&certs.server, &pem_of(&shown)?)
-        && announced
+    let injected = ca_bundles(ctx).await?;
+    Ok(contains_certificate(&certs.server, &to_pem(&served)?)
+        && injected
             .iter()
             .all(|bundle| contains_certificate(bundle, &certs.ca)))
 }
 
-fn pem_of(der: &[u8]) -> Result<Vec<u8>> {
+fn to_pem(der: &[u8]) -> Result<Vec<u8>> {
     let encoded = serde_json::to_value(ByteString(der.to_vec()))?;
     let encoded = encoded.as_str().context("base64 is not a string")?;
     Ok(format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n").into_bytes())
@@ -91,19 +91,19 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
             options.webhook_port = Some(other_port);
         })?;
         let ports = [env.installation().webhook_port(), other_port];
-        let all_current = async |what: &str| {
+        let all_current = async |description: &str| {
             for port in ports {
-                wait_for(what, async || is_current(ctx, port).await).await?;
+                wait_for(description, async || is_current(ctx, port).await).await?;
             }
             ctx.dry_run_create(LwsBuilder::new("next", 1, 2))
                 .await
                 .map(drop)
         };
         let first = stored(ctx).await?;
-        assert_eq!(bundles(ctx).await?, vec![first.ca.clone(); 5]);
+        assert_eq!(ca_bundles(ctx).await?, vec![first.ca.clone(); 5]);
         all_current("both replicas serve the certificate").await?;
 
-        for (what, data, authority_stays) in [
+        for (description, data, keeps_ca) in [
             ("tls.key damaged", json!({"tls.key": "eA=="}), true),
             ("tls.crt missing", json!({"tls.crt": null}), true),
             ("ca.crt damaged", json!({"ca.crt": "eA=="}), false),
@@ -111,21 +111,21 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
         ] {
             let before = stored(ctx).await?;
             store(ctx, data).await?;
-            wait_for(what, async || {
+            wait_for(description, async || {
                 let after = stored(ctx).await?;
                 let is_new = after.server != before.server && !after.server.is_empty();
-                Ok(is_new && (after.ca == before.ca) == authority_stays)
+                Ok(is_new && (after.ca == before.ca) == keeps_ca)
             })
             .await?;
-            all_current(what).await?;
+            all_current(description).await?;
         }
         assert!(standby.is_running() && standby.is_ready());
 
         let before = stored(ctx).await?;
         reset_bundles(ctx).await?;
         wait_for("drift is repaired", async || {
-            let announced = bundles(ctx).await?;
-            Ok(announced
+            let injected = ca_bundles(ctx).await?;
+            Ok(injected
                 .iter()
                 .all(|bundle| contains_certificate(bundle, &before.ca)))
         })
@@ -134,13 +134,13 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
         assert_eq!(stored(ctx).await?, before);
 
         let service = json!({"name": "lws-webhook-service", "namespace": "elsewhere"});
-        let ours = redirect(ctx, json!({"service": service})).await?;
+        let original = redirect(ctx, json!({"service": service})).await?;
         wait_for("the conflicting installation is reported", async || {
             let log = env.manager_log();
             Ok(log.contains("point to another installation") && !standby.is_ready())
         })
         .await?;
-        redirect(ctx, ours).await?;
+        redirect(ctx, original).await?;
         wait_for(
             "the standby is ready again",
             async || Ok(standby.is_ready()),
@@ -179,11 +179,11 @@ async fn replace(ctx: &TestContext, path: &str, value: Value) -> Result<()> {
 async fn keeps_upstream_certificates_and_exits_without_the_secret() -> Result<()> {
     on_new_installation("adoption", async |ctx| {
         let env = ctx.env();
-        let folder = concat!(
+        let dir = concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/../webhook/src/certs/tests/upstream"
         );
-        let read = |name: &str| std::fs::read(format!("{folder}/{name}"));
+        let read = |name: &str| std::fs::read(format!("{dir}/{name}"));
         let upstream = CertBundle {
             ca: read("ca.crt")?,
             ca_key: read("ca.key")?,
@@ -217,7 +217,7 @@ fn metrics() -> Result<Arc<Metrics>> {
 }
 
 /// Returns an in-process webhook server that rotates its certificates every few seconds.
-fn fast(port: u16) -> Webhooks {
+fn fast_rotating_server(port: u16) -> Webhooks {
     let seconds = Duration::from_secs;
     let lifetimes = Lifetimes {
         ca: seconds(55),
@@ -237,7 +237,7 @@ fn fast(port: u16) -> Webhooks {
             server: SERVER.to_owned(),
             lifetimes,
         }),
-        environment: tokio::sync::watch::channel(Environment::default()).1,
+        capabilities: tokio::sync::watch::channel(Capabilities::default()).1,
     }
 }
 
@@ -247,12 +247,17 @@ async fn rotation_under_load_fails_no_request() -> Result<()> {
         let (health, other) = (Health::default(), Health::default());
         let client = ctx.client();
         let other_port = free_port()?;
-        let serving = fast(ctx.env().installation().webhook_port());
+        let serving = fast_rotating_server(ctx.env().installation().webhook_port());
         // The second replica receives no requests, but races the first to rotate the Secret.
         let serve = async {
             tokio::try_join!(
                 serving.serve(&client, &health, metrics()?, std::future::pending()),
-                fast(other_port).serve(&client, &other, metrics()?, std::future::pending()),
+                fast_rotating_server(other_port).serve(
+                    &client,
+                    &other,
+                    metrics()?,
+                    std::future::pending()
+                ),
             )?;
             anyhow::Ok(())
         };
@@ -281,11 +286,11 @@ async fn under_load(ctx: &TestContext) -> Result<()> {
         anyhow::Ok(())
     };
     let rotations = async {
-        let (mut authorities, mut servers) = (Vec::new(), Vec::new());
-        while authorities.len() < 3 || servers.len() < 4 {
+        let (mut cas, mut servers) = (Vec::new(), Vec::new());
+        while cas.len() < 3 || servers.len() < 4 {
             let CertBundle { ca, server, .. } = stored(ctx).await?;
-            if authorities.last() != Some(&ca) {
-                authorities.push(ca);
+            if cas.last() != Some(&ca) {
+                cas.push(ca);
             }
             if servers.last() != Some(&server) {
                 servers.push(server);

@@ -17,9 +17,9 @@ const SERVERS: [(&str, &str); 5] = [
     ("tensorrt-llm/lws.yaml", "tensorrt"),
 ];
 /// An inference server with exclusive placement, which must run alone.
-const ALONE: (&str, &str) = ("vllm/tpu.yaml", "vllm-tpu");
+const EXCLUSIVE: (&str, &str) = ("vllm/tpu.yaml", "vllm-tpu");
 /// Other examples that can run concurrently.
-const SETS: [(&str, &str); 7] = [
+const CONCURRENT: [(&str, &str); 7] = [
     ("hpa/lws.yaml", "scaled"),
     ("kueue/lws.yaml", "queued"),
     ("nginx/lws.yaml", "leaderworkerset-sample"),
@@ -29,7 +29,7 @@ const SETS: [(&str, &str); 7] = [
     ("rollout-strategies/surge.yaml", "no-gap"),
 ];
 /// Examples that share a name or need the same nodes, and so run sequentially.
-const IN_TURN: [(&str, &str); 5] = [
+const SEQUENTIAL: [(&str, &str); 5] = [
     ("exclusive-placement/groups.yaml", "rack-each"),
     ("exclusive-placement/subgroups.yaml", "rack-halves"),
     ("gang/groups.yaml", "llm"),
@@ -44,7 +44,7 @@ const WITH_DISKS: [(&str, &str, usize); 2] = [
     ("volume-claims/lws.yaml", "with-disks", 4),
 ];
 /// DisaggregatedSets with their roles.
-const ROLES: [(&str, &str, &[&str]); 5] = [
+const DISAGGREGATED: [(&str, &str, &[&str]); 5] = [
     (
         "disaggregated/external-scaling.yaml",
         "autoscaled",
@@ -72,12 +72,12 @@ const ROLES: [(&str, &str, &[&str]); 5] = [
     ),
 ];
 
-fn folder() -> PathBuf {
+fn examples_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples")
 }
 
 fn path(file: &str) -> String {
-    folder().join(file).display().to_string()
+    examples_dir().join(file).display().to_string()
 }
 
 async fn apply(ctx: &TestContext, file: &str) -> Result<()> {
@@ -94,42 +94,47 @@ async fn delete(ctx: &TestContext, file: &str, set: &str) -> Result<()> {
 fn every_example_is_covered() {
     let listed: BTreeSet<String> = SERVERS
         .iter()
-        .chain([&ALONE])
-        .chain(&SETS)
-        .chain(&IN_TURN)
+        .chain([&EXCLUSIVE])
+        .chain(&CONCURRENT)
+        .chain(&SEQUENTIAL)
         .map(|(file, _)| *file)
         .chain([ONE_RACK])
         .chain(WITH_DISKS.map(|(file, ..)| file))
-        .chain(ROLES.map(|(file, ..)| file))
+        .chain(DISAGGREGATED.map(|(file, ..)| file))
         .map(str::to_owned)
         .collect();
-    let mut there = BTreeSet::new();
-    for entry in fs::read_dir(folder()).unwrap() {
+    let mut on_disk = BTreeSet::new();
+    for entry in fs::read_dir(examples_dir()).unwrap() {
         let entry = entry.unwrap().path();
         let files = fs::read_dir(&entry).into_iter().flatten();
         let files = files.map(|file| file.unwrap().path());
-        there.extend(
+        on_disk.extend(
             files
                 .filter(|file| {
                     file.extension()
                         .is_some_and(|extension| extension == "yaml")
                 })
-                .map(|file| file.strip_prefix(folder()).unwrap().display().to_string()),
+                .map(|file| {
+                    file.strip_prefix(examples_dir())
+                        .unwrap()
+                        .display()
+                        .to_string()
+                }),
         );
     }
-    assert_eq!(listed, there);
+    assert_eq!(listed, on_disk);
 }
 
 /// The values that a pod's launch command must receive.
-struct Truth {
+struct LaunchParameters {
     size: String,
     rank: String,
     leader: String,
 }
 
-impl Truth {
+impl LaunchParameters {
     /// Derives the values from the pods and the Service, independently of the injected variables.
-    fn of(state: &NamespaceState, pod: &Object) -> Result<Self> {
+    fn for_pod(state: &NamespaceState, pod: &Object) -> Result<Self> {
         let group = |pod: &Object| pod.label(label::GROUP_KEY).map(str::to_owned);
         let set = pod
             .label(label::NAME)
@@ -159,7 +164,7 @@ impl Truth {
     }
 
     /// Returns the substrings that the pod's command line must contain.
-    fn wanted(&self, file: &str, is_leader: bool) -> Vec<String> {
+    fn expected_arguments(&self, file: &str, is_leader: bool) -> Vec<String> {
         let Self { size, rank, leader } = self;
         match (file, is_leader) {
             ("vllm/gpu.yaml" | "rendezvous/lws.yaml", _) => vec![
@@ -195,7 +200,7 @@ fn command(pod: &Object) -> String {
     let mut known = BTreeMap::new();
     for variable in variables {
         let value = variable["value"].as_str().unwrap_or_default();
-        let value = expanded(value, &known);
+        let value = expand(value, &known);
         known.insert(
             variable["name"].as_str().unwrap_or_default().to_owned(),
             value,
@@ -206,10 +211,10 @@ fn command(pod: &Object) -> String {
     let line = words.fold(String::new(), |line, word| {
         line + word.as_str().unwrap_or_default() + " "
     });
-    expanded(&line, &known)
+    expand(&line, &known)
 }
 
-fn expanded(text: &str, known: &BTreeMap<String, String>) -> String {
+fn expand(text: &str, known: &BTreeMap<String, String>) -> String {
     let replace = |text: String, (name, value): (&String, &String)| {
         text.replace(&format!("$({name})"), value)
     };
@@ -219,7 +224,8 @@ fn expanded(text: &str, known: &BTreeMap<String, String>) -> String {
 fn check_commands(state: &NamespaceState, file: &str, set: &str) -> Result<()> {
     for pod in state.pods_of(set) {
         let line = command(pod);
-        for part in Truth::of(state, pod)?.wanted(file, pod.is_leader()) {
+        for part in LaunchParameters::for_pod(state, pod)?.expected_arguments(file, pod.is_leader())
+        {
             assert!(
                 line.contains(&part),
                 "{} lacks {part:?}: {line}",
@@ -234,7 +240,7 @@ fn check_commands(state: &NamespaceState, file: &str, set: &str) -> Result<()> {
 #[tokio::test]
 async fn inference_servers_receive_size_rank_and_leader_address() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let (file, set) = ALONE;
+        let (file, set) = EXCLUSIVE;
         apply(ctx, file).await?;
         ctx.wait_for_available(set).await?;
         check_commands(&ctx.state(), file, set)?;
@@ -267,16 +273,16 @@ async fn inference_servers_receive_size_rank_and_leader_address() -> Result<()> 
 #[tokio::test]
 async fn lws_examples_become_available() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        for (file, _) in SETS {
+        for (file, _) in CONCURRENT {
             apply(ctx, file).await?;
         }
-        for (_, set) in SETS {
+        for (_, set) in CONCURRENT {
             ctx.wait_for_available(set).await?;
         }
-        for (file, set) in SETS {
+        for (file, set) in CONCURRENT {
             delete(ctx, file, set).await?;
         }
-        for (file, set) in IN_TURN {
+        for (file, set) in SEQUENTIAL {
             apply(ctx, file).await?;
             ctx.wait_for_available(set).await?;
             delete(ctx, file, set).await?;
@@ -295,7 +301,7 @@ async fn lws_examples_become_available() -> Result<()> {
 fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> {
     let pods = state.all(Kind::Pod);
     let pods = pods.filter(|pod| pod.label(ds_label::NAME) == Some(set));
-    let mut seen = BTreeSet::new();
+    let mut observed = BTreeSet::new();
     for pod in pods {
         let known = |name: &str| -> Option<String> {
             let variables = pod.at("/spec/containers/0/env").as_array()?;
@@ -308,22 +314,22 @@ fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> 
             ("DISAGGREGATEDSET_SLICE", ds_label::SLICE),
             ("DISAGGREGATEDSET_REVISION", ds_label::REVISION),
         ] {
-            let wanted = pod.label(label).map(str::to_owned);
-            assert_eq!(known(variable), wanted, "{} {variable}", pod.name());
+            let expected = pod.label(label).map(str::to_owned);
+            assert_eq!(known(variable), expected, "{} {variable}", pod.name());
         }
-        let Truth { size, rank, leader } = Truth::of(state, pod)?;
-        for (variable, wanted) in [
+        let LaunchParameters { size, rank, leader } = LaunchParameters::for_pod(state, pod)?;
+        for (variable, expected) in [
             ("LWS_GROUP_SIZE", size),
             ("LWS_WORKER_INDEX", rank),
             ("LWS_LEADER_ADDRESS", leader),
         ] {
-            assert_eq!(known(variable), Some(wanted), "{} {variable}", pod.name());
+            assert_eq!(known(variable), Some(expected), "{} {variable}", pod.name());
         }
-        seen.extend(pod.label(ds_label::ROLE));
+        observed.extend(pod.label(ds_label::ROLE));
     }
-    let wanted: BTreeSet<&str> = roles.iter().copied().collect();
-    if seen != wanted {
-        bail!("{set} has pods of {seen:?}");
+    let expected: BTreeSet<&str> = roles.iter().copied().collect();
+    if observed != expected {
+        bail!("{set} has pods of {observed:?}");
     }
     Ok(())
 }
@@ -331,10 +337,10 @@ fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> 
 #[tokio::test]
 async fn ds_examples_become_available() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        for (file, ..) in ROLES {
+        for (file, ..) in DISAGGREGATED {
             apply(ctx, file).await?;
         }
-        for (_, set, roles) in ROLES {
+        for (_, set, roles) in DISAGGREGATED {
             ctx.wait_for_ds_available(set).await?;
             check_roles(&ctx.state(), set, roles)?;
         }

@@ -21,13 +21,13 @@ async fn kwok_can_delete_only_terminating_pods() -> Result<()> {
             "--as=kwok",
             "--as-group=system:masters",
         ];
-        let refusal = format!(
+        let denial = format!(
             "{:#}",
             ctx.kubectl(&late)
                 .await
                 .expect_err("the deletion is denied")
         );
-        assert!(refusal.contains("the pod is not terminating"), "{refusal}");
+        assert!(denial.contains("the pod is not terminating"), "{denial}");
         ctx.kubectl(&["delete", "pod", "new"]).await?;
         Ok(())
     })

@@ -20,7 +20,7 @@ use anyhow::{Context, Result, bail, ensure};
 use lws_e2e::run_exclusively;
 use lws_testenv::{Cache, clear_package_env, workspace_root};
 
-const MARK: &str = "== walk ";
+const STEP_MARKER: &str = "== walk ";
 
 /// A fenced block of a page.
 struct Block {
@@ -46,33 +46,33 @@ fn blocks(page: &str) -> Vec<Block> {
 
 /// The commands of a page and their expected output.
 #[derive(Default)]
-struct Walk {
+struct Tutorial {
     script: String,
     /// The output of each step, or `None` if the page does not show it.
-    printed: Vec<Option<String>>,
+    expected_output: Vec<Option<String>>,
 }
 
-impl Walk {
-    fn of(page: &str) -> Result<Self> {
-        let mut walk = Self::default();
+impl Tutorial {
+    fn parse(page: &str) -> Result<Self> {
+        let mut tutorial = Self::default();
         let mut follows_walk = false;
         for Block { info, text } in blocks(page) {
             let words: Vec<&str> = info.split_whitespace().collect();
             match words.as_slice() {
                 ["sh", "walk", "demo"] => {}
-                ["sh", "walk"] => walk.step(&text),
-                ["sh", "walk", "fails"] => walk.step(&format!(
+                ["sh", "walk"] => tutorial.step(&text),
+                ["sh", "walk", "fails"] => tutorial.step(&format!(
                     "if {{\n{text}}}; then echo 'this did not fail'; exit 1; fi\n"
                 )),
-                ["sh", "walk", "may", "fail"] => walk.step(&format!("{{\n{text}}} || true\n")),
+                ["sh", "walk", "may", "fail"] => tutorial.step(&format!("{{\n{text}}} || true\n")),
                 ["yaml", "walk", file] => {
-                    walk.step(&format!(
+                    tutorial.step(&format!(
                         "cat > {file} <<'END OF FILE'\n{text}END OF FILE\n"
                     ));
                 }
                 [] if follows_walk => {
-                    let last = walk
-                        .printed
+                    let last = tutorial
+                        .expected_output
                         .last_mut()
                         .context("output without a command")?;
                     *last = Some(text);
@@ -82,31 +82,31 @@ impl Walk {
             }
             follows_walk = words.contains(&"walk");
         }
-        Ok(walk)
+        Ok(tutorial)
     }
 
     fn step(&mut self, commands: &str) {
-        let number = self.printed.len();
+        let number = self.expected_output.len();
         self.script
-            .push_str(&format!("echo '{MARK}{number}'\n{commands}"));
-        self.printed.push(None);
+            .push_str(&format!("echo '{STEP_MARKER}{number}'\n{commands}"));
+        self.expected_output.push(None);
     }
 
     /// Compares the script's output with the page.
     fn check(&self, output: &str) -> Result<()> {
-        let parts: Vec<&str> = output.split(MARK).skip(1).collect();
+        let parts: Vec<&str> = output.split(STEP_MARKER).skip(1).collect();
         ensure!(
-            parts.len() == self.printed.len(),
+            parts.len() == self.expected_output.len(),
             "{} of {} steps ran:\n{output}",
             parts.len(),
-            self.printed.len()
+            self.expected_output.len()
         );
-        for (part, wanted) in parts.iter().zip(&self.printed) {
+        for (part, expected) in parts.iter().zip(&self.expected_output) {
             let (_, part) = part.split_once('\n').unwrap_or_default();
-            let Some(wanted) = wanted else { continue };
+            let Some(expected) = expected else { continue };
             ensure!(
-                is_as_shown(part, wanted),
-                "expected:\n{wanted}\nactual:\n{part}"
+                output_matches(part, expected),
+                "expected:\n{expected}\nactual:\n{part}"
             );
         }
         Ok(())
@@ -114,24 +114,26 @@ impl Walk {
 }
 
 /// Returns whether the output matches the page, ignoring differences in spacing.
-fn is_as_shown(printed: &str, page: &str) -> bool {
+fn output_matches(printed: &str, page: &str) -> bool {
     let lines: Vec<&str> = page.lines().collect();
     let printed: Vec<&str> = printed.lines().collect();
-    fit(&printed, &lines)
+    lines_match(&printed, &lines)
 }
 
-fn fit(printed: &[&str], page: &[&str]) -> bool {
+fn lines_match(printed: &[&str], page: &[&str]) -> bool {
     match (page, printed) {
         ([], rest) => rest.is_empty(),
         (["…", page @ ..], _) => {
-            (0..=printed.len()).any(|skipped| fit(&printed[skipped..], page))
+            (0..=printed.len()).any(|skipped| lines_match(&printed[skipped..], page))
         }
-        ([line, page @ ..], [first, rest @ ..]) => is_line(first, line) && fit(rest, page),
+        ([line, page @ ..], [first, rest @ ..]) => {
+            line_matches(first, line) && lines_match(rest, page)
+        }
         ([_, ..], []) => false,
     }
 }
 
-fn is_line(printed: &str, page: &str) -> bool {
+fn line_matches(printed: &str, page: &str) -> bool {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let printed = words(printed);
     let mut rest = printed.as_str();
@@ -167,16 +169,16 @@ impl Demo {
             child,
             output: BufReader::new(output),
         };
-        let mut seen = String::new();
-        while demo.output.read_line(&mut seen)? > 0 {
-            if seen.contains("Ctrl-C here") {
+        let mut observed = String::new();
+        while demo.output.read_line(&mut observed)? > 0 {
+            if observed.contains("Ctrl-C here") {
                 return Ok(demo);
             }
         }
-        bail!("the demo exited:\n{seen}")
+        bail!("the demo exited:\n{observed}")
     }
 
-    fn end(mut self) -> Result<()> {
+    fn stop(mut self) -> Result<()> {
         self.interrupt()?;
         let status = self.child.wait()?;
         ensure!(status.success(), "the demo exited with {status}");
@@ -215,23 +217,23 @@ fn bash(commands: &str, cache: &Path) -> Command {
 }
 
 fn own_cache() -> Result<PathBuf> {
-    let folder = std::env::temp_dir().join(format!("lws-walk-{}", std::process::id()));
-    fs::create_dir_all(&folder)?;
+    let dir = std::env::temp_dir().join(format!("lws-walk-{}", std::process::id()));
+    fs::create_dir_all(&dir)?;
     let clusters = Cache::from_env()?.clusters();
     let cache = clusters.parent().context("no cache directory")?;
-    symlink(cache.join("bin"), folder.join("bin"))?;
-    Ok(folder)
+    symlink(cache.join("bin"), dir.join("bin"))?;
+    Ok(dir)
 }
 
-fn walk() -> Result<()> {
+fn run_tutorial() -> Result<()> {
     let page = |name: &str| fs::read_to_string(workspace_root().join(name));
     let readme = blocks(&page("README.md")?);
     let demo = readme.iter().find(|block| block.info == "sh walk demo");
     let demo = demo.context("the README starts no demo")?;
-    let walk = Walk::of(&page("docs/getting-started/first-steps.md")?)?;
+    let tutorial = Tutorial::parse(&page("docs/getting-started/first-steps.md")?)?;
     let cache = own_cache()?;
     let demo = Demo::start(&demo.text, &cache)?;
-    let output = bash(&walk.script, &cache)
+    let output = bash(&tutorial.script, &cache)
         .stderr(Stdio::inherit())
         .output()?;
     let text = String::from_utf8_lossy(&output.stdout);
@@ -239,15 +241,15 @@ fn walk() -> Result<()> {
         output.status.success(),
         "a tutorial command failed:\n{text}"
     );
-    walk.check(&text)?;
-    demo.end()?;
+    tutorial.check(&text)?;
+    demo.stop()?;
     fs::remove_dir_all(&cache)?;
     Ok(())
 }
 
 #[tokio::test]
 async fn tutorial_commands_print_the_documented_output() -> Result<()> {
-    run_exclusively(walk).await
+    run_exclusively(run_tutorial).await
 }
 
 #[test]
@@ -261,6 +263,6 @@ fn output_matching_supports_wildcards() {
         ("a\nb\n", "a\n", false),
         ("a\n", "a\nb\n", false),
     ] {
-        assert_eq!(is_as_shown(printed, page), fits, "{printed:?} {page:?}");
+        assert_eq!(output_matches(printed, page), fits, "{printed:?} {page:?}");
     }
 }

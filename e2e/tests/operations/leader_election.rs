@@ -16,11 +16,11 @@ const NAMESPACE: &str = "lws-system";
 const GROUPS: i64 = 50;
 const SIZE: i64 = 2;
 const MAX_UNAVAILABLE: i64 = 10;
-const NEW: &str = "nginx:1.28";
+const NEW_IMAGE: &str = "nginx:1.28";
 const LOST: &str = "leader election lost";
 
 /// Returns the Lease's spec, which is empty if the Lease does not exist.
-async fn record(ctx: &TestContext) -> Result<LeaseSpec> {
+async fn lease_spec(ctx: &TestContext) -> Result<LeaseSpec> {
     let leases: Api<Lease> = Api::namespaced(ctx.client(), NAMESPACE);
     let lease = leases.get_opt(LEASE).await?;
     Ok(lease.and_then(|lease| lease.spec).unwrap_or_default())
@@ -28,7 +28,7 @@ async fn record(ctx: &TestContext) -> Result<LeaseSpec> {
 
 /// Returns the Lease's holder, or an empty string if it has none.
 async fn holder(ctx: &TestContext) -> Result<String> {
-    Ok(record(ctx).await?.holder_identity.unwrap_or_default())
+    Ok(lease_spec(ctx).await?.holder_identity.unwrap_or_default())
 }
 
 /// Starts a leader and a standby. The standby serves the webhooks, so that admission keeps working
@@ -67,7 +67,7 @@ async fn wait_for_exit(manager: &Manager) -> Result<()> {
     wait_for("the manager exits", async || Ok(!manager.is_running())).await
 }
 
-async fn wait_for_taken_over(ctx: &TestContext, from: &str) -> Result<()> {
+async fn wait_for_takeover(ctx: &TestContext, from: &str) -> Result<()> {
     wait_for("the standby leads", async || {
         let holder = holder(ctx).await?;
         Ok(!holder.is_empty() && holder != from)
@@ -76,19 +76,22 @@ async fn wait_for_taken_over(ctx: &TestContext, from: &str) -> Result<()> {
 }
 
 /// Checks that the standby takes over shortly after the 15 s Lease expires, and not before.
-async fn wait_for_expired_and_taken_over(ctx: &TestContext, from: &str) -> Result<()> {
-    let renewed = record(ctx).await?.renew_time.context("no renewTime")?;
-    wait_for_taken_over(ctx, from).await?;
-    let taken = record(ctx).await?.acquire_time.context("no acquireTime")?;
-    let silence = taken.0.duration_since(renewed.0).as_secs_f64();
-    assert!((15.0..20.0).contains(&silence), "{silence} s");
+async fn wait_for_takeover_after_expiry(ctx: &TestContext, from: &str) -> Result<()> {
+    let renewed = lease_spec(ctx).await?.renew_time.context("no renewTime")?;
+    wait_for_takeover(ctx, from).await?;
+    let taken = lease_spec(ctx)
+        .await?
+        .acquire_time
+        .context("no acquireTime")?;
+    let elapsed = taken.0.duration_since(renewed.0).as_secs_f64();
+    assert!((15.0..20.0).contains(&elapsed), "{elapsed} s");
     Ok(())
 }
 
 /// Counts the pods with the new image.
 fn updated(state: &NamespaceState) -> usize {
     let pods = state.pods_of("demo");
-    pods.filter(|pod| pod.container("c")["image"] == NEW)
+    pods.filter(|pod| pod.container("c")["image"] == NEW_IMAGE)
         .count()
 }
 
@@ -97,19 +100,19 @@ async fn start_rollout(ctx: &TestContext) -> Result<()> {
     let set = LwsBuilder::new("demo", GROUPS, SIZE);
     ctx.create_and_wait(set.budget(json!(0), json!(MAX_UNAVAILABLE)))
         .await?;
-    ctx.update_image("demo", NEW).await?;
-    goes_on(ctx, 0).await
+    ctx.update_image("demo", NEW_IMAGE).await?;
+    wait_for_progress(ctx, 0).await
 }
 
 /// Waits until several more pods than `before` are updated.
-async fn goes_on(ctx: &TestContext, before: usize) -> Result<()> {
-    let what = format!("the rollout continues after {before} pods");
-    ctx.wait_for(&what, |state| updated(state) > before + 5)
+async fn wait_for_progress(ctx: &TestContext, before: usize) -> Result<()> {
+    let description = format!("the rollout continues after {before} pods");
+    ctx.wait_for(&description, |state| updated(state) > before + 5)
         .await
 }
 
 /// Waits for the rollout and checks that it replaced each pod once, within `maxUnavailable`.
-async fn rollout_ends(ctx: &TestContext) -> Result<()> {
+async fn check_rollout_completes(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_within(
         Duration::from_secs(300),
         "the rollout is complete",
@@ -122,14 +125,14 @@ async fn rollout_ends(ctx: &TestContext) -> Result<()> {
     let began = state.history().iter().position(|change| {
         change.kind == Kind::Lws && change.object.int_at("/metadata/generation") == 2
     });
-    let fewest = state.min_ready_groups("demo", began.context("no update")?);
+    let minimum = state.min_ready_groups("demo", began.context("no update")?);
     assert!(
-        i64::try_from(fewest)? >= GROUPS - MAX_UNAVAILABLE,
-        "{fewest}"
+        i64::try_from(minimum)? >= GROUPS - MAX_UNAVAILABLE,
+        "{minimum}"
     );
     for pod in state.pods_of("demo") {
-        let seen = state.observed_uids(Kind::Pod, pod.name());
-        assert_eq!(seen.len(), 2, "{}", pod.name());
+        let observed = state.observed_uids(Kind::Pod, pod.name());
+        assert_eq!(observed.len(), 2, "{}", pod.name());
     }
     Ok(())
 }
@@ -140,12 +143,12 @@ async fn rollout_ends(ctx: &TestContext) -> Result<()> {
 /// precondition, because the new leader has made the same change. Only events have no precondition.
 fn late_writes<'a>(requests: &'a [Request], namespace: &str) -> Result<Vec<&'a Request>> {
     let is_done = |request: &&Request| request.is_write() && request.code < 400;
-    let mut claims = requests
+    let mut lease_writes = requests
         .iter()
         .filter(|request| request.resource == "leases" && request.namespace == NAMESPACE)
         .filter(is_done);
-    let first = claims.next().context("the Lease was never renewed")?;
-    let next = claims.find(|claim| claim.token != first.token);
+    let first = lease_writes.next().context("the Lease was never renewed")?;
+    let next = lease_writes.find(|write| write.token != first.token);
     let next = next.context("the Lease was never taken over")?;
     let late = requests
         .iter()
@@ -162,9 +165,9 @@ async fn standby_finishes_the_rollout_of_a_killed_leader() -> Result<()> {
         start_rollout(ctx).await?;
         let killed = holder(ctx).await?;
         leader.kill()?;
-        wait_for_expired_and_taken_over(ctx, &killed).await?;
-        rollout_ends(ctx).await?;
-        assert!(record(ctx).await?.lease_transitions >= Some(1));
+        wait_for_takeover_after_expiry(ctx, &killed).await?;
+        check_rollout_completes(ctx).await?;
+        assert!(lease_spec(ctx).await?.lease_transitions >= Some(1));
         standby.terminate()
     })
     .await
@@ -179,13 +182,13 @@ async fn paused_leader_does_not_write_after_a_takeover() -> Result<()> {
         start_rollout(ctx).await?;
         let paused = holder(ctx).await?;
         leader.pause()?;
-        wait_for_expired_and_taken_over(ctx, &paused).await?;
+        wait_for_takeover_after_expiry(ctx, &paused).await?;
         let before = updated(&ctx.state());
-        goes_on(ctx, before).await?;
+        wait_for_progress(ctx, before).await?;
         leader.resume()?;
         wait_for_exit(&leader).await?;
         assert!(log(&leader)?.contains(LOST));
-        rollout_ends(ctx).await?;
+        check_rollout_completes(ctx).await?;
         let requests = ctx.env().audit_log().since(start)?;
         let late = late_writes(&requests, ctx.namespace())?;
         let (events, others): (Vec<_>, Vec<_>) = late
@@ -206,7 +209,7 @@ async fn leader_releases_the_lease_on_shutdown() -> Result<()> {
         let stopped = holder(ctx).await?;
         leader.terminate()?;
         // The "stopped leading" event below shows that the Lease was released and did not expire.
-        wait_for_taken_over(ctx, &stopped).await?;
+        wait_for_takeover(ctx, &stopped).await?;
         let events: Api<Event> = Api::namespaced(ctx.client(), NAMESPACE);
         let next = holder(ctx).await?;
         for note in [
@@ -244,7 +247,7 @@ async fn leader_exits_when_the_api_server_is_unreachable() -> Result<()> {
         assert!(log(&leader)?.contains(LOST));
         assert!(standby.is_running());
         ctx.env().start(Component::ApiServer)?;
-        wait_for_taken_over(ctx, &before).await?;
+        wait_for_takeover(ctx, &before).await?;
         standby.terminate()
     })
     .await
@@ -263,7 +266,7 @@ async fn disabled_servers_do_not_listen() -> Result<()> {
                 json!({"metrics": {"bindAddress": "0"}, "health": {"healthProbeBindAddress": "0"}});
             options.environment = vec![("ENABLE_WEBHOOKS".to_owned(), "false".to_owned())];
         })?;
-        wait_for_taken_over(ctx, &before).await?;
+        wait_for_takeover(ctx, &before).await?;
         ctx.create(LwsBuilder::new("demo", 1, 1)).await?;
         ctx.wait_for("reconcilers run", |state| {
             state.has(Kind::StatefulSet, "demo")

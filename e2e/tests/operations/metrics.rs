@@ -119,19 +119,19 @@ fn labels(samples: &Samples, name: &str) -> Option<Vec<String>> {
 }
 
 /// Returns the families that are missing or have unexpected labels.
-fn others(samples: &Samples) -> Vec<(&'static str, Option<Vec<String>>)> {
+fn mismatched_families(samples: &Samples) -> Vec<(&'static str, Option<Vec<String>>)> {
     let found = FAMILIES
         .iter()
         .filter(|(name, _)| cfg!(target_os = "linux") || !name.starts_with("process_"))
-        .map(|(name, wanted)| (*name, *wanted, labels(samples, name)));
+        .map(|(name, expected)| (*name, *expected, labels(samples, name)));
     found
-        .filter(|(_, wanted, labels)| labels.as_ref().is_none_or(|labels| labels != wanted))
+        .filter(|(_, expected, labels)| labels.as_ref().is_none_or(|labels| labels != expected))
         .map(|(name, _, labels)| (name, labels))
         .collect()
 }
 
 /// Exercises the manager so that every family has a sample.
-async fn live(ctx: &TestContext) -> Result<()> {
+async fn generate_activity(ctx: &TestContext) -> Result<()> {
     ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
     let before = ctx.state().uids("demo", 0);
     ctx.restart("demo-0-1", "c").await?;
@@ -163,18 +163,18 @@ async fn authorized_scrape_returns_every_metric_family() -> Result<()> {
         assert_eq!(scrape(port, Some(&unbound)).await?.0, 403);
         assert_eq!(scrape(port, Some(&bound)).await?.0, 200);
 
-        live(ctx).await?;
+        generate_activity(ctx).await?;
         let mut missing = Vec::new();
         wait_for("every family is exported", async || {
-            missing = others(&bound.samples(port).await?);
+            missing = mismatched_families(&bound.samples(port).await?);
             Ok(missing.is_empty())
         })
         .await
         .with_context(|| format!("missing or mislabeled: {missing:?}"))?;
         let samples = bound.samples(port).await?;
-        let of_demo = format!("{{name=\"demo\",namespace=\"{}\"}}", ctx.namespace());
+        let demo_labels = format!("{{name=\"demo\",namespace=\"{}\"}}", ctx.namespace());
         assert_eq!(
-            samples[&format!("lws_leaderworkerset_ready_replicas{of_demo}")],
+            samples[&format!("lws_leaderworkerset_ready_replicas{demo_labels}")],
             2.0
         );
         for controller in ["leaderworkerset", "pod", "disaggregatedset", "cert-rotator"] {

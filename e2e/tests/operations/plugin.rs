@@ -18,15 +18,15 @@ async fn status_explains_why_groups_are_not_ready() -> Result<()> {
                     && state.pods_of("nowhere").all(|pod| pod.json()["status"]["conditions"].to_string().contains("didn't match"))
             })
             .await?;
-        let said = ctx.plugin(&["status", "nowhere"]).await?;
-        assert!(said.stdout.contains("! not scheduled: 0/"), "{}{}", said.stdout, said.stderr);
-        assert!(said.stdout.contains("0 of 1 groups ready"), "{}", said.stdout);
-        let said = ctx.plugin(&["status", "blocked"]).await?;
-        assert!(said.stdout.contains("! Service blocked already exists and has no controller"), "{}{}", said.stdout, said.stderr);
-        let said = ctx.plugin(&["status", "nothing"]).await?;
-        assert!(!said.success && said.stderr.ends_with("\"nothing\" not found\n"), "{}", said.stderr);
-        let said = ctx.plugin(&["status"]).await?;
-        assert!(said.stdout.starts_with("NAME ") && said.stdout.contains("\nnowhere "), "{}", said.stdout);
+        let output = ctx.plugin(&["status", "nowhere"]).await?;
+        assert!(output.stdout.contains("! not scheduled: 0/"), "{}{}", output.stdout, output.stderr);
+        assert!(output.stdout.contains("0 of 1 groups ready"), "{}", output.stdout);
+        let output = ctx.plugin(&["status", "blocked"]).await?;
+        assert!(output.stdout.contains("! Service blocked already exists and has no controller"), "{}{}", output.stdout, output.stderr);
+        let output = ctx.plugin(&["status", "nothing"]).await?;
+        assert!(!output.success && output.stderr.ends_with("\"nothing\" not found\n"), "{}", output.stderr);
+        let output = ctx.plugin(&["status"]).await?;
+        assert!(output.stdout.starts_with("NAME ") && output.stdout.contains("\nnowhere "), "{}", output.stdout);
         Ok(())
     })
     .await
@@ -44,19 +44,19 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
         })
         .await?;
         ctx.wait_for_steady_state().await?;
-        let said = ctx.plugin(&["rollout", "pause", "demo"]).await?;
+        let output = ctx.plugin(&["rollout", "pause", "demo"]).await?;
         assert_eq!(
-            said.stdout, "leaderworkerset/demo paused: partition 0 -> 2\n",
+            output.stdout, "leaderworkerset/demo paused: partition 0 -> 2\n",
             "{}",
-            said.stderr
+            output.stderr
         );
         ctx.drive_rollout("demo").await?;
         assert_eq!(ctx.state().rollout("demo", mark), [(3, 3), (3, 2)]);
-        let said = ctx.plugin(&["rollout", "resume", "demo"]).await?;
+        let output = ctx.plugin(&["rollout", "resume", "demo"]).await?;
         assert_eq!(
-            said.stdout, "leaderworkerset/demo resumed: partition 2 -> 0\n",
+            output.stdout, "leaderworkerset/demo resumed: partition 2 -> 0\n",
             "{}",
-            said.stderr
+            output.stderr
         );
         ctx.wait_for("group 1 is new", |state| {
             state.rollout("demo", mark).contains(&(3, 1))
@@ -64,27 +64,27 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
         .await?;
         ctx.drive_rollout("demo").await?;
         ctx.wait_for_available("demo").await?;
-        let said = ctx
+        let output = ctx
             .plugin(&["rollout", "status", "demo", "--timeout", "60s"])
             .await?;
         assert!(
-            said.success
-                && said
+            output.success
+                && output
                     .stdout
                     .ends_with("demo is rolled out: 3 groups are ready\n"),
             "{}{}",
-            said.stdout,
-            said.stderr
+            output.stdout,
+            output.stderr
         );
         assert_eq!(
             ctx.state().rollout("demo", mark),
             [(3, 3), (3, 2), (3, 1), (3, 0)]
         );
-        let said = ctx.plugin(&["rollout", "resume", "demo"]).await?;
+        let output = ctx.plugin(&["rollout", "resume", "demo"]).await?;
         assert!(
-            !said.success && said.stderr.contains("demo is not paused"),
+            !output.success && output.stderr.contains("demo is not paused"),
             "{}",
-            said.stderr
+            output.stderr
         );
         Ok(())
     })
@@ -104,25 +104,25 @@ async fn recover_recreates_an_exhausted_group() -> Result<()> {
                 .is_some_and(|pod| pod.is_terminating())
         })
         .await?;
-        let said = ctx.plugin(&["status", "demo"]).await?;
+        let output = ctx.plugin(&["status", "demo"]).await?;
         assert!(
-            said.stdout.contains("kubectl lws recover demo 1"),
+            output.stdout.contains("kubectl lws recover demo 1"),
             "{}{}",
-            said.stdout,
-            said.stderr
+            output.stdout,
+            output.stderr
         );
-        let said = ctx.plugin(&["recover", "demo", "0"]).await?;
+        let output = ctx.plugin(&["recover", "demo", "0"]).await?;
         assert!(
-            !said.success && said.stderr.contains("is not exhausted"),
+            !output.success && output.stderr.contains("is not exhausted"),
             "{}",
-            said.stderr
+            output.stderr
         );
         ctx.stop_containers("demo-1").await?;
-        let said = ctx.plugin(&["recover", "demo"]).await?;
+        let output = ctx.plugin(&["recover", "demo"]).await?;
         assert_eq!(
-            said.stdout, "group 1 of demo is recovered\n",
+            output.stdout, "group 1 of demo is recovered\n",
             "{}",
-            said.stderr
+            output.stderr
         );
         ctx.wait_for("group 1 is recreated", |state| {
             state.is_replaced("demo", 1, &before)
@@ -135,9 +135,9 @@ async fn recover_recreates_an_exhausted_group() -> Result<()> {
 #[tokio::test]
 async fn offline_validation_messages_match_the_api_server() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let group = |members: Value| json!({"leaderWorkerTemplate": members});
+        let group = |fields: Value| json!({"leaderWorkerTemplate": fields});
         let container =
-            |members: Value| group(json!({"workerTemplate": {"spec": {"containers": [members]}}}));
+            |fields: Value| group(json!({"workerTemplate": {"spec": {"containers": [fields]}}}));
         for spec in [
             json!({"replcas": 3}),
             json!({"replicas": "2"}),
@@ -150,16 +150,16 @@ async fn offline_validation_messages_match_the_api_server() -> Result<()> {
             group(json!({"size": 0})),
         ] {
             let manifest = LwsBuilder::new("demo", 1, 1).spec(spec).json().to_string();
-            let alone = ["validate", "-f", "-", "-o", "json"];
-            let alone = ctx.plugin_with(&alone, &manifest).await?;
-            let alone: Value = serde_json::from_str(&alone.stdout).context(alone.stderr)?;
-            let denial = alone[0]["denial"].as_str().context(manifest.clone())?;
-            let asked = ctx.plugin_with(&["preview", "-f", "-"], &manifest).await?;
+            let offline = ["validate", "-f", "-", "-o", "json"];
+            let offline = ctx.plugin_with(&offline, &manifest).await?;
+            let offline: Value = serde_json::from_str(&offline.stdout).context(offline.stderr)?;
+            let denial = offline[0]["denial"].as_str().context(manifest.clone())?;
+            let online = ctx.plugin_with(&["preview", "-f", "-"], &manifest).await?;
             assert!(
-                !asked.success && asked.stdout.contains(denial),
+                !online.success && online.stdout.contains(denial),
                 "{denial}\n{}{}",
-                asked.stdout,
-                asked.stderr
+                online.stdout,
+                online.stderr
             );
         }
         Ok(())
@@ -183,8 +183,8 @@ async fn kubectl_completes_object_names_and_subcommands() -> Result<()> {
 #[tokio::test]
 async fn doctor_probes_the_webhooks() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let said = ctx.plugin(&["doctor", "-o", "json"]).await?;
-        let checks: Value = serde_json::from_str(&said.stdout).context(said.stderr)?;
+        let output = ctx.plugin(&["doctor", "-o", "json"]).await?;
+        let checks: Value = serde_json::from_str(&output.stdout).context(output.stderr)?;
         for area in ["Kubernetes version", "LWS webhook", "pod webhook"] {
             let check = checks
                 .as_array()

@@ -99,13 +99,13 @@ async fn start_all(ctx: &TestContext, sets: &[Change]) -> Result<()> {
         })
         .await?;
     }
-    play_all(ctx, sets, |set| set.broken).await?;
+    drive_lws_rollouts(ctx, sets, |set| set.broken).await?;
     Ok(())
 }
 
 /// Marks the highest unready group of each object ready whenever the cluster is idle, as the
 /// preview assumes. Returns the history positions at which it was idle.
-async fn play_all(
+async fn drive_lws_rollouts(
     ctx: &TestContext,
     sets: &[Change],
     broken: impl Fn(&Change) -> Option<i64>,
@@ -145,7 +145,7 @@ fn generations(ctx: &TestContext) -> Vec<i64> {
 }
 
 /// Parses the steps of a preview.
-fn foretold(report: &Value) -> Result<Vec<GroupStep>> {
+fn predicted_steps(report: &Value) -> Result<Vec<GroupStep>> {
     let steps = report[0]["groups"]["steps"].as_array();
     let steps = steps.with_context(|| format!("no steps: {report}"))?;
     let number = |step: &Value, name: &str| step[name].as_i64().unwrap_or(-1);
@@ -164,7 +164,7 @@ fn foretold(report: &Value) -> Result<Vec<GroupStep>> {
 }
 
 /// Merges the steps that `like` took without waiting for a group in between.
-fn joined(steps: Vec<GroupStep>, like: &[GroupStep]) -> Vec<GroupStep> {
+fn merge_steps(steps: Vec<GroupStep>, like: &[GroupStep]) -> Vec<GroupStep> {
     let mut steps = steps.into_iter();
     let mut all: Vec<GroupStep> = like
         .iter()
@@ -197,20 +197,25 @@ async fn compare_with_preview(cases: &[Case], min_steps: usize) -> Result<()> {
         let mut previews = Vec::new();
         for set in &sets {
             let report = ctx.plugin_json(&ARGUMENTS, &set.after.json()).await?;
-            previews.push(foretold(&report)?);
+            previews.push(predicted_steps(&report)?);
         }
         assert_eq!(generations(ctx), before, "a preview changes nothing");
         for set in &sets {
             ctx.replace_spec(set.after.clone()).await?;
         }
-        let points = play_all(ctx, &sets, |_| None).await?;
+        let points = drive_lws_rollouts(ctx, &sets, |_| None).await?;
         let state = ctx.state();
         let mut steps = 0;
         for (set, preview) in sets.iter().zip(previews) {
-            let seen = state.group_steps(&set.name, mark, &points);
+            let observed = state.group_steps(&set.name, mark, &points);
             let manifest = set.after.json();
             steps += preview.len();
-            assert_eq!(joined(preview, &seen), seen, "{} {manifest}", set.name);
+            assert_eq!(
+                merge_steps(preview, &observed),
+                observed,
+                "{} {manifest}",
+                set.name
+            );
         }
         assert!(steps >= min_steps, "only {steps} steps were compared");
         Ok(())
@@ -219,7 +224,7 @@ async fn compare_with_preview(cases: &[Case], min_steps: usize) -> Result<()> {
 }
 
 /// Returns a DisaggregatedSet before and after an update.
-fn random_ds(rng: &mut Rng, at: u64) -> (DsBuilder, DsBuilder) {
+fn random_ds(rng: &mut Rng, index: u64) -> (DsBuilder, DsBuilder) {
     let names = ["prefill", "decode", "encode"];
     let count = 2 + usize::from(rng.bool());
     let roles: Vec<(&str, i64)> = names
@@ -227,7 +232,7 @@ fn random_ds(rng: &mut Rng, at: u64) -> (DsBuilder, DsBuilder) {
         .take(count)
         .map(|name| (name, 1 + rng.i64(0..4)))
         .collect();
-    let mut before = DsBuilder::new(&format!("d{at}"), &roles);
+    let mut before = DsBuilder::new(&format!("d{index}"), &roles);
     let mut after = before.clone();
     for (role, replicas) in roles {
         let (surge, unavailable) = random_limits(rng, replicas);
@@ -241,7 +246,7 @@ fn random_ds(rng: &mut Rng, at: u64) -> (DsBuilder, DsBuilder) {
 }
 
 /// Marks all pods ready whenever the cluster is idle, until no new pods appear.
-async fn run_all(ctx: &TestContext) -> Result<()> {
+async fn drive_ds_rollouts(ctx: &TestContext) -> Result<()> {
     for _ in 0..MAX_ROUNDS {
         ctx.wait_for_steady_state().await?;
         let unready: Vec<String> = {
@@ -263,7 +268,7 @@ async fn run_all(ctx: &TestContext) -> Result<()> {
 
 /// Parses a preview into its states, including the initial one, and each role's minimum
 /// availability.
-fn foretold_roles(report: &Value) -> Result<(Vec<RoleCounts>, BTreeMap<String, i64>)> {
+fn predicted_role_steps(report: &Value) -> Result<(Vec<RoleCounts>, BTreeMap<String, i64>)> {
     let slice = &report[0]["slices"][0];
     assert_eq!(slice["course"], "rolled", "{report}");
     let list = |list: &Value| -> Vec<i64> {
@@ -280,25 +285,25 @@ fn foretold_roles(report: &Value) -> Result<(Vec<RoleCounts>, BTreeMap<String, i
     let steps = slice["steps"].as_array().context("steps")?;
     let steps = steps.iter().map(|step| counts(&step["old"], &step["new"]));
     let start = std::iter::once(counts(&slice["from"], &none));
-    let fewest = names().zip(list(&slice["lowestServing"])).collect();
-    Ok((start.chain(steps).collect(), fewest))
+    let minimum = names().zip(list(&slice["lowestServing"])).collect();
+    Ok((start.chain(steps).collect(), minimum))
 }
 
 /// Asserts that the rollout is monotonic and reaches the predicted state. Returns the number of
 /// predicted steps that occurred; after a write conflict, the controller replans and may skip some.
-fn follow(name: &str, seen: &[RoleCounts], steps: &[RoleCounts]) -> usize {
-    assert_eq!(seen.last(), steps.last(), "{name}");
-    for (before, after) in seen.iter().zip(&seen[1..]) {
-        let goes_on = after.iter().all(|(role, (old, new))| {
+fn count_matching_steps(name: &str, observed: &[RoleCounts], steps: &[RoleCounts]) -> usize {
+    assert_eq!(observed.last(), steps.last(), "{name}");
+    for (before, after) in observed.iter().zip(&observed[1..]) {
+        let is_monotonic = after.iter().all(|(role, (old, new))| {
             let (old_before, new_before) = before[role];
             *old <= old_before && *new >= new_before
         });
-        assert!(goes_on, "{name}: {before:?} to {after:?}");
+        assert!(is_monotonic, "{name}: {before:?} to {after:?}");
     }
     steps
         .iter()
         .skip(1)
-        .filter(|step| seen.contains(step))
+        .filter(|step| observed.contains(step))
         .count()
 }
 
@@ -306,11 +311,12 @@ fn follow(name: &str, seen: &[RoleCounts], steps: &[RoleCounts]) -> usize {
 async fn ds_preview_predicts_final_state_and_minimum_availability() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let mut rng = Rng::with_seed(4);
-        let sets: Vec<(DsBuilder, DsBuilder)> = (0..6).map(|at| random_ds(&mut rng, at)).collect();
+        let sets: Vec<(DsBuilder, DsBuilder)> =
+            (0..6).map(|index| random_ds(&mut rng, index)).collect();
         for (before, _) in &sets {
             ctx.create(before.clone()).await?;
         }
-        run_all(ctx).await?;
+        drive_ds_rollouts(ctx).await?;
         for (before, _) in &sets {
             ctx.wait_for_ds_available(before.name()).await?;
         }
@@ -319,7 +325,7 @@ async fn ds_preview_predicts_final_state_and_minimum_availability() -> Result<()
         let mut previews = Vec::new();
         for (_, after) in &sets {
             let report = ctx.plugin_json(&ARGUMENTS, &after.clone().into()).await?;
-            previews.push(foretold_roles(&report)?);
+            previews.push(predicted_role_steps(&report)?);
         }
         assert_eq!(
             generations(ctx),
@@ -329,24 +335,24 @@ async fn ds_preview_predicts_final_state_and_minimum_availability() -> Result<()
         for (_, after) in &sets {
             ctx.replace_ds_spec(after.clone()).await?;
         }
-        run_all(ctx).await?;
+        drive_ds_rollouts(ctx).await?;
         for (_, after) in &sets {
             ctx.wait_for_ds_available(after.name()).await?;
         }
         let state = ctx.state();
-        let (mut foretold, mut as_foretold) = (0, 0);
-        for ((before, _), (steps, fewest)) in sets.iter().zip(&previews) {
+        let (mut predicted, mut matched) = (0, 0);
+        for ((before, _), (steps, minimum)) in sets.iter().zip(&previews) {
             let name = before.name();
-            foretold += steps.len() - 1;
-            as_foretold += follow(name, &state.role_counts(name, mark), steps);
+            predicted += steps.len() - 1;
+            matched += count_matching_steps(name, &state.role_counts(name, mark), steps);
             for (role, serving) in state.min_serving(name, mark) {
-                let foretold = fewest[&role];
-                assert!(serving >= foretold, "{name}: {serving} of {role}");
+                let predicted = minimum[&role];
+                assert!(serving >= predicted, "{name}: {serving} of {role}");
             }
         }
         assert!(
-            foretold > 20 && 2 * as_foretold > foretold,
-            "{as_foretold} of {foretold} predicted steps occurred"
+            predicted > 20 && 2 * matched > predicted,
+            "{matched} of {predicted} predicted steps occurred"
         );
         Ok(())
     })

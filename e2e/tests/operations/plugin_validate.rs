@@ -127,17 +127,17 @@ async fn validation_matches_the_api_server() -> Result<()> {
         fs::remove_dir_all(&directory)?;
 
         assert_eq!(plugin.stderr, "");
-        let verdicts: Vec<Value> = serde_json::from_str(&plugin.stdout)?;
-        assert_eq!(verdicts.len(), cases.len());
+        let results: Vec<Value> = serde_json::from_str(&plugin.stdout)?;
+        assert_eq!(results.len(), cases.len());
         let accepted = String::from_utf8(server.stdout)?;
         let errors = String::from_utf8(server.stderr)?;
         let mut differences = Vec::new();
-        for (index, ((case, _), verdict)) in cases.iter().zip(&verdicts).enumerate() {
-            if accepted.contains(&name(index)) != verdict["denial"].is_null() {
+        for (index, ((case, _), result)) in cases.iter().zip(&results).enumerate() {
+            if accepted.contains(&name(index)) != result["denial"].is_null() {
                 let error = errors.lines().find(|line| line.contains(&name(index)));
                 differences.push(format!(
                     "{case}\n  plugin: {}\n  server: {error:?}",
-                    verdict["denial"]
+                    result["denial"]
                 ));
             }
         }

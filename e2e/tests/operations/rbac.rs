@@ -11,48 +11,48 @@ use serde_json::{Value, json};
 
 const ROLE: &str = "lws-manager-role";
 
-struct Right {
+struct Permission {
     group: &'static str,
     /// The resource, or `resource/subresource`.
     resource: &'static str,
     verb: &'static str,
 }
 
-const fn right(group: &'static str, resource: &'static str, verb: &'static str) -> Right {
-    Right {
+const fn permission(group: &'static str, resource: &'static str, verb: &'static str) -> Permission {
+    Permission {
         group,
         resource,
         verb,
     }
 }
 
-const SETS: &str = "leaderworkerset.x-k8s.io";
-const ROLES: &str = "disaggregatedset.x-k8s.io";
+const LWS_GROUP: &str = "leaderworkerset.x-k8s.io";
+const DS_GROUP: &str = "disaggregatedset.x-k8s.io";
 const SCHEDULING: &str = "scheduling.k8s.io";
 /// The permissions needed to bring up an Ordinal LeaderWorkerSet. The following lists add those for
 /// Hash identity, gang scheduling and a DisaggregatedSet.
-const ORDINAL: [Right; 4] = [
-    right("apps", "controllerrevisions", "create"),
-    right("apps", "statefulsets", "create"),
-    right("", "services", "create"),
-    right(SETS, "leaderworkersets/status", "patch"),
+const ORDINAL: [Permission; 4] = [
+    permission("apps", "controllerrevisions", "create"),
+    permission("apps", "statefulsets", "create"),
+    permission("", "services", "create"),
+    permission(LWS_GROUP, "leaderworkersets/status", "patch"),
 ];
-const HASH: [Right; 3] = [
-    right("apps", "deployments", "create"),
-    right("", "pods", "patch"),
-    right("", "pods/status", "patch"),
+const HASH: [Permission; 3] = [
+    permission("apps", "deployments", "create"),
+    permission("", "pods", "patch"),
+    permission("", "pods/status", "patch"),
 ];
-const GANG: [Right; 2] = [
-    right(SCHEDULING, "workloads", "create"),
-    right(SCHEDULING, "podgroups", "create"),
+const GANG: [Permission; 2] = [
+    permission(SCHEDULING, "workloads", "create"),
+    permission(SCHEDULING, "podgroups", "create"),
 ];
-const DISAGGREGATED: [Right; 3] = [
-    right(ROLES, "disaggregatedsetrolescalers", "create"),
-    right(SETS, "leaderworkersets", "create"),
-    right(ROLES, "disaggregatedsets/status", "patch"),
+const DISAGGREGATED: [Permission; 3] = [
+    permission(DS_GROUP, "disaggregatedsetrolescalers", "create"),
+    permission(LWS_GROUP, "leaderworkersets", "create"),
+    permission(DS_GROUP, "disaggregatedsets/status", "patch"),
 ];
 
-impl Right {
+impl Permission {
     fn is_in(&self, rule: &PolicyRule) -> bool {
         let has = |list: &Option<Vec<String>>, entry: &str| {
             list.iter().flatten().any(|found| found == entry)
@@ -63,7 +63,7 @@ impl Right {
     }
 
     /// Returns `rules` with only this permission removed.
-    fn taken_from(&self, rules: &[PolicyRule]) -> Vec<PolicyRule> {
+    fn remove_from(&self, rules: &[PolicyRule]) -> Vec<PolicyRule> {
         let (with, mut left): (Vec<_>, Vec<_>) =
             rules.iter().cloned().partition(|rule| self.is_in(rule));
         for rule in with {
@@ -90,11 +90,11 @@ impl Right {
     }
 
     /// Returns the API server's Forbidden message, escaped as in the manager's log.
-    fn refusal(&self) -> String {
+    fn forbidden_message(&self) -> String {
         format!(r#"cannot {} resource \"{}\""#, self.verb, self.resource)
     }
 
-    async fn is_held(&self, ctx: &TestContext) -> Result<bool> {
+    async fn is_granted(&self, ctx: &TestContext) -> Result<bool> {
         let (resource, subresource) = self.resource.split_once('/').unwrap_or((self.resource, ""));
         let attributes = json!({
             "namespace": ctx.namespace(), "group": self.group, "resource": resource,
@@ -112,7 +112,7 @@ impl Right {
 }
 
 /// Replaces the rules of the manager's ClusterRole.
-async fn allow(ctx: &TestContext, rules: &[PolicyRule]) -> Result<()> {
+async fn set_rules(ctx: &TestContext, rules: &[PolicyRule]) -> Result<()> {
     let roles: Api<ClusterRole> = Api::all(ctx.client());
     let mut role = roles.get(ROLE).await?;
     role.rules = Some(rules.to_vec());
@@ -121,33 +121,40 @@ async fn allow(ctx: &TestContext, rules: &[PolicyRule]) -> Result<()> {
 }
 
 /// Revokes a permission and returns the previous rules.
-async fn take_away(ctx: &TestContext, lost: &Right) -> Result<Vec<PolicyRule>> {
+async fn revoke(ctx: &TestContext, revoked: &Permission) -> Result<Vec<PolicyRule>> {
     let roles: Api<ClusterRole> = Api::all(ctx.client());
     let rules = roles.get(ROLE).await?.rules.context("rules")?;
-    allow(ctx, &lost.taken_from(&rules)).await?;
+    set_rules(ctx, &revoked.remove_from(&rules)).await?;
     wait_for("the permission is revoked", async || {
-        Ok(!lost.is_held(ctx).await?)
+        Ok(!revoked.is_granted(ctx).await?)
     })
     .await?;
     Ok(rules)
 }
 
 /// Creates `object` while a permission is revoked, waits for the logged error, and restores it.
-async fn lacking(ctx: &TestContext, lost: &Right, object: Value) -> Result<()> {
-    let rules = take_away(ctx, lost).await?;
-    let what = lost.refusal();
-    let told = ctx.manager_log().len();
+async fn create_without_permission(
+    ctx: &TestContext,
+    revoked: &Permission,
+    object: Value,
+) -> Result<()> {
+    let rules = revoke(ctx, revoked).await?;
+    let message = revoked.forbidden_message();
+    let log_offset = ctx.manager_log().len();
     ctx.create(object).await?;
-    wait_for(&format!("the manager logs: {what}"), async || {
+    wait_for(&format!("the manager logs: {message}"), async || {
         let log = ctx.manager_log();
-        Ok(log.iter().skip(told).any(|line| line.contains(&what)))
+        Ok(log
+            .iter()
+            .skip(log_offset)
+            .any(|line| line.contains(&message)))
     })
     .await?;
     assert!(
         ctx.state().is_available("before"),
-        "{what}: an unrelated object became unavailable"
+        "{message}: an unrelated object became unavailable"
     );
-    allow(ctx, &rules).await
+    set_rules(ctx, &rules).await
 }
 
 #[tokio::test]
@@ -155,31 +162,31 @@ async fn missing_permission_is_logged_and_affects_nothing_else() -> Result<()> {
     on_own_cluster("rbac", async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("before", 1, 2)).await?;
         let before = ctx.state().all_uids("before");
-        for (number, lost) in ORDINAL.iter().enumerate() {
+        for (number, revoked) in ORDINAL.iter().enumerate() {
             let name = format!("ordinal-{number}");
-            lacking(ctx, lost, LwsBuilder::new(&name, 1, 2).json()).await?;
+            create_without_permission(ctx, revoked, LwsBuilder::new(&name, 1, 2).json()).await?;
             ctx.wait_for_available(&name).await?;
         }
-        for (number, lost) in HASH.iter().enumerate() {
+        for (number, revoked) in HASH.iter().enumerate() {
             let name = format!("hash-{number}");
             let set = LwsBuilder::new(&name, 1, 2).spec(json!({"groupIdentity": "Hash"}));
-            lacking(ctx, lost, set.json()).await?;
+            create_without_permission(ctx, revoked, set.json()).await?;
             ctx.wait_for_available(&name).await?;
         }
-        for (number, lost) in GANG.iter().enumerate() {
+        for (number, revoked) in GANG.iter().enumerate() {
             let name = format!("gang-{number}");
             let set = LwsBuilder::new(&name, 1, 2).spec(json!({"scheduling": {}}));
-            lacking(ctx, lost, set.json()).await?;
+            create_without_permission(ctx, revoked, set.json()).await?;
             ctx.wait_for_available(&name).await?;
         }
-        for (number, lost) in DISAGGREGATED.iter().enumerate() {
+        for (number, revoked) in DISAGGREGATED.iter().enumerate() {
             let name = format!("roles-{number}");
             let external = json!({"scaling": {"mode": "External"}, "spec": {"replicas": null}});
             let roles = DsBuilder::new(&name, &[("prefill", 1), ("decode", 1)]);
             let roles = roles.role("prefill", external);
-            lacking(ctx, lost, roles.into()).await?;
-            let what = format!("{name} is available");
-            ctx.wait_for(&what, |state| state.is_ds_available(&name))
+            create_without_permission(ctx, revoked, roles.into()).await?;
+            let message = format!("{name} is available");
+            ctx.wait_for(&message, |state| state.is_ds_available(&name))
                 .await?;
         }
         assert_eq!(ctx.state().all_uids("before"), before);
@@ -191,24 +198,24 @@ async fn missing_permission_is_logged_and_affects_nothing_else() -> Result<()> {
 #[tokio::test]
 async fn blocked_work_resumes_when_the_permission_is_granted() -> Result<()> {
     on_own_cluster("late-rbac", async |ctx| {
-        a_failed_group_is_made_anew(ctx).await?;
+        failed_group_is_recreated(ctx).await?;
         manager_is_unready_until_it_may_list(ctx).await
     })
     .await
 }
 
-async fn a_failed_group_is_made_anew(ctx: &TestContext) -> Result<()> {
-    let lost = right("", "pods", "delete");
+async fn failed_group_is_recreated(ctx: &TestContext) -> Result<()> {
+    let revoked = permission("", "pods", "delete");
     ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
     let old = ctx.state().uids("demo", 0);
-    let rules = take_away(ctx, &lost).await?;
+    let rules = revoke(ctx, &revoked).await?;
     ctx.delete(Kind::Pod, "demo-0-1").await?;
     wait_for("the denial is logged", async || {
-        let what = lost.refusal();
-        Ok(ctx.manager_log().iter().any(|line| line.contains(&what)))
+        let message = revoked.forbidden_message();
+        Ok(ctx.manager_log().iter().any(|line| line.contains(&message)))
     })
     .await?;
-    allow(ctx, &rules).await?;
+    set_rules(ctx, &rules).await?;
     ctx.wait_for("the group is recreated", |state| {
         state.is_replaced("demo", 0, &old)
     })
@@ -217,16 +224,19 @@ async fn a_failed_group_is_made_anew(ctx: &TestContext) -> Result<()> {
 }
 
 async fn manager_is_unready_until_it_may_list(ctx: &TestContext) -> Result<()> {
-    let lost = right("apps", "replicasets", "list");
-    let rules = take_away(ctx, &lost).await?;
+    let revoked = permission("apps", "replicasets", "list");
+    let rules = revoke(ctx, &revoked).await?;
     ctx.env().terminate_manager()?;
     let manager = ctx.env().spawn_manager()?;
     wait_for("the denial is logged", async || {
-        Ok(ctx.env().manager_log().contains(&lost.refusal()))
+        Ok(ctx
+            .env()
+            .manager_log()
+            .contains(&revoked.forbidden_message()))
     })
     .await?;
     assert!(manager.is_running() && !manager.is_ready());
-    allow(ctx, &rules).await?;
+    set_rules(ctx, &rules).await?;
     wait_for("the manager is ready", async || Ok(manager.is_ready())).await
 }
 

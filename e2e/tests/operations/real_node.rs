@@ -15,7 +15,7 @@ use lws_testenv::{
 use serde_json::{Value, json};
 
 /// Containers start within seconds, but the machine may be busy.
-const LIMIT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const WAIT: &str = "--timeout=300s";
 const PYTHON: &str = "python:3.13-alpine";
 const RAY: &str = "lws.example/ray:local";
@@ -88,8 +88,8 @@ fn ray_image(wheels: &Path) -> Result<Image> {
         .with(&workspace_root().join("e2e/jobs/ray"), "/usr/bin/ray"))
 }
 
-fn wait_for(what: &str, condition: impl FnMut() -> Result<bool>) -> Result<()> {
-    Interrupt::default().wait_until(what, LIMIT, condition)
+fn wait_for(description: &str, condition: impl FnMut() -> Result<bool>) -> Result<()> {
+    Interrupt::default().wait_until(description, TIMEOUT, condition)
 }
 
 fn selector(set: &str, index: usize) -> String {
@@ -152,7 +152,7 @@ fn install(cluster: &Cluster, manager: &Image) -> Result<()> {
 }
 
 /// Checks that workers can reach their leader, and that a worker's exit recreates its group.
-fn first_sample(cluster: &Cluster) -> Result<()> {
+fn check_nginx_example(cluster: &Cluster) -> Result<()> {
     let set = "leaderworkerset-sample";
     cluster.import_image(&web_server_image()?)?;
     apply(cluster, "examples/nginx")?;
@@ -184,20 +184,20 @@ fn primes(cluster: &Cluster) -> Result<Value> {
 }
 
 fn check_primes(cluster: &Cluster) -> Result<()> {
-    let answer = primes(cluster)?;
-    ensure!(answer["primes"] == 1229, "{answer}");
-    let members = answer["members"].as_array().into_iter().flatten();
+    let response = primes(cluster)?;
+    ensure!(response["primes"] == 1229, "{response}");
+    let members = response["members"].as_array().into_iter().flatten();
     let mut nodes: Vec<Value> = members
         .map(|one| json!([one["index"], one["host"]]))
         .collect();
     nodes.sort_by_key(Value::to_string);
-    let wanted = [(0, "primes-0"), (1, "primes-0-1"), (2, "primes-0-2")];
-    ensure!(nodes == wanted.map(|node| json!(node)), "{answer}");
+    let expected = [(0, "primes-0"), (1, "primes-0-1"), (2, "primes-0-2")];
+    ensure!(nodes == expected.map(|node| json!(node)), "{response}");
     Ok(())
 }
 
 /// Checks that a Ray cluster forms from the injected variables and recovers from a killed raylet.
-fn job_that_meets_by_environment(cluster: &Cluster) -> Result<()> {
+fn check_ray_cluster(cluster: &Cluster) -> Result<()> {
     let wheels = Wheels::RAY.ensure(&Cache::from_env()?, Progress::Quiet)?;
     cluster.import_image(&ray_image(&wheels)?)?;
     apply(cluster, "e2e/jobs/primes.yaml")?;
@@ -211,7 +211,7 @@ fn job_that_meets_by_environment(cluster: &Cluster) -> Result<()> {
 }
 
 /// Checks that ranks rendezvous at the leader's address, both initially and after a failure.
-fn job_that_meets_at_a_master(cluster: &Cluster) -> Result<()> {
+fn check_rendezvous_example(cluster: &Cluster) -> Result<()> {
     let set = "rendezvous";
     apply(cluster, "examples/rendezvous")?;
     wait_until_available(cluster, set)?;
@@ -227,10 +227,10 @@ fn job_that_meets_at_a_master(cluster: &Cluster) -> Result<()> {
 /// Waits until every pod logs the sum over all ranks. Pod names sort in rank order.
 fn wait_for_sums(cluster: &Cluster, group: &BTreeMap<String, String>) -> Result<()> {
     for (rank, pod) in group.keys().enumerate() {
-        let wanted = format!("rank {rank} of 3: sum 111");
-        wait_for(&format!("{pod} logs {wanted:?}"), || {
-            let said = cluster.kubectl(&["logs", pod]);
-            Ok(said.is_ok_and(|said| said.trim() == wanted))
+        let expected = format!("rank {rank} of 3: sum 111");
+        wait_for(&format!("{pod} logs {expected:?}"), || {
+            let output = cluster.kubectl(&["logs", pod]);
+            Ok(output.is_ok_and(|output| output.trim() == expected))
         })?;
     }
     Ok(())
@@ -242,10 +242,10 @@ fn run_workloads(manager: &Image) -> Result<()> {
     options.real_node = true;
     let cluster = Cluster::temporary(&options)?;
     install(&cluster, manager)?;
-    first_sample(&cluster)?;
-    job_that_meets_by_environment(&cluster)?;
+    check_nginx_example(&cluster)?;
+    check_ray_cluster(&cluster)?;
     cluster.import_image(&python_image(PYTHON)?)?;
-    job_that_meets_at_a_master(&cluster)
+    check_rendezvous_example(&cluster)
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ async fn converged_objects_cause_no_requests() -> Result<()> {
         for set in ["demo", "solo"] {
             ctx.wait_for_available(set).await?;
         }
-        silent_for(ctx, Duration::from_secs(60)).await
+        assert_no_requests_for(ctx, Duration::from_secs(60)).await
     })
     .await
 }
@@ -35,13 +35,13 @@ async fn status_field_pruned_by_an_older_crd_causes_no_write_loop() -> Result<()
         assert_eq!(ctx.state().lws("demo").str_at("/status/hpaPodSelector"), "");
         ctx.update_image("demo", "nginx:1.28").await?;
         ctx.wait_for_available("demo").await?;
-        silent_for(ctx, Duration::from_secs(15)).await
+        assert_no_requests_for(ctx, Duration::from_secs(15)).await
     })
     .await
 }
 
 /// Asserts that the manager only watches and renews its Lease for the given time.
-async fn silent_for(ctx: &TestContext, time: Duration) -> Result<()> {
+async fn assert_no_requests_for(ctx: &TestContext, time: Duration) -> Result<()> {
     ctx.wait_for_steady_state().await?;
     let log = ctx.env().audit_log();
     let position = log.position()?;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 const OTHERS: usize = 20;
 const CHANGES: usize = 10;
 /// Counters that must not increase.
-const FLAT: [&str; 4] = [
+const ERROR_COUNTERS: [&str; 4] = [
     "controller_runtime_reconcile_errors_total",
     "controller_runtime_terminal_reconcile_errors_total",
     "controller_runtime_reconcile_panics_total",
@@ -28,7 +28,7 @@ fn workload(kind: &str, name: &str) -> Value {
 }
 
 /// Returns a pod that is labeled for a LeaderWorkerSet that does not exist.
-fn ghost() -> Value {
+fn stray_pod() -> Value {
     let labels = json!({label::NAME: "ghost", label::WORKER_INDEX: "0"});
     json!({
         "apiVersion": "v1",
@@ -56,7 +56,7 @@ async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
             ctx.create(workload("StatefulSet", name)).await?;
             ctx.create(workload("Deployment", name)).await?;
         }
-        ctx.create(ghost()).await?;
+        ctx.create(stray_pod()).await?;
         for change in 0..CHANGES {
             for name in &names {
                 let value = json!({"change": change.to_string()});
@@ -67,7 +67,7 @@ async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
         ctx.wait_for_steady_state().await?;
 
         let after = scraper.samples(port).await?;
-        for counter in FLAT {
+        for counter in ERROR_COUNTERS {
             for (sample, value) in after
                 .iter()
                 .filter(|(sample, _)| sample.starts_with(counter))
@@ -79,8 +79,8 @@ async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
         for line in log.lines() {
             // The webhook sees every pod with the name label, regardless of its creator.
             let is_reconciled = line.contains("ghost") && !line.contains("lws_webhook");
-            let is_told = line.contains("ERROR") || line.contains("WARN") || is_reconciled;
-            assert!(!is_told, "{line}");
+            let is_unexpected = line.contains("ERROR") || line.contains("WARN") || is_reconciled;
+            assert!(!is_unexpected, "{line}");
         }
         for request in ctx.env().audit_log().since(position)? {
             let is_allowed = request.resource == "leases" || request.resource.ends_with("reviews");

@@ -8,17 +8,17 @@ use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_own_cluster_in}
 use serde_json::json;
 
 use super::stored_objects::set_field;
-use super::upstream_takeover::{fixed, restore};
+use super::upstream_takeover::{preserved_state, restore};
 
 /// The objects of each release, as recorded by `record_golden_objects`.
 const RELEASES: [(&str, &str); 1] = [("0.1.0", include_str!("../../golden/lws-0.1.0.jsonl"))];
 /// Fixed, because the recorded pods have it in their DNS names.
 const NAMESPACE: &str = "golden";
-const SETS: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
-const ROLES: &str = "pd";
+const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
+const DS_NAME: &str = "pd";
 
 fn manifests() -> [LwsBuilder; 4] {
-    let [plain, unique, subgroups, hash] = SETS.map(|name| LwsBuilder::new(name, 2, 2));
+    let [plain, unique, subgroups, hash] = LWS_NAMES.map(|name| LwsBuilder::new(name, 2, 2));
     [
         plain.metadata(json!({"labels": {"team": "a"}})),
         unique
@@ -30,10 +30,10 @@ fn manifests() -> [LwsBuilder; 4] {
 }
 
 async fn wait_for_all_available(ctx: &TestContext) -> Result<()> {
-    for set in SETS {
+    for set in LWS_NAMES {
         ctx.wait_for_available(set).await?;
     }
-    ctx.wait_for_ds_available(ROLES).await
+    ctx.wait_for_ds_available(DS_NAME).await
 }
 
 /// Writes this release's objects to the file named by `LWS_RECORD`.
@@ -45,7 +45,7 @@ async fn record_golden_objects() -> Result<()> {
         for manifest in manifests() {
             ctx.create(manifest).await?;
         }
-        ctx.create(DsBuilder::new(ROLES, &[("prefill", 1), ("decode", 2)]))
+        ctx.create(DsBuilder::new(DS_NAME, &[("prefill", 1), ("decode", 2)]))
             .await?;
         wait_for_all_available(ctx).await?;
         ctx.wait_for_steady_state().await?;
@@ -77,13 +77,13 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
             allow_termination_policies(ctx, &["Default", "Sequential", "Parallel"]).await?;
             restore(ctx, recorded).await?;
             allow_termination_policies(ctx, &["Sequential", "Parallel"]).await?;
-            let (before, mark) = (fixed(ctx), ctx.mark());
+            let (before, mark) = (preserved_state(ctx), ctx.mark());
             assert_eq!(before.pods.len(), 4 * 3 + 8 + 3, "{release}");
             ctx.env().installation().add_webhooks()?;
             ctx.env().start_manager()?;
             wait_for_all_available(ctx).await?;
             ctx.wait_for_steady_state().await?;
-            assert_eq!(fixed(ctx), before, "{release}");
+            assert_eq!(preserved_state(ctx), before, "{release}");
             // Objects with the old value stay editable, and the webhook rewrites it.
             let set = ctx
                 .dry_run_patch(Kind::Lws, "plain", json!({"spec": {"replicas": 3}}))
@@ -93,7 +93,7 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
             ctx.kubectl(&[
                 "patch",
                 "dset",
-                ROLES,
+                DS_NAME,
                 "--dry-run=server",
                 "--type=json",
                 scale,
@@ -102,7 +102,7 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
             ctx.kubectl(&["scale", "lws/plain", "--dry-run=server", "--replicas=3"])
                 .await?;
             let state = ctx.state();
-            let mut made: BTreeMap<Kind, usize> = BTreeMap::new();
+            let mut created: BTreeMap<Kind, usize> = BTreeMap::new();
             for change in &state.history()[mark..] {
                 let name = change.object.name();
                 let is_pod = change.kind == Kind::Pod;
@@ -111,11 +111,11 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
                     "{release}: {name}"
                 );
                 if change.verb == Verb::Added && change.kind != Kind::Event {
-                    *made.entry(change.kind).or_default() += 1;
+                    *created.entry(change.kind).or_default() += 1;
                 }
             }
-            assert_eq!(made, BTreeMap::new(), "{release}: objects were created");
-            for set in SETS {
+            assert_eq!(created, BTreeMap::new(), "{release}: objects were created");
+            for set in LWS_NAMES {
                 assert!(!state.lws(set).is("UpdateInProgress"), "{release}: {set}");
             }
             Ok(())

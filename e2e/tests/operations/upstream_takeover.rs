@@ -9,25 +9,25 @@ use lws_e2e::{Kind, TestContext, Verb, on_own_cluster_in};
 use lws_testenv::Component;
 use serde_json::{Value, json};
 
-const RECORDED: &str = include_str!("../../golden/upstream-2026-08.jsonl");
-const ROLES: &str = include_str!("../../golden/upstream-2026-08-roles.jsonl");
+const RECORDED_LWS: &str = include_str!("../../golden/upstream-2026-08.jsonl");
+const RECORDED_DS: &str = include_str!("../../golden/upstream-2026-08-roles.jsonl");
 /// Fixed, because the DNS names and group keys of the recorded pods depend on it.
 const NAMESPACE: &str = "golden";
 /// Every recorded LeaderWorkerSet except `volumes`, whose claims are never bound.
 const RUNNING: [&str; 5] = ["perreplica", "plain", "single", "subgroups", "tpu"];
 const NODES: usize = 5;
 /// The period after a takeover in which nothing may change.
-const UNCHANGED: Duration = Duration::from_secs(30);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(30);
 
 /// The state that a takeover must preserve: pods, StatefulSet templates and revisions.
 #[derive(Debug, PartialEq)]
-pub struct Fixed {
+pub struct PreservedState {
     pub pods: BTreeMap<String, String>,
     templates: BTreeMap<String, [Value; 4]>,
     revisions: BTreeMap<String, String>,
 }
 
-pub fn fixed(ctx: &TestContext) -> Fixed {
+pub fn preserved_state(ctx: &TestContext) -> PreservedState {
     let state = ctx.state();
     let uids = |kind| {
         let objects = state.all(kind);
@@ -46,7 +46,7 @@ pub fn fixed(ctx: &TestContext) -> Fixed {
         let parts = parts.map(|part| set.at(part).clone());
         (set.name().to_owned(), parts)
     });
-    Fixed {
+    PreservedState {
         pods: uids(Kind::Pod),
         templates: templates.collect(),
         revisions: uids(Kind::Revision),
@@ -72,8 +72,8 @@ pub async fn restore(ctx: &TestContext, recorded: &str) -> Result<()> {
 #[tokio::test]
 async fn lws_takeover_restarts_no_pod() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "upgrade", async |ctx| {
-        restore(ctx, RECORDED).await?;
-        let (before, mark) = (fixed(ctx), ctx.mark());
+        restore(ctx, RECORDED_LWS).await?;
+        let (before, mark) = (preserved_state(ctx), ctx.mark());
         assert_eq!((before.pods.len(), before.templates.len()), (22, 13));
 
         ctx.env().installation().add_webhooks()?;
@@ -84,8 +84,8 @@ async fn lws_takeover_restarts_no_pod() -> Result<()> {
                 .all(|leaders| leaders.label(label::ROLE) == Some(role::LEADER))
         })
         .await?;
-        ctx.wait_for_idle(UNCHANGED).await?;
-        assert_eq!(fixed(ctx), before);
+        ctx.wait_for_idle(OBSERVATION_PERIOD).await?;
+        assert_eq!(preserved_state(ctx), before);
         {
             let state = ctx.state();
             for change in state.history()[mark..]
@@ -114,7 +114,7 @@ async fn lws_takeover_restarts_no_pod() -> Result<()> {
                 assert_eq!(events, Vec::<&str>::new(), "{reason}");
             }
         }
-        works(ctx).await?;
+        check_still_managed(ctx).await?;
         change_placement(ctx).await
     })
     .await
@@ -145,7 +145,7 @@ async fn change_placement(ctx: &TestContext) -> Result<()> {
 }
 
 /// Checks that label removal, recreation, scaling and rollouts work after the takeover.
-async fn works(ctx: &TestContext) -> Result<()> {
+async fn check_still_managed(ctx: &TestContext) -> Result<()> {
     let before = ctx.state().uids("plain", 1);
     let unlabelled = json!({"metadata": {"labels": {"team": null}}});
     ctx.patch(Kind::Lws, "plain", unlabelled).await?;
@@ -176,8 +176,8 @@ async fn works(ctx: &TestContext) -> Result<()> {
 #[tokio::test]
 async fn ds_takeover_restarts_no_pod() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "upgrade-roles", async |ctx| {
-        restore(ctx, ROLES).await?;
-        let (before, mark) = (fixed(ctx), ctx.mark());
+        restore(ctx, RECORDED_DS).await?;
+        let (before, mark) = (preserved_state(ctx), ctx.mark());
         assert_eq!(before.pods.len(), 5);
         let children = [
             "nginx-disagg-0-59e828fe-decode",
@@ -195,8 +195,8 @@ async fn ds_takeover_restarts_no_pod() -> Result<()> {
                     && state.is_ds_available("nginx-disagg")
             })
             .await?;
-        ctx.wait_for_idle(UNCHANGED).await?;
-        assert_eq!(fixed(ctx), before);
+        ctx.wait_for_idle(OBSERVATION_PERIOD).await?;
+        assert_eq!(preserved_state(ctx), before);
         {
             let state = ctx.state();
             let set = state.get(Kind::DisaggregatedSet, "nginx-disagg");

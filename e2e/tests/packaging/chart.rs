@@ -53,7 +53,7 @@ fn chart_contains_the_generated_crds() {
         (&chart["name"], &chart["type"]),
         (&json!("lws"), &json!("application"))
     );
-    let folder = |path: &str| {
+    let dir = |path: &str| {
         let mut files: Vec<_> = std::fs::read_dir(workspace_root().join(path))
             .unwrap()
             .map(|entry| entry.unwrap().path())
@@ -62,7 +62,7 @@ fn chart_contains_the_generated_crds() {
         files.sort();
         files
     };
-    let (tree, copies) = (folder("crds"), folder("charts/lws/crds"));
+    let (tree, copies) = (dir("crds"), dir("charts/lws/crds"));
     assert_eq!((tree.len(), copies.len()), (3, 3));
     for (one, other) in tree.iter().zip(&copies) {
         assert_eq!(one.file_name(), other.file_name());
@@ -130,7 +130,8 @@ fn sets_standard_labels_and_keeps_fixed_names() {
 #[test]
 fn ds_webhook_and_roles_can_be_disabled() {
     let configuration = "lws-validating-webhook-configuration";
-    let roles = ["admin", "editor", "viewer"].map(|who| format!("lws-disaggregatedset-{who}-role"));
+    let roles =
+        ["admin", "editor", "viewer"].map(|access| format!("lws-disaggregatedset-{access}-role"));
     for (documents, entries) in [(default(), 2), (&with("enableDisaggregatedSet=false"), 1)] {
         let hooks = &documents.get("ValidatingWebhookConfiguration", configuration)["webhooks"];
         assert_eq!(hooks.as_array().unwrap().len(), entries);
@@ -322,14 +323,14 @@ fn values_reach_the_deployment() {
             json!("--pod-concurrency=32"),
         ),
     ];
-    for (value, place, expected) in table {
+    for (value, pointer, expected) in table {
         assert_ne!(
-            deployment(default()).pointer(place),
+            deployment(default()).pointer(pointer),
             Some(&expected),
             "{value} is the default"
         );
         assert_eq!(
-            deployment(&with(value)).pointer(place),
+            deployment(&with(value)).pointer(pointer),
             Some(&expected),
             "{value}"
         );

@@ -19,7 +19,7 @@ fn chart() -> Documents {
 }
 
 /// Indexes documents by kind and name, without tool-specific metadata and explicit defaults.
-fn essence(documents: &Documents) -> BTreeMap<(String, String), Value> {
+fn normalize(documents: &Documents) -> BTreeMap<(String, String), Value> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let entry = |document: &Value| {
         let mut document = document.clone();
@@ -32,12 +32,12 @@ fn essence(documents: &Documents) -> BTreeMap<(String, String), Value> {
             }
         }
         document["metadata"] = kept;
-        (key, without_incidentals(document))
+        (key, strip_defaults(document))
     };
     documents.0.iter().map(entry).collect()
 }
 
-fn without_incidentals(mut document: Value) -> Value {
+fn strip_defaults(mut document: Value) -> Value {
     if let Some(hooks) = document["webhooks"].as_array_mut() {
         for hook in hooks.iter_mut().filter_map(Value::as_object_mut) {
             // The default, spelled out by the chart.
@@ -69,10 +69,10 @@ fn without_incidentals(mut document: Value) -> Value {
 #[test]
 fn chart_kustomization_and_manifests_are_equivalent() {
     let file = std::fs::read_to_string(workspace_root().join("manifests.yaml")).unwrap();
-    let file = essence(&Documents::parse(&file));
-    let tree = essence(&kustomize(&workspace_root().join("config/default")));
+    let file = normalize(&Documents::parse(&file));
+    let tree = normalize(&kustomize(&workspace_root().join("config/default")));
     assert!(file == tree, "manifests.yaml is not config/default");
-    let mut chart = essence(&chart());
+    let mut chart = normalize(&chart());
     // The chart has no Namespace, because Helm creates it with `--create-namespace`.
     let namespace = ("Namespace".to_owned(), "lws-system".to_owned());
     chart.insert(namespace.clone(), tree[&namespace].clone());

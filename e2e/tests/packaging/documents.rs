@@ -80,10 +80,10 @@ fn name(document: &Value) -> String {
 }
 
 /// Renders a kustomization.
-pub fn kustomize(folder: &Path) -> Documents {
+pub fn kustomize(dir: &Path) -> Documents {
     Documents::parse(&run(Command::new(tool(Tool::Kubectl))
         .arg("kustomize")
-        .arg(folder)))
+        .arg(dir)))
 }
 
 /// Renders the chart in the namespace `lws-system`.

@@ -12,25 +12,25 @@ use serde_json::{Value, json};
 use crate::documents::{Documents, kustomize, run};
 
 /// Returns the unmodified `config/default`.
-fn tree() -> &'static Documents {
-    static TREE: OnceLock<Documents> = OnceLock::new();
-    TREE.get_or_init(|| kustomize(&workspace_root().join("config/default")))
+fn default_overlay() -> &'static Documents {
+    static RENDERED: OnceLock<Documents> = OnceLock::new();
+    RENDERED.get_or_init(|| kustomize(&workspace_root().join("config/default")))
 }
 
 /// Renders a copy of `config/default` after editing its `kustomization.yaml`.
-fn switched(edit: impl FnOnce(String) -> String) -> Documents {
+fn render_edited(edit: impl FnOnce(String) -> String) -> Documents {
     let copy = tempfile::tempdir().expect("a temporary directory");
-    let folders = ["config", "crds"].map(|folder| workspace_root().join(folder));
-    run(Command::new("cp").arg("-r").args(folders).arg(copy.path()));
-    let folder = copy.path().join("config/default");
-    let file = folder.join("kustomization.yaml");
+    let dirs = ["config", "crds"].map(|dir| workspace_root().join(dir));
+    run(Command::new("cp").arg("-r").args(dirs).arg(copy.path()));
+    let dir = copy.path().join("config/default");
+    let file = dir.join("kustomization.yaml");
     let text = edit(fs::read_to_string(&file).expect("a kustomization"));
     fs::write(&file, text).expect("written");
-    kustomize(&folder)
+    kustomize(&dir)
 }
 
 /// Uncomments the block whose first line is `start`.
-fn enabled(text: String, start: &str) -> String {
+fn uncomment(text: String, start: &str) -> String {
     assert!(text.contains(start), "{start} is not in {text}");
     let mut is_inside = false;
     let lines = text.lines().map(|line| {
@@ -44,7 +44,7 @@ fn enabled(text: String, start: &str) -> String {
 #[test]
 fn installs_the_expected_objects() {
     let roles = |kind: &str| {
-        ["admin", "editor", "viewer"].map(|who| format!("ClusterRole//lws-{kind}-{who}-role"))
+        ["admin", "editor", "viewer"].map(|access| format!("ClusterRole//lws-{kind}-{access}-role"))
     };
     let mut expected: BTreeSet<String> = [
         "Namespace//lws-system",
@@ -72,9 +72,11 @@ fn installs_the_expected_objects() {
     .into();
     expected.extend(roles("leaderworkerset"));
     expected.extend(roles("disaggregatedset"));
-    assert_eq!(tree().names(), expected);
+    assert_eq!(default_overlay().names(), expected);
     assert_eq!(
-        tree().get("Secret", "lws-webhook-server-cert").get("data"),
+        default_overlay()
+            .get("Secret", "lws-webhook-server-cert")
+            .get("data"),
         None
     );
     let services = [
@@ -88,13 +90,16 @@ fn installs_the_expected_objects() {
         ),
     ];
     for (name, ports) in services {
-        assert_eq!(tree().get("Service", name)["spec"]["ports"], ports);
+        assert_eq!(
+            default_overlay().get("Service", name)["spec"]["ports"],
+            ports
+        );
     }
 }
 
 #[test]
 fn deployment_has_the_expected_settings() {
-    let deployment = tree().get("Deployment", "lws-controller-manager");
+    let deployment = default_overlay().get("Deployment", "lws-controller-manager");
     let labels = json!({
         "control-plane": "controller-manager",
         "app.kubernetes.io/name": "lws",
@@ -178,31 +183,37 @@ fn deployment_has_the_expected_settings() {
             ]),
         ),
     ];
-    for (place, expected) in table {
-        assert_eq!(deployment.pointer(place), Some(&expected), "{place}");
+    for (pointer, expected) in table {
+        assert_eq!(deployment.pointer(pointer), Some(&expected), "{pointer}");
     }
-    assert_eq!(tree().pod()["spec"].get("priorityClassName"), None);
+    assert_eq!(
+        default_overlay().pod()["spec"].get("priorityClassName"),
+        None
+    );
 }
 
 #[test]
 fn selectors_match_only_this_installation() {
-    let labels = &tree().pod()["metadata"]["labels"];
-    let budget = tree().get("PodDisruptionBudget", "lws-controller-manager");
+    let labels = &default_overlay().pod()["metadata"]["labels"];
+    let budget = default_overlay().get("PodDisruptionBudget", "lws-controller-manager");
     assert_eq!(budget["spec"]["minAvailable"], 1);
     assert_eq!(&budget["spec"]["selector"]["matchLabels"], labels);
     for service in [
         "lws-webhook-service",
         "lws-controller-manager-metrics-service",
     ] {
-        assert_eq!(&tree().get("Service", service)["spec"]["selector"], labels);
+        assert_eq!(
+            &default_overlay().get("Service", service)["spec"]["selector"],
+            labels
+        );
     }
 }
 
 /// An RBAC rule: space-separated API groups, space-separated resources, and initials of verbs.
-type Row = (&'static str, &'static str, &'static str);
+type Rule = (&'static str, &'static str, &'static str);
 
 /// Expands rules into `group/resource verb` entries.
-fn granted(rows: &[Row]) -> BTreeSet<String> {
+fn granted(rows: &[Rule]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for (groups, resources, verbs) in rows {
         for group in groups.split(' ') {
@@ -210,7 +221,7 @@ fn granted(rows: &[Row]) -> BTreeSet<String> {
                 all.extend(
                     verbs
                         .chars()
-                        .map(|verb| format!("{group}/{resource} {}", word(verb))),
+                        .map(|verb| format!("{group}/{resource} {}", verb_name(verb))),
                 );
             }
         }
@@ -218,7 +229,7 @@ fn granted(rows: &[Row]) -> BTreeSet<String> {
     all
 }
 
-fn word(initial: char) -> &'static str {
+fn verb_name(initial: char) -> &'static str {
     match initial {
         'C' => "create",
         'D' => "delete",
@@ -253,7 +264,7 @@ fn permissions(role: &Value) -> BTreeSet<String> {
     all
 }
 
-const MANAGER: [Row; 21] = [
+const MANAGER: [Rule; 22] = [
     ("core", "namespaces", "LW"),
     ("core", "nodes", "GLW"),
     ("core", "pods", "CDGLPUW"),
@@ -304,9 +315,9 @@ const MANAGER: [Row; 21] = [
 
 #[test]
 fn manager_has_exactly_the_expected_permissions() {
-    let role = tree().get("ClusterRole", "lws-manager-role");
+    let role = default_overlay().get("ClusterRole", "lws-manager-role");
     assert_eq!(permissions(role), granted(&MANAGER));
-    let certificates = tree().get("Role", "lws-certificates-role");
+    let certificates = default_overlay().get("Role", "lws-certificates-role");
     assert_eq!(
         permissions(certificates),
         granted(&[("core", "secrets", "GLUW")])
@@ -324,10 +335,10 @@ fn auxiliary_roles_are_bound_to_the_manager() {
         ("authorization.k8s.io", "subjectaccessreviews", "C"),
     ];
     assert_eq!(
-        permissions(tree().get("ClusterRole", "lws-proxy-role")),
+        permissions(default_overlay().get("ClusterRole", "lws-proxy-role")),
         granted(&reviews)
     );
-    let metrics = &tree().get("ClusterRole", "lws-metrics-reader")["rules"];
+    let metrics = &default_overlay().get("ClusterRole", "lws-metrics-reader")["rules"];
     assert_eq!(
         metrics,
         &json!([{"nonResourceURLs": ["/metrics"], "verbs": ["get"]}])
@@ -337,7 +348,7 @@ fn auxiliary_roles_are_bound_to_the_manager() {
         ("core events.k8s.io", "events", "CP"),
     ];
     assert_eq!(
-        permissions(tree().get("Role", "lws-leader-election-role")),
+        permissions(default_overlay().get("Role", "lws-leader-election-role")),
         granted(&election)
     );
     let account = json!([{"kind": "ServiceAccount", "name": "lws-controller-manager", "namespace": "lws-system"}]);
@@ -369,7 +380,7 @@ fn auxiliary_roles_are_bound_to_the_manager() {
         ),
     ];
     for (kind, name, role) in bindings {
-        let binding = tree().get(kind, name);
+        let binding = default_overlay().get(kind, name);
         assert_eq!(binding["subjects"], account, "{name}");
         assert_eq!(binding["roleRef"]["name"], role, "{name}");
     }
@@ -395,23 +406,23 @@ fn user_facing_roles_are_aggregated() {
             .collect::<Vec<_>>()
             .join(" ");
         let scale = format!("{}/scale", resources.split(' ').next_back().unwrap());
-        for (who, aggregate, verbs, scaling) in [
+        for (access, aggregate, verbs, scaling) in [
             ("admin", "admin", "*", "GPU"),
             ("editor", "edit", "CDGLPUW", "GPU"),
             ("viewer", "view", "GLW", "G"),
         ] {
-            let role = tree().get("ClusterRole", &format!("lws-{set}-{who}-role"));
+            let role = default_overlay().get("ClusterRole", &format!("lws-{set}-{access}-role"));
             let mut expected = BTreeSet::new();
             for (resources, verbs) in [(resources, verbs), (&status, "G"), (&scale, scaling)] {
                 for resource in resources.split(' ') {
                     expected.extend(
                         verbs
                             .chars()
-                            .map(|verb| format!("{group}/{resource} {}", word(verb))),
+                            .map(|verb| format!("{group}/{resource} {}", verb_name(verb))),
                     );
                 }
             }
-            assert_eq!(permissions(role), expected, "{set} {who}");
+            assert_eq!(permissions(role), expected, "{set} {access}");
             let label = format!("rbac.authorization.k8s.io/aggregate-to-{aggregate}");
             assert_eq!(role["metadata"]["labels"][label.as_str()], "true");
         }
@@ -459,7 +470,7 @@ fn webhooks_point_to_the_service() {
     ];
     let mut found = 0;
     for (kind, name, path, resource, operations) in table {
-        let configuration = tree().get(
+        let configuration = default_overlay().get(
             &format!("{kind}WebhookConfiguration"),
             &format!("lws-{}-webhook-configuration", kind.to_lowercase()),
         );
@@ -486,7 +497,7 @@ fn webhooks_point_to_the_service() {
         );
         found += 1;
     }
-    let hooks = tree()
+    let hooks = default_overlay()
         .0
         .iter()
         .filter_map(|document| document["webhooks"].as_array());
@@ -495,7 +506,7 @@ fn webhooks_point_to_the_service() {
 
 #[test]
 fn provides_the_directories_that_overlays_refer_to() {
-    for folder in [
+    for dir in [
         "default",
         "rbac",
         "manager",
@@ -508,9 +519,9 @@ fn provides_the_directories_that_overlays_refer_to() {
     ] {
         let file = workspace_root()
             .join("config")
-            .join(folder)
+            .join(dir)
             .join("kustomization.yaml");
-        assert!(file.is_file(), "{folder}");
+        assert!(file.is_file(), "{dir}");
     }
     assert!(
         Path::new(&workspace_root().join("config/manager/controller_manager_config.yaml"))
@@ -524,9 +535,9 @@ fn provides_the_directories_that_overlays_refer_to() {
 
 #[test]
 fn cert_manager_can_be_enabled() {
-    let documents = switched(|text| {
+    let documents = render_edited(|text| {
         let text = text.replace("- ../internalcert", "- ../certmanager");
-        enabled(text, "# [CERTMANAGER]")
+        uncomment(text, "# [CERTMANAGER]")
     });
     assert_eq!(
         documents.config()["internalCertManagement"],
@@ -576,7 +587,8 @@ fn cert_manager_can_be_enabled() {
 
 #[test]
 fn namespace_can_be_changed() {
-    let documents = switched(|text| text.replace("namespace: lws-system", "namespace: tenant"));
+    let documents =
+        render_edited(|text| text.replace("namespace: lws-system", "namespace: tenant"));
     documents.get("Namespace", "tenant");
     let text = serde_json::to_string(&documents.0).unwrap();
     assert!(!text.contains("lws-system") && !text.contains("\"system\""));
@@ -584,7 +596,7 @@ fn namespace_can_be_changed() {
 
 #[test]
 fn volcano_component_adds_its_permissions() {
-    let documents = switched(|text| enabled(text, "# components:"));
+    let documents = render_edited(|text| uncomment(text, "# components:"));
     let mut rows = MANAGER.to_vec();
     rows.push(("scheduling.volcano.sh", "podgroups", "CDGLPW"));
     assert_eq!(
@@ -595,7 +607,7 @@ fn volcano_component_adds_its_permissions() {
 
 #[test]
 fn prometheus_can_be_enabled() {
-    let documents = switched(|text| text.replace("# - ../prometheus", "- ../prometheus"));
+    let documents = render_edited(|text| text.replace("# - ../prometheus", "- ../prometheus"));
     let monitor =
         &documents.get("ServiceMonitor", "lws-controller-manager-metrics-monitor")["spec"];
     assert_eq!(
@@ -629,7 +641,7 @@ fn prometheus_can_be_enabled() {
 /// The CRDs of cert-manager and the Prometheus Operator may not be installed.
 #[test]
 fn default_installation_uses_only_built_in_apis() {
-    let groups: BTreeSet<_> = tree()
+    let groups: BTreeSet<_> = default_overlay()
         .0
         .iter()
         .map(|document| document["apiVersion"].as_str().unwrap())
@@ -646,7 +658,7 @@ fn default_installation_uses_only_built_in_apis() {
 
 #[test]
 fn optional_components_add_a_priority_class_and_a_network_policy() {
-    let documents = switched(|text| enabled(text, "# components:"));
+    let documents = render_edited(|text| uncomment(text, "# components:"));
     let pod = documents.pod();
     assert_eq!(pod["spec"]["priorityClassName"], "system-cluster-critical");
     let chart = crate::documents::with(

@@ -60,11 +60,11 @@ const METRICS: [(&str, &str); 32] = [
     ("lws_events_dropped_total", "controller"),
 ];
 /// Labels that Prometheus gives every target.
-const OF_TARGET: [&str; 2] = ["job", "pod"];
+const TARGET_LABELS: [&str; 2] = ["job", "pod"];
 const FUNCTIONS: [&str; 3] = ["histogram_quantile", "min_over_time", "__rate_interval"];
 
 /// Returns the unquoted tokens of a PromQL expression.
-fn words(expression: &str) -> BTreeSet<String> {
+fn tokenize(expression: &str) -> BTreeSet<String> {
     let unquoted: String = expression
         .split('"')
         .step_by(2)
@@ -78,29 +78,29 @@ fn words(expression: &str) -> BTreeSet<String> {
 }
 
 /// Returns the tokens between each `open` and the next `close`.
-fn inside(expression: &str, open: &str, close: char) -> BTreeSet<String> {
+fn tokens_between(expression: &str, open: &str, close: char) -> BTreeSet<String> {
     let parts = expression.split(open).skip(1);
     let parts = parts.filter_map(|part| part.split_once(close));
-    parts.flat_map(|(part, _)| words(part)).collect()
+    parts.flat_map(|(part, _)| tokenize(part)).collect()
 }
 
 fn check(expression: &str) {
     let known: BTreeMap<_, _> = METRICS.into();
-    let words = words(expression);
+    let words = tokenize(expression);
     let metrics: Vec<_> = words
         .iter()
         .filter(|word| word.contains('_') && !FUNCTIONS.contains(&word.as_str()))
         .collect();
     assert!(!metrics.is_empty(), "{expression} uses no metric");
-    let mut labels = BTreeSet::from(OF_TARGET.map(str::to_owned));
+    let mut labels = BTreeSet::from(TARGET_LABELS.map(str::to_owned));
     for metric in metrics {
-        let of_metric = known
+        let metric_labels = known
             .get(metric.as_str())
             .unwrap_or_else(|| panic!("{metric} of {expression} does not exist"));
-        labels.extend(of_metric.split_whitespace().map(str::to_owned));
+        labels.extend(metric_labels.split_whitespace().map(str::to_owned));
     }
-    let mut used = inside(expression, "{", '}');
-    used.extend(inside(expression, "by (", ')'));
+    let mut used = tokens_between(expression, "{", '}');
+    used.extend(tokens_between(expression, "by (", ')'));
     assert!(
         used.is_subset(&labels),
         "{used:?} of {expression} are not all among {labels:?}"
@@ -168,7 +168,7 @@ fn dashboard_uses_existing_metrics() {
         .skip(1)
     {
         let query = variable["query"].as_str().expect("a query");
-        let words = words(query);
+        let words = tokenize(query);
         let metrics = METRICS.map(|(metric, _)| metric);
         assert!(
             metrics.iter().any(|metric| words.contains(*metric)),
@@ -198,8 +198,8 @@ fn kube_state_metrics_reads_existing_fields() {
                 .as_array()
                 .or(each["stateSet"]["path"].as_array())
                 .expect("a path");
-            let found = path.iter().try_fold(schema, |schema, member| {
-                schema.pointer(&format!("/properties/{}", member.as_str()?))
+            let found = path.iter().try_fold(schema, |schema, field| {
+                schema.pointer(&format!("/properties/{}", field.as_str()?))
             });
             assert!(found.is_some(), "{path:?} is not in the schema of {kind}");
         }
@@ -207,7 +207,7 @@ fn kube_state_metrics_reads_existing_fields() {
 }
 
 /// Wraps the dashboard's queries in recording rules, so that promtool can check them.
-fn recorded(dashboard: &Value) -> Vec<Value> {
+fn recording_rules(dashboard: &Value) -> Vec<Value> {
     let panels = dashboard["panels"].as_array().expect("panels");
     let targets = panels
         .iter()
@@ -225,25 +225,25 @@ fn recorded(dashboard: &Value) -> Vec<Value> {
 #[test]
 #[ignore = "suite monitoring: promtool takes minutes to build"]
 fn alerts_and_dashboard_pass_promtool() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let text =
         fs::read_to_string(workspace_root().join("config/components/prometheus/dashboard.json"));
     let dashboard: Value = serde_json::from_str(&text.expect("a dashboard")).expect("JSON");
     let mut rules = yaml("config/components/prometheus/rules.yaml")["spec"].clone();
     let groups = rules["groups"].as_array_mut().expect("groups");
-    groups.push(json!({"name": "dashboard", "rules": recorded(&dashboard)}));
+    groups.push(json!({"name": "dashboard", "rules": recording_rules(&dashboard)}));
     // JSON is YAML.
-    fs::write(folder.path().join("rules.json"), rules.to_string()).expect("a file");
+    fs::write(dir.path().join("rules.json"), rules.to_string()).expect("a file");
     let tests =
         fs::read(workspace_root().join("e2e/tests/packaging/alerts.yaml")).expect("the tests");
-    fs::write(folder.path().join("alerts.yaml"), tests).expect("a file");
+    fs::write(dir.path().join("alerts.yaml"), tests).expect("a file");
     let promtool = tool(Tool::Promtool);
     for arguments in [
         ["check", "rules", "rules.json"],
         ["test", "rules", "alerts.yaml"],
     ] {
         let mut command = Command::new(&promtool);
-        let printed = run(command.args(arguments).current_dir(folder.path()));
+        let printed = run(command.args(arguments).current_dir(dir.path()));
         assert!(printed.contains("SUCCESS"), "{printed}");
     }
 }

@@ -18,12 +18,12 @@ impl Reviews {
         let reviews = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let reviews = reviews.clone();
-            async move { reviews.answer(request).await }
+            async move { reviews.handle(request).await }
         });
         Client::new(service, "default")
     }
 
-    async fn answer(&self, request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
+    async fn handle(&self, request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
         let path = request.uri().path().to_owned();
         let sent: Value = serde_json::from_slice(&request.into_body().collect_bytes().await?)?;
         self.0.lock().unwrap().push(path.clone());
@@ -58,13 +58,13 @@ impl Reviews {
 }
 
 fn router(reviews: &Reviews) -> Router {
-    let answers = Answers {
+    let state = ServerState {
         metrics: Arc::new(Metrics::new().unwrap()),
-        access: Access::new(&reviews.client()),
+        access: Authorizer::new(&reviews.client()),
     };
     Router::new()
-        .route(PATH, any(answer))
-        .with_state(Arc::new(answers))
+        .route(PATH, any(handle))
+        .with_state(Arc::new(state))
 }
 
 async fn get(router: &Router, token: &str, encoding: &str) -> (u16, HeaderMap, Vec<u8>) {
@@ -75,8 +75,8 @@ async fn get(router: &Router, token: &str, encoding: &str) -> (u16, HeaderMap, V
         request = request.header("authorization", format!("Bearer {token}"));
     }
     let request = request.body(axum::body::Body::empty()).unwrap();
-    let answer = router.clone().oneshot(request).await.unwrap();
-    let (head, body) = answer.into_parts();
+    let response = router.clone().oneshot(request).await.unwrap();
+    let (head, body) = response.into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     (head.status.as_u16(), head.headers, body.to_vec())
 }
@@ -109,25 +109,33 @@ async fn only_authorized_users_can_scrape() {
 async fn reviews_are_cached_until_they_expire() {
     let reviews = Reviews::default();
     let router = router(&reviews);
-    let asked = async |token: &'static str, wait: u64| {
+    let reviews_after = async |token: &'static str, wait: u64| {
         tokio::time::advance(std::time::Duration::from_secs(wait)).await;
         let before = reviews.count();
         get(&router, token, "").await;
         reviews.count() - before
     };
-    assert_eq!(asked("allowed", 0).await, 2);
-    assert_eq!(asked("allowed", 59).await, 0);
-    assert_eq!(asked("allowed", 2).await, 1, "tokens expire after 1m");
+    assert_eq!(reviews_after("allowed", 0).await, 2);
+    assert_eq!(reviews_after("allowed", 59).await, 0);
     assert_eq!(
-        asked("allowed", 240).await,
+        reviews_after("allowed", 2).await,
+        1,
+        "tokens expire after 1m"
+    );
+    assert_eq!(
+        reviews_after("allowed", 240).await,
         2,
         "permissions expire after 5m"
     );
-    assert_eq!(asked("denied", 0).await, 2);
-    assert_eq!(asked("denied", 29).await, 0);
-    assert_eq!(asked("denied", 2).await, 1, "denials expire after 30s");
-    assert_eq!(asked("unknown", 0).await, 1);
-    assert_eq!(asked("unknown", 59).await, 0);
+    assert_eq!(reviews_after("denied", 0).await, 2);
+    assert_eq!(reviews_after("denied", 29).await, 0);
+    assert_eq!(
+        reviews_after("denied", 2).await,
+        1,
+        "denials expire after 30s"
+    );
+    assert_eq!(reviews_after("unknown", 0).await, 1);
+    assert_eq!(reviews_after("unknown", 59).await, 0);
 }
 
 #[tokio::test]
@@ -161,31 +169,31 @@ async fn compresses_the_response_if_gzip_is_accepted() {
 async fn self_signs_unless_both_certificate_files_exist() {
     let metrics = Arc::new(Metrics::new().unwrap());
     let own = CertStore::new(&metrics.certificates);
-    set_own(&own).unwrap();
+    set_self_signed(&own).unwrap();
     assert!(own.leaf().is_some());
-    let folder = std::env::temp_dir().join(format!("lws-metrics-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
+    let dir = std::env::temp_dir().join(format!("lws-metrics-{}", std::process::id()));
+    std::fs::create_dir_all(&dir).unwrap();
     let bind = async || {
-        let access = Access::new(&Reviews::default().client());
+        let access = Authorizer::new(&Reviews::default().client());
         let tls = Tls::default();
         let bound =
-            MetricsServer::bind_in(&folder, "127.0.0.1:0", &tls, metrics.clone(), access).await;
+            MetricsServer::bind_in(&dir, "127.0.0.1:0", &tls, metrics.clone(), access).await;
         bound.map(|bound| bound.files.is_some())
     };
     assert!(matches!(bind().await, Ok(false)));
-    std::fs::write(folder.join("tls.crt"), "x").unwrap();
+    std::fs::write(dir.join("tls.crt"), "x").unwrap();
     assert!(matches!(bind().await, Ok(false)), "tls.key is missing");
-    std::fs::write(folder.join("tls.key"), "x").unwrap();
+    std::fs::write(dir.join("tls.key"), "x").unwrap();
     assert!(matches!(bind().await, Err(MetricsError::Certificate(_))));
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(vec!["x".to_owned()])
         .unwrap()
         .self_signed(&key)
         .unwrap();
-    std::fs::write(folder.join("tls.crt"), certificate.pem()).unwrap();
-    std::fs::write(folder.join("tls.key"), key.serialize_pem()).unwrap();
+    std::fs::write(dir.join("tls.crt"), certificate.pem()).unwrap();
+    std::fs::write(dir.join("tls.key"), key.serialize_pem()).unwrap();
     assert!(matches!(bind().await, Ok(true)));
-    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::remove_dir_all(&dir).unwrap();
 }
 
 #[tokio::test(start_paused = true)]

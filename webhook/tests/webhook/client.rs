@@ -7,7 +7,7 @@ use axum::body::Body;
 use futures::{StreamExt as _, stream};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
-use lws_core::model::Environment;
+use lws_core::model::Capabilities;
 use lws_webhook::certs::CertStore;
 use lws_webhook::{Admission, CertMetrics, Metrics, Probe, Server, Tls};
 use prometheus::Registry;
@@ -88,7 +88,7 @@ impl TestServer {
         certificates
             .set_pem(pem.chain.as_bytes(), pem.key.as_bytes())
             .unwrap();
-        let (_, environment) = tokio::sync::watch::channel(Environment::default());
+        let (_, environment) = tokio::sync::watch::channel(Capabilities::default());
         let admission = Admission::new(environment, Metrics::register(&registry).unwrap());
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = tokio::net::TcpListener::bind(loopback).await.unwrap();

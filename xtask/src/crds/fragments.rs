@@ -46,7 +46,7 @@ pub fn derive(source: &Path, root: &Path) -> Result<Vec<Output>> {
         .pointer("/components/schemas")
         .and_then(Value::as_object)
         .context("the OpenAPI document has no components.schemas")?;
-    let folder = root.join("crates/api/schema");
+    let dir = root.join("crates/api/schema");
     [
         ("pod-template.json", POD_TEMPLATE),
         ("claim-template.json", CLAIM),
@@ -56,7 +56,7 @@ pub fn derive(source: &Path, root: &Path) -> Result<Vec<Output>> {
         let mut fragment = resolve(schemas, reference)?;
         fragment.sort_all_objects();
         Ok(Output {
-            path: folder.join(file),
+            path: dir.join(file),
             content: format!("{}\n", serde_json::to_string_pretty(&fragment)?),
         })
     })
@@ -147,13 +147,13 @@ fn properties(
 /// Returns the schema of a template's metadata. The API server prunes unlisted fields.
 fn embedded_metadata() -> Value {
     let text = json!({"type": "string"});
-    let texts = json!({"type": "object", "additionalProperties": text});
+    let string_map = json!({"type": "object", "additionalProperties": text});
     json!({
         "type": "object",
         "properties": {
-            "annotations": texts,
+            "annotations": string_map,
             "finalizers": {"type": "array", "items": text},
-            "labels": texts,
+            "labels": string_map,
             "name": text,
             "namespace": text,
         },

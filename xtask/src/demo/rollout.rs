@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 use lws_testenv::{Interrupt, Manager, Target};
 
-use super::{READY_LIMIT, show_status};
+use super::{READY_TIMEOUT, show_status};
 use crate::repository;
 
 const EXAMPLE: &str = "examples/disaggregated/two-roles.yaml";
@@ -30,7 +30,7 @@ pub fn show(
         print!("{}", target.kubectl_with(&["apply", "-f", "-"], &manifest)?);
         let complete = format!("decode {image} 2/2   prefill {image} 1/1");
         let mut previous = String::new();
-        interrupt.wait_until("the rollout is complete", READY_LIMIT, || {
+        interrupt.wait_until("the rollout is complete", READY_TIMEOUT, || {
             manager.check_running()?;
             let current = ready_groups(target)?;
             if current != previous {

@@ -19,12 +19,12 @@ impl Uids {
     /// Lists the pods of a LeaderWorkerSet that are not terminating.
     pub fn read(target: &Target, set: &str) -> Result<Self> {
         let selector = format!("{NAME_LABEL}={set}");
-        Ok(Self::of(
+        Ok(Self::from_list(
             &target.kubectl_json(&["get", "pods", "-l", &selector])?,
         ))
     }
 
-    fn of(list: &Value) -> Self {
+    fn from_list(list: &Value) -> Self {
         let pods = list
             .get("items")
             .and_then(Value::as_array)
@@ -55,7 +55,7 @@ impl Uids {
     }
 
     fn group(&self, group: &str) -> BTreeMap<&str, &str> {
-        let rows = self.0.iter().filter(|((of, _), _)| of == group);
+        let rows = self.0.iter().filter(|((index, _), _)| index == group);
         rows.map(|((_, name), uid)| (name.as_str(), uid.as_str()))
             .collect()
     }
@@ -97,7 +97,7 @@ mod tests {
     fn uids(rows: &[(&str, &str, &str)]) -> Uids {
         let pod = |(group, name, uid): &(&str, &str, &str)| json!({"metadata": {"name": name, "uid": uid, "labels": {GROUP_LABEL: group}}});
         let items: Vec<Value> = rows.iter().map(pod).collect();
-        Uids::of(&json!({"items": items}))
+        Uids::from_list(&json!({"items": items}))
     }
 
     fn before() -> Uids {
@@ -140,7 +140,7 @@ mod tests {
         let list = json!({"items": [{"metadata": {
             "name": "s-0", "uid": "a", "labels": {GROUP_LABEL: "0"}, "deletionTimestamp": "now",
         }}]});
-        assert_eq!(Uids::of(&list), uids(&[]));
+        assert_eq!(Uids::from_list(&list), uids(&[]));
     }
 
     #[test]

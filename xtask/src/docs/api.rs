@@ -11,7 +11,7 @@ annotations and environment variables, and the [FAQ](faq.md) for the changes tha
 ";
 
 /// Fields that are documented elsewhere and not expanded, with the type name to show.
-const ELSEWHERE: [(&str, &str); 4] = [
+const OPAQUE_FIELDS: [(&str, &str); 4] = [
     ("leaderTemplate", "PodTemplateSpec (core/v1)"),
     ("workerTemplate", "PodTemplateSpec (core/v1)"),
     (
@@ -21,7 +21,7 @@ const ELSEWHERE: [(&str, &str); 4] = [
     ("spec.roles[].spec", "spec of a LeaderWorkerSet"),
 ];
 /// Standard Kubernetes fields, which are not expanded.
-const KNOWN: [&str; 4] = ["apiVersion", "kind", "metadata", "status.conditions[]"];
+const STANDARD_FIELDS: [&str; 4] = ["apiVersion", "kind", "metadata", "status.conditions[]"];
 
 /// Renders the API reference as Markdown.
 pub fn page() -> Result<String> {
@@ -30,21 +30,21 @@ pub fn page() -> Result<String> {
         let spec = at(&crd.definition, "/spec");
         let kind = text(at(spec, "/names/kind"));
         page.push_str(&format!("\n## {kind}\n\n"));
-        page.push_str(&served(spec));
+        page.push_str(&summary(spec));
         let schema = at(spec, "/versions/0/schema/openAPIV3Schema");
         page.push_str(&format!("\n{}\n", text(&schema["description"])));
         for part in ["spec", "status"] {
             page.push_str(&format!(
                 "\n### {kind} {part}\n\n| Field | Type | Description |\n|---|---|---|\n"
             ));
-            members(part, at(schema, &format!("/properties/{part}")), &mut page);
+            write_fields(part, at(schema, &format!("/properties/{part}")), &mut page);
         }
     }
     Ok(page)
 }
 
 /// Describes a CRD's group, version, names, subresources and printer columns.
-fn served(spec: &Value) -> String {
+fn summary(spec: &Value) -> String {
     let names = &spec["names"];
     let version = at(spec, "/versions/0");
     let short = names["shortNames"].as_array().into_iter().flatten();
@@ -67,30 +67,30 @@ fn served(spec: &Value) -> String {
 }
 
 /// Appends a table row for each field, depth first.
-fn members(path: &str, schema: &Value, page: &mut String) {
+fn write_fields(path: &str, schema: &Value, page: &mut String) {
     let required = schema["required"].as_array();
     let properties = schema["properties"].as_object();
-    for (name, member) in properties.into_iter().flatten() {
+    for (name, field) in properties.into_iter().flatten() {
         let path = format!("{path}.{name}");
-        let elsewhere = ELSEWHERE
+        let elsewhere = OPAQUE_FIELDS
             .iter()
             .find(|(end, _)| *name == *end || path == *end)
-            .map(|(_, what)| *what);
+            .map(|(_, description)| *description);
         let is_required = required.is_some_and(|names| names.contains(&Value::from(name.as_str())));
         let shown = if is_required {
             format!("**`{path}`**")
         } else {
             format!("`{path}`")
         };
-        let kind = elsewhere.map_or_else(|| kind(member), str::to_owned);
-        page.push_str(&format!("| {shown} | {kind} | {} |\n", meaning(member)));
+        let kind = elsewhere.map_or_else(|| kind(field), str::to_owned);
+        page.push_str(&format!("| {shown} | {kind} | {} |\n", describe(field)));
         if elsewhere.is_some() {
             continue;
         }
-        members(&path, member, page);
+        write_fields(&path, field, page);
         let entries = format!("{path}[]");
-        if !KNOWN.contains(&entries.as_str()) {
-            members(&entries, &member["items"], page);
+        if !STANDARD_FIELDS.contains(&entries.as_str()) {
+            write_fields(&entries, &field["items"], page);
         }
     }
 }
@@ -109,7 +109,7 @@ fn kind(schema: &Value) -> String {
 }
 
 /// Formats a field's description, default and constraints.
-fn meaning(schema: &Value) -> String {
+fn describe(schema: &Value) -> String {
     let mut parts = vec![text(&schema["description"]).to_owned()];
     match &schema["default"] {
         Value::Null => {}
@@ -124,7 +124,7 @@ fn meaning(schema: &Value) -> String {
             .collect();
         parts.push(format!("One of {}.", values.join(", ")));
     }
-    for (limit, what) in [
+    for (limit, description) in [
         ("minimum", "At least"),
         ("maximum", "At most"),
         ("minItems", "Minimum items:"),
@@ -132,7 +132,7 @@ fn meaning(schema: &Value) -> String {
         ("maxLength", "Maximum length:"),
     ] {
         if !schema[limit].is_null() {
-            parts.push(format!("{what} {}.", schema[limit]));
+            parts.push(format!("{description} {}.", schema[limit]));
         }
     }
     let rules = schema["x-kubernetes-validations"].as_array();
@@ -166,7 +166,7 @@ mod tests {
             "workerTemplate": {"type": "object", "properties": {"spec": {"type": "object"}}},
         }});
         let mut page = String::new();
-        members("spec", &schema, &mut page);
+        write_fields("spec", &schema, &mut page);
         for row in [
             "| **`spec.size`** | integer | Pods. Default: `1`. At least 1. |",
             "| `spec.policy` | string | One of `A`, `B`. |",

@@ -9,22 +9,22 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::can_be_typed;
+use crate::is_valid_command;
 
 const SHELL: &str = "```sh";
 
 /// Returns an error message for each invalid command in a page.
-pub fn faults(page: &Path) -> Result<Vec<String>> {
+pub fn check(page: &Path) -> Result<Vec<String>> {
     let text = fs::read_to_string(page)?;
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
     for block in blocks(&text) {
-        if let Some(fault) = unreadable(&block)? {
-            faults.push(format!("{}: {fault}", page.display()));
+        if let Some(error) = syntax_error(&block)? {
+            errors.push(format!("{}: {error}", page.display()));
         }
-        let unknown = xtask_lines(&block).filter(|line| !can_be_typed(line));
-        faults.extend(unknown.map(|line| format!("{}: no such command: {line}", page.display())));
+        let unknown = xtask_lines(&block).filter(|line| !is_valid_command(line));
+        errors.extend(unknown.map(|line| format!("{}: no such command: {line}", page.display())));
     }
-    Ok(faults)
+    Ok(errors)
 }
 
 /// Extracts the shell blocks of a page.
@@ -40,7 +40,7 @@ fn blocks(text: &str) -> Vec<String> {
     blocks
 }
 
-fn unreadable(script: &str) -> Result<Option<String>> {
+fn syntax_error(script: &str) -> Result<Option<String>> {
     let output = Command::new("bash")
         .args(["-n", "-c", script])
         .output()
@@ -67,8 +67,8 @@ mod tests {
         let page = "text\n```sh walk\ncargo xtask demo --exit   # shown\n```\n```yaml\na: b\n```\n";
         let found = blocks(page);
         assert_eq!(found, ["cargo xtask demo --exit   # shown"]);
-        assert_eq!(unreadable(&found[0]).unwrap(), None);
-        assert!(unreadable("if then").unwrap().is_some());
+        assert_eq!(syntax_error(&found[0]).unwrap(), None);
+        assert!(syntax_error("if then").unwrap().is_some());
     }
 
     #[test]
@@ -80,7 +80,7 @@ mod tests {
             ("demos", false),
             ("demo --wrong", false),
         ] {
-            assert_eq!(can_be_typed(line), exists, "{line}");
+            assert_eq!(is_valid_command(line), exists, "{line}");
         }
         let lines: Vec<&str> =
             xtask_lines("eval \"$(cargo xtask cluster env)\"\ncargo xtask test # all").collect();

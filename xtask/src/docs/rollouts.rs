@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::svg::{Picture, Tone};
+use super::svg::{CellState, Svg};
 use crate::repository;
 
 const CELL: u32 = 34;
@@ -23,43 +23,49 @@ pub fn rollout() -> Result<String> {
     let mut panels = Vec::new();
     for (surge, unavailable) in budgets {
         let limits = format!("{{maxSurge: {surge}, maxUnavailable: {unavailable}}}");
-        let report = preview(&plugin, &|image| set(&limits, image))?;
-        panels.push((surge, unavailable, Timeline::of(&report)?));
+        let report = preview(&plugin, &|image| lws_manifest(&limits, image))?;
+        panels.push((surge, unavailable, Timeline::from_preview(&report)?));
     }
     let width = panels.iter().map(|(.., timeline)| timeline.width()).max();
     let height: u32 = panels.iter().map(|(.., timeline)| timeline.height()).sum();
-    let mut picture = Picture::new(
+    let mut svg = Svg::new(
         "Rollouts of four groups with three settings of maxSurge and maxUnavailable",
         width.unwrap_or_default().max(560),
         height + 40,
     );
-    picture.key(
+    svg.legend(
         16,
         &[
-            (Tone::Old, "old, ready"),
-            (Tone::New, "new, ready"),
-            (Tone::Waits, "new, not ready yet"),
+            (CellState::Old, "old, ready"),
+            (CellState::New, "new, ready"),
+            (CellState::Unready, "new, not ready yet"),
         ],
     );
     let mut top = 40;
     for (surge, unavailable, timeline) in &panels {
         let title = format!("maxSurge {surge}, maxUnavailable {unavailable}");
-        timeline.draw(&title, top, &mut picture);
+        timeline.draw(&title, top, &mut svg);
         top += timeline.height();
     }
-    Ok(picture.finish())
+    Ok(svg.finish())
 }
 
 /// Renders the group counts of each role during a DisaggregatedSet rollout.
 pub fn roles() -> Result<String> {
     let plugin = repository::build_plugin()?;
-    let bars = Bars::of(&preview(&plugin, &pair)?)?;
+    let bars = Bars::from_preview(&preview(&plugin, &ds_manifest)?)?;
     let title =
         "A rollout of prefill 3 and decode 7: in every step both roles advance by the same share";
-    let mut picture = Picture::new(title, bars.right() + 16, bars.height());
-    picture.key(16, &[(Tone::Old, "old groups"), (Tone::New, "new groups")]);
-    bars.draw(&mut picture);
-    Ok(picture.finish())
+    let mut svg = Svg::new(title, bars.right() + 16, bars.height());
+    svg.legend(
+        16,
+        &[
+            (CellState::Old, "old groups"),
+            (CellState::New, "new groups"),
+        ],
+    );
+    bars.draw(&mut svg);
+    Ok(svg.finish())
 }
 
 /// Old and new groups of each role, by step.
@@ -73,7 +79,7 @@ impl Bars {
     const WIDTH: u32 = 22;
     const GAP: u32 = 10;
 
-    fn of(report: &Value) -> Result<Self> {
+    fn from_preview(report: &Value) -> Result<Self> {
         let slice = report.pointer("/0/slices/0").context("no slice")?;
         let steps = slice["steps"].as_array().context("no steps")?;
         let roles = slice["roles"].as_array().context("no roles")?;
@@ -99,28 +105,32 @@ impl Bars {
     }
 
     /// Returns a role's peak number of groups.
-    fn most(&self, role: usize) -> u32 {
+    fn peak(&self, role: usize) -> u32 {
         let pairs = self.columns.iter().filter_map(|column| column.get(role));
         pairs.map(|(old, new)| old + new).max().unwrap_or_default()
     }
 
     fn height(&self) -> u32 {
-        let rows = (0..self.roles.len()).map(|role| self.most(role) * Self::UNIT + 40);
+        let rows = (0..self.roles.len()).map(|role| self.peak(role) * Self::UNIT + 40);
         rows.sum::<u32>() + 66
     }
 
-    fn draw(&self, picture: &mut Picture) {
+    fn draw(&self, svg: &mut Svg) {
         let mut base = 40;
         for (role, name) in self.roles.iter().enumerate() {
-            base += self.most(role) * Self::UNIT + 20;
-            picture.text(16, base - 6, name, "head");
-            picture.line(LEFT - 6, base, self.right());
+            base += self.peak(role) * Self::UNIT + 20;
+            svg.text(16, base - 6, name, "head");
+            svg.line(LEFT - 6, base, self.right());
             for (at, column) in (0..).zip(&self.columns) {
                 let (old, new) = column.get(role).copied().unwrap_or_default();
                 for level in 0..old + new {
-                    let tone = if level < old { Tone::Old } else { Tone::New };
+                    let state = if level < old {
+                        CellState::Old
+                    } else {
+                        CellState::New
+                    };
                     let y = base - (level + 1) * Self::UNIT;
-                    picture.cell(Self::x(at), y, Self::WIDTH, Self::UNIT - 2, tone);
+                    svg.cell(Self::x(at), y, Self::WIDTH, Self::UNIT - 2, state);
                 }
             }
             base += 20;
@@ -130,7 +140,7 @@ impl Bars {
                 0 => "start".to_owned(),
                 step => step.to_string(),
             };
-            picture.centered(Self::x(at) + Self::WIDTH / 2, base + 4, &label);
+            svg.centered(Self::x(at) + Self::WIDTH / 2, base + 4, &label);
         }
     }
 }
@@ -143,9 +153,9 @@ fn numbers(list: &Value) -> Vec<u32> {
 
 /// Returns the plugin's JSON preview of an image update.
 fn preview(plugin: &Path, manifest: &dyn Fn(&str) -> String) -> Result<Value> {
-    let folder = repository::target_folder()?.join("docs");
-    fs::create_dir_all(&folder)?;
-    let (old, new) = (folder.join("old.yaml"), folder.join("new.yaml"));
+    let dir = repository::target_dir()?.join("docs");
+    fs::create_dir_all(&dir)?;
+    let (old, new) = (dir.join("old.yaml"), dir.join("new.yaml"));
     fs::write(&old, manifest("engine:1"))?;
     fs::write(&new, manifest("engine:2"))?;
     let mut command = Command::new(plugin);
@@ -165,14 +175,14 @@ fn template(image: &str) -> String {
     )
 }
 
-fn set(limits: &str, image: &str) -> String {
+fn lws_manifest(limits: &str, image: &str) -> String {
     let template = template(image);
     format!(
         "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {{replicas: 4, rolloutStrategy: {{rollingUpdateConfiguration: {limits}}}, leaderWorkerTemplate: {template}}}}}"
     )
 }
 
-fn pair(image: &str) -> String {
+fn ds_manifest(image: &str) -> String {
     let role = |name: &str, replicas: u32| {
         let template = template(image);
         format!(
@@ -196,18 +206,18 @@ struct Column {
     label: String,
     ready: u32,
     /// Indexed by group; `None` if the group does not exist.
-    cells: Vec<Option<Tone>>,
+    cells: Vec<Option<CellState>>,
 }
 
 impl Timeline {
-    fn of(report: &Value) -> Result<Self> {
+    fn from_preview(report: &Value) -> Result<Self> {
         let groups = report.pointer("/0/groups").context("no groups")?;
         let steps = groups["steps"].as_array().context("no steps")?;
-        let most = steps.iter().map(|step| number(&step["replicas"])).max();
-        let most = most.unwrap_or_default().max(number(&groups["desired"]));
+        let peak = steps.iter().map(|step| number(&step["replicas"])).max();
+        let peak = peak.unwrap_or_default().max(number(&groups["desired"]));
         let start = number(&groups["ready"]);
-        let mut is_new = vec![false; usize::try_from(most)?];
-        let whole = (0..most).map(|group| (group < start).then_some(Tone::Old));
+        let mut is_new = vec![false; usize::try_from(peak)?];
+        let whole = (0..peak).map(|group| (group < start).then_some(CellState::Old));
         let mut columns = vec![Column {
             label: "start".to_owned(),
             ready: start,
@@ -224,12 +234,12 @@ impl Timeline {
             }
             let waiting = numbers(&step["notReady"]);
             let cell = |(group, is_new): (u32, &bool)| {
-                let tone = match (is_new, waiting.contains(&group)) {
-                    (true, true) => Tone::Waits,
-                    (true, false) => Tone::New,
-                    (false, _) => Tone::Old,
+                let state = match (is_new, waiting.contains(&group)) {
+                    (true, true) => CellState::Unready,
+                    (true, false) => CellState::New,
+                    (false, _) => CellState::Old,
                 };
-                (group < number(&step["replicas"])).then_some(tone)
+                (group < number(&step["replicas"])).then_some(state)
             };
             columns.push(Column {
                 label: format!("{}, {}", step["replicas"], step["partition"]),
@@ -238,14 +248,14 @@ impl Timeline {
             });
         }
         let desired = number(&groups["desired"]);
-        let whole = (0..most).map(|group| (group < desired).then_some(Tone::New));
+        let whole = (0..peak).map(|group| (group < desired).then_some(CellState::New));
         columns.push(Column {
             label: "end".to_owned(),
             ready: desired,
             cells: whole.collect(),
         });
         Ok(Self {
-            groups: most,
+            groups: peak,
             columns,
         })
     }
@@ -259,25 +269,25 @@ impl Timeline {
         self.groups * (CELL - 8) + 92
     }
 
-    fn draw(&self, title: &str, top: u32, picture: &mut Picture) {
-        picture.text(16, top + 16, title, "head");
+    fn draw(&self, title: &str, top: u32, svg: &mut Svg) {
+        svg.text(16, top + 16, title, "head");
         let rows = top + 44;
         for group in 0..self.groups {
             let label = format!("group {group}");
-            picture.text(16, rows + group * (CELL - 8) + 17, &label, "small");
+            svg.text(16, rows + group * (CELL - 8) + 17, &label, "small");
         }
         let below = rows + self.groups * (CELL - 8);
-        picture.text(16, below + 18, "minimum ready", "small");
-        picture.text(16, rows - 8, "replicas, partition", "small");
+        svg.text(16, below + 18, "minimum ready", "small");
+        svg.text(16, rows - 8, "replicas, partition", "small");
         for (at, column) in (0..).zip(&self.columns) {
             let x = LABELS + at * (CELL + 24);
-            picture.centered(x + CELL / 2, rows - 8, &column.label);
-            for (group, tone) in (0..).zip(&column.cells) {
-                if let Some(tone) = tone {
-                    picture.cell(x, rows + group * (CELL - 8) + 2, CELL, CELL - 12, *tone);
+            svg.centered(x + CELL / 2, rows - 8, &column.label);
+            for (group, state) in (0..).zip(&column.cells) {
+                if let Some(state) = state {
+                    svg.cell(x, rows + group * (CELL - 8) + 2, CELL, CELL - 12, *state);
                 }
             }
-            picture.centered(x + CELL / 2, below + 18, &column.ready.to_string());
+            svg.centered(x + CELL / 2, below + 18, &column.ready.to_string());
         }
     }
 }

@@ -25,26 +25,26 @@ const STYLE: &str = "  <style>
 
 /// The state of the group that a cell represents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tone {
+pub enum CellState {
     Old,
     New,
-    Waits,
+    Unready,
 }
 
-impl Tone {
+impl CellState {
     fn class(self) -> &'static str {
         match self {
             Self::Old => "old",
             Self::New => "new",
-            Self::Waits => "waits",
+            Self::Unready => "waits",
         }
     }
 }
 
 /// An SVG document under construction. Coordinates are in pixels.
-pub struct Picture(String);
+pub struct Svg(String);
 
-impl Picture {
+impl Svg {
     /// Creates an empty document.
     pub fn new(title: &str, width: u32, height: u32) -> Self {
         Self(format!(
@@ -56,8 +56,8 @@ impl Picture {
     }
 
     /// Draws a box with rounded corners.
-    pub fn cell(&mut self, x: u32, y: u32, width: u32, height: u32, tone: Tone) {
-        self.rectangle(tone.class(), x, y, width, height);
+    pub fn cell(&mut self, x: u32, y: u32, width: u32, height: u32, state: CellState) {
+        self.rectangle(state.class(), x, y, width, height);
     }
 
     fn rectangle(&mut self, class: &str, x: u32, y: u32, width: u32, height: u32) {
@@ -113,11 +113,11 @@ impl Picture {
     }
 
     /// Draws a horizontal legend.
-    pub fn key(&mut self, y: u32, tones: &[(Tone, &str)]) {
+    pub fn legend(&mut self, y: u32, states: &[(CellState, &str)]) {
         let mut x = 16;
-        for (tone, meaning) in tones {
-            self.cell(x, y - 8, 18, 12, *tone);
-            self.text(x + 24, y + 3, meaning, "small");
+        for (state, label) in states {
+            self.cell(x, y - 8, 18, 12, *state);
+            self.text(x + 24, y + 3, label, "small");
             x += 150;
         }
     }

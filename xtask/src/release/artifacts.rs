@@ -11,22 +11,22 @@ use sha2::{Digest, Sha256};
 use super::version::Version;
 use crate::repository;
 
-const PROGRAMS: [&str; 2] = ["lws-manager", "kubectl-lws"];
+const BINARIES: [&str; 2] = ["lws-manager", "kubectl-lws"];
 const CHECKSUMS: &str = "checksums.txt";
 
 /// Packages the chart as `lws-chart-<version>.tgz`.
-pub fn package_chart(folder: &Path, version: &Version) -> Result<()> {
+pub fn package_chart(dir: &Path, version: &Version) -> Result<()> {
     let helm = Tools::ensure_one(Tool::Helm, Progress::stderr())?;
     let mut command = Command::new(helm);
     command
         .args(["package", "charts/lws", "--destination"])
-        .arg(folder);
+        .arg(dir);
     repository::output(command.current_dir(repository::root()))?;
-    let (made, wanted) = (
+    let (packaged, desired) = (
         format!("lws-{version}.tgz"),
         format!("lws-chart-{version}.tgz"),
     );
-    fs::rename(folder.join(made), folder.join(wanted)).context("failed to rename the chart archive")
+    fs::rename(dir.join(packaged), dir.join(desired)).context("failed to rename the chart archive")
 }
 
 /// Builds the binaries with their version, commit and date.
@@ -50,7 +50,7 @@ pub fn build(build: &ReleaseBuild, version: &Version) -> Result<()> {
 
 /// Copies the built binaries to `<program>-<target>`.
 pub fn copy_binaries(build: &ReleaseBuild, directory: &Path) -> Result<()> {
-    for program in PROGRAMS {
+    for program in BINARIES {
         let name = format!("{program}-{}", build.target);
         fs::copy(build.directory.join(program), directory.join(&name))
             .with_context(|| format!("failed to copy {name}"))?;
@@ -59,9 +59,9 @@ pub fn copy_binaries(build: &ReleaseBuild, directory: &Path) -> Result<()> {
 }
 
 /// Writes the SHA-256 of every file, as `sha256sum --check` reads it.
-pub fn write_checksums(folder: &Path) -> Result<()> {
+pub fn write_checksums(dir: &Path) -> Result<()> {
     let mut lines = Vec::new();
-    for entry in fs::read_dir(folder).context("failed to list the artifacts")? {
+    for entry in fs::read_dir(dir).context("failed to list the artifacts")? {
         let path = entry.context("failed to list the artifacts")?.path();
         let name = path
             .file_name()
@@ -73,7 +73,7 @@ pub fn write_checksums(folder: &Path) -> Result<()> {
         lines.push(format!("{digest}  {name}\n"));
     }
     lines.sort_by(|one, other| one.get(64..).cmp(&other.get(64..)));
-    fs::write(folder.join(CHECKSUMS), lines.concat()).context("failed to write the checksums")
+    fs::write(dir.join(CHECKSUMS), lines.concat()).context("failed to write the checksums")
 }
 
 #[cfg(test)]
@@ -82,12 +82,12 @@ mod tests {
 
     #[test]
     fn checksums_are_sorted_by_file_name() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("b"), "").unwrap();
-        fs::write(folder.path().join("a"), "abc").unwrap();
-        write_checksums(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("b"), "").unwrap();
+        fs::write(dir.path().join("a"), "abc").unwrap();
+        write_checksums(dir.path()).unwrap();
         assert_eq!(
-            fs::read_to_string(folder.path().join(CHECKSUMS)).unwrap(),
+            fs::read_to_string(dir.path().join(CHECKSUMS)).unwrap(),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad  a\n\
              e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855  b\n"
         );
@@ -96,12 +96,11 @@ mod tests {
     #[test]
     #[ignore = "suite e2e: downloads Helm"]
     fn chart_archive_carries_the_version() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let version: Version = env!("CARGO_PKG_VERSION").parse().unwrap();
-        package_chart(folder.path(), &version).unwrap();
+        package_chart(dir.path(), &version).unwrap();
         assert!(
-            folder
-                .path()
+            dir.path()
                 .join(format!("lws-chart-{version}.tgz"))
                 .is_file()
         );

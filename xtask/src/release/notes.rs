@@ -9,7 +9,7 @@ use super::version::Version;
 use crate::repository;
 
 /// The section that is appended to the notes of every release.
-const STANDING: &str = "\
+const UPGRADE_NOTES: &str = "\
 ## Upgrade and downgrade
 
 Apply the CRDs first, then the manager: `kubectl apply --server-side -f manifests.yaml` does both in this order. Running groups are kept.
@@ -36,7 +36,7 @@ fn text(version: &Version, log: &str) -> String {
         .lines()
         .map(|subject| format!("- {subject}\n"))
         .collect();
-    format!("# v{version}\n\n## Changes\n\n{changes}\n{STANDING}")
+    format!("# v{version}\n\n## Changes\n\n{changes}\n{UPGRADE_NOTES}")
 }
 
 #[cfg(test)]

@@ -45,9 +45,9 @@ impl fmt::Display for Version {
 }
 
 /// A line with the version: the file, the line's prefix, and the text before and after the version.
-type Place = (&'static str, &'static str, &'static str, &'static str);
+type VersionLine = (&'static str, &'static str, &'static str, &'static str);
 
-const PLACES: [Place; 4] = [
+const VERSION_LINES: [VersionLine; 4] = [
     ("Cargo.toml", "version = ", "\"", "\""),
     ("config/manager/kustomization.yaml", "  newTag: ", "v", ""),
     ("charts/lws/Chart.yaml", "version: ", "", ""),
@@ -61,7 +61,7 @@ pub fn set_everywhere(root: &Path, version: &Version) -> Result<()> {
 }
 
 fn set_in_files(root: &Path, version: &Version) -> Result<()> {
-    for (file, start, before, after) in PLACES {
+    for (file, start, before, after) in VERSION_LINES {
         let path = root.join(file);
         let text = fs::read_to_string(&path).with_context(|| format!("failed to read {file}"))?;
         let changed = replace(&text, start, &format!("{start}{before}{version}{after}"))
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn sets_the_version_in_every_file() {
         let copy = tempfile::tempdir().unwrap();
-        for (file, ..) in PLACES {
+        for (file, ..) in VERSION_LINES {
             let target = copy.path().join(file);
             fs::create_dir_all(target.parent().unwrap()).unwrap();
             fs::copy(repository::root().join(file), target).unwrap();

@@ -55,7 +55,7 @@ impl Report {
 
     /// Runs a `cargo test` command and forwards its output. Fails if it selects no test.
     pub fn tests(&mut self, command: &mut Command) -> Result<()> {
-        let words = repository::words(command);
+        let words = repository::command_line(command);
         let mut child = command.stdout(Stdio::piped()).spawn()?;
         let stdout = child.stdout.take().context("cargo has no stdout")?;
         let mut any_ran = false;

@@ -237,9 +237,9 @@ fn embedded_metadata_has_five_fields() {
             "spec.roles[].spec.leaderWorkerTemplate.workerTemplate.metadata",
         ),
     ] {
-        let members: Vec<_> = metadata["properties"].as_object().unwrap().keys().collect();
+        let fields: Vec<_> = metadata["properties"].as_object().unwrap().keys().collect();
         assert_eq!(
-            members,
+            fields,
             ["annotations", "finalizers", "labels", "name", "namespace"]
         );
     }
@@ -273,9 +273,9 @@ fn root_schema_has_type_and_object_metadata() {
         assert_eq!(schema.get("title"), None);
         assert!(schema["description"].is_string());
         assert_eq!(schema["properties"]["metadata"], json!({"type": "object"}));
-        for member in ["apiVersion", "kind"] {
-            assert_eq!(schema["properties"][member]["type"], "string");
-            assert!(schema["properties"][member]["description"].is_string());
+        for field_name in ["apiVersion", "kind"] {
+            assert_eq!(schema["properties"][field_name]["type"], "string");
+            assert!(schema["properties"][field_name]["description"].is_string());
         }
     }
 }
@@ -422,7 +422,7 @@ fn each_rule_has_a_message_and_a_field_path() {
         })
         .collect();
     let subgroup = ".spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
-    let template = |member: &str| format!(".spec.leaderWorkerTemplate.{member}");
+    let template = |field_name: &str| format!(".spec.leaderWorkerTemplate.{field_name}");
     let expected = [
         (messages::SUBGROUP_SIZE_REQUIRED, subgroup.to_string(), true),
         (messages::SUBGROUP_SIZE_POSITIVE, subgroup.to_string(), true),
@@ -481,7 +481,7 @@ fn each_rule_has_a_message_and_a_field_path() {
             false,
         ),
     ]
-    .map(|(message, field, lasting)| (message.to_string(), field, lasting));
+    .map(|(message, field, ratchets)| (message.to_string(), field, ratchets));
     assert_eq!(rules, expected);
 }
 

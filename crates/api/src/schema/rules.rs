@@ -51,7 +51,7 @@ pub(crate) fn leader_worker_set() -> Vec<Rule> {
 
 /// Returns the rules for `subGroupSize`. A missing value violates only the first.
 fn subgroup_rules() -> Vec<Rule> {
-    let required = lasting(
+    let required = ratcheting(
         messages::SUBGROUP_SIZE_REQUIRED,
         SUBGROUP_FIELD,
         format!("!self.{POLICY}.hasValue() || self.{SUBGROUP}.hasValue()"),
@@ -66,7 +66,7 @@ fn subgroup_rules() -> Vec<Rule> {
     );
     let part = |message, condition: String| {
         let holds = format!("!self.{SUBGROUP}.hasValue() || {condition}");
-        lasting(message, SUBGROUP_FIELD, holds, unchanged.clone())
+        ratcheting(message, SUBGROUP_FIELD, holds, unchanged.clone())
     };
     vec![
         required,
@@ -90,12 +90,12 @@ fn subgroup_rules() -> Vec<Rule> {
 
 /// Returns the rules for the restart budget and backoff. Their minimums are in the schema.
 fn restart_rules() -> Vec<Rule> {
-    let needs_recreation = |message, field, member: &str| {
-        lasting(
+    let needs_recreation = |message, field, field_name: &str| {
+        ratcheting(
             message,
             field,
-            format!("!self.{member}.hasValue() || self.{RECREATES}"),
-            format!("oldSelf.{member}.hasValue() && !(oldSelf.{RECREATES})"),
+            format!("!self.{field_name}.hasValue() || self.{RECREATES}"),
+            format!("oldSelf.{field_name}.hasValue() && !(oldSelf.{RECREATES})"),
         )
     };
     vec![
@@ -105,14 +105,14 @@ fn restart_rules() -> Vec<Rule> {
             MAX_RESTARTS,
         ),
         needs_recreation(messages::RESTART_BACKOFF_POLICY, BACKOFF_FIELD, BACKOFF),
-        lasting(
+        ratcheting(
             messages::RESTART_BACKOFF_ORDER,
             BASE_FIELD,
             format!("self.{BASE} <= self.{CAP} || self.{BASE} == 10"),
             format!("oldSelf.{BASE} == self.{BASE} && oldSelf.{CAP} == self.{CAP}"),
         ),
         // With the default base, the cap is the field that the user set.
-        lasting(
+        ratcheting(
             messages::RESTART_BACKOFF_ORDER,
             CAP_FIELD,
             format!("self.{BASE} <= self.{CAP} || self.{BASE} != 10"),
@@ -124,19 +124,19 @@ fn restart_rules() -> Vec<Rule> {
 /// Returns the rules for features that require or exclude Hash identity.
 fn identity_rules() -> Vec<Rule> {
     vec![
-        lasting(
+        ratcheting(
             messages::IMMEDIATE_NEEDS_HASH,
             REPLACEMENT_FIELD,
             format!("!(self.{IMMEDIATE}) || self.{HASH}"),
             format!("oldSelf.{IMMEDIATE} && !(oldSelf.{HASH})"),
         ),
-        lasting(
+        ratcheting(
             messages::HASH_WITHOUT_CLAIMS,
             IDENTITY_FIELD,
             format!("!(self.{HASH}) || !(self.{CLAIMS})"),
             format!("oldSelf.{HASH} && oldSelf.{CLAIMS}"),
         ),
-        lasting(
+        ratcheting(
             messages::HASH_WITHOUT_PARTITION,
             IDENTITY_FIELD,
             format!("!(self.{HASH}) || self.{PARTITION} == 0"),
@@ -190,7 +190,7 @@ pub(crate) fn placement() -> Value {
 
 /// Builds a ratcheting rule: an object that already violates it can still be updated, as long as
 /// the fields involved are `unchanged`.
-fn lasting(message: &str, field: &str, holds: String, unchanged: String) -> Rule {
+fn ratcheting(message: &str, field: &str, holds: String, unchanged: String) -> Rule {
     rule(message, field, format!("{holds} || ({unchanged})")).optional_old_self(true)
 }
 
@@ -200,13 +200,13 @@ fn rule(message: &str, field: &str, rule: String) -> Rule {
 
 /// Returns the rule that static roles without sub-roles are scaled to zero together or not at all.
 pub(crate) fn roles() -> Value {
-    let counting = "self.roles.filter(x, (!has(x.subRoles) || x.subRoles.size() == 0) \
+    let static_roles = "self.roles.filter(x, (!has(x.subRoles) || x.subRoles.size() == 0) \
                     && (!has(x.scaling) || x.scaling.mode != 'External'))";
     json!([{
         "message": messages::ROLES_ZERO_OR_NOT,
         "rule": format!(
-            "{counting}.all(x, !has(x.spec) || !has(x.spec.replicas) || x.spec.replicas == 0) \
-             || {counting}.all(x, !has(x.spec) || (has(x.spec.replicas) && x.spec.replicas > 0))"
+            "{static_roles}.all(x, !has(x.spec) || !has(x.spec.replicas) || x.spec.replicas == 0) \
+             || {static_roles}.all(x, !has(x.spec) || (has(x.spec.replicas) && x.spec.replicas > 0))"
         ),
     }])
 }

@@ -22,7 +22,7 @@ use super::lws;
 use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
 use super::object::{Metadata, decode, decode_stored, is_terminating, raw};
-use crate::model::{Environment, ErrorList};
+use crate::model::{Capabilities, ErrorList};
 
 const MAX_ROLES: usize = 10;
 const MAX_SUB_ROLES: usize = 32;
@@ -30,7 +30,7 @@ const MAX_SUB_ROLES: usize = 32;
 /// Validates a DisaggregatedSet on create (`old` is `None`) or update.
 ///
 /// A terminating object and an unchanged spec are always allowed, even if they are undecodable.
-pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> ErrorList {
+pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -> ErrorList {
     let mut errors = ErrorList::default();
     if is_terminating(new) || old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
         return errors;
@@ -66,7 +66,7 @@ pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> 
         check_role(
             &view,
             old_role(&role.name).as_ref(),
-            environment,
+            capabilities,
             &mut errors,
         );
         sub_roles::check(&view, &mut errors);
@@ -96,7 +96,7 @@ fn check_list_lengths(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
 fn check_role(
     view: &RoleView<'_>,
     old: Option<&RoleView<'_>>,
-    environment: &Environment,
+    capabilities: &Capabilities,
     errors: &mut ErrorList,
 ) {
     let is_only_scaled = old.is_some_and(|old| view.is_only_scaled(old));
@@ -134,9 +134,9 @@ fn check_role(
     if is_changed {
         let context = RoleContext {
             is_only_scaled,
-            is_static: !view.role.is_partitioned() && !view.is_external(),
+            is_static: !view.role.has_sub_roles() && !view.is_external(),
             had_scheduling: old.is_some_and(|old| old.spec.scheduling.is_some()),
-            environment,
+            capabilities,
         };
         errors.append_nested(&view.path, lws::validate_role(&child, context));
     }

@@ -26,8 +26,8 @@ pub fn mutate(new: &Value, old: &Value) -> Option<Patch> {
     serde_json::from_value(json!([{"op": "replace", "path": PARTITION, "value": replicas}])).ok()
 }
 
-fn revision(set: &Value) -> Option<&Value> {
-    set.pointer("/metadata/labels")?.get(label::REVISION)
+fn revision(sts: &Value) -> Option<&Value> {
+    sts.pointer("/metadata/labels")?.get(label::REVISION)
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ use serde_json::Value;
 pub(super) use view::{LwsView, TEMPLATE_PATH};
 
 use super::object::{Metadata, decode, decode_stored, is_terminating, raw};
-use crate::model::{Environment, ErrorList};
+use crate::model::{Capabilities, ErrorList};
 
 /// Annotations that are validated together with the spec.
 const SPEC_ANNOTATIONS: [&str; 4] = [
@@ -58,7 +58,7 @@ fn defaulted(object: &Value) -> Value {
 ///
 /// A stored object may be invalid or undecodable. So that it can still be labeled and deleted, an
 /// unchanged spec is not validated, and neither is a terminating object.
-pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> ErrorList {
+pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -> ErrorList {
     let mut errors = ErrorList::default();
     if is_terminating(new) {
         return errors;
@@ -94,7 +94,7 @@ pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> 
                 spec,
                 raw_spec: raw(new, "/spec"),
             };
-            check_spec(&lws, old_lws.as_ref(), environment, &mut errors);
+            check_spec(&lws, old_lws.as_ref(), capabilities, &mut errors);
         }
         Err(error) => errors.push(error),
     }
@@ -104,7 +104,7 @@ pub fn validate(new: &Value, old: Option<&Value>, environment: &Environment) -> 
 fn check_spec(
     new: &LwsView<'_>,
     old: Option<&LwsView<'_>>,
-    environment: &Environment,
+    capabilities: &Capabilities,
     errors: &mut ErrorList,
 ) {
     replicas::check_replicas(&new.spec, errors);
@@ -121,7 +121,7 @@ fn check_spec(
         check_network_update(new, errors);
         identity::check_update(&new.spec, &old.spec, errors);
     }
-    scheduling::check(new, old, environment, errors);
+    scheduling::check(new, old, capabilities, errors);
     metadata::warn_of_long_name(new, errors);
 }
 
@@ -142,7 +142,7 @@ pub(super) struct RoleContext<'a> {
     pub is_static: bool,
     /// The role had `spec.scheduling` before this request.
     pub had_scheduling: bool,
-    pub environment: &'a Environment,
+    pub capabilities: &'a Capabilities,
 }
 
 /// Validates the LeaderWorkerSet of a role. Error paths are relative to the role.
@@ -162,7 +162,7 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
         lws,
         None,
         context.had_scheduling,
-        context.environment,
+        context.capabilities,
         &mut errors,
     );
     errors

@@ -15,7 +15,7 @@ use placement::{Level, add_exclusive_terms};
 use serde_json::{Value, json};
 use thiserror::Error;
 
-use crate::model::Environment;
+use crate::model::Capabilities;
 use crate::model::identity::{
     group_key, hash_group_key, parse_ordinal, short_key, subgroup_index, subgroup_key,
 };
@@ -95,7 +95,7 @@ pub enum Denial {
 ///
 /// # Errors
 /// Denies a pod whose group metadata is missing or invalid, or that would grow too large.
-pub fn mutate(request: &Request<'_>, environment: &Environment) -> Result<Option<Patch>, Denial> {
+pub fn mutate(request: &Request<'_>, capabilities: &Capabilities) -> Result<Option<Patch>, Denial> {
     let Some(mut pod) = Pod::new(request) else {
         return Ok(None);
     };
@@ -107,7 +107,7 @@ pub fn mutate(request: &Request<'_>, environment: &Environment) -> Result<Option
         Role::Leader => identify_leader(&mut pod, request.random)?,
         Role::Worker => identify_worker(&mut pod, size)?,
     }
-    gang::join(&mut pod, environment, request.random)?;
+    gang::join(&mut pod, capabilities, request.random)?;
     let tpu = tpu::variables(&pod, size)?;
     env::inject(&mut pod, &tpu)?;
     let patch = json_patch::diff(request.pod, &pod.json);
@@ -163,10 +163,10 @@ fn name_hash_leader(pod: &mut Pod<'_>, random: u128) -> String {
     pod.set_label(label::GROUP_INDEX, key.clone());
     pod.set_label(label::GROUP_KEY, key.clone());
     if pod.hostname().is_empty() {
-        let set = pod.label(label::NAME).unwrap_or_default();
+        let lws_name = pod.label(label::NAME).unwrap_or_default();
         pod.set(
             &["spec", "hostname"],
-            format!("{set}-{}", short_key(&key)).into(),
+            format!("{lws_name}-{}", short_key(&key)).into(),
         );
     }
     if can_be_gated(pod) && pod.annotation(annotation::POD_DELETION_COST).is_none() {

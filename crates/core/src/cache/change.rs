@@ -99,15 +99,15 @@ pub(super) type Objects<T> = BTreeMap<ObjectKey, Arc<T>>;
 
 /// One object before and after a change. If both versions exist, they have the same UID.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Move<T> {
+pub(super) struct Delta<T> {
     /// `None` for an addition.
     pub(super) old: Option<Arc<T>>,
     /// `None` for a deletion.
     pub(super) new: Option<Arc<T>>,
 }
 
-impl<T> Move<T> {
-    fn gone(old: &Arc<T>) -> Self {
+impl<T> Delta<T> {
+    fn deleted(old: &Arc<T>) -> Self {
         Self {
             old: Some(old.clone()),
             new: None,
@@ -128,30 +128,30 @@ impl<T> Move<T> {
 
 /// Compares `change` with the cached objects. An unchanged object yields no delta, and a new UID
 /// under the same name yields a deletion and an addition.
-pub(super) fn moves<T: Object>(held: &Objects<T>, change: Change<T>) -> Vec<Move<T>> {
+pub(super) fn deltas<T: Object>(cached: &Objects<T>, change: Change<T>) -> Vec<Delta<T>> {
     match change {
-        Change::Applied(object) => applied(held, Arc::new(object)),
-        Change::Deleted(object) => deleted(held, object),
-        Change::Relisted(objects) => relisted(held, objects),
+        Change::Applied(object) => applied(cached, Arc::new(object)),
+        Change::Deleted(object) => deleted(cached, object),
+        Change::Relisted(objects) => relisted(cached, objects),
     }
 }
 
-fn applied<T: Object>(held: &Objects<T>, object: Arc<T>) -> Vec<Move<T>> {
-    match held.get(&object.meta().key) {
-        None => vec![Move {
+fn applied<T: Object>(cached: &Objects<T>, object: Arc<T>) -> Vec<Delta<T>> {
+    match cached.get(&object.meta().key) {
+        None => vec![Delta {
             old: None,
             new: Some(object),
         }],
         Some(old) if *old == object => Vec::new(),
         Some(old) if old.meta().uid == object.meta().uid => {
-            vec![Move {
+            vec![Delta {
                 old: Some(old.clone()),
                 new: Some(object),
             }]
         }
         Some(old) => vec![
-            Move::gone(old),
-            Move {
+            Delta::deleted(old),
+            Delta {
                 old: None,
                 new: Some(object),
             },
@@ -161,33 +161,37 @@ fn applied<T: Object>(held: &Objects<T>, object: Arc<T>) -> Vec<Move<T>> {
 
 /// Yields an update before the deletion, because only the final state may show why a pod failed. If
 /// the name label was removed, the cached state is used instead: it still identifies the group.
-fn deleted<T: Object>(held: &Objects<T>, object: T) -> Vec<Move<T>> {
-    let old = held.get(&object.meta().key);
+fn deleted<T: Object>(cached: &Objects<T>, object: T) -> Vec<Delta<T>> {
+    let old = cached.get(&object.meta().key);
     if let Some(old) = old.filter(|_| object.meta().labels.get(label::NAME).is_none()) {
-        return vec![Move::gone(old)];
+        return vec![Delta::deleted(old)];
     }
-    let mut moves = applied(held, Arc::new(object));
-    let last = moves
+    let mut deltas = applied(cached, Arc::new(object));
+    let last = deltas
         .last()
         .and_then(|last| last.new.as_ref())
         .or(old)
         .cloned();
-    moves.extend(last.map(|last| Move {
+    deltas.extend(last.map(|last| Delta {
         old: Some(last),
         new: None,
     }));
-    moves
+    deltas
 }
 
-fn relisted<T: Object>(held: &Objects<T>, objects: Vec<Arc<T>>) -> Vec<Move<T>> {
+fn relisted<T: Object>(cached: &Objects<T>, objects: Vec<Arc<T>>) -> Vec<Delta<T>> {
     let listed: BTreeSet<&ObjectKey> = objects.iter().map(|object| &object.meta().key).collect();
-    let mut moves: Vec<_> = held
+    let mut deltas: Vec<_> = cached
         .iter()
         .filter(|(key, _)| !listed.contains(key))
-        .map(|(_, old)| Move::gone(old))
+        .map(|(_, old)| Delta::deleted(old))
         .collect();
-    moves.extend(objects.into_iter().flat_map(|object| applied(held, object)));
+    deltas.extend(
+        objects
+            .into_iter()
+            .flat_map(|object| applied(cached, object)),
+    );
     // Deletions come first, so that an old worker leaves no tombstone under a new leader.
-    moves.sort_by_key(|step| step.new.is_some());
-    moves
+    deltas.sort_by_key(|delta| delta.new.is_some());
+    deltas
 }

@@ -12,7 +12,7 @@ use crate::model::{Meta, StatefulSet, Uid};
 
 /// The deletions of one leader's worker StatefulSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lost {
+pub struct WorkerStsDeletions {
     /// The number of deletions.
     pub count: u32,
     /// The last creation time. The first comes from the API server's clock and later ones from the
@@ -22,28 +22,31 @@ pub struct Lost {
 
 /// Deletions by leader UID. An entry is removed together with its pod.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub(super) struct LostSets(BTreeMap<Uid, Lost>);
+pub(super) struct DeletionsByLeader(BTreeMap<Uid, WorkerStsDeletions>);
 
-impl LostSets {
-    pub(super) fn of(&self, leader: &Uid) -> Option<&Lost> {
+impl DeletionsByLeader {
+    pub(super) fn get(&self, leader: &Uid) -> Option<&WorkerStsDeletions> {
         self.0.get(leader)
     }
 
     /// Counts the deletion of a StatefulSet, unless it belonged to an earlier pod of the same name.
-    pub(super) fn note(&mut self, set: &StatefulSet, leader: &Meta) {
-        if !set.meta.is_controlled_by(&leader.uid) {
+    pub(super) fn record(&mut self, sts: &StatefulSet, leader: &Meta) {
+        if !sts.meta.is_controlled_by(&leader.uid) {
             return;
         }
-        let lost = self.0.entry(leader.uid.clone()).or_insert(Lost {
-            count: 0,
-            created: set.meta.created,
-        });
-        lost.count = lost.count.saturating_add(1);
+        let deletions = self
+            .0
+            .entry(leader.uid.clone())
+            .or_insert(WorkerStsDeletions {
+                count: 0,
+                created: sts.meta.creation_timestamp,
+            });
+        deletions.count = deletions.count.saturating_add(1);
     }
 
     pub(super) fn created(&mut self, leader: &Uid, at: Timestamp) {
-        if let Some(lost) = self.0.get_mut(leader) {
-            lost.created = Some(at);
+        if let Some(deletions) = self.0.get_mut(leader) {
+            deletions.created = Some(at);
         }
     }
 

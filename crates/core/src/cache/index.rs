@@ -69,12 +69,12 @@ impl<V: Ord + Clone> Index<V> {
     }
 
     /// Iterates over the keys under `value`, ordered by name.
-    pub(super) fn at<'a>(&'a self, value: &V) -> impl Iterator<Item = &'a ObjectKey> + use<'a, V> {
+    pub(super) fn get<'a>(&'a self, value: &V) -> impl Iterator<Item = &'a ObjectKey> + use<'a, V> {
         self.0.get(value).into_iter().flat_map(KeySet::iter)
     }
 
     /// Iterates over the keys under all values from `first` on, while `in_range` accepts them.
-    pub(super) fn from<'a>(
+    pub(super) fn range<'a>(
         &'a self,
         first: V,
         in_range: impl Fn(&V) -> bool + 'a,
@@ -96,7 +96,7 @@ mod tests {
         index.edit(Edit::Add, &"x", &key);
         index.edit(Edit::Add, &"x", &key);
         index.edit(Edit::Remove, &"x", &key);
-        assert_eq!(index.at(&"x").collect::<Vec<_>>(), [&key]);
+        assert_eq!(index.get(&"x").collect::<Vec<_>>(), [&key]);
         index.edit(Edit::Remove, &"x", &key);
         assert_eq!(index, Index::default());
         index.edit(Edit::Remove, &"x", &key);

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use super::change::{Change, Move, Object, moves};
+use super::change::{Change, Delta, Object, deltas};
 use super::index::Edit;
-use super::{Cache, Wakes, file, replace};
+use super::{Cache, Triggers, replace, update_index};
 use crate::model::{Kind, Meta, ObjectKey, StatefulSet, VolumeClaim};
 
 impl Cache {
     /// Returns the claims labeled with the name of a LeaderWorkerSet.
     pub fn claims_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        lws_key: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<VolumeClaim>> + use<'a> {
         self.claims_of
-            .at(set)
+            .get(lws_key)
             .filter_map(|key| self.claims.get(key))
     }
 
@@ -24,27 +24,27 @@ impl Cache {
         ds: &ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<VolumeClaim>> + use<'a> {
         self.disaggregated_claims
-            .at(ds)
+            .get(ds)
             .filter_map(|key| self.claims.get(key))
     }
 
     /// Triggers the children that have claims, because they follow the policy of their role.
-    pub(super) fn trigger_claim_owners(&self, triggers: &mut Wakes) {
-        let changed = triggers.renewed_disaggregated_sets.iter();
+    pub(super) fn trigger_claim_owners(&self, triggers: &mut Triggers) {
+        let changed = triggers.ds_spec_changed.iter();
         let children = changed.flat_map(|ds| self.children_of(ds));
         let with_claims = children.filter(|lws| self.claims_of(lws.key()).next().is_some());
         triggers
-            .sets
+            .lws
             .extend(with_claims.map(|lws| lws.key().clone()));
     }
 
     /// Returns whether deleting the StatefulSet could delete a claim.
-    pub fn endangers_claims(&self, set: &StatefulSet) -> bool {
+    pub fn endangers_claims(&self, sts: &StatefulSet) -> bool {
         let mut owned = self
             .claims_by
-            .at(&set.meta.uid)
+            .get(&sts.meta.uid)
             .filter_map(|key| self.claims.get(key));
-        set.may_delete_claims
+        sts.may_delete_claims
             || owned.any(|claim| claim.origin().is_some() && !claim.meta.is_terminating())
     }
 
@@ -53,63 +53,57 @@ impl Cache {
     /// Pods, Services, ControllerRevisions and Workloads are indexed.
     pub fn orphans_of<'a>(
         &'a self,
-        set: &ObjectKey,
+        lws_key: &ObjectKey,
         kind: Kind,
     ) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
-        self.orphans.at(&(set.clone(), kind))
+        self.orphans.get(&(lws_key.clone(), kind))
     }
 
     /// Applies a change of PersistentVolumeClaims.
-    pub fn apply_claims(&mut self, change: Change<VolumeClaim>) -> Wakes {
-        self.note_newest(Kind::PersistentVolumeClaim, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.claims, change) {
-            replace(&mut self.claims, &step);
-            file(&mut self.claims_of, &step, Meta::set_key);
-            file(
-                &mut self.disaggregated_claims,
-                &step,
-                Meta::disaggregated_set_key,
-            );
-            for (object, edit) in step.edits() {
+    pub fn apply_claims(&mut self, change: Change<VolumeClaim>) -> Triggers {
+        self.record_latest_version(Kind::PersistentVolumeClaim, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.claims, change) {
+            replace(&mut self.claims, &delta);
+            update_index(&mut self.claims_of, &delta, Meta::lws_key);
+            update_index(&mut self.disaggregated_claims, &delta, Meta::ds_key);
+            for (object, edit) in delta.edits() {
                 let meta = object.meta();
-                if let Some(owner) = &meta.owner {
+                if let Some(owner) = &meta.controller_ref {
                     self.claims_by.edit(edit, &owner.uid, &meta.key);
                 }
-                wakes.sets.extend(meta.set_key());
-                let lws = meta.set_key().and_then(|key| self.set(&key));
+                triggers.lws.extend(meta.lws_key());
+                let lws = meta.lws_key().and_then(|key| self.lws(&key));
                 let labeled = lws.map_or(meta, |lws| &lws.meta);
-                wakes
-                    .disaggregated_sets
-                    .extend(labeled.disaggregated_set_key());
+                triggers.ds.extend(labeled.ds_key());
             }
         }
-        wakes
+        triggers
     }
 
     pub(super) fn index_orphan<T: Object>(
         &mut self,
         kind: Kind,
-        step: &Move<T>,
-        wakes: &mut Wakes,
+        delta: &Delta<T>,
+        triggers: &mut Triggers,
     ) {
-        if let (Some(old), Some(new)) = (&step.old, &step.new) {
+        if let (Some(old), Some(new)) = (&delta.old, &delta.new) {
             let (old, new) = (old.meta(), new.meta());
-            if old.owner == new.owner
+            if old.controller_ref == new.controller_ref
                 && old.has_owners == new.has_owners
                 && old.labels == new.labels
             {
                 return;
             }
         }
-        for (object, edit) in step.edits() {
+        for (object, edit) in delta.edits() {
             let meta = object.meta();
-            if meta.owner.is_none()
-                && let Some(set) = meta.set_key()
+            if meta.controller_ref.is_none()
+                && let Some(lws_key) = meta.lws_key()
             {
-                self.orphans.edit(edit, &(set.clone(), kind), &meta.key);
-                if edit == Edit::Add && self.leader_worker_sets.contains_key(&set) {
-                    wakes.sets.insert(set);
+                self.orphans.edit(edit, &(lws_key.clone(), kind), &meta.key);
+                if edit == Edit::Add && self.leader_worker_sets.contains_key(&lws_key) {
+                    triggers.lws.insert(lws_key);
                 }
             }
         }

@@ -7,14 +7,14 @@ use std::time::Duration;
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 
 use super::Cache;
-use super::change::{Move, Objects};
+use super::change::{Delta, Objects};
 use super::index::{Edit, Index, KeySet};
 use crate::model::identity::parse_ordinal;
-use crate::model::membership::ordinal_below;
-use crate::model::{ObjectKey, Owner, Pod, Uid};
+use crate::model::membership::worker_ordinal_of;
+use crate::model::{ControllerRef, ObjectKey, Pod, Uid};
 
 /// The time for which a standby replica keeps a tombstone. It must outlast a leader election.
-pub const TOMBSTONE_LIFE: Duration = Duration::from_secs(60);
+pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 
 /// The record of a deleted worker pod.
 ///
@@ -25,9 +25,9 @@ pub struct Tombstone {
     /// The last observed state of the pod.
     pub pod: Arc<Pod>,
     /// The leader pod that controlled the worker's StatefulSet, if that StatefulSet was observed.
-    pub set_owner: Option<Owner>,
+    pub sts_owner: Option<ControllerRef>,
     /// The time at which `Cache::expire_tombstones` first found the tombstone.
-    aged_from: Option<Duration>,
+    ttl_start: Option<Duration>,
 }
 
 /// The cached members of one group. Its key is that of its leader pod, which need not exist.
@@ -79,8 +79,8 @@ pub(super) fn is_gated(pod: &Pod) -> bool {
     pod.is_leader() && pod.is_gated()
 }
 
-/// Returns whether all fields that [`Pods::file`] reads are equal.
-fn has_same_places(old: &Pod, new: &Pod) -> bool {
+/// Returns whether all fields that [`Pods::update_index`] reads are equal.
+fn has_same_index_keys(old: &Pod, new: &Pod) -> bool {
     let (a, b) = (&old.meta, &new.meta);
     a.labels == b.labels
         && a.annotations == b.annotations
@@ -113,27 +113,27 @@ pub(super) struct Pods {
 impl Pods {
     /// Updates the pod, its indexes and its group's tombstones. For a deleted pod, `sts_owner` is
     /// the controller of its StatefulSet.
-    pub(super) fn apply(&mut self, step: &Move<Pod>, set_owner: Option<Owner>) {
-        match (&step.old, &step.new) {
+    pub(super) fn apply(&mut self, delta: &Delta<Pod>, sts_owner: Option<ControllerRef>) {
+        match (&delta.old, &delta.new) {
             // Most updates change only the status, which is not indexed.
-            (Some(old), Some(new)) if has_same_places(old, new) => {
+            (Some(old), Some(new)) if has_same_index_keys(old, new) => {
                 self.objects.insert(new.key().clone(), new.clone());
             }
             (old, new) => {
                 if let Some(old) = old {
                     self.objects.remove(old.key());
-                    self.file(old, Edit::Remove);
+                    self.update_index(old, Edit::Remove);
                 }
                 if let Some(new) = new {
                     self.objects.insert(new.key().clone(), new.clone());
-                    self.file(new, Edit::Add);
+                    self.update_index(new, Edit::Add);
                 }
             }
         }
-        if let Some(old) = &step.old {
-            match &step.new {
-                None if !old.is_leader() => self.bury(old, set_owner),
-                _ if old.is_leader() && !step.new.as_deref().is_some_and(is_live_leader) => {
+        if let Some(old) = &delta.old {
+            match &delta.new {
+                None if !old.is_leader() => self.add_tombstone(old, sts_owner),
+                _ if old.is_leader() && !delta.new.as_deref().is_some_and(is_live_leader) => {
                     self.clear_tombstones(old.key());
                 }
                 _ => {}
@@ -141,41 +141,44 @@ impl Pods {
         }
     }
 
-    pub(super) fn of<'a>(
+    pub(super) fn for_lws<'a>(
         &'a self,
-        set: &'a ObjectKey,
+        lws_key: &'a ObjectKey,
     ) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
         self.with_index
-            .from((set.clone(), Box::default()), move |(of, _)| of == set)
+            .range((lws_key.clone(), Box::default()), move |(actual, _)| {
+                actual == lws_key
+            })
     }
 
-    fn file(&mut self, pod: &Pod, edit: Edit) {
+    fn update_index(&mut self, pod: &Pod, edit: Edit) {
         let group = group_of(pod);
-        self.file_in_group(&group, pod, edit);
+        self.update_group(&group, pod, edit);
         if pod.is_leader() && !pod.node.is_empty() {
             self.bound.edit(edit, &pod.node, &group);
         }
-        let Some(set) = pod.meta.set_key() else {
+        let Some(lws_key) = pod.meta.lws_key() else {
             return;
         };
-        self.groups_of.edit(edit, &set, &group);
+        self.groups_of.edit(edit, &lws_key, &group);
         if pod.meta.has_finalizer(BUDGET_FINALIZER) {
-            self.retained.edit(edit, &set, &group);
+            self.retained.edit(edit, &lws_key, &group);
         }
         if pod.is_leader() {
-            self.leaders.edit(edit, &set, pod.key());
+            self.leaders.edit(edit, &lws_key, pod.key());
         }
         if is_gated(pod) {
-            self.gated.edit(edit, &set, &group);
+            self.gated.edit(edit, &lws_key, &group);
         }
         if pod.is_leader() && pod.is_recreate_pending() {
-            self.pending.edit(edit, &set, &group);
+            self.pending.edit(edit, &lws_key, &group);
         }
         let index = pod.meta.label(label::GROUP_INDEX);
-        self.with_index.edit(edit, &(set, index.into()), pod.key());
+        self.with_index
+            .edit(edit, &(lws_key, index.into()), pod.key());
     }
 
-    fn file_in_group(&mut self, key: &ObjectKey, pod: &Pod, edit: Edit) {
+    fn update_group(&mut self, key: &ObjectKey, pod: &Pod, edit: Edit) {
         let group = self.groups.entry(key.clone()).or_default();
         if pod.is_leader() {
             group.has_leader = edit == Edit::Add;
@@ -187,19 +190,17 @@ impl Pods {
 
     /// Records a deleted worker. If its leader is missing or terminating, the group is already
     /// being removed and the deletion is not a failure.
-    fn bury(&mut self, pod: &Arc<Pod>, set_owner: Option<Owner>) {
+    fn add_tombstone(&mut self, pod: &Arc<Pod>, sts_owner: Option<ControllerRef>) {
         let key = group_of(pod);
-        if !self
-            .objects
-            .get(&key)
-            .is_some_and(|leader| is_live_leader(leader) && ordinal_below(leader, pod).is_some())
-        {
+        if !self.objects.get(&key).is_some_and(|leader| {
+            is_live_leader(leader) && worker_ordinal_of(leader, pod).is_some()
+        }) {
             return;
         }
         let tombstone = Tombstone {
             pod: pod.clone(),
-            set_owner,
-            aged_from: None,
+            sts_owner,
+            ttl_start: None,
         };
         self.groups
             .entry(key)
@@ -211,14 +212,19 @@ impl Pods {
     /// Fills in the leader of tombstones whose StatefulSet is observed only after the pod's
     /// deletion. A known leader is never overwritten, so a failure is not attributed to a later
     /// one.
-    pub(super) fn complete_chains(&mut self, set: &Uid, leader: &Owner, group: &ObjectKey) {
+    pub(super) fn resolve_tombstone_owners(
+        &mut self,
+        sts: &Uid,
+        leader: &ControllerRef,
+        group: &ObjectKey,
+    ) {
         let group = self.groups.get_mut(group);
         for tombstone in group
             .into_iter()
             .flat_map(|group| group.tombstones.values_mut())
         {
-            if tombstone.set_owner.is_none() && tombstone.pod.meta.is_controlled_by(set) {
-                tombstone.set_owner = Some(leader.clone());
+            if tombstone.sts_owner.is_none() && tombstone.pod.meta.is_controlled_by(sts) {
+                tombstone.sts_owner = Some(leader.clone());
             }
         }
     }
@@ -230,7 +236,7 @@ impl Pods {
         self.drop_if_empty(key);
     }
 
-    pub(super) fn handled(&mut self, key: &ObjectKey, pod: &Uid) {
+    pub(super) fn remove_tombstone(&mut self, key: &ObjectKey, pod: &Uid) {
         if let Some(group) = self.groups.get_mut(key) {
             group
                 .tombstones
@@ -239,10 +245,10 @@ impl Pods {
         self.drop_if_empty(key);
     }
 
-    pub(super) fn expire(&mut self, now: Duration) {
+    pub(super) fn expire_tombstones(&mut self, now: Duration) {
         for group in self.groups.values_mut() {
             group.tombstones.retain(|_, tombstone| {
-                now.saturating_sub(*tombstone.aged_from.get_or_insert(now)) <= TOMBSTONE_LIFE
+                now.saturating_sub(*tombstone.ttl_start.get_or_insert(now)) <= TOMBSTONE_TTL
             });
         }
         self.groups.retain(|_, group| !group.is_empty());

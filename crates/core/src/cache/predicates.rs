@@ -5,7 +5,7 @@
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 
 use super::Cache;
-use super::change::Move;
+use super::change::Delta;
 use super::pods::group_of;
 use crate::model::membership::has_worker_name;
 use crate::model::{Phase, Pod, StatefulSet};
@@ -15,19 +15,21 @@ impl Cache {
     ///
     /// In an unhealthy group every update matters, because recreating it can depend on whether the
     /// other workers have started.
-    pub(super) fn is_mere_progress(&self, step: &Move<Pod>) -> bool {
-        let Some(new) = &step.new else {
+    pub(super) fn is_routine_update(&self, delta: &Delta<Pod>) -> bool {
+        let Some(new) = &delta.new else {
             return false;
         };
-        let is_as_before = step.old.as_ref().is_none_or(|old| {
+        let has_same_metadata = delta.old.as_ref().is_none_or(|old| {
             let (old, new) = (&old.meta, &new.meta);
-            old.labels == new.labels && old.annotations == new.annotations && old.owner == new.owner
+            old.labels == new.labels
+                && old.annotations == new.annotations
+                && old.controller_ref == new.controller_ref
         });
-        is_as_before
+        has_same_metadata
             && !new.is_leader()
-            && step.old.as_deref().is_none_or(is_well)
-            && self.is_group_well(new)
-            && !self.completes_group(step.old.as_deref(), new)
+            && delta.old.as_deref().is_none_or(is_healthy)
+            && self.is_group_healthy(new)
+            && !self.completes_group(delta.old.as_deref(), new)
     }
 
     /// Returns whether `new` is the last worker to be created or to start. These are the moments
@@ -50,48 +52,52 @@ impl Cache {
         }
     }
 
-    fn is_group_well(&self, worker: &Pod) -> bool {
+    fn is_group_healthy(&self, worker: &Pod) -> bool {
         let key = group_of(worker);
         let (Some(leader), Some(group)) = (self.pod(&key), self.group(&key)) else {
             return false;
         };
-        is_well(leader)
+        is_healthy(leader)
             && group.tombstones().next().is_none()
-            && group.workers(self).all(|worker| is_well(worker))
+            && group.workers(self).all(|worker| is_healthy(worker))
     }
 }
 
 /// Returns whether the pod requires no action from the group controller.
-fn is_well(pod: &Pod) -> bool {
+fn is_healthy(pod: &Pod) -> bool {
     let has_label = |key| pod.meta.labels.get(key).is_some();
-    let is_marked = |key| pod.meta.annotations.get(key).is_some();
+    let has_annotation = |key| pod.meta.annotations.get(key).is_some();
     matches!(pod.phase, Phase::Pending | Phase::Running)
         && pod.restart.is_none()
         && !pod.meta.is_terminating()
         && !pod.is_gated()
         && !pod.meta.has_finalizer(BUDGET_FINALIZER)
-        && !is_marked(annotation::RESTART_BUDGET_EXHAUSTED)
+        && !has_annotation(annotation::RESTART_BUDGET_EXHAUSTED)
         && !pod.is_recreate_pending()
         && has_label(label::NAME)
         && has_label(label::WORKER_INDEX)
 }
 
 /// Returns whether a worker StatefulSet changed only in status fields that no controller reads.
-pub(super) fn is_mere_count(step: &Move<StatefulSet>) -> bool {
-    let (Some(old), Some(new)) = (&step.old, &step.new) else {
+pub(super) fn is_routine_status_update(delta: &Delta<StatefulSet>) -> bool {
+    let (Some(old), Some(new)) = (&delta.old, &delta.new) else {
         return false;
     };
-    let read = |set: &StatefulSet| {
-        let meta = &set.meta;
-        let is_ending = meta.is_terminating();
+    let read = |sts: &StatefulSet| {
+        let meta = &sts.meta;
+        let is_terminating = meta.is_terminating();
         (
-            set.metadata_hash,
+            sts.metadata_hash,
             meta.generation,
-            is_ending,
-            set.is_ready(),
-            set.has_one_revision(),
+            is_terminating,
+            sts.is_ready(),
+            sts.has_one_revision(),
         )
     };
-    let is_of_group = new.meta.owner.as_ref().is_some_and(|of| of.kind == "Pod");
-    is_of_group && read(old) == read(new)
+    let is_worker_sts = new
+        .meta
+        .controller_ref
+        .as_ref()
+        .is_some_and(|actual| actual.kind == "Pod");
+    is_worker_sts && read(old) == read(new)
 }

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::change::Move;
-use super::{Cache, Wakes};
+use super::change::Delta;
+use super::{Cache, Triggers};
 use crate::model::identity::parse_ordinal;
 use crate::model::{Kind, ObjectKey, Pod, StatefulSet, Uid};
 
@@ -36,7 +36,7 @@ impl Cache {
 
     /// Updates the index. Triggers the group and its LeaderWorkerSet when the last worker becomes
     /// ready or the first one becomes unready.
-    pub(super) fn index_ready_worker(&mut self, delta: &Move<Pod>, triggers: &mut Wakes) {
+    pub(super) fn index_ready_worker(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         let old = delta.old.as_deref().and_then(index_entry);
         let new = delta.new.as_deref().and_then(index_entry);
         if old == new {
@@ -60,11 +60,11 @@ impl Cache {
         }
     }
 
-    fn trigger_if_all_ready(&self, (_, key): &StatefulSetId, triggers: &mut Wakes) {
+    fn trigger_if_all_ready(&self, (_, key): &StatefulSetId, triggers: &mut Triggers) {
         if let Some(sts) = self.stateful_set(key)
             && self.count_ready_workers(sts) == sts.replicas
         {
-            triggers.sets.extend(sts.meta.set_key());
+            triggers.lws.extend(sts.meta.lws_key());
             triggers.groups.extend(leader_key(sts));
         }
     }
@@ -80,7 +80,7 @@ impl Cache {
 }
 
 fn leader_key(sts: &StatefulSet) -> Option<ObjectKey> {
-    let owner = sts.meta.owner.as_ref()?;
+    let owner = sts.meta.controller_ref.as_ref()?;
     (owner.kind == Kind::Pod.name()).then(|| sts.key().sibling(&owner.name))
 }
 
@@ -89,7 +89,7 @@ fn index_entry(pod: &Pod) -> Option<(StatefulSetId, u32)> {
     if pod.is_leader() || !pod.is_running_and_ready() {
         return None;
     }
-    let owner = pod.meta.owner.as_ref()?;
+    let owner = pod.meta.controller_ref.as_ref()?;
     let (_, ordinal) = parse_ordinal(&pod.key().name)?;
     let is_member = ordinal > 0 && *pod.key().name == format!("{}-{ordinal}", owner.name);
     is_member.then(|| ((owner.uid.clone(), pod.key().sibling(&owner.name)), ordinal))

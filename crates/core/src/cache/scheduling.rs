@@ -8,17 +8,17 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use super::change::{Change, Move, Object, Objects, moves};
+use super::change::{Change, Delta, Object, Objects, deltas};
 use super::index::Index;
-use super::triggers::Wakes;
-use super::{Cache, file, replace};
+use super::triggers::Triggers;
+use super::{Cache, replace, update_index};
 use crate::model::{
-    Environment, Kind, Meta, ObjectKey, Pod, PodGroup, Uid, VolcanoGroup, Workload,
+    Capabilities, Kind, Meta, ObjectKey, Pod, PodGroup, Uid, VolcanoGroup, Workload,
 };
 
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(super) struct Gangs {
-    environment: Environment,
+    capabilities: Capabilities,
     workloads: Objects<Workload>,
     /// Workloads by the UID of their controller.
     workloads_by: Index<Uid>,
@@ -31,7 +31,7 @@ pub(super) struct Gangs {
 pub struct PodGroups<T> {
     objects: Objects<T>,
     /// PodGroups by LeaderWorkerSet name label.
-    of_set: Index<ObjectKey>,
+    by_lws: Index<ObjectKey>,
     /// Pods by the PodGroup that they reference.
     members: Index<ObjectKey>,
     /// The UID of each unneeded PodGroup, and the time at which it became unneeded.
@@ -42,7 +42,7 @@ impl<T> Default for PodGroups<T> {
     fn default() -> Self {
         Self {
             objects: Objects::default(),
-            of_set: Index::default(),
+            by_lws: Index::default(),
             members: Index::default(),
             unneeded: BTreeMap::default(),
         }
@@ -56,23 +56,26 @@ impl<T> PodGroups<T> {
     }
 
     /// Returns the PodGroups labeled with the name of a LeaderWorkerSet.
-    pub fn of<'a>(&'a self, set: &ObjectKey) -> impl Iterator<Item = &'a Arc<T>> + use<'a, T> {
-        self.of_set.at(set).filter_map(|key| self.get(key))
+    pub fn for_lws<'a>(
+        &'a self,
+        lws_key: &ObjectKey,
+    ) -> impl Iterator<Item = &'a Arc<T>> + use<'a, T> {
+        self.by_lws.get(lws_key).filter_map(|key| self.get(key))
     }
 
     /// Returns whether any pod references the PodGroup.
-    pub fn is_named(&self, pod_group: &ObjectKey) -> bool {
-        self.members.at(pod_group).next().is_some()
+    pub fn is_referenced(&self, pod_group: &ObjectKey) -> bool {
+        self.members.get(pod_group).next().is_some()
     }
 
     /// Returns the time since which the PodGroup has been continuously unneeded.
     pub fn unneeded_since(&self, pod_group: &ObjectKey, uid: &Uid) -> Option<Timestamp> {
-        let (of, since) = self.unneeded.get(pod_group)?;
-        (of == uid).then_some(*since)
+        let (actual, since) = self.unneeded.get(pod_group)?;
+        (actual == uid).then_some(*since)
     }
 
-    fn note_member(&mut self, step: &Move<Pod>, named: fn(&Pod) -> &str) {
-        for (pod, edit) in step.edits() {
+    fn index_member(&mut self, delta: &Delta<Pod>, named: fn(&Pod) -> &str) {
+        for (pod, edit) in delta.edits() {
             let name = named(pod);
             if name.is_empty() {
                 continue;
@@ -85,21 +88,21 @@ impl<T> PodGroups<T> {
 }
 
 impl Gangs {
-    pub(super) fn note_member(&mut self, step: &Move<Pod>) {
-        self.native.note_member(step, |pod| &pod.scheduling_group);
-        self.volcano.note_member(step, Pod::volcano_group);
+    pub(super) fn index_member(&mut self, delta: &Delta<Pod>) {
+        self.native.index_member(delta, |pod| &pod.scheduling_group);
+        self.volcano.index_member(delta, Pod::volcano_group);
     }
 }
 
 impl Cache {
     /// Returns the gang scheduling configuration and the kinds that the API server serves.
-    pub fn environment(&self) -> Environment {
-        self.gangs.environment
+    pub fn capabilities(&self) -> Capabilities {
+        self.gangs.capabilities
     }
 
     /// Replaces the capabilities. This enqueues nothing.
-    pub fn set_environment(&mut self, environment: Environment) {
-        self.gangs.environment = environment;
+    pub fn set_capabilities(&mut self, capabilities: Capabilities) {
+        self.gangs.capabilities = capabilities;
     }
 
     /// Returns a Workload.
@@ -112,7 +115,7 @@ impl Cache {
         &'a self,
         controller: &Uid,
     ) -> impl Iterator<Item = &'a Arc<Workload>> + use<'a> {
-        let keys = self.gangs.workloads_by.at(controller);
+        let keys = self.gangs.workloads_by.get(controller);
         keys.filter_map(|key| self.workload(key))
     }
 
@@ -129,64 +132,65 @@ impl Cache {
     /// Marks these PodGroups of a LeaderWorkerSet as unneeded, and its other PodGroups as needed.
     ///
     /// A start time in the future is reset, so that setting the clock back does not delay cleanup.
-    pub fn note_unneeded(&mut self, set: &ObjectKey, unneeded: &[Uid], now: Timestamp) {
-        note_unneeded(&mut self.gangs.native, set, unneeded, now);
-        note_unneeded(&mut self.gangs.volcano, set, unneeded, now);
+    pub fn mark_unneeded(&mut self, lws_key: &ObjectKey, unneeded: &[Uid], now: Timestamp) {
+        mark_unneeded(&mut self.gangs.native, lws_key, unneeded, now);
+        mark_unneeded(&mut self.gangs.volcano, lws_key, unneeded, now);
     }
 
     /// Applies a change of Workloads.
-    pub fn apply_workloads(&mut self, change: Change<Workload>) -> Wakes {
-        self.note_newest(Kind::Workload, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.gangs.workloads, change) {
-            replace(&mut self.gangs.workloads, &step);
-            for (Workload { meta, .. }, edit) in step.edits() {
-                if let Some(owner) = &meta.owner {
+    pub fn apply_workloads(&mut self, change: Change<Workload>) -> Triggers {
+        self.record_latest_version(Kind::Workload, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.gangs.workloads, change) {
+            replace(&mut self.gangs.workloads, &delta);
+            for (Workload { meta, .. }, edit) in delta.edits() {
+                if let Some(owner) = &meta.controller_ref {
                     self.gangs.workloads_by.edit(edit, &owner.uid, &meta.key);
                 }
             }
-            self.index_orphan(Kind::Workload, &step, &mut wakes);
-            self.wake_by_workload(&step, &mut wakes);
+            self.index_orphan(Kind::Workload, &delta, &mut triggers);
+            self.trigger_for_workload(&delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of `scheduling.k8s.io` PodGroups.
-    pub fn apply_pod_groups(&mut self, change: Change<PodGroup>) -> Wakes {
-        self.note_newest(Kind::PodGroup, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.gangs.native.objects, change) {
-            keep(&mut self.gangs.native, &step);
-            self.wake_by_pod_group(&step, &mut wakes);
+    pub fn apply_pod_groups(&mut self, change: Change<PodGroup>) -> Triggers {
+        self.record_latest_version(Kind::PodGroup, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.gangs.native.objects, change) {
+            store(&mut self.gangs.native, &delta);
+            self.trigger_for_pod_group(&delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 
     /// Applies a change of Volcano PodGroups.
-    pub fn apply_volcano_groups(&mut self, change: Change<VolcanoGroup>) -> Wakes {
-        self.note_newest(Kind::VolcanoPodGroup, &change);
-        let mut wakes = Wakes::default();
-        for step in moves(&self.gangs.volcano.objects, change) {
-            keep(&mut self.gangs.volcano, &step);
-            self.wake_by_pod_group(&step, &mut wakes);
+    pub fn apply_volcano_groups(&mut self, change: Change<VolcanoGroup>) -> Triggers {
+        self.record_latest_version(Kind::VolcanoPodGroup, &change);
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.gangs.volcano.objects, change) {
+            store(&mut self.gangs.volcano, &delta);
+            self.trigger_for_pod_group(&delta, &mut triggers);
         }
-        wakes
+        triggers
     }
 }
 
-fn note_unneeded<T: Object>(
+fn mark_unneeded<T: Object>(
     groups: &mut PodGroups<T>,
-    set: &ObjectKey,
+    lws_key: &ObjectKey,
     unneeded: &[Uid],
     now: Timestamp,
 ) {
-    for key in groups.of_set.at(set) {
+    for key in groups.by_lws.get(lws_key) {
         let uid = groups.objects.get(key).map(|group| &group.meta().uid);
         match uid.filter(|uid| unneeded.contains(uid)) {
-            Some(uid) if groups.members.at(key).next().is_none() => {
+            Some(uid) if groups.members.get(key).next().is_none() => {
                 let known = groups.unneeded.get(key);
-                let holds = known.is_some_and(|(of, since)| of == uid && *since <= now);
-                if !holds {
+                let is_current =
+                    known.is_some_and(|(actual, since)| actual == uid && *since <= now);
+                if !is_current {
                     groups.unneeded.insert(key.clone(), (uid.clone(), now));
                 }
             }
@@ -197,10 +201,10 @@ fn note_unneeded<T: Object>(
     }
 }
 
-fn keep<T: Object>(groups: &mut PodGroups<T>, step: &Move<T>) {
-    replace(&mut groups.objects, step);
-    file(&mut groups.of_set, step, Meta::set_key);
-    if let (Some(old), None) = (&step.old, &step.new) {
+fn store<T: Object>(groups: &mut PodGroups<T>, delta: &Delta<T>) {
+    replace(&mut groups.objects, delta);
+    update_index(&mut groups.by_lws, delta, Meta::lws_key);
+    if let (Some(old), None) = (&delta.old, &delta.new) {
         groups.unneeded.remove(&old.meta().key);
     }
 }

@@ -44,7 +44,7 @@ fn metadata(name: &str, uid: &str) -> Value {
         "labels": {label::NAME: "x"}, "annotations": {}})
 }
 
-fn set(edits: &[Edit<'_>]) -> Lws {
+fn lws(edits: &[Edit<'_>]) -> Lws {
     let spec = json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": []}}}});
     let object = json!({"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
         "metadata": metadata("x", "x-uid"), "spec": spec});
@@ -69,8 +69,8 @@ fn leader(index: &str, uid: &str, edits: &[Edit<'_>]) -> Pod {
 }
 
 /// Builds worker 1 of group `index`, controlled by the StatefulSet with the given UID.
-fn worker(index: &str, uid: &str, set: &str, edits: &[Edit<'_>]) -> Pod {
-    let owner = owner("StatefulSet", &format!("x-{index}"), set);
+fn worker(index: &str, uid: &str, sts: &str, edits: &[Edit<'_>]) -> Pod {
+    let owner = owner("StatefulSet", &format!("x-{index}"), sts);
     let mut all = vec![("/metadata/ownerReferences", owner)];
     all.extend_from_slice(edits);
     pod(&format!("x-{index}-1"), uid, "1", index, &all)
@@ -88,12 +88,12 @@ fn stateful_set(name: &str, uid: &str, owners: Value, edits: &[Edit<'_>]) -> Sta
 }
 
 /// Builds the worker StatefulSet of group `index`, controlled by the pod with UID `leader`.
-fn worker_set(index: &str, uid: &str, leader: &str) -> StatefulSet {
+fn worker_sts(index: &str, uid: &str, leader: &str) -> StatefulSet {
     let name = format!("x-{index}");
     stateful_set(&name, uid, owner("Pod", &name, leader), &[])
 }
 
-fn leader_set(edits: &[Edit<'_>]) -> StatefulSet {
+fn leader_sts(edits: &[Edit<'_>]) -> StatefulSet {
     stateful_set(
         "x",
         "leader-set",
@@ -155,10 +155,10 @@ fn labelled(key: &'static str, value: &str) -> Edit<'static> {
 /// Builds a cache with the leader and one worker of group 0, and their StatefulSets.
 fn one_group() -> Cache {
     let mut cache = Cache::default();
-    cache.apply_sets(Change::Applied(set(&[])));
+    cache.apply_leader_worker_sets(Change::Applied(lws(&[])));
     cache.apply_stateful_sets(Change::relisted(vec![
-        leader_set(&[]),
-        worker_set("0", "s0", "l0"),
+        leader_sts(&[]),
+        worker_sts("0", "s0", "l0"),
     ]));
     cache.apply_pods(Change::relisted(vec![
         leader("0", "l0", &[]),

@@ -16,27 +16,27 @@ use std::sync::Arc;
 use lws_api::names::{DS_GROUP, GROUP, annotation, ds_label, label};
 
 use super::Cache;
-use super::change::{Move, Object};
+use super::change::{Delta, Object};
 use super::pods::{group_of, is_gated};
-use super::predicates::is_mere_count;
+use super::predicates::is_routine_status_update;
 use crate::model::{
-    Deployment, Ds, Lws, Meta, Node, ObjectKey, Owner, Pod, ReplicaSet, SchedulerProvider, Service,
-    StatefulSet, Workload,
+    ControllerRef, Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, SchedulerProvider,
+    Service, StatefulSet, Workload,
 };
 
 /// The keys to enqueue.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct Wakes {
+pub struct Triggers {
     /// LeaderWorkerSets.
-    pub sets: BTreeSet<ObjectKey>,
+    pub lws: BTreeSet<ObjectKey>,
     /// Groups, by leader pod.
     pub groups: BTreeSet<ObjectKey>,
     /// The LeaderWorkerSets whose generation changed, which resets their retry backoff.
-    pub renewed: BTreeSet<ObjectKey>,
+    pub lws_spec_changed: BTreeSet<ObjectKey>,
     /// DisaggregatedSets.
-    pub disaggregated_sets: BTreeSet<ObjectKey>,
+    pub ds: BTreeSet<ObjectKey>,
     /// The DisaggregatedSets whose generation changed, which resets their retry backoff.
-    pub renewed_disaggregated_sets: BTreeSet<ObjectKey>,
+    pub ds_spec_changed: BTreeSet<ObjectKey>,
 }
 
 /// LeaderWorkerSets whose retained or gated groups a batch of pod changes affects. Enqueuing those
@@ -49,41 +49,41 @@ pub(super) struct WaitingGroups {
     changed: BTreeSet<ObjectKey>,
 }
 
-impl Wakes {
+impl Triggers {
     /// Returns whether there is no key to enqueue.
     pub fn is_empty(&self) -> bool {
-        self.sets.is_empty() && self.groups.is_empty() && self.disaggregated_sets.is_empty()
+        self.lws.is_empty() && self.groups.is_empty() && self.ds.is_empty()
     }
 
     fn groups<'a>(&mut self, groups: impl Iterator<Item = &'a ObjectKey>) {
         self.groups.extend(groups.cloned());
     }
 
-    pub(super) fn by_disaggregated_set(&mut self, step: &Move<Ds>) {
-        let Some(set) = step.versions().next().map(|object| object.key().clone()) else {
+    pub(super) fn add_for_ds(&mut self, delta: &Delta<Ds>) {
+        let Some(ds_key) = delta.versions().next().map(|object| object.key().clone()) else {
             return;
         };
         let generation = |ds: &Option<Arc<Ds>>| ds.as_ref().map(|ds| ds.meta.generation);
-        if generation(&step.old) != generation(&step.new) {
-            self.renewed_disaggregated_sets.insert(set.clone());
+        if generation(&delta.old) != generation(&delta.new) {
+            self.ds_spec_changed.insert(ds_key.clone());
         }
-        self.disaggregated_sets.insert(set);
+        self.ds.insert(ds_key);
     }
 
     /// Triggers the DisaggregatedSet that controls a LeaderWorkerSet or scaler, and the one in its
     /// name label, which may be waiting for a foreign object to release a name.
-    pub(super) fn by_part<T: Object>(&mut self, step: &Move<T>) {
-        for version in step.versions() {
+    pub(super) fn add_for_ds_child<T: Object>(&mut self, delta: &Delta<T>) {
+        for version in delta.versions() {
             let meta = version.meta();
-            self.disaggregated_sets.extend(meta.disaggregated_set_key());
-            self.disaggregated_sets.extend(controller(meta, |owner| {
-                owner.kind == "DisaggregatedSet" && is_of_group(owner, DS_GROUP)
+            self.ds.extend(meta.ds_key());
+            self.ds.extend(controller(meta, |owner| {
+                owner.kind == "DisaggregatedSet" && is_in_api_group(owner, DS_GROUP)
             }));
         }
     }
 
     /// Triggers a DisaggregatedSet if the readiness, schedulability or sub-role of a pod changed.
-    fn by_disaggregated_pod(&mut self, step: &Move<Pod>) {
+    fn add_for_ds_pod(&mut self, delta: &Delta<Pod>) {
         let view = |pod: &Option<Arc<Pod>>| {
             pod.as_ref().map(|pod| {
                 let label = pod.meta.label(ds_label::SUBROLE).to_owned();
@@ -96,11 +96,9 @@ impl Wakes {
                 )
             })
         };
-        if view(&step.old) != view(&step.new) {
-            let sets = step
-                .versions()
-                .filter_map(|pod| pod.meta.disaggregated_set_key());
-            self.disaggregated_sets.extend(sets);
+        if view(&delta.old) != view(&delta.new) {
+            let keys = delta.versions().filter_map(|pod| pod.meta.ds_key());
+            self.ds.extend(keys);
         }
     }
 }
@@ -108,160 +106,178 @@ impl Wakes {
 impl Cache {
     /// Triggers the LeaderWorkerSet, and its waiting groups if its spec or deletion state changed.
     /// A new one triggers all of its groups, which may have been reconciled before it was cached.
-    pub(super) fn wake_by_set(&self, step: &Move<Lws>, wakes: &mut Wakes) {
-        let Some(set) = step.versions().next().map(|object| object.key().clone()) else {
+    pub(super) fn trigger_for_lws(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
+        let Some(lws_key) = delta.versions().next().map(|object| object.key().clone()) else {
             return;
         };
-        let concerns_groups = match (&step.old, &step.new) {
+        let concerns_groups = match (&delta.old, &delta.new) {
             (Some(old), Some(new)) if old.unsupported == new.unsupported => {
                 old.meta.generation != new.meta.generation
                     || old.meta.is_terminating() != new.meta.is_terminating()
             }
             (_, Some(_)) => {
-                wakes.groups(self.pods.groups_of.at(&set));
+                triggers.groups(self.pods.groups_of.get(&lws_key));
                 true
             }
             (Some(_), None) | (None, None) => true,
         };
         if concerns_groups {
-            wakes.groups(self.pods.retained.at(&set));
-            wakes.groups(self.pods.pending.at(&set));
-            wakes.groups(self.pods.gated.at(&set));
+            triggers.groups(self.pods.retained.get(&lws_key));
+            triggers.groups(self.pods.pending.get(&lws_key));
+            triggers.groups(self.pods.gated.get(&lws_key));
         }
         let generation = |lws: &Option<Arc<Lws>>| lws.as_ref().map(|lws| lws.meta.generation);
-        if generation(&step.old) != generation(&step.new) {
-            wakes.renewed.insert(set.clone());
+        if generation(&delta.old) != generation(&delta.new) {
+            triggers.lws_spec_changed.insert(lws_key.clone());
         }
-        wakes.by_part(step);
-        wakes.sets.insert(set);
+        triggers.add_for_ds_child(delta);
+        triggers.lws.insert(lws_key);
     }
 
-    pub(super) fn wake_by_stateful_set(&self, step: &Move<StatefulSet>, wakes: &mut Wakes) {
-        if is_mere_count(step) {
+    pub(super) fn trigger_for_stateful_set(
+        &self,
+        delta: &Delta<StatefulSet>,
+        triggers: &mut Triggers,
+    ) {
+        if is_routine_status_update(delta) {
             return;
         }
-        for version in step.versions() {
+        for version in delta.versions() {
             let meta = &version.meta;
-            wakes.sets.extend(meta.set_key());
-            wakes.sets.extend(controlling_set(meta));
+            triggers.lws.extend(meta.lws_key());
+            triggers.lws.extend(controlling_lws(meta));
             // Without the name label, the StatefulSet does not belong to a group.
             if meta.labels.get(label::NAME).is_none() {
                 continue;
             }
-            wakes.groups.extend(controlling_pod(meta));
-            if let Some(set) = controlling_set(meta) {
-                wakes.groups(self.pods.retained.at(&set));
-                wakes.groups(self.pods.gated.at(&set));
+            triggers.groups.extend(controlling_pod(meta));
+            if let Some(lws_key) = controlling_lws(meta) {
+                triggers.groups(self.pods.retained.get(&lws_key));
+                triggers.groups(self.pods.gated.get(&lws_key));
             }
         }
         // A leader is managed only once its owner references lead to the LeaderWorkerSet.
-        let linked = linked(step.old.as_deref(), step.new.as_deref(), |object| {
+        let linked = with_new_controller(delta.old.as_deref(), delta.new.as_deref(), |object| {
             &object.meta
         });
-        if let Some(set) = linked.and_then(|new| controlling_set(&new.meta)) {
-            wakes.groups(self.pods.groups_of.at(&set));
+        if let Some(lws_key) = linked.and_then(|new| controlling_lws(&new.meta)) {
+            triggers.groups(self.pods.groups_of.get(&lws_key));
         }
     }
 
     /// Skips gated groups, because the LeaderWorkerSet controller ungates Hash leaders.
-    pub(super) fn wake_by_deployment(&self, step: &Move<Deployment>, wakes: &mut Wakes) {
-        for version in step.versions() {
+    pub(super) fn trigger_for_deployment(
+        &self,
+        delta: &Delta<Deployment>,
+        triggers: &mut Triggers,
+    ) {
+        for version in delta.versions() {
             let meta = &version.meta;
-            wakes.sets.extend(meta.set_key());
-            wakes.sets.extend(controlling_set(meta));
-            if let Some(set) = controlling_set(meta) {
-                wakes.groups(self.pods.retained.at(&set));
+            triggers.lws.extend(meta.lws_key());
+            triggers.lws.extend(controlling_lws(meta));
+            if let Some(lws_key) = controlling_lws(meta) {
+                triggers.groups(self.pods.retained.get(&lws_key));
             }
         }
-        let linked = linked(step.old.as_deref(), step.new.as_deref(), |d| &d.meta);
-        if let Some(set) = linked.and_then(|new| controlling_set(&new.meta)) {
-            wakes.groups(self.pods.groups_of.at(&set));
+        let linked = with_new_controller(delta.old.as_deref(), delta.new.as_deref(), |d| &d.meta);
+        if let Some(lws_key) = linked.and_then(|new| controlling_lws(&new.meta)) {
+            triggers.groups(self.pods.groups_of.get(&lws_key));
         }
     }
 
     /// Triggers the Hash leaders whose chain of owner references a ReplicaSet completes.
-    pub(super) fn wake_by_replica_set(&self, deltas: &[Move<ReplicaSet>], wakes: &mut Wakes) {
+    pub(super) fn trigger_for_replica_set(
+        &self,
+        deltas: &[Delta<ReplicaSet>],
+        triggers: &mut Triggers,
+    ) {
         let mut terminating = BTreeSet::new();
         let mut owners: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for delta in deltas {
             let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
             let deleted = new.filter(|new| new.meta.is_terminating());
-            terminating.extend(deleted.and_then(|new| new.meta.set_key()));
-            if let Some(new) = linked(old, new, |object| &object.meta)
-                && let Some(lws) = new.meta.set_key()
+            terminating.extend(deleted.and_then(|new| new.meta.lws_key()));
+            if let Some(new) = with_new_controller(old, new, |object| &object.meta)
+                && let Some(lws) = new.meta.lws_key()
             {
                 owners.entry(lws).or_default().insert(&new.meta.uid);
             }
         }
         for lws in terminating {
-            wakes.groups(self.pods.retained.at(&lws));
+            triggers.groups(self.pods.retained.get(&lws));
         }
         for (lws, uids) in owners {
-            wakes.groups(self.pods.leaders.at(&lws).filter(|key| {
-                let owner = self.pod(key).and_then(|leader| leader.meta.owner.as_ref());
+            triggers.groups(self.pods.leaders.get(&lws).filter(|key| {
+                let owner = self
+                    .pod(key)
+                    .and_then(|leader| leader.meta.controller_ref.as_ref());
                 owner.is_some_and(|owner| uids.contains(&owner.uid))
             }));
-            wakes.sets.insert(lws);
+            triggers.lws.insert(lws);
         }
     }
 
     /// Triggers the controller of the Service. A Hash leader stays gated until its Service exists,
     /// so the LeaderWorkerSet that ungates it is triggered too.
-    pub(super) fn wake_by_service(&self, step: &Move<Service>, wakes: &mut Wakes) {
-        for version in step.versions() {
-            wakes.sets.extend(controlling_set(&version.meta));
+    pub(super) fn trigger_for_service(&self, delta: &Delta<Service>, triggers: &mut Triggers) {
+        for version in delta.versions() {
+            triggers.lws.extend(controlling_lws(&version.meta));
             let group = controlling_pod(&version.meta);
             let leader = group.as_ref().and_then(|group| self.pod(group));
             let waiting = leader.filter(|leader| is_gated(leader) && leader.is_hash());
-            wakes
-                .sets
-                .extend(waiting.and_then(|leader| leader.meta.set_key()));
-            wakes.groups.extend(group);
+            triggers
+                .lws
+                .extend(waiting.and_then(|leader| leader.meta.lws_key()));
+            triggers.groups.extend(group);
         }
     }
 
-    pub(super) fn wake_by_pod(
+    pub(super) fn trigger_for_pod(
         &self,
-        step: &Move<Pod>,
-        wakes: &mut Wakes,
+        delta: &Delta<Pod>,
+        triggers: &mut Triggers,
         waiting: &mut WaitingGroups,
     ) {
-        let (old, new) = (step.old.as_deref(), step.new.as_deref());
+        let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
         // The predicate scans the group, so a batch evaluates it only once for each group.
         let is_repeated = new.is_some_and(|pod| !waiting.changed.insert(group_of(pod)));
-        if is_repeated || !self.is_mere_progress(step) {
-            wakes
+        if is_repeated || !self.is_routine_update(delta) {
+            triggers
                 .groups
-                .extend(step.versions().map(|pod| group_of(pod)));
+                .extend(delta.versions().map(|pod| group_of(pod)));
         }
-        let is_news = old.and_then(set_view) != new.and_then(set_view);
-        if is_news || (new.is_none() && old.is_some_and(|pod| self.is_in_gang(pod))) {
-            wakes
-                .sets
-                .extend(step.versions().filter_map(|pod| pod.meta.set_key()));
+        let leader_changed = old.and_then(leader_view) != new.and_then(leader_view);
+        if leader_changed || (new.is_none() && old.is_some_and(|pod| self.is_in_gang(pod))) {
+            triggers
+                .lws
+                .extend(delta.versions().filter_map(|pod| pod.meta.lws_key()));
         }
-        wakes.by_disaggregated_pod(step);
+        triggers.add_for_ds_pod(delta);
         // Whether a retained Hash group is surplus depends on the other leaders.
-        for pod in step.versions().filter(|pod| is_news && pod.is_hash()) {
-            waiting.retained.extend(pod.meta.set_key());
+        for pod in delta
+            .versions()
+            .filter(|pod| leader_changed && pod.is_hash())
+        {
+            waiting.retained.extend(pod.meta.lws_key());
         }
-        let left = old.and_then(|pod| pod.meta.set_key());
-        let joined = new.and_then(|pod| pod.meta.set_key());
+        let left = old.and_then(|pod| pod.meta.lws_key());
+        let joined = new.and_then(|pod| pod.meta.lws_key());
         // Only Hash leaders compete with each other for admission.
-        let gate_came = old.is_none() && new.is_some_and(|pod| is_gated(pod) && pod.is_hash());
+        let gated_leader_added =
+            old.is_none() && new.is_some_and(|pod| is_gated(pod) && pod.is_hash());
         waiting
             .gated
-            .extend(left.filter(|set| Some(set) != joined.as_ref()));
-        waiting.gated.extend(joined.filter(|_| gate_came));
+            .extend(left.filter(|lws_key| Some(lws_key) != joined.as_ref()));
+        waiting.gated.extend(joined.filter(|_| gated_leader_added));
     }
 
     /// Enqueues the groups that wait for the pods that changed.
-    pub(super) fn wake_waiting(&self, waiting: WaitingGroups, wakes: &mut Wakes) {
-        for set in waiting.retained {
-            wakes.groups(self.pods.retained.at(&set));
+    pub(super) fn trigger_waiting(&self, waiting: WaitingGroups, triggers: &mut Triggers) {
+        for lws_key in waiting.retained {
+            triggers.groups(self.pods.retained.get(&lws_key));
         }
-        for set in waiting.gated {
-            self.wake_gated(set, wakes);
+        for lws_key in waiting.gated {
+            self.trigger_gated(lws_key, triggers);
         }
     }
 
@@ -270,27 +286,31 @@ impl Cache {
     fn is_in_gang(&self, pod: &Pod) -> bool {
         let mode = pod.meta.annotation(annotation::WORKLOAD_AWARE_SCHEDULING);
         let is_native = !pod.scheduling_group.is_empty() || !mode.is_empty();
-        let provider = self.environment().scheduler_provider;
+        let provider = self.capabilities().scheduler_provider;
         is_native
             || (provider == Some(SchedulerProvider::Volcano) && !pod.volcano_group().is_empty())
     }
 
     /// Triggers the gated groups, and the LeaderWorkerSet if it has Hash leaders to ungate.
-    fn wake_gated(&self, set: ObjectKey, wakes: &mut Wakes) {
-        wakes.groups(self.pods.gated.at(&set));
-        let mut gated = self.pods.gated.at(&set).filter_map(|key| self.pod(key));
+    fn trigger_gated(&self, lws_key: ObjectKey, triggers: &mut Triggers) {
+        triggers.groups(self.pods.gated.get(&lws_key));
+        let mut gated = self
+            .pods
+            .gated
+            .get(&lws_key)
+            .filter_map(|key| self.pod(key));
         if gated.any(|leader| leader.is_hash()) {
-            wakes.sets.insert(set);
+            triggers.lws.insert(lws_key);
         }
     }
 
     /// Triggers the LeaderWorkerSets and groups whose PodGroups may be built from the Workload.
-    pub(super) fn wake_by_workload(&self, step: &Move<Workload>, wakes: &mut Wakes) {
-        for version in step.versions() {
-            let set = controlling_set(&version.meta);
-            for set in set.iter().chain(self.delegated(&version.meta.key)) {
-                wakes.groups(self.pods.groups_of.at(set));
-                wakes.sets.insert(set.clone());
+    pub(super) fn trigger_for_workload(&self, delta: &Delta<Workload>, triggers: &mut Triggers) {
+        for version in delta.versions() {
+            let lws_key = controlling_lws(&version.meta);
+            for lws_key in lws_key.iter().chain(self.delegated(&version.meta.key)) {
+                triggers.groups(self.pods.groups_of.get(lws_key));
+                triggers.lws.insert(lws_key.clone());
             }
         }
     }
@@ -301,43 +321,47 @@ impl Cache {
         self.leader_worker_sets
             .range(key.sibling("")..)
             .take_while(move |(key, _)| key.namespace == namespace)
-            .filter(|(_, set)| {
-                let template = set.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
+            .filter(|(_, lws)| {
+                let template = lws.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
                 !template.is_empty()
             })
             .map(|(key, _)| key)
     }
 
-    pub(super) fn wake_by_pod_group<T: Object>(&self, step: &Move<T>, wakes: &mut Wakes) {
-        for version in step.versions() {
+    pub(super) fn trigger_for_pod_group<T: Object>(
+        &self,
+        delta: &Delta<T>,
+        triggers: &mut Triggers,
+    ) {
+        for version in delta.versions() {
             let meta = version.meta();
-            wakes.groups.extend(controlling_pod(meta));
-            let sets = meta.set_key().into_iter().chain(controlling_set(meta));
-            for set in sets {
-                let pods = self.pods_with_index(&set, meta.label(label::GROUP_INDEX));
+            triggers.groups.extend(controlling_pod(meta));
+            let keys = meta.lws_key().into_iter().chain(controlling_lws(meta));
+            for lws_key in keys {
+                let pods = self.pods_with_index(&lws_key, meta.label(label::GROUP_INDEX));
                 let leaders = pods.filter(|pod| pod.is_leader());
-                wakes
+                triggers
                     .groups
                     .extend(leaders.map(|leader| leader.key().clone()));
-                wakes.sets.insert(set);
+                triggers.lws.insert(lws_key);
             }
         }
     }
 
     /// Triggers the groups that wait for a topology label on their leader's node.
-    pub(super) fn wake_by_node(&self, step: &Move<Node>, wakes: &mut Wakes) {
-        let Some(new) = &step.new else {
+    pub(super) fn trigger_for_node(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
+        let Some(new) = &delta.new else {
             return;
         };
-        if step
+        if delta
             .old
             .as_ref()
             .is_some_and(|old| old.meta.labels == new.meta.labels)
         {
             return;
         }
-        let bound = self.pods.bound.at(&new.meta.key.name.as_ref().into());
-        wakes.groups(bound.filter(|group| self.waits_for_topology(group)));
+        let bound = self.pods.bound.get(&new.meta.key.name.as_ref().into());
+        triggers.groups(bound.filter(|group| self.waits_for_topology(group)));
     }
 
     /// Returns whether the group uses exclusive placement and has no worker StatefulSet yet.
@@ -345,7 +369,7 @@ impl Cache {
         let Some(leader) = self.pod(group) else {
             return false;
         };
-        let lws = leader.meta.set_key().and_then(|set| self.set(&set));
+        let lws = leader.meta.lws_key().and_then(|lws_key| self.lws(&lws_key));
         // The leader may be of an older revision than the LeaderWorkerSet.
         let is_exclusive = lws.is_some_and(|lws| lws.spec.group_topology().is_some())
             || !leader
@@ -369,10 +393,10 @@ impl Cache {
 /// Readiness also changes the status of the leader workload, but that event may arrive before the
 /// pod is updated in the cache.
 #[derive(PartialEq, Eq)]
-struct SetView<'a> {
-    set: Option<ObjectKey>,
+struct LeaderView<'a> {
+    lws_key: Option<ObjectKey>,
     uid: &'a str,
-    owner: Option<&'a Owner>,
+    owner: Option<&'a ControllerRef>,
     index: &'a str,
     revision: &'a str,
     size: &'a str,
@@ -384,11 +408,11 @@ struct SetView<'a> {
     scheduling_group: &'a str,
 }
 
-fn set_view(pod: &Pod) -> Option<SetView<'_>> {
-    pod.is_leader().then(|| SetView {
-        set: pod.meta.set_key(),
+fn leader_view(pod: &Pod) -> Option<LeaderView<'_>> {
+    pod.is_leader().then(|| LeaderView {
+        lws_key: pod.meta.lws_key(),
         uid: pod.meta.uid.as_str(),
-        owner: pod.meta.owner.as_ref(),
+        owner: pod.meta.controller_ref.as_ref(),
         index: pod.meta.label(label::GROUP_INDEX),
         revision: pod.meta.label(label::REVISION),
         size: pod.meta.annotation(annotation::SIZE),
@@ -402,21 +426,25 @@ fn set_view(pod: &Pod) -> Option<SetView<'_>> {
 }
 
 /// Returns the new version if the object was added or its controller changed.
-fn linked<'a, T>(old: Option<&T>, new: Option<&'a T>, meta: impl Fn(&T) -> &Meta) -> Option<&'a T> {
-    new.filter(|new| old.is_none_or(|old| meta(old).owner != meta(new).owner))
+fn with_new_controller<'a, T>(
+    old: Option<&T>,
+    new: Option<&'a T>,
+    meta: impl Fn(&T) -> &Meta,
+) -> Option<&'a T> {
+    new.filter(|new| old.is_none_or(|old| meta(old).controller_ref != meta(new).controller_ref))
 }
 
-fn controlling_set(meta: &Meta) -> Option<ObjectKey> {
+fn controlling_lws(meta: &Meta) -> Option<ObjectKey> {
     controller(meta, |owner| {
-        owner.kind == "LeaderWorkerSet" && is_of_group(owner, GROUP)
+        owner.kind == "LeaderWorkerSet" && is_in_api_group(owner, GROUP)
     })
 }
 
-fn is_of_group(owner: &Owner, group: &str) -> bool {
+fn is_in_api_group(owner: &ControllerRef, group: &str) -> bool {
     owner
         .api_version
         .split_once('/')
-        .is_some_and(|(of, _)| of == group)
+        .is_some_and(|(actual, _)| actual == group)
 }
 
 fn controlling_pod(meta: &Meta) -> Option<ObjectKey> {
@@ -425,7 +453,10 @@ fn controlling_pod(meta: &Meta) -> Option<ObjectKey> {
     })
 }
 
-fn controller(meta: &Meta, is_wanted: impl Fn(&Owner) -> bool) -> Option<ObjectKey> {
-    let owner = meta.owner.as_ref().filter(|owner| is_wanted(owner))?;
+fn controller(meta: &Meta, matches: impl Fn(&ControllerRef) -> bool) -> Option<ObjectKey> {
+    let owner = meta
+        .controller_ref
+        .as_ref()
+        .filter(|owner| matches(owner))?;
     Some(meta.key.sibling(&owner.name))
 }

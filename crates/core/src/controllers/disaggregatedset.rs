@@ -1,7 +1,7 @@
 //! The DisaggregatedSet controller.
 //!
 //! It manages one *child* LeaderWorkerSet per slice, revision and role. [`observe`] takes a
-//! snapshot of the cache, [`plan()`] decides the writes, and [`report`] derives the status from
+//! snapshot of the cache, [`plan()`] decides the writes, and [`plan_status`] derives the status from
 //! their outcome. See `docs/design/disaggregatedset.md`.
 
 pub mod children;
@@ -20,10 +20,10 @@ mod status_builder;
 pub mod sub_roles;
 pub mod targets;
 
-pub use plan::{SetPlan, plan};
+pub use plan::{DsPlan, plan};
 pub use snapshot::{Snapshot, observe};
 pub(crate) use snapshot::{capture, resolve_target};
-pub use status::report;
+pub use status::plan_status;
 
 #[cfg(test)]
 pub(crate) mod tests;

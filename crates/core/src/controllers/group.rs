@@ -32,13 +32,13 @@ use std::time::Duration;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 
-pub use self::backoff::backoff_left;
+pub use self::backoff::remaining_backoff;
 pub use self::plan::{GroupPlan, plan};
 pub use self::snapshot::{GroupSnapshot, observe};
 use crate::model::membership::is_group_name;
 use crate::model::{Lws, Pod};
-use crate::plan::events::{Action, Notice};
-use crate::plan::ownership::Expected;
+use crate::plan::events::{Action, Event};
+use crate::plan::ownership::ExpectedController;
 use crate::plan::{Plan, PlanError};
 use crate::resources::group_size;
 
@@ -75,8 +75,8 @@ impl Group<'_> {
     }
 
     /// Returns the controller that the group's Service and worker StatefulSet must have.
-    fn controller(&self) -> Expected {
-        Expected {
+    fn controller(&self) -> ExpectedController {
+        ExpectedController {
             kind: "Pod",
             name: self.leader.key().name.to_string(),
             uid: self.leader.meta.uid.clone(),
@@ -88,7 +88,7 @@ impl Group<'_> {
         if is_group_name(name, &self.leader.meta) {
             return ControlFlow::Continue(());
         }
-        plan.notices.push(self.failed_create(format!(
+        plan.events.push(self.failed_create(format!(
             "The {field} {name:?} of leader pod {} is not the name of its group",
             self.leader.key().name
         )));
@@ -96,20 +96,23 @@ impl Group<'_> {
     }
 
     /// Builds a `FailedCreate` event on the LeaderWorkerSet.
-    fn failed_create(&self, note: impl Into<String>) -> Notice {
-        Notice::warning(self.lws.as_ref(), "FailedCreate", Action::Create, note)
+    fn failed_create(&self, note: impl Into<String>) -> Event {
+        Event::warning(self.lws.as_ref(), "FailedCreate", Action::Create, note)
             .related(self.leader.as_ref())
     }
 }
 
 /// Requests another reconcile after at most `delay`.
-fn wake(plan: &mut Plan, delay: Duration) {
-    plan.wake_after = Some(plan.wake_after.map_or(delay, |earlier| earlier.min(delay)));
+fn requeue(plan: &mut Plan, delay: Duration) {
+    plan.requeue_after = Some(
+        plan.requeue_after
+            .map_or(delay, |earlier| earlier.min(delay)),
+    );
 }
 
 /// Builds the error for a name that a foreign object holds. It is retried at a fixed interval,
 /// because the deletion of that object may not trigger a reconcile.
-fn foreign(message: String) -> PlanError {
+fn name_conflict(message: String) -> PlanError {
     PlanError {
         message,
         retry_after: Some(Duration::from_secs(30)),

@@ -1,7 +1,7 @@
 //! The LeaderWorkerSet (LWS) controller.
 //!
 //! A reconcile has three pure stages: [`observe`] takes a snapshot from the cache, [`plan()`]
-//! returns the writes, and [`report`] derives the status and cleanup from their outcome.
+//! returns the writes, and [`plan_status`] derives the status and cleanup from their outcome.
 //!
 //! The controller manages revisions, the shared Service and the *leader workload*: a StatefulSet
 //! with Ordinal identity (`ordinal`, `rollout`), or a Deployment with Hash identity (`hash`). The
@@ -27,9 +27,9 @@ mod template_check;
 
 pub use health::{CreateFailure, incomplete_owners};
 pub use leader_workload::Applied;
-pub use plan::{SetPlan, plan};
+pub use plan::{LwsPlan, plan};
 pub use snapshot::{Snapshot, observe};
-pub use status::{Report, report};
+pub use status::{StatusPlan, plan_status};
 
 #[cfg(test)]
 pub(crate) mod tests;

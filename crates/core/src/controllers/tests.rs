@@ -8,7 +8,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::controllers::disaggregatedset::tests::fixture as ds;
-use crate::controllers::leaderworkerset::tests::fixture::{bare, demo_with, pass, settled};
+use crate::controllers::leaderworkerset::tests::fixture::{
+    converged, demo_with, reconcile, without_children,
+};
 use crate::model::unsupported::Unsupported;
 
 fn find<S: DeserializeOwned + Serialize>(spec: &Value) -> Unsupported {
@@ -30,14 +32,14 @@ fn lists_only_what_decoding_drops() {
 
 #[test]
 fn reports_once_and_clears_the_condition() {
-    let (set, mut conditions) = (demo_with(json!({})), Vec::new());
+    let (object, mut conditions) = (demo_with(json!({})), Vec::new());
     let found = find::<LeaderWorkerSetSpec>(&json!({"future": 1}));
     for (found, expected) in [
         (&found, (true, 1)),
         (&found, (false, 1)),
-        (&set.unsupported, (false, 0)),
+        (&object.unsupported, (false, 0)),
     ] {
-        let event = found.report(&set, 1, &mut conditions, Timestamp::UNIX_EPOCH);
+        let event = found.report(&object, 1, &mut conditions, Timestamp::UNIX_EPOCH);
         assert_eq!((event.is_some(), conditions.len()), expected);
     }
 }
@@ -55,14 +57,16 @@ fn lws_scales_but_rolls_only_if_its_template_is_supported() {
             false,
         ),
     ] {
-        let mut set =
+        let mut object =
             demo_with(json!({"spec": {"replicas": 3, "leaderWorkerTemplate": {"size": 9}}}));
-        set.unsupported = find::<LeaderWorkerSetSpec>(&spec);
-        let writes = pass(&bare(set.clone())).writes().join(",");
+        object.unsupported = find::<LeaderWorkerSetSpec>(&spec);
+        let writes = reconcile(&without_children(object.clone()))
+            .writes()
+            .join(",");
         assert_eq!(writes.contains("StatefulSet"), rolls, "{spec}");
-        let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
-        snapshot.lws = set.into();
-        let written = pass(&snapshot).body("StatefulSet")["spec"].take();
+        let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+        snapshot.lws = object.into();
+        let written = reconcile(&snapshot).body("StatefulSet")["spec"].take();
         let size =
             &written["template"]["metadata"]["annotations"][lws_api::names::annotation::SIZE];
         assert_eq!(size == "9", rolls, "{spec}");
@@ -75,7 +79,7 @@ fn undecodable_spec_changes_only_the_status() {
     let undecodable = Unsupported::undecodable("spec.replicas: too large");
     let mut lws = demo_with(json!({}));
     lws.unsupported = undecodable.clone();
-    let steps = pass(&bare(lws.clone())).plan.plan.steps;
+    let steps = reconcile(&without_children(lws.clone())).plan.plan.steps;
     assert_eq!(steps.len(), 1);
     assert!(steps[0].on_success[0].note.ends_with("too large"));
     let mut conditions = Vec::new();
@@ -86,14 +90,14 @@ fn undecodable_spec_changes_only_the_status() {
         Timestamp::UNIX_EPOCH,
     );
     lws.status.conditions = conditions;
-    assert!(pass(&bare(lws)).writes().is_empty());
+    assert!(reconcile(&without_children(lws)).writes().is_empty());
 
-    let mut set = ds::nginx(json!({}), json!({}));
-    let mut child = ds::built_child(&set, 0, "907fa611", "prefill");
+    let mut object = ds::nginx(json!({}), json!({}));
+    let mut child = ds::built_child(&object, 0, "907fa611", "prefill");
     std::sync::Arc::make_mut(&mut child.lws).unsupported = undecodable.clone();
-    let with_bad_child = ds::snapshot(set.clone(), vec![child]);
-    set.unsupported = undecodable;
-    for snapshot in [with_bad_child, ds::snapshot(set, Vec::new())] {
+    let with_bad_child = ds::snapshot(object.clone(), vec![child]);
+    object.unsupported = undecodable;
+    for snapshot in [with_bad_child, ds::snapshot(object, Vec::new())] {
         let planned = crate::controllers::disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH);
         assert_eq!(planned.plan.steps, []);
     }
@@ -106,12 +110,13 @@ fn disaggregated_set_acts_only_on_what_it_understands() {
         (json!({"spec": {"groupIdentity": "Future"}}), false, true),
         (json!({"scaling": {"mode": "Future"}}), false, false),
     ] {
-        let mut set = ds::nginx(json!({}), json!({}));
-        let children = ["prefill", "decode"].map(|role| ds::built_child(&set, 0, "907fa611", role));
-        set.spec.roles[0].spec.as_mut().unwrap().replicas = Some(7);
-        set.unsupported = find::<DisaggregatedSetSpec>(&json!({"roles": [role]}));
+        let mut object = ds::nginx(json!({}), json!({}));
+        let children =
+            ["prefill", "decode"].map(|role| ds::built_child(&object, 0, "907fa611", role));
+        object.spec.roles[0].spec.as_mut().unwrap().replicas = Some(7);
+        object.unsupported = find::<DisaggregatedSetSpec>(&json!({"roles": [role]}));
         let writes = [Vec::new(), children.to_vec()].map(|children| {
-            let snapshot = ds::snapshot(set.clone(), children);
+            let snapshot = ds::snapshot(object.clone(), children);
             !crate::controllers::disaggregatedset::plan(&snapshot, Timestamp::UNIX_EPOCH)
                 .plan
                 .steps

@@ -2,7 +2,7 @@
 
 /// The manager settings and served APIs that admission and the controllers depend on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Environment {
+pub struct Capabilities {
     /// Feature gate `WorkloadAwareScheduling`.
     pub workload_aware_scheduling: bool,
     /// The configured gang scheduler, if any.

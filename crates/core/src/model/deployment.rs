@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::workload_fields::{leader_template, match_labels, template_annotations};
-use super::{Meta, ObjectKey, Pairs, wire};
+use super::{CompactMap, Meta, ObjectKey, wire};
 
 /// The cached fields of a Deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,13 +16,13 @@ pub struct Deployment {
     /// is.
     pub metadata_hash: u64,
     /// Whether `managedFields` still records the controller's create as an `Update` operation.
-    pub is_unclaimed: bool,
+    pub needs_managed_fields_upgrade: bool,
     /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
     /// `spec.selector.matchLabels`, or `None` if the selector has expressions.
-    pub selector: Option<Pairs>,
+    pub selector: Option<CompactMap>,
     /// The pod template annotations that the controllers read.
-    pub template_annotations: Pairs,
+    pub template_annotations: CompactMap,
     /// The pod template, if this is a leader workload.
     pub leader_template: Option<Arc<Value>>,
     /// `spec.strategy`.
@@ -58,7 +58,7 @@ impl From<wire::Deployment> for Deployment {
         let wire::Metadata {
             meta,
             hash,
-            is_unclaimed,
+            needs_managed_fields_upgrade: needs_managed_fields_upgrade,
             ..
         } = deployment.metadata;
         let template = spec.template.as_ref();
@@ -67,7 +67,7 @@ impl From<wire::Deployment> for Deployment {
             template_annotations: template_annotations(template),
             meta,
             metadata_hash: hash,
-            is_unclaimed,
+            needs_managed_fields_upgrade,
             replicas: spec.replicas.unwrap_or(1),
             strategy: spec.strategy.unwrap_or_default(),
             selector: match_labels(spec.selector),
@@ -100,11 +100,11 @@ impl ReplicaSet {
 }
 
 impl From<wire::ReplicaSet> for ReplicaSet {
-    fn from(set: wire::ReplicaSet) -> Self {
-        let status = set.status.unwrap_or_default();
+    fn from(replica_set: wire::ReplicaSet) -> Self {
+        let status = replica_set.status.unwrap_or_default();
         Self {
-            meta: set.metadata.meta,
-            replicas: set.spec.and_then(|spec| spec.replicas).unwrap_or(1),
+            meta: replica_set.metadata.meta,
+            replicas: replica_set.spec.and_then(|spec| spec.replicas).unwrap_or(1),
             observed_generation: status.observed_generation.unwrap_or(0),
         }
     }

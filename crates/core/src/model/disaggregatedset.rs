@@ -28,11 +28,11 @@ impl Ds {
 }
 
 impl From<DisaggregatedSet> for Ds {
-    fn from(set: DisaggregatedSet) -> Self {
+    fn from(ds: DisaggregatedSet) -> Self {
         Self {
-            meta: Meta::ours(&set.metadata),
-            spec: set.spec,
-            status: set.status.unwrap_or_default(),
+            meta: Meta::filtered(&ds.metadata),
+            spec: ds.spec,
+            status: ds.status.unwrap_or_default(),
             unsupported: Unsupported::default(),
         }
     }
@@ -58,7 +58,7 @@ impl RoleScaler {
     }
 
     /// Returns the role and sub-role labels. The latter is empty if the whole role is scaled.
-    pub fn drives(&self) -> (&str, &str) {
+    pub fn target(&self) -> (&str, &str) {
         (
             self.meta.label(ds_label::ROLE),
             self.meta.label(ds_label::SUBROLE),
@@ -69,7 +69,7 @@ impl RoleScaler {
 impl From<DisaggregatedSetRoleScaler> for RoleScaler {
     fn from(scaler: DisaggregatedSetRoleScaler) -> Self {
         Self {
-            meta: Meta::ours(&scaler.metadata),
+            meta: Meta::filtered(&scaler.metadata),
             replicas: scaler.spec.replicas,
             status: scaler.status.unwrap_or_default(),
             unsupported: Unsupported::default(),

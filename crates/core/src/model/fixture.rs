@@ -4,7 +4,7 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
 
-use super::{Ds, Environment, Pod, SchedulerProvider, ServedKinds, wire};
+use super::{Capabilities, Ds, Pod, SchedulerProvider, ServedKinds, wire};
 
 /// Builds a DisaggregatedSet that uses the current revision hash version.
 pub(crate) fn ds(name: &str, spec: Value) -> Ds {
@@ -36,8 +36,8 @@ pub(crate) fn leader(name: &str, labels: Value, is_ready: bool) -> Pod {
 }
 
 /// Returns the capabilities of a cluster with Volcano.
-pub(crate) fn volcano() -> Environment {
-    Environment {
+pub(crate) fn volcano() -> Capabilities {
+    Capabilities {
         scheduler_provider: Some(SchedulerProvider::Volcano),
         served: ServedKinds {
             workload: false,
@@ -48,8 +48,8 @@ pub(crate) fn volcano() -> Environment {
 }
 
 /// Returns the capabilities of a cluster with native gang scheduling.
-pub(crate) fn native() -> Environment {
-    Environment {
+pub(crate) fn native() -> Capabilities {
+    Capabilities {
         workload_aware_scheduling: true,
         scheduler_provider: Some(SchedulerProvider::Kubernetes),
         served: ServedKinds {

@@ -7,7 +7,7 @@ use super::{Meta, ObjectKey};
 
 /// The scheduling fields that a PodGroup shares with its template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Terms {
+pub struct PodGroupSettings {
     /// `schedulingPolicy`.
     pub policy: Policy,
     /// The node label keys whose value must be the same for all pods.
@@ -58,7 +58,7 @@ pub struct Workload {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// `spec.controllerRef`.
-    pub of: Option<WorkloadOf>,
+    pub controller_ref: Option<WorkloadControllerRef>,
     /// `spec.podGroupTemplates`.
     pub templates: Vec<StoredTemplate>,
     /// Whether it has composite templates, which this controller never creates.
@@ -67,7 +67,7 @@ pub struct Workload {
 
 /// The `spec.controllerRef` of a Workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WorkloadOf {
+pub struct WorkloadControllerRef {
     /// API group.
     pub group: Box<str>,
     /// Kind.
@@ -82,7 +82,7 @@ pub struct StoredTemplate {
     /// Name in the Workload.
     pub name: Box<str>,
     /// The scheduling fields.
-    pub terms: Terms,
+    pub settings: PodGroupSettings,
     /// `priority`, which this controller never sets.
     pub priority: Option<i32>,
     /// `preemptionPolicy`, which this controller never sets.
@@ -97,9 +97,9 @@ pub struct PodGroup {
     /// All owner references. A merge patch that adds one must repeat the others.
     pub owners: Vec<OwnerReference>,
     /// The Workload name and template name from `spec.workloadRef`.
-    pub made_from: Option<(Box<str>, Box<str>)>,
+    pub workload_ref: Option<(Box<str>, Box<str>)>,
     /// The scheduling fields.
-    pub terms: Terms,
+    pub settings: PodGroupSettings,
 }
 
 impl Workload {
@@ -124,7 +124,7 @@ impl PodGroup {
 }
 
 impl Policy {
-    fn of(policy: &api::PodGroupSchedulingPolicy) -> Self {
+    fn from_api(policy: &api::PodGroupSchedulingPolicy) -> Self {
         match &policy.gang {
             Some(gang) => Self::Gang {
                 min_count: u32::try_from(gang.min_count).unwrap_or_default(),
@@ -163,8 +163,8 @@ fn claims(claims: Option<Vec<api::PodGroupResourceClaim>>) -> Vec<Claim> {
 impl From<api::PodGroupTemplate> for StoredTemplate {
     fn from(template: api::PodGroupTemplate) -> Self {
         Self {
-            terms: Terms {
-                policy: Policy::of(&template.scheduling_policy),
+            settings: PodGroupSettings {
+                policy: Policy::from_api(&template.scheduling_policy),
                 topology: topology(template.scheduling_constraints),
                 disruption: disruption(template.disruption_mode.as_ref()),
                 claims: claims(template.resource_claims),
@@ -180,16 +180,16 @@ impl From<api::PodGroupTemplate> for StoredTemplate {
 impl From<api::Workload> for Workload {
     fn from(workload: api::Workload) -> Self {
         let spec = workload.spec;
-        let of = spec.controller_ref.map(|of| WorkloadOf {
-            group: of.api_group.unwrap_or_default().into(),
-            kind: of.kind.into(),
-            name: of.name.into(),
+        let reference = spec.controller_ref.map(|reference| WorkloadControllerRef {
+            group: reference.api_group.unwrap_or_default().into(),
+            kind: reference.kind.into(),
+            name: reference.name.into(),
         });
         let templates = spec.pod_group_templates.unwrap_or_default().into_iter();
         let composite = spec.composite_pod_group_templates.unwrap_or_default();
         Self {
-            meta: Meta::ours(&workload.metadata),
-            of,
+            meta: Meta::filtered(&workload.metadata),
+            controller_ref: reference,
             templates: templates.map(Into::into).collect(),
             is_composite: !composite.is_empty(),
         }
@@ -199,15 +199,18 @@ impl From<api::Workload> for Workload {
 impl From<api::PodGroup> for PodGroup {
     fn from(group: api::PodGroup) -> Self {
         let spec = group.spec;
-        let made_from = spec
-            .workload_ref
-            .map(|of| (of.workload_name.into(), of.template_name.into()));
+        let workload_ref = spec.workload_ref.map(|reference| {
+            (
+                reference.workload_name.into(),
+                reference.template_name.into(),
+            )
+        });
         Self {
-            meta: Meta::ours(&group.metadata),
+            meta: Meta::filtered(&group.metadata),
             owners: group.metadata.owner_references.unwrap_or_default(),
-            made_from,
-            terms: Terms {
-                policy: Policy::of(&spec.scheduling_policy),
+            workload_ref,
+            settings: PodGroupSettings {
+                policy: Policy::from_api(&spec.scheduling_policy),
                 topology: topology(spec.scheduling_constraints),
                 disruption: disruption(spec.disruption_mode.as_ref()),
                 claims: claims(spec.resource_claims),

@@ -26,16 +26,16 @@ impl Level {
     }
 
     /// Returns the configured level, which defaults to `Replica`, or `None` if several are set.
-    pub fn of(scheduling: &Scheduling) -> Option<Self> {
+    pub fn from_spec(scheduling: &Scheduling) -> Option<Self> {
         let replica = scheduling.replica.as_ref();
         let whole = scheduling.scheduling_policy.is_some()
             || scheduling.scheduling_constraints.is_some()
             || scheduling.disruption_mode.is_some();
-        let role = replica.is_some_and(|of| of.leader.is_some() || of.worker.is_some());
-        let own = replica.is_some_and(|of| {
-            of.scheduling_policy.is_some()
-                || of.scheduling_constraints.is_some()
-                || of.disruption_mode.is_some()
+        let role = replica.is_some_and(|fields| fields.leader.is_some() || fields.worker.is_some());
+        let own = replica.is_some_and(|fields| {
+            fields.scheduling_policy.is_some()
+                || fields.scheduling_constraints.is_some()
+                || fields.disruption_mode.is_some()
         });
         Self::active(whole, own || (replica.is_some() && !role), role)
     }
@@ -47,7 +47,7 @@ impl Level {
 
     /// Parses the `workload-aware-scheduling` annotation. Older releases wrote `true` for
     /// `replica`.
-    pub(crate) fn of_mode(mode: &str) -> Option<Self> {
+    pub(crate) fn from_annotation(mode: &str) -> Option<Self> {
         match mode {
             "lws" => Some(Self::Set),
             "replica" | "true" => Some(Self::Replica),
@@ -59,7 +59,7 @@ impl Level {
 
 /// The pod annotations from which the pod webhook derives a PodGroup name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Membership {
+pub struct PodGroupRef {
     /// The scope of the PodGroup.
     pub level: Level,
     /// The Workload name, optionally with the random suffix that is unique to one leader pod.
@@ -109,7 +109,7 @@ mod tests {
             ),
         ] {
             let typed: Scheduling = serde_json::from_value(scheduling.clone()).unwrap();
-            assert_eq!(Level::of(&typed), level, "{scheduling}");
+            assert_eq!(Level::from_spec(&typed), level, "{scheduling}");
         }
     }
 }

@@ -30,7 +30,7 @@ pub fn group_key(namespace: &str, leader_pod: &str) -> String {
 pub fn hash_group_key(namespace: &str, random: u128) -> String {
     sha1_hex(&format!(
         "{namespace}/{}",
-        safe_text(random, KEY_SEED_LENGTH)
+        safe_string(random, KEY_SEED_LENGTH)
     ))
 }
 
@@ -60,7 +60,7 @@ pub fn subgroup_key(group: &str, subgroup_index: &str) -> String {
 }
 
 /// Encodes the lowest `length` base-27 digits of `random` in the alphabet of generated names.
-pub fn safe_text(random: u128, length: usize) -> String {
+pub fn safe_string(random: u128, length: usize) -> String {
     let mut rest = random;
     let mut text = String::with_capacity(length);
     for _ in 0..length {
@@ -77,8 +77,8 @@ pub fn safe_digits(number: u32) -> String {
     number.to_string().bytes().filter_map(letter).collect()
 }
 
-/// Returns whether [`safe_text`] can produce `text` for this length.
-pub fn is_safe_text(text: &str, length: usize) -> bool {
+/// Returns whether [`safe_string`] can produce `text` for this length.
+pub fn is_safe_string(text: &str, length: usize) -> bool {
     text.len() == length && text.chars().all(|c| SAFE_ALPHABET.contains(&c))
 }
 
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn hash_group_key_depends_on_the_random_input() {
         let random = random_for("bcdfghjklmnpqrst");
-        assert_eq!(safe_text(random, 16), "bcdfghjklmnpqrst");
+        assert_eq!(safe_string(random, 16), "bcdfghjklmnpqrst");
         let key = hash_group_key("default", random);
         assert_eq!(key, "c6da7bccdf722954dd7b0470ffb1e81e301267bc");
         assert_eq!(short_key(&key), "c6da7bcc");
@@ -168,10 +168,10 @@ mod tests {
     #[test]
     fn random_strings_use_the_safe_alphabet() {
         for random in [0, 1, 26, 27, u128::MAX] {
-            assert!(is_safe_text(&safe_text(random, 16), 16), "{random}");
+            assert!(is_safe_string(&safe_string(random, 16), 16), "{random}");
         }
         for other in ["aaaaa", "bcdf", "bcdfgh", "BCDFG", "bcd-f"] {
-            assert!(!is_safe_text(other, 5), "{other}");
+            assert!(!is_safe_string(other, 5), "{other}");
         }
     }
 

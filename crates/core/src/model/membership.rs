@@ -40,7 +40,11 @@ pub fn retain_members<T>(lws: &Lws, pods: &mut Vec<T>, metadata: impl Fn(&T) -> 
 
 /// Returns whether the name, labels and owner of `pod` are those of a leader of `lws`.
 pub(crate) fn is_leader(lws: &Lws, pod: &Meta) -> bool {
-    let (lws_name, name, owner) = (&*lws.key().name, &*pod.key.name, pod.owner.as_ref());
+    let (lws_name, name, owner) = (
+        &*lws.key().name,
+        &*pod.key.name,
+        pod.controller_ref.as_ref(),
+    );
     if pod.label(label::WORKER_INDEX) != "0" {
         return false;
     }
@@ -75,7 +79,7 @@ fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
         && parent == pod.annotation(annotation::LEADER_NAME);
     let fits = pod.label(label::WORKER_INDEX) != "0"
         && (is_group_name(parent, pod) || is_named_after_leader)
-        && pod.owner.as_ref().is_none_or(|owner| {
+        && pod.controller_ref.as_ref().is_none_or(|owner| {
             matches!(&*owner.kind, "StatefulSet" | "Pod") && *owner.name == *parent
         });
     let ordinals = 1..size(pod).unwrap_or(u32::MAX);
@@ -92,11 +96,11 @@ pub(crate) fn has_worker_name(leader: &Pod, worker_sts: Option<&StatefulSet>, po
         .group_size()
         .map(|size| size.saturating_sub(1))
         .max(replicas);
-    ordinal_below(leader, pod).is_some_and(|ordinal| last.is_none_or(|last| ordinal <= last))
+    worker_ordinal_of(leader, pod).is_some_and(|ordinal| last.is_none_or(|last| ordinal <= last))
 }
 
 /// Returns the ordinal of `pod` if it is named like a worker of `leader`, in a group of any size.
-pub(crate) fn ordinal_below(leader: &Pod, pod: &Pod) -> Option<u32> {
+pub(crate) fn worker_ordinal_of(leader: &Pod, pod: &Pod) -> Option<u32> {
     [&*leader.hostname, &*leader.key().name]
         .iter()
         .find_map(|parent| ordinal_in(parent, &pod.key().name))

@@ -67,7 +67,7 @@ impl fmt::Display for ObjectKey {
 
 /// The owner reference with `controller: true`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Owner {
+pub struct ControllerRef {
     /// `apiVersion` of the controller.
     pub api_version: Cow<'static, str>,
     /// Kind of the controller.
@@ -78,7 +78,7 @@ pub struct Owner {
     pub uid: Uid,
 }
 
-impl Owner {
+impl ControllerRef {
     pub(super) fn new(api_version: &str, kind: &str, name: &str, uid: &str) -> Self {
         Self {
             api_version: intern(api_version),
@@ -88,7 +88,7 @@ impl Owner {
         }
     }
 
-    fn of(references: Option<&Vec<OwnerReference>>) -> Option<Self> {
+    fn find(references: Option<&Vec<OwnerReference>>) -> Option<Self> {
         let owner = references?.iter().find(|r| r.controller == Some(true))?;
         Some(Self::new(
             &owner.api_version,
@@ -101,34 +101,37 @@ impl Owner {
 
 /// Labels or annotations, stored as a sorted slice with interned keys to save memory.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct Pairs(Box<[Pair]>);
+pub struct CompactMap(Box<[Pair]>);
 
 type Pair = (Cow<'static, str>, Box<str>);
 
-impl From<Vec<Pair>> for Pairs {
+impl From<Vec<Pair>> for CompactMap {
     fn from(mut pairs: Vec<Pair>) -> Self {
         pairs.sort_unstable();
         Self(pairs.into())
     }
 }
 
-impl Pairs {
+impl CompactMap {
     /// Copies all entries.
     pub fn all(map: Option<&BTreeMap<String, String>>) -> Self {
-        Self::keep(map, |_| true)
+        Self::from_filtered(map, |_| true)
     }
 
     /// Copies the keys that the controllers read: those with a LeaderWorkerSet or DisaggregatedSet
     /// prefix, and a few that Kubernetes and Volcano define.
-    pub fn ours(map: Option<&BTreeMap<String, String>>) -> Self {
-        Self::keep(map, is_ours)
+    pub fn filtered(map: Option<&BTreeMap<String, String>>) -> Self {
+        Self::from_filtered(map, is_cached_key)
     }
 
-    fn keep(map: Option<&BTreeMap<String, String>>, wanted: impl Fn(&str) -> bool) -> Self {
+    fn from_filtered(
+        map: Option<&BTreeMap<String, String>>,
+        keep_key: impl Fn(&str) -> bool,
+    ) -> Self {
         Self(
             map.into_iter()
                 .flatten()
-                .filter(|(key, _)| wanted(key))
+                .filter(|(key, _)| keep_key(key))
                 .map(|(key, value)| (intern(key), value.as_str().into()))
                 .collect(),
         )
@@ -141,7 +144,7 @@ impl Pairs {
     }
 
     /// Returns the value of `key`, or an empty string.
-    pub fn text(&self, key: &str) -> &str {
+    pub fn get_or_empty(&self, key: &str) -> &str {
         self.get(key).unwrap_or_default()
     }
 
@@ -165,28 +168,28 @@ pub struct Meta {
     /// `metadata.generation`.
     pub generation: i64,
     /// Creation time, from the API server's clock.
-    pub created: Option<Timestamp>,
+    pub creation_timestamp: Option<Timestamp>,
     /// `metadata.deletionTimestamp`.
-    pub deleted: Option<Timestamp>,
+    pub deletion_timestamp: Option<Timestamp>,
     /// Labels.
-    pub labels: Pairs,
+    pub labels: CompactMap,
     /// Annotations.
-    pub annotations: Pairs,
+    pub annotations: CompactMap,
     /// All finalizers, because a merge patch replaces the whole list.
     pub finalizers: Box<[Box<str>]>,
     /// The controller reference.
-    pub owner: Option<Owner>,
+    pub controller_ref: Option<ControllerRef>,
     /// Whether there is any owner reference, controller or not.
     pub has_owners: bool,
 }
 
 impl Meta {
     /// Converts metadata, keeping only the labels and annotations that the controllers read.
-    pub fn ours(meta: &ObjectMeta) -> Self {
+    pub fn filtered(meta: &ObjectMeta) -> Self {
         Self::with(
             meta,
-            Pairs::ours(meta.labels.as_ref()),
-            Pairs::ours(meta.annotations.as_ref()),
+            CompactMap::filtered(meta.labels.as_ref()),
+            CompactMap::filtered(meta.annotations.as_ref()),
         )
     }
 
@@ -194,12 +197,12 @@ impl Meta {
     pub fn all(meta: &ObjectMeta) -> Self {
         Self::with(
             meta,
-            Pairs::all(meta.labels.as_ref()),
-            Pairs::all(meta.annotations.as_ref()),
+            CompactMap::all(meta.labels.as_ref()),
+            CompactMap::all(meta.annotations.as_ref()),
         )
     }
 
-    fn with(meta: &ObjectMeta, labels: Pairs, annotations: Pairs) -> Self {
+    fn with(meta: &ObjectMeta, labels: CompactMap, annotations: CompactMap) -> Self {
         Self {
             key: ObjectKey::new(
                 meta.namespace.as_deref().unwrap_or_default(),
@@ -208,8 +211,8 @@ impl Meta {
             uid: meta.uid.as_deref().unwrap_or_default().into(),
             resource_version: meta.resource_version.as_deref().unwrap_or_default().into(),
             generation: meta.generation.unwrap_or_default(),
-            created: meta.creation_timestamp.as_ref().map(|time| time.0),
-            deleted: meta.deletion_timestamp.as_ref().map(|time| time.0),
+            creation_timestamp: meta.creation_timestamp.as_ref().map(|time| time.0),
+            deletion_timestamp: meta.deletion_timestamp.as_ref().map(|time| time.0),
             labels,
             annotations,
             finalizers: meta
@@ -218,24 +221,24 @@ impl Meta {
                 .flatten()
                 .map(|f| f.as_str().into())
                 .collect(),
-            owner: Owner::of(meta.owner_references.as_ref()),
+            controller_ref: ControllerRef::find(meta.owner_references.as_ref()),
             has_owners: meta.owner_references.iter().flatten().next().is_some(),
         }
     }
 
     /// Returns a label, or an empty string.
     pub fn label(&self, key: &str) -> &str {
-        self.labels.text(key)
+        self.labels.get_or_empty(key)
     }
 
     /// Returns an annotation, or an empty string.
     pub fn annotation(&self, key: &str) -> &str {
-        self.annotations.text(key)
+        self.annotations.get_or_empty(key)
     }
 
     /// Returns whether the object has a deletion timestamp.
     pub fn is_terminating(&self) -> bool {
-        self.deleted.is_some()
+        self.deletion_timestamp.is_some()
     }
 
     /// Returns whether the object has no owner and is not being deleted.
@@ -245,17 +248,19 @@ impl Meta {
 
     /// Returns whether the controller reference has this UID.
     pub fn is_controlled_by(&self, uid: &Uid) -> bool {
-        self.owner.as_ref().is_some_and(|owner| owner.uid == *uid)
+        self.controller_ref
+            .as_ref()
+            .is_some_and(|owner| owner.uid == *uid)
     }
 
     /// Returns the key of the LeaderWorkerSet in the object's name label.
-    pub fn set_key(&self) -> Option<ObjectKey> {
+    pub fn lws_key(&self) -> Option<ObjectKey> {
         let name = self.label(label::NAME);
         (!name.is_empty()).then(|| self.key.sibling(name))
     }
 
     /// Returns the key of the DisaggregatedSet in the object's name label.
-    pub fn disaggregated_set_key(&self) -> Option<ObjectKey> {
+    pub fn ds_key(&self) -> Option<ObjectKey> {
         let name = self.label(ds_label::NAME);
         (!name.is_empty()).then(|| self.key.sibling(name))
     }
@@ -271,7 +276,7 @@ impl Meta {
     }
 }
 
-fn is_ours(key: &str) -> bool {
+fn is_cached_key(key: &str) -> bool {
     key.starts_with("leaderworkerset.sigs.k8s.io/")
         || key.starts_with("disaggregatedset.x-k8s.io/")
         || key == annotation::POD_DELETION_COST
@@ -281,7 +286,7 @@ fn is_ours(key: &str) -> bool {
 }
 
 /// Frequent keys and kinds, which are shared instead of allocated for every object.
-const KNOWN: &[&str] = &[
+const INTERNED: &[&str] = &[
     label::NAME,
     label::WORKER_INDEX,
     label::GROUP_INDEX,
@@ -321,7 +326,7 @@ const KNOWN: &[&str] = &[
 ];
 
 fn intern(text: &str) -> Cow<'static, str> {
-    KNOWN.iter().find(|known| **known == text).map_or_else(
+    INTERNED.iter().find(|known| **known == text).map_or_else(
         || Cow::Owned(text.to_owned()),
         |known| Cow::Borrowed(*known),
     )
@@ -373,13 +378,13 @@ mod tests {
             (label::NAME, "demo"),
             (label::GROUP_INDEX, "3"),
         ]);
-        let pairs = Pairs::ours(Some(&labels));
+        let pairs = CompactMap::filtered(Some(&labels));
         assert_eq!(
             pairs.iter().collect::<Vec<_>>(),
             [(label::GROUP_INDEX, "3"), (label::NAME, "demo")]
         );
         assert_eq!(pairs.get("app"), None);
-        assert_eq!(Pairs::all(Some(&labels)).text("app"), "x");
+        assert_eq!(CompactMap::all(Some(&labels)).get_or_empty("app"), "x");
     }
 
     #[test]
@@ -396,7 +401,7 @@ mod tests {
                 labels: Some(map(&[(label::GROUP_INDEX, text)])),
                 ..ObjectMeta::default()
             };
-            assert_eq!(Meta::ours(&meta).group_index(), index, "{text}");
+            assert_eq!(Meta::filtered(&meta).group_index(), index, "{text}");
         }
     }
 
@@ -415,7 +420,7 @@ mod tests {
             ]),
             ..ObjectMeta::default()
         };
-        assert!(Meta::ours(&meta).is_controlled_by(&"c".into()));
-        assert!(!Meta::ours(&meta).is_controlled_by(&"a".into()));
+        assert!(Meta::filtered(&meta).is_controlled_by(&"c".into()));
+        assert!(!Meta::filtered(&meta).is_controlled_by(&"a".into()));
     }
 }

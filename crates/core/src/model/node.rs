@@ -1,6 +1,6 @@
 //! Nodes, of which only the labels are read.
 
-use super::{Meta, Pairs};
+use super::{CompactMap, Meta};
 
 /// The cached fields of a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ impl Node {
     pub fn new(metadata: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta) -> Self {
         Self {
             meta: Meta {
-                annotations: Pairs::default(),
+                annotations: CompactMap::default(),
                 ..Meta::all(metadata)
             },
         }

@@ -132,7 +132,7 @@ impl Pod {
     }
 
     /// Returns whether the phase is `Failed` or `Succeeded`, as after a node-pressure eviction.
-    pub fn is_over(&self) -> bool {
+    pub fn is_terminal(&self) -> bool {
         matches!(self.phase, Phase::Failed | Phase::Succeeded)
     }
 
@@ -228,7 +228,7 @@ fn last_restart(status: &wire::PodStatus) -> Option<Restart> {
 }
 
 fn restart(container: &wire::ContainerStatus, init: bool) -> Restart {
-    let ended = container
+    let terminated = container
         .last_state
         .as_ref()
         .and_then(|state| state.terminated.as_ref());
@@ -236,19 +236,19 @@ fn restart(container: &wire::ContainerStatus, init: bool) -> Restart {
         container: container.name.as_str().into(),
         init,
         count: container.restart_count,
-        exit_code: ended.map(|e| e.exit_code),
-        reason: ended
+        exit_code: terminated.map(|e| e.exit_code),
+        reason: terminated
             .and_then(|e| e.reason.as_deref())
             .unwrap_or_default()
             .into(),
-        finished: ended
+        finished: terminated
             .and_then(|e| e.finished_at.as_ref())
             .map(|time| time.0),
     }
 }
 
 fn requests_tpus(spec: &wire::PodSpec) -> bool {
-    let asks = |list: Option<&BTreeMap<String, Quantity>>| {
+    let has_tpus = |list: Option<&BTreeMap<String, Quantity>>| {
         list.and_then(|l| l.get(TPU_RESOURCE))
             .is_some_and(|amount| is_positive(&amount.0))
     };
@@ -256,7 +256,7 @@ fn requests_tpus(spec: &wire::PodSpec) -> bool {
     containers
         .flatten()
         .filter_map(|c| c.resources.as_ref())
-        .any(|r| asks(r.limits.as_ref()) || asks(r.requests.as_ref()))
+        .any(|r| has_tpus(r.limits.as_ref()) || has_tpus(r.requests.as_ref()))
 }
 
 /// Returns whether a resource quantity has a non-zero digit before its suffix or exponent.
@@ -376,7 +376,7 @@ mod tests {
     fn detects_tpus_in_containers_and_init_containers() {
         let resources =
             |kind: &str| serde_json::json!({"name": "c", "resources": {kind: {TPU_RESOURCE: "1"}}});
-        for (spec, asks) in [
+        for (spec, has_tpus) in [
             (
                 serde_json::json!({"containers": [resources("limits")]}),
                 true,
@@ -399,7 +399,7 @@ mod tests {
             ),
         ] {
             let pod = serde_json::from_value::<wire::Pod>(serde_json::json!({"spec": spec}));
-            assert_eq!(Pod::from(pod.unwrap()).requests_tpus, asks, "{spec}");
+            assert_eq!(Pod::from(pod.unwrap()).requests_tpus, has_tpus, "{spec}");
         }
     }
 }

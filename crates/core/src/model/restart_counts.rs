@@ -38,7 +38,7 @@ impl RestartCounts {
     ///
     /// # Errors
     /// If the annotation is malformed or has a negative count.
-    pub fn of(lws: &Lws) -> Result<Self, CountsError> {
+    pub fn from_lws(lws: &Lws) -> Result<Self, CountsError> {
         let charged = lws
             .meta
             .annotation(annotation::GROUP_RESTART_CHARGED_LEADERS);
@@ -85,7 +85,7 @@ impl RestartCounts {
     /// Returns whether anything changed.
     ///
     /// A replacement Hash group has a new index, so it would otherwise restart its budget at 0.
-    pub fn hand_over(
+    pub fn inherit(
         &mut self,
         revision_key: &str,
         group_index: &str,

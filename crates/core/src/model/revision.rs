@@ -29,7 +29,7 @@ impl Revision {
 impl From<apps::ControllerRevision> for Revision {
     fn from(revision: apps::ControllerRevision) -> Self {
         Self {
-            meta: Meta::ours(&revision.metadata),
+            meta: Meta::filtered(&revision.metadata),
             number: revision.revision.unwrap_or_default(),
             data: Arc::new(revision.data.0),
         }

@@ -21,8 +21,8 @@ pub struct Service {
 
 impl Service {
     /// Returns whether this is a headless Service with `selector` and no controller.
-    pub fn serves(&self, selector: &BTreeMap<String, String>) -> bool {
-        self.meta.owner.is_none() && self.is_headless && self.selector == *selector
+    pub fn is_reusable_for(&self, selector: &BTreeMap<String, String>) -> bool {
+        self.meta.controller_ref.is_none() && self.is_headless && self.selector == *selector
     }
 }
 
@@ -30,7 +30,7 @@ impl From<core::Service> for Service {
     fn from(service: core::Service) -> Self {
         let spec = service.spec.unwrap_or_default();
         Self {
-            meta: Meta::ours(&service.metadata),
+            meta: Meta::filtered(&service.metadata),
             is_headless: spec.cluster_ip.as_deref() == Some("None"),
             selector: spec.selector.unwrap_or_default(),
             publishes_not_ready: spec.publish_not_ready_addresses.unwrap_or(false),

@@ -6,7 +6,7 @@ use lws_api::names::label;
 use serde_json::Value;
 
 use super::workload_fields::{leader_template, match_labels, template_annotations};
-use super::{Meta, ObjectKey, Pairs, wire};
+use super::{CompactMap, Meta, ObjectKey, wire};
 
 /// The cached fields of a StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct StatefulSet {
     /// is.
     pub metadata_hash: u64,
     /// Whether `managedFields` still records the controller's create as an `Update` operation.
-    pub is_unclaimed: bool,
+    pub needs_managed_fields_upgrade: bool,
     /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
     /// `spec.updateStrategy.rollingUpdate.partition`, 0 if absent.
@@ -25,7 +25,7 @@ pub struct StatefulSet {
     /// `spec.updateStrategy.type` is `OnDelete`.
     pub on_delete: bool,
     /// `spec.selector.matchLabels`, or `None` if the selector has expressions.
-    pub selector: Option<Pairs>,
+    pub selector: Option<CompactMap>,
     /// `spec.volumeClaimTemplates`. Not cached for workers.
     pub claim_templates: Box<[Value]>,
     /// Its retention policy deletes claims, or Kubernetes has not yet observed a change of it.
@@ -35,7 +35,7 @@ pub struct StatefulSet {
     /// Keys of the labels and annotations of deployment tools.
     pub tool_keys: Box<[Box<str>]>,
     /// The pod template annotations that the controllers read.
-    pub template_annotations: Pairs,
+    pub template_annotations: CompactMap,
     /// The pod template, if this is a leader workload.
     pub leader_template: Option<Arc<Value>>,
     /// Status.
@@ -86,22 +86,22 @@ impl StatefulSet {
     }
 
     /// Returns whether the StatefulSet controller creates pods only from the current template.
-    pub fn has_rolled(&self) -> bool {
+    pub fn is_rollout_complete(&self) -> bool {
         self.is_observed() && self.has_one_revision()
     }
 }
 
 impl From<wire::StatefulSet> for StatefulSet {
-    fn from(set: wire::StatefulSet) -> Self {
-        let spec = set.spec.unwrap_or_default();
-        let status = set.status.unwrap_or_default();
+    fn from(sts: wire::StatefulSet) -> Self {
+        let spec = sts.spec.unwrap_or_default();
+        let status = sts.status.unwrap_or_default();
         let wire::Metadata {
             meta,
             hash,
-            is_unclaimed,
+            needs_managed_fields_upgrade: needs_managed_fields_upgrade,
             tool_keys,
             ..
-        } = set.metadata;
+        } = sts.metadata;
         let template = spec.template.as_ref();
         let selector = match_labels(spec.selector);
         let runs_leaders = selector
@@ -130,7 +130,7 @@ impl From<wire::StatefulSet> for StatefulSet {
             template_annotations: template_annotations(template),
             meta,
             metadata_hash: hash,
-            is_unclaimed,
+            needs_managed_fields_upgrade,
             replicas: spec.replicas.unwrap_or(1),
             on_delete: spec
                 .update_strategy
@@ -157,7 +157,7 @@ impl From<wire::StatefulSet> for StatefulSet {
 mod tests {
     use super::*;
 
-    fn set(value: serde_json::Value) -> StatefulSet {
+    fn sts(value: serde_json::Value) -> StatefulSet {
         serde_json::from_value::<wire::StatefulSet>(value)
             .unwrap()
             .into()
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn ready_requires_all_replicas_available_at_one_revision() {
         let ready = |replicas: i32, available: i32, current: &str| {
-            set(serde_json::json!({"spec": {"replicas": replicas},
+            sts(serde_json::json!({"spec": {"replicas": replicas},
                 "status": {"availableReplicas": available, "currentRevision": current, "updateRevision": "b"}}))
             .is_ready()
         };
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn partition_defaults_to_zero() {
         assert_eq!(
-            set(serde_json::json!({"spec": {"updateStrategy": {"type": "OnDelete"}}})).partition,
+            sts(serde_json::json!({"spec": {"updateStrategy": {"type": "OnDelete"}}})).partition,
             0
         );
     }

@@ -15,7 +15,7 @@ impl VolcanoGroup {
     /// Extracts the cached fields.
     pub fn new(meta: &ObjectMeta) -> Self {
         Self {
-            meta: Meta::ours(meta),
+            meta: Meta::filtered(meta),
         }
     }
 

@@ -20,7 +20,7 @@ impl VolumeClaim {
     pub fn new(meta: &ObjectMeta) -> Self {
         let owners = meta.owner_references.iter().flatten();
         Self {
-            meta: Meta::ours(meta),
+            meta: Meta::filtered(meta),
             other_owners: owners
                 .filter(|owner| owner.controller != Some(true))
                 .cloned()

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::Pairs;
+use super::CompactMap;
 
 mod metadata;
 
@@ -22,7 +22,7 @@ pub use metadata::Metadata;
 /// An object of kind `K` whose spec and status are decoded as `S` and `T`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(bound = "S: Deserialize<'de>, T: Deserialize<'de>")]
-pub struct Part<K, S, T> {
+pub struct PartialObject<K, S, T> {
     /// Metadata.
     #[serde(default)]
     pub metadata: Metadata,
@@ -35,13 +35,13 @@ pub struct Part<K, S, T> {
 }
 
 /// A pod.
-pub type Pod = Part<core::Pod, PodSpec, PodStatus>;
+pub type Pod = PartialObject<core::Pod, PodSpec, PodStatus>;
 /// A StatefulSet.
-pub type StatefulSet = Part<apps::StatefulSet, StatefulSetSpec, apps::StatefulSetStatus>;
+pub type StatefulSet = PartialObject<apps::StatefulSet, StatefulSetSpec, apps::StatefulSetStatus>;
 /// A Deployment.
-pub type Deployment = Part<apps::Deployment, DeploymentSpec, apps::DeploymentStatus>;
+pub type Deployment = PartialObject<apps::Deployment, DeploymentSpec, apps::DeploymentStatus>;
 /// A ReplicaSet.
-pub type ReplicaSet = Part<apps::ReplicaSet, ReplicaSetSpec, apps::ReplicaSetStatus>;
+pub type ReplicaSet = PartialObject<apps::ReplicaSet, ReplicaSetSpec, apps::ReplicaSetStatus>;
 
 /// The decoded fields of a pod's spec.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -115,12 +115,12 @@ pub struct ReplicaSetSpec {
 pub struct Template(Box<RawValue>);
 
 impl Template {
-    pub(super) fn whole(&self) -> Option<Value> {
+    pub(super) fn parse(&self) -> Option<Value> {
         super::decode::parse(self.0.get()).ok()
     }
 
     /// Parses only the annotations that the controllers read.
-    pub(super) fn annotations(&self) -> Pairs {
+    pub(super) fn annotations(&self) -> CompactMap {
         #[derive(Deserialize)]
         struct Template {
             metadata: Option<Metadata>,
@@ -131,11 +131,11 @@ impl Template {
         }
         let template: Option<Template> = serde_json::from_str(self.0.get()).ok();
         let annotations = template.and_then(|template| template.metadata?.annotations);
-        Pairs::ours(annotations.as_ref())
+        CompactMap::filtered(annotations.as_ref())
     }
 }
 
-impl<K: k8s_openapi::Resource, S, T> k8s_openapi::Resource for Part<K, S, T> {
+impl<K: k8s_openapi::Resource, S, T> k8s_openapi::Resource for PartialObject<K, S, T> {
     const API_VERSION: &'static str = K::API_VERSION;
     const GROUP: &'static str = K::GROUP;
     const KIND: &'static str = K::KIND;
@@ -144,7 +144,7 @@ impl<K: k8s_openapi::Resource, S, T> k8s_openapi::Resource for Part<K, S, T> {
     type Scope = K::Scope;
 }
 
-impl<K: k8s_openapi::Resource, S, T> k8s_openapi::Metadata for Part<K, S, T> {
+impl<K: k8s_openapi::Resource, S, T> k8s_openapi::Metadata for PartialObject<K, S, T> {
     type Ty = ObjectMeta;
 
     fn metadata(&self) -> &ObjectMeta {

@@ -7,25 +7,25 @@ use lws_api::names::{label, role};
 use serde_json::Value;
 
 use super::wire::Template;
-use super::{Meta, Pairs};
+use super::{CompactMap, Meta};
 
 /// Parses the pod template of a leader workload. Worker templates are not cached, because there is
 /// one per group and no plan reads them.
 pub(super) fn leader_template(meta: &Meta, template: Option<&Template>) -> Option<Arc<Value>> {
     let template = template.filter(|_| meta.label(label::ROLE) == role::LEADER);
-    template.and_then(Template::whole).map(Arc::new)
+    template.and_then(Template::parse).map(Arc::new)
 }
 
-pub(super) fn template_annotations(template: Option<&Template>) -> Pairs {
+pub(super) fn template_annotations(template: Option<&Template>) -> CompactMap {
     template.map(Template::annotations).unwrap_or_default()
 }
 
 /// Returns `matchLabels`, or `None` if the selector has expressions.
-pub(super) fn match_labels(selector: Option<LabelSelector>) -> Option<Pairs> {
+pub(super) fn match_labels(selector: Option<LabelSelector>) -> Option<CompactMap> {
     let selector = selector.unwrap_or_default();
     match selector.match_expressions {
         Some(expressions) if !expressions.is_empty() => None,
-        Some(_) | None => Some(Pairs::all(selector.match_labels.as_ref())),
+        Some(_) | None => Some(CompactMap::all(selector.match_labels.as_ref())),
     }
 }
 
@@ -41,7 +41,7 @@ mod tests {
             let labels = json!({label::NAME: "demo", label::ROLE: role});
             let meta = serde_json::from_value(json!({"labels": labels})).unwrap();
             let template = serde_json::from_value(json!({})).unwrap();
-            leader_template(&Meta::ours(&meta), Some(&template))
+            leader_template(&Meta::filtered(&meta), Some(&template))
         };
         assert!(kept("leader").is_some());
         assert!(kept("worker").is_none());

@@ -31,7 +31,7 @@ pub enum CauseEvent {
     /// The pod was deleted.
     Deleted,
     /// The pod is in a terminal phase and its status has no reason.
-    Over,
+    Terminated,
     /// The restart backoff of an earlier failure has expired.
     BackoffEnded,
     /// The pod is a leader, and one of its workers was deleted unobserved.
@@ -48,7 +48,7 @@ impl Cause {
                 .map_or("", |container| &container.reason),
             CauseEvent::Disrupted(reason) => reason,
             CauseEvent::Deleted => "Deleted",
-            CauseEvent::Over => "Failed",
+            CauseEvent::Terminated => "Failed",
             CauseEvent::BackoffEnded => "BackoffEnded",
             CauseEvent::WorkerLost => "WorkerLost",
         }
@@ -58,13 +58,18 @@ impl Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.event {
-            CauseEvent::Restarted => f.write_str(&self.container_text()),
-            CauseEvent::Disrupted(reason) => write!(f, "{reason}{}", self.node_text()),
+            CauseEvent::Restarted => f.write_str(&self.describe_container()),
+            CauseEvent::Disrupted(reason) => write!(f, "{reason}{}", self.describe_node()),
             CauseEvent::Deleted if self.container.is_some() => {
-                write!(f, "Deleted{}, {}", self.node_text(), self.container_text())
+                write!(
+                    f,
+                    "Deleted{}, {}",
+                    self.describe_node(),
+                    self.describe_container()
+                )
             }
-            CauseEvent::Deleted => write!(f, "Deleted{}", self.node_text()),
-            CauseEvent::Over => write!(f, "Failed{}", self.node_text()),
+            CauseEvent::Deleted => write!(f, "Deleted{}", self.describe_node()),
+            CauseEvent::Terminated => write!(f, "Failed{}", self.describe_node()),
             CauseEvent::BackoffEnded => f.write_str("restart backoff ended"),
             CauseEvent::WorkerLost => f.write_str("one of its workers was deleted or replaced"),
         }
@@ -72,7 +77,7 @@ impl fmt::Display for Cause {
 }
 
 impl Cause {
-    fn node_text(&self) -> String {
+    fn describe_node(&self) -> String {
         if self.node.is_empty() {
             String::new()
         } else {
@@ -80,7 +85,7 @@ impl Cause {
         }
     }
 
-    fn container_text(&self) -> String {
+    fn describe_container(&self) -> String {
         let Some(Restart {
             container,
             init,

@@ -5,18 +5,18 @@ pub mod correlator;
 use crate::model::{Kind, Lws, ObjectKey, Pod, Target, Uid};
 
 /// The maximum length of a note that the API server accepts, in bytes.
-pub const NOTE_LIMIT: usize = 1024;
+pub const MAX_NOTE_BYTES: usize = 1024;
 
 /// Event type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
-pub enum Severity {
+pub enum EventType {
     /// Expected behavior.
     Normal,
     /// A problem that may need attention.
     Warning,
 }
 
-impl Severity {
+impl EventType {
     /// Returns the value of the `type` field.
     pub fn as_str(self) -> &'static str {
         self.into()
@@ -101,13 +101,13 @@ impl Reference {
 
 /// An event to record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Notice {
+pub struct Event {
     /// The object that the event is about.
     pub regarding: Reference,
     /// A second object that explains it.
     pub related: Option<Reference>,
     /// Type.
-    pub severity: Severity,
+    pub type_: EventType,
     /// The reason, in CamelCase.
     pub reason: &'static str,
     /// Action.
@@ -116,7 +116,7 @@ pub struct Notice {
     pub note: String,
 }
 
-impl Notice {
+impl Event {
     /// Creates a `Normal` event.
     pub fn normal(
         regarding: impl Into<Reference>,
@@ -127,7 +127,7 @@ impl Notice {
         Self {
             regarding: regarding.into(),
             related: None,
-            severity: Severity::Normal,
+            type_: EventType::Normal,
             reason,
             action,
             note: note.into(),
@@ -142,7 +142,7 @@ impl Notice {
         note: impl Into<String>,
     ) -> Self {
         Self {
-            severity: Severity::Warning,
+            type_: EventType::Warning,
             ..Self::normal(regarding, reason, action, note)
         }
     }
@@ -156,8 +156,8 @@ impl Notice {
 
     /// Appends `: <cause>` to the note.
     #[must_use]
-    pub fn because(mut self, words: &str) -> Self {
-        self.note = format!("{}: {words}", self.note);
+    pub fn with_cause(mut self, cause: &str) -> Self {
+        self.note = format!("{}: {cause}", self.note);
         self
     }
 }

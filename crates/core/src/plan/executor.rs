@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 
 use crate::model::{Kind, Meta, Service, Target, Uid, wire};
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, Written, is_rejection};
-use crate::plan::ownership::{Ownership, judge};
-use crate::plan::{Accept, IfFailed, Intent, Propagation, Step, Subresource};
+use crate::plan::ownership::{Ownership, classify};
+use crate::plan::{Intent, OnAlreadyExists, OnError, Propagation, Step, Subresource};
 
 /// One request to the API server.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,7 +26,7 @@ pub enum Request {
         /// The complete object.
         body: Arc<Value>,
         /// Whether the `managedFields` of the response are needed.
-        claim: bool,
+        upgrade_managed_fields: bool,
     },
     /// POST with `dryRun=All`, which stores nothing.
     DryRun {
@@ -94,7 +94,10 @@ impl Request {
     /// Returns whether the metadata of the response is sufficient.
     pub fn reads_metadata_only(&self) -> bool {
         match self {
-            Self::Create { claim, .. } => !claim,
+            Self::Create {
+                upgrade_managed_fields,
+                ..
+            } => !upgrade_managed_fields,
             Self::Patch { .. } | Self::MergeStatus { .. } | Self::DryRun { .. } => true,
             // The response to a DELETE can be a `Status`.
             Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } => false,
@@ -156,7 +159,13 @@ impl Executor {
         let step = self.steps.get(self.position)?;
         let target = step.intent.target().clone();
         let request = match (&self.state, &step.intent) {
-            (State::Ready, Intent::Apply { claim: true, .. }) => {
+            (
+                State::Ready,
+                Intent::Apply {
+                    upgrade_managed_fields: true,
+                    ..
+                },
+            ) => {
                 self.state = State::ReadingManagedFields;
                 Request::Read { target }
             }
@@ -271,8 +280,14 @@ impl Executor {
             | Intent::SetCondition { .. } => self.expect_version(step, &object),
             Intent::DryRun { .. } => {}
         }
-        self.outcome.notices.extend(step.on_success.iter().cloned());
-        if matches!(step.intent, Intent::Create { claim: true, .. }) {
+        self.outcome.events.extend(step.on_success.iter().cloned());
+        if matches!(
+            step.intent,
+            Intent::Create {
+                upgrade_managed_fields: true,
+                ..
+            }
+        ) {
             self.store_response(object.clone());
             self.upgrade_managed_fields(step, object, false)
         } else {
@@ -282,10 +297,10 @@ impl Executor {
     }
 
     fn failed(&mut self, step: &Step, failure: Failure) {
-        match (&step.intent, failure.class) {
+        match (&step.intent, failure.kind) {
             (Intent::DryRun { .. }, ErrorKind::Rejected) if is_rejection(&failure.message) => {
-                let doing = step.doing.as_deref().unwrap_or_default();
-                self.outcome.rejected_dry_run = Some(format!("{doing}: {}", failure.message));
+                let context = step.context.as_deref().unwrap_or_default();
+                self.outcome.rejected_dry_run = Some(format!("{context}: {}", failure.message));
                 self.report(step, failure);
             }
             (Intent::DryRun { .. }, ErrorKind::AlreadyExists | ErrorKind::Rejected) => {
@@ -298,8 +313,8 @@ impl Executor {
                     resource_version,
                     ..
                 },
-                class @ (ErrorKind::NotFound | ErrorKind::Conflict),
-            ) if class == ErrorKind::NotFound || resource_version.is_none() => {
+                kind @ (ErrorKind::NotFound | ErrorKind::Conflict),
+            ) if kind == ErrorKind::NotFound || resource_version.is_none() => {
                 // The object is already deleted, but the cache has yet to observe that.
                 let written = Written {
                     target: target.clone(),
@@ -339,48 +354,67 @@ impl Executor {
     }
 
     fn check_existing(&mut self, step: &Step, object: Value) {
-        let Intent::Create { body, accept, .. } = &step.intent else {
+        let Intent::Create {
+            body,
+            on_already_exists,
+            ..
+        } = &step.intent
+        else {
             return self.advance();
         };
-        let by = match accept {
-            Accept::Controlled { by, .. }
-            | Accept::Serving { by, .. }
-            | Accept::Staying { by, .. }
-            | Accept::SameData { by } => by,
+        let controller = match on_already_exists {
+            OnAlreadyExists::AcceptIfControlled { controller, .. }
+            | OnAlreadyExists::AcceptIfSelectorMatches { controller, .. }
+            | OnAlreadyExists::AcceptUnlessTerminating { controller, .. }
+            | OnAlreadyExists::AcceptIfSameData { controller } => controller,
         };
         let meta = metadata(&object);
-        let ownership = judge(&meta, by);
-        match (accept, ownership) {
-            (Accept::SameData { .. }, Ownership::Ours)
+        let ownership = classify(&meta, controller);
+        match (on_already_exists, ownership) {
+            (OnAlreadyExists::AcceptIfSameData { .. }, Ownership::Owned)
                 if object.get("data") == body.get("data") =>
             {
                 self.accept(step, object)
             }
-            (Accept::Controlled { .. } | Accept::Serving { .. }, Ownership::Ours) => {
+            (
+                OnAlreadyExists::AcceptIfControlled { .. }
+                | OnAlreadyExists::AcceptIfSelectorMatches { .. },
+                Ownership::Owned,
+            ) => self.accept(step, object),
+            (OnAlreadyExists::AcceptUnlessTerminating { .. }, Ownership::Owned)
+                if !meta.is_terminating() =>
+            {
                 self.accept(step, object)
             }
-            (Accept::Staying { .. }, Ownership::Ours) if !meta.is_terminating() => {
-                self.accept(step, object)
-            }
-            (Accept::Controlled { .. } | Accept::Serving { .. }, Ownership::Leftover)
-            | (Accept::Staying { .. }, Ownership::Ours | Ownership::Leftover) => {
+            (
+                OnAlreadyExists::AcceptIfControlled { .. }
+                | OnAlreadyExists::AcceptIfSelectorMatches { .. },
+                Ownership::Leftover,
+            )
+            | (
+                OnAlreadyExists::AcceptUnlessTerminating { .. },
+                Ownership::Owned | Ownership::Leftover,
+            ) => {
                 self.outcome.conflict = true;
                 self.stop();
             }
-            (Accept::Staying { foreign, .. }, Ownership::Foreign) => {
-                self.outcome.notices.push((**foreign).clone());
+            (OnAlreadyExists::AcceptUnlessTerminating { foreign, .. }, Ownership::Foreign) => {
+                self.outcome.events.push((**foreign).clone());
                 self.fail(step, exists(foreign.note.clone()));
             }
             // Without the name label the Service is not watched, so no expectation is recorded.
-            (Accept::Serving { selector, .. }, Ownership::Foreign) if serves(&object, selector) => {
+            (OnAlreadyExists::AcceptIfSelectorMatches { selector, .. }, Ownership::Foreign)
+                if is_reusable_service(&object, selector) =>
+            {
                 self.store_response(object);
                 self.advance();
             }
             (
-                Accept::Controlled { foreign, .. } | Accept::Serving { foreign, .. },
+                OnAlreadyExists::AcceptIfControlled { foreign, .. }
+                | OnAlreadyExists::AcceptIfSelectorMatches { foreign, .. },
                 Ownership::Foreign,
             ) => self.report(step, exists(foreign.clone())),
-            (Accept::SameData { .. }, _) => {
+            (OnAlreadyExists::AcceptIfSameData { .. }, _) => {
                 let message = format!(
                     "{} {} already exists with different data",
                     step.intent.target().kind.name(),
@@ -399,10 +433,10 @@ impl Executor {
     }
 
     fn report(&mut self, step: &Step, failure: Failure) {
-        if let Some(notice) = &step.on_failure {
+        if let Some(event) = &step.on_failure {
             self.outcome
-                .notices
-                .push(notice.clone().because(&failure.message));
+                .events
+                .push(event.clone().with_cause(&failure.message));
         }
         self.fail(step, failure);
     }
@@ -410,8 +444,8 @@ impl Executor {
     /// Records a failure without an event, and applies the step's error policy.
     fn fail(&mut self, step: &Step, failure: Failure) {
         if self.outcome.failure.is_none() {
-            let message = match &step.doing {
-                Some(doing) => format!("{doing}: {}", failure.message),
+            let message = match &step.context {
+                Some(context) => format!("{context}: {}", failure.message),
                 None => failure.message,
             };
             self.outcome.failure = Some(Failure { message, ..failure });
@@ -421,13 +455,13 @@ impl Executor {
     }
 
     fn apply_error_policy(&mut self, step: &Step) {
-        match step.if_failed {
-            IfFailed::Stop => self.stop(),
-            IfFailed::Report => self.position = self.steps.len(),
-            IfFailed::Continue => self.advance(),
-            IfFailed::LeavePart => {
+        match step.on_error {
+            OnError::Stop => self.stop(),
+            OnError::SkipToStatus => self.position = self.steps.len(),
+            OnError::Continue => self.advance(),
+            OnError::SkipBatch => {
                 self.advance();
-                while self.step().is_some_and(|next| next.part == step.part) {
+                while self.step().is_some_and(|next| next.batch == step.batch) {
                     self.advance();
                 }
             }
@@ -496,7 +530,7 @@ impl Executor {
 
 fn exists(message: String) -> Failure {
     Failure {
-        class: ErrorKind::AlreadyExists,
+        kind: ErrorKind::AlreadyExists,
         message,
         retry_after: None,
     }
@@ -540,23 +574,29 @@ fn request(intent: &Intent) -> Request {
         Intent::Create {
             target,
             body,
-            claim,
-            accept: _,
+            upgrade_managed_fields,
+            on_already_exists: _,
         } => Request::Create {
             target: target.clone(),
             body: body.clone(),
-            claim: *claim,
+            upgrade_managed_fields: *upgrade_managed_fields,
         },
         Intent::Apply {
             target,
             uid,
             resource_version,
             body,
-            claim,
+            upgrade_managed_fields,
         } => Request::Apply {
             target: target.clone(),
             // The `managedFields` upgrade has already checked the version, and changed it.
-            body: with_identity(body, uid, resource_version.as_deref().filter(|_| !*claim)),
+            body: with_preconditions(
+                body,
+                uid,
+                resource_version
+                    .as_deref()
+                    .filter(|_| !*upgrade_managed_fields),
+            ),
         },
         Intent::Patch {
             target,
@@ -567,7 +607,7 @@ fn request(intent: &Intent) -> Request {
         } => Request::Patch {
             target: target.clone(),
             subresource: *subresource,
-            body: with_identity(body, uid, resource_version.as_deref()),
+            body: with_preconditions(body, uid, resource_version.as_deref()),
         },
         Intent::SetCondition {
             target,
@@ -576,7 +616,7 @@ fn request(intent: &Intent) -> Request {
             condition,
         } => Request::MergeStatus {
             target: target.clone(),
-            body: with_identity(
+            body: with_preconditions(
                 &json!({"status": {"conditions": [condition]}}),
                 uid,
                 resource_version.as_deref(),
@@ -596,7 +636,7 @@ fn request(intent: &Intent) -> Request {
     }
 }
 
-fn with_identity(body: &Value, uid: &Uid, resource_version: Option<&str>) -> Value {
+fn with_preconditions(body: &Value, uid: &Uid, resource_version: Option<&str>) -> Value {
     let mut body = body.clone();
     json_patch::merge(&mut body, &json!({"metadata": {"uid": uid.as_str()}}));
     if let Some(version) = resource_version {
@@ -616,7 +656,7 @@ fn managed_fields_patch(object: &Value) -> Value {
         .pointer("/metadata/managedFields")
         .cloned()
         .unwrap_or_else(|| json!([]));
-    if meta.owner.is_none()
+    if meta.controller_ref.is_none()
         && let Some(entries) = entries.as_array_mut()
     {
         take_over_restored_fields(entries);
@@ -653,9 +693,9 @@ fn take_over_restored_fields(entries: &mut Vec<Value>) {
     entries.push(creator);
 }
 
-fn serves(object: &Value, selector: &BTreeMap<String, String>) -> bool {
+fn is_reusable_service(object: &Value, selector: &BTreeMap<String, String>) -> bool {
     let service = core::Service::deserialize(object).map(Service::from);
-    service.is_ok_and(|service| service.serves(selector))
+    service.is_ok_and(|service| service.is_reusable_for(selector))
 }
 
 fn metadata(object: &Value) -> Meta {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::model::{Target, Uid};
-use crate::plan::events::Notice;
+use crate::plan::events::Event;
 
 /// The category of a failed request, which determines how it is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -31,7 +31,7 @@ pub enum ErrorKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// Kind of failure.
-    pub class: ErrorKind,
+    pub kind: ErrorKind,
     /// The error message.
     pub message: String,
     /// The server's `Retry-After`.
@@ -66,7 +66,7 @@ pub struct Outcome {
     /// The writes to wait for.
     pub written: Vec<Written>,
     /// Events to post.
-    pub notices: Vec<Notice>,
+    pub events: Vec<Event>,
     /// The object that each step wrote or accepted, indexed by step.
     pub responses: Vec<Option<Value>>,
     /// The first failure.

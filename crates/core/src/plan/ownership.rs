@@ -10,12 +10,12 @@ use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use crate::model::identity::short_key;
-use crate::model::{Kind, Lws, Meta, ObjectKey, Pairs, Pod, Service, StatefulSet, Uid};
-use crate::plan::{Intent, Step, Subresource, Why};
+use crate::model::{CompactMap, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, Uid};
+use crate::plan::{Intent, Reason, Step, Subresource};
 
 /// The controller reference that an owned object must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Expected {
+pub struct ExpectedController {
     /// Kind, e.g. `LeaderWorkerSet` or `Pod`.
     pub kind: &'static str,
     /// Name.
@@ -28,7 +28,7 @@ pub struct Expected {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ownership {
     /// Controlled by the expected UID; may be terminating.
-    Ours,
+    Owned,
     /// Terminating, or controlled by a deleted owner of the same name. Its name will become free.
     Leftover,
     /// Any other object.
@@ -36,12 +36,12 @@ pub enum Ownership {
 }
 
 /// Classifies an object by its controller reference.
-pub fn judge(meta: &Meta, expected: &Expected) -> Ownership {
+pub fn classify(meta: &Meta, expected: &ExpectedController) -> Ownership {
     if meta.is_controlled_by(&expected.uid) {
-        return Ownership::Ours;
+        return Ownership::Owned;
     }
     let of_predecessor = meta
-        .owner
+        .controller_ref
         .as_ref()
         .is_some_and(|owner| owner.kind == expected.kind && owner.name.as_ref() == expected.name);
     if meta.is_terminating() || of_predecessor {
@@ -52,11 +52,11 @@ pub fn judge(meta: &Meta, expected: &Expected) -> Ownership {
 }
 
 /// Returns whether `lws` may adopt a leader workload. `selector` is the workload's `matchLabels`.
-pub fn is_orphan(meta: &Meta, selector: Option<&Pairs>, lws: &ObjectKey) -> bool {
+pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) -> bool {
     !meta.is_terminating()
-        && meta.owner.is_none()
+        && meta.controller_ref.is_none()
         && meta.label(label::NAME) == lws.name.as_ref()
-        && selector == Some(&Pairs::all(Some(&leader_selector(lws))))
+        && selector == Some(&CompactMap::all(Some(&leader_selector(lws))))
 }
 
 /// Returns the name of a group's worker StatefulSet and Service, for either identity.
@@ -65,28 +65,31 @@ pub(crate) fn group_name(lws: &ObjectKey, group_index: &str) -> String {
 }
 
 /// Returns whether the name, labels and selector are those of a worker StatefulSet of `lws`.
-pub(crate) fn is_worker_set(set: &StatefulSet, lws: &ObjectKey) -> bool {
-    let (meta, name) = (&set.meta, &*set.key().name);
+pub(crate) fn is_worker_sts(sts: &StatefulSet, lws: &ObjectKey) -> bool {
+    let (meta, name) = (&sts.meta, &*sts.key().name);
     let selector = [label::NAME, label::GROUP_INDEX, label::GROUP_KEY]
         .map(|key| (key.to_owned(), meta.label(key).to_owned()));
     let has_group_name = name == group_name(lws, meta.label(label::GROUP_INDEX))
-        || name == set.template_annotations.text(annotation::LEADER_NAME);
+        || name
+            == sts
+                .template_annotations
+                .get_or_empty(annotation::LEADER_NAME);
     has_group_name
         && meta.label(label::NAME) == &*lws.name
-        && set.selector == Some(Pairs::all(Some(&selector.into())))
+        && sts.selector == Some(CompactMap::all(Some(&selector.into())))
 }
 
 /// Returns the group index if `service` is the ownerless Service of one group of `lws`.
 pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) -> Option<&'a str> {
     let index = service.selector.get(label::GROUP_INDEX)?;
-    let is_ours = service.meta.is_adoptable()
+    let matches = service.meta.is_adoptable()
         && service.meta.label(label::NAME) == &*lws.name
         && *service.meta.key.name == group_name(lws, index)
-        && service.serves(&BTreeMap::from([
+        && service.is_reusable_for(&BTreeMap::from([
             (label::NAME.to_owned(), lws.name.to_string()),
             (label::GROUP_INDEX.to_owned(), index.clone()),
         ]));
-    is_ours.then_some(index)
+    matches.then_some(index)
 }
 
 /// Builds the reference from a child to its controller.
@@ -107,8 +110,8 @@ pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
 /// children back, or the garbage collector would delete them.
 pub(crate) fn check_owner(kind: Kind, owner: &Meta) -> Step {
     Step::new(
-        Why::OwnerCheck,
-        Intent::confirm(kind, owner, Subresource::Status),
+        Reason::OwnerCheck,
+        Intent::assert_unchanged(kind, owner, Subresource::Status),
     )
 }
 
@@ -143,14 +146,17 @@ pub(crate) fn adopt_or_delete(kind: Kind, orphan: &Meta, leader: Option<&Pod>) -
 
 /// Builds the step that deletes an orphan, unless it changed since it was read.
 pub(crate) fn delete_orphan(kind: Kind, orphan: &Meta) -> Step {
-    Step::new(Why::OrphanObsolete, Intent::delete_unchanged(kind, orphan))
+    Step::new(
+        Reason::OrphanObsolete,
+        Intent::delete_unchanged(kind, orphan),
+    )
 }
 
 /// Builds the step that sets the owners of an orphan.
 pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> Step {
     let body = json!({"metadata": {"ownerReferences": owners}});
     Step::new(
-        Why::OrphanAdopted,
+        Reason::OrphanAdopted,
         Intent::patch_unchanged(kind, orphan, body),
     )
 }
@@ -164,8 +170,8 @@ pub fn leader_selector(lws: &ObjectKey) -> BTreeMap<String, String> {
 }
 
 /// Returns the expected controller of a LeaderWorkerSet's children.
-pub(crate) fn controller(lws: &Lws) -> Expected {
-    Expected {
+pub(crate) fn controller(lws: &Lws) -> ExpectedController {
+    ExpectedController {
         kind: Kind::LeaderWorkerSet.name(),
         name: lws.key().name.to_string(),
         uid: lws.meta.uid.clone(),
@@ -179,7 +185,7 @@ mod tests {
     use super::*;
     use crate::model::{StatefulSet, wire};
 
-    fn set(mut metadata: serde_json::Value, selector: serde_json::Value) -> StatefulSet {
+    fn sts(mut metadata: serde_json::Value, selector: serde_json::Value) -> StatefulSet {
         metadata["labels"] = json!({label::NAME: "demo"});
         let object = json!({"metadata": metadata, "spec": {"selector": {"matchLabels": selector}}});
         serde_json::from_value::<wire::StatefulSet>(object)
@@ -193,22 +199,25 @@ mod tests {
 
     #[test]
     fn classifies_owned_leftover_and_foreign_objects() {
-        let expected = Expected {
+        let expected = ExpectedController {
             kind: "Pod",
             name: "demo-0".into(),
             uid: "new".into(),
         };
-        let judged = |metadata| judge(&set(metadata, json!({})).meta, &expected);
-        assert_eq!(judged(owned("Pod", "demo-0", "new")), Ownership::Ours);
-        assert_eq!(judged(owned("Pod", "demo-0", "old")), Ownership::Leftover);
-        assert_eq!(judged(owned("Pod", "demo-1", "old")), Ownership::Foreign);
+        let ownership = |metadata| classify(&sts(metadata, json!({})).meta, &expected);
+        assert_eq!(ownership(owned("Pod", "demo-0", "new")), Ownership::Owned);
         assert_eq!(
-            judged(owned("LeaderWorkerSet", "demo-0", "old")),
+            ownership(owned("Pod", "demo-0", "old")),
+            Ownership::Leftover
+        );
+        assert_eq!(ownership(owned("Pod", "demo-1", "old")), Ownership::Foreign);
+        assert_eq!(
+            ownership(owned("LeaderWorkerSet", "demo-0", "old")),
             Ownership::Foreign
         );
-        assert_eq!(judged(json!({})), Ownership::Foreign);
+        assert_eq!(ownership(json!({})), Ownership::Foreign);
         assert_eq!(
-            judged(json!({"deletionTimestamp": "2026-01-01T00:00:00Z"})),
+            ownership(json!({"deletionTimestamp": "2026-01-01T00:00:00Z"})),
             Ownership::Leftover
         );
     }
@@ -219,21 +228,21 @@ mod tests {
         let selector = json!(leader_selector(&key));
         let is_orphan =
             |set: &StatefulSet, lws: &ObjectKey| is_orphan(&set.meta, set.selector.as_ref(), lws);
-        assert!(is_orphan(&set(json!({}), selector.clone()), &key));
-        assert!(!is_orphan(&set(json!({}), json!({"app": "x"})), &key));
+        assert!(is_orphan(&sts(json!({}), selector.clone()), &key));
+        assert!(!is_orphan(&sts(json!({}), json!({"app": "x"})), &key));
         assert!(!is_orphan(
-            &set(owned("LeaderWorkerSet", "demo", "old"), selector.clone()),
+            &sts(owned("LeaderWorkerSet", "demo", "old"), selector.clone()),
             &key
         ));
         assert!(!is_orphan(
-            &set(
+            &sts(
                 json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
                 selector.clone()
             ),
             &key
         ));
         assert!(!is_orphan(
-            &set(json!({}), selector),
+            &sts(json!({}), selector),
             &ObjectKey::new("ns", "other")
         ));
     }

@@ -7,31 +7,36 @@ use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
 use crate::model::{Kind, Lws, Pod};
-use crate::plan::events::{Action, Notice};
-use crate::plan::{Intent, Step, Why};
+use crate::plan::events::{Action, Event};
+use crate::plan::{Intent, Reason, Step};
 
 /// The pod deletion cost that makes a ReplicaSet scale down gated leaders first.
 pub(crate) const COST_WHILE_GATED: &str = "-100";
 
 /// Builds the step that removes the gate and its deletion cost. The patch replaces the whole list
 /// of gates, so it needs a version precondition.
-pub(crate) fn lift(lws: &Lws, leader: &Pod) -> Step {
+pub(crate) fn remove_gate(lws: &Lws, leader: &Pod) -> Step {
     let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, without_gate(leader));
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
-    Step::new(Why::GateLifted, intent).then(notice(lws, leader, "GroupReplacementAdmitted", note))
+    Step::new(Reason::GateRemoved, intent).event_on_success(new_event(
+        lws,
+        leader,
+        "GroupReplacementAdmitted",
+        note,
+    ))
 }
 
 /// Builds the event for a leader that waits for terminating groups.
-pub(crate) fn deferred(lws: &Lws, leader: &Pod, groups: usize) -> Notice {
+pub(crate) fn deferred(lws: &Lws, leader: &Pod, groups: usize) -> Event {
     let note = format!(
         "Leader pod {} waits for {groups} terminating group(s) to be removed before scheduling",
         leader.key().name
     );
-    notice(lws, leader, "GroupReplacementDeferred", note)
+    new_event(lws, leader, "GroupReplacementDeferred", note)
 }
 
-fn notice(lws: &Lws, leader: &Pod, reason: &'static str, note: String) -> Notice {
-    Notice::normal(lws, reason, Action::Update, note).related(leader)
+fn new_event(lws: &Lws, leader: &Pod, reason: &'static str, note: String) -> Event {
+    Event::normal(lws, reason, Action::Update, note).related(leader)
 }
 
 fn without_gate(leader: &Pod) -> Value {

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use crate::model::unsupported::{UNSUPPORTED_FIELDS, Unsupported};
 use crate::plan::conditions;
 use crate::plan::conditions::Cause;
-use crate::plan::events::{Action, Notice, Reference};
+use crate::plan::events::{Action, Event, Reference};
 
 impl Unsupported {
     /// Sets or removes the condition. Returns an event if its message is new.
@@ -16,7 +16,7 @@ impl Unsupported {
         generation: i64,
         conditions: &mut Vec<Condition>,
         now: Timestamp,
-    ) -> Option<Notice> {
+    ) -> Option<Event> {
         let cause =
             (*self != Self::default()).then(|| Cause::new(UNSUPPORTED_FIELDS, self.message()));
         let known = conditions::find_true(conditions, UNSUPPORTED_FIELDS);
@@ -24,7 +24,7 @@ impl Unsupported {
             .as_ref()
             .filter(|cause| known.is_none_or(|known| known.message != cause.message))
             .map(|cause| {
-                Notice::warning(
+                Event::warning(
                     object,
                     UNSUPPORTED_FIELDS,
                     Action::Ignore,

@@ -8,23 +8,23 @@ use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerSet;
 
-use super::slice::{Rehearsal, rehearse};
+use super::slice::{SliceSimulation, simulate};
 use crate::controllers::disaggregatedset::children::{Child, Children};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::revision::Target;
-use crate::controllers::disaggregatedset::slice::{Ready, Slice, rollout_of};
-use crate::controllers::disaggregatedset::sub_roles::{Counts, RoutedGroup, Routing};
+use crate::controllers::disaggregatedset::slice::{Readiness, Slice, planner_input};
+use crate::controllers::disaggregatedset::sub_roles::{Counts, LabeledGroup, SubRoleState};
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
 use crate::controllers::disaggregatedset::{scalers, slice, targets};
 use crate::model::{Ds, Lws};
-use crate::resources::child_lws::{ChildSet, child_set};
+use crate::resources::child_lws::{ChildLws, child_lws};
 
 /// The largest number of groups, over all slices, whose rollout is simulated.
 const MAX_GROUPS: u64 = 10_000;
 
 /// The reason why a change cannot be previewed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unclear {
+pub enum PreviewError {
     /// The status of the named child does not show which sub-roles its unready groups belong to.
     #[error("{0} has sub-roles, and not all of its groups are ready")]
     Unready(Arc<str>),
@@ -38,18 +38,18 @@ pub enum Unclear {
 
 /// The predicted effect on one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fate {
+pub struct SlicePreview {
     /// Index of the slice.
     pub slice: u32,
     /// The roles and sub-roles, in the order that all counts use.
     pub roles: Vec<LeafKey>,
     /// The predicted change.
-    pub course: Course,
+    pub outcome: SliceOutcome,
 }
 
 /// A change to a slice. Counts are groups per role.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Course {
+pub enum SliceOutcome {
     /// The slice is created with these replicas.
     Created(Vec<u64>),
     /// The slice is deleted.
@@ -66,7 +66,7 @@ pub enum Course {
         /// Current replicas of all old revisions.
         from: Vec<u64>,
         /// The steps.
-        rehearsal: Rehearsal,
+        simulation: SliceSimulation,
     },
     /// The slice already matches the spec.
     Unchanged,
@@ -80,34 +80,36 @@ pub enum Course {
 /// # Errors
 /// Fails if a replica count is unknown, a child with sub-roles is unready, or there are too many
 /// groups.
-pub fn foresee(
-    set: &Ds,
+pub fn preview(
+    ds: &Ds,
     children: &Children,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
-) -> Result<Vec<Fate>, Unclear> {
-    let revision = Target::of(set, children).revision;
-    let seed = |leaf: &_| i32::try_from(scalers::seed(set, children, &revision, leaf)).ok();
-    let roles = resolved(set, |leaf| scaler(leaf).or_else(|| seed(leaf)))?;
-    let wanted = u32::try_from(set.spec.slices()).unwrap_or_default();
+) -> Result<Vec<SlicePreview>, PreviewError> {
+    let revision = Target::resolve(ds, children).revision;
+    let seed =
+        |leaf: &_| i32::try_from(scalers::initial_replicas(ds, children, &revision, leaf)).ok();
+    let roles = resolved(ds, |leaf| scaler(leaf).or_else(|| seed(leaf)))?;
+    let desired = u32::try_from(ds.spec.slices()).unwrap_or_default();
     // A new set is not simulated, so its replicas cost nothing.
     check_size(total_groups(
-        set,
+        ds,
         if children.is_empty() { &[] } else { &roles },
     ))?;
     let groups = |child: &Child| {
         child
-            .issued()
+            .sub_role_replicas()
             .map_or(child.replicas().into(), |counts| counts.sum())
     };
     check_size(children.list.iter().map(groups).sum())?;
     let present = children.list.iter().map(|child| child.slice);
-    let slices: BTreeSet<u32> = present.chain(0..wanted).collect();
-    let fates = slices.into_iter().map(|index| {
-        let of_slice: Result<Vec<_>, Unclear> = children.in_slice(index).map(seen).collect();
-        let slice = slice(set, &revision, &roles, of_slice?);
-        Ok(fate(index, wanted, &slice))
+    let slices: BTreeSet<u32> = present.chain(0..desired).collect();
+    let previews = slices.into_iter().map(|index| {
+        let summaries: Result<Vec<_>, PreviewError> =
+            children.in_slice(index).map(summarize).collect();
+        let slice = slice(ds, &revision, &roles, summaries?);
+        Ok(preview_slice(index, desired, &slice))
     });
-    fates.collect()
+    previews.collect()
 }
 
 /// Previews a change without a cluster. Assumes that all groups of `old` are ready and that each of
@@ -115,24 +117,24 @@ pub fn foresee(
 ///
 /// # Errors
 /// Fails if a replica count is invalid or there are too many groups.
-pub fn foresee_from_rest(old: &Ds, new: &Ds) -> Result<Vec<Fate>, Unclear> {
-    let current = Target::of(old, &Children::default()).revision;
-    let target = Target::of(new, &first_slice(old, &current)).revision;
+pub fn preview_from_steady_state(old: &Ds, new: &Ds) -> Result<Vec<SlicePreview>, PreviewError> {
+    let current = Target::resolve(old, &Children::default()).revision;
+    let target = Target::resolve(new, &first_slice(old, &current)).revision;
     let before = resolved(old, |_| Some(1))?;
-    let after = resolved(new, |leaf| seed_at_rest(&before, new, leaf))?;
+    let after = resolved(new, |leaf| initial_scaler_replicas(&before, new, leaf))?;
     check_size(total_groups(old, &before).max(total_groups(new, &after)))?;
-    let slices = |set: &Ds| u32::try_from(set.spec.slices()).unwrap_or_default();
-    let fates = (0..slices(old).max(slices(new))).map(|index| {
-        let is_there = index < slices(old);
-        let there = before.iter().filter(|_| is_there);
-        let children = there.map(|role| at_rest(&current, role)).collect();
+    let slices = |ds: &Ds| u32::try_from(ds.spec.slices()).unwrap_or_default();
+    let previews = (0..slices(old).max(slices(new))).map(|index| {
+        let exists = index < slices(old);
+        let existing = before.iter().filter(|_| exists);
+        let children = existing.map(|role| ready_child(&current, role)).collect();
         let slice = Slice {
-            max_unavailable: MaxUnavailable::of(&before).into(),
+            max_unavailable: MaxUnavailable::from_roles(&before).into(),
             ..slice(new, &target, &after, children)
         };
-        fate(index, slices(new), &slice)
+        preview_slice(index, slices(new), &slice)
     });
-    Ok(fates.collect())
+    Ok(previews.collect())
 }
 
 /// Counts the groups of all slices. An empty slice counts as one.
@@ -143,18 +145,18 @@ fn total_groups(ds: &Ds, roles: &[RoleTarget]) -> u64 {
         .saturating_mul(ds.spec.slices().unsigned_abs().into())
 }
 
-fn check_size(groups: u64) -> Result<(), Unclear> {
+fn check_size(groups: u64) -> Result<(), PreviewError> {
     if groups > MAX_GROUPS {
-        return Err(Unclear::TooLarge);
+        return Err(PreviewError::TooLarge);
     }
     Ok(())
 }
 
 /// Builds the children of one slice. A spec with another hash can still match and keep them.
-fn first_slice(set: &Ds, revision: &str) -> Children {
-    let children = set.spec.roles.iter().filter_map(|role| {
-        let body = child_set(&ChildSet {
-            set,
+fn first_slice(ds: &Ds, revision: &str) -> Children {
+    let children = ds.spec.roles.iter().filter_map(|role| {
+        let body = child_lws(&ChildLws {
+            ds,
             role,
             slice: 0,
             revision,
@@ -164,7 +166,7 @@ fn first_slice(set: &Ds, revision: &str) -> Children {
             budget: (0, 1),
         });
         let lws: LeaderWorkerSet = serde_json::from_value(body).ok()?;
-        Child::of(&Arc::new(Lws::from(lws)))
+        Child::from_lws(&Arc::new(Lws::from(lws)))
     });
     Children {
         list: children.collect(),
@@ -173,10 +175,10 @@ fn first_slice(set: &Ds, revision: &str) -> Children {
 }
 
 /// Returns the initial replicas of a scaler that is created while `before` runs.
-fn seed_at_rest(before: &[RoleTarget], set: &Ds, leaf: &LeafKey) -> Option<i32> {
-    let there = before.iter().find(|role| role.role == leaf.role);
-    let spec = set.spec.roles.iter().find(|role| role.name == *leaf.role)?;
-    let groups = match (there, leaf.sub_role.as_deref()) {
+fn initial_scaler_replicas(before: &[RoleTarget], ds: &Ds, leaf: &LeafKey) -> Option<i32> {
+    let existing = before.iter().find(|role| role.role == leaf.role);
+    let spec = ds.spec.roles.iter().find(|role| role.name == *leaf.role)?;
+    let groups = match (existing, leaf.sub_role.as_deref()) {
         (None, _) => 1,
         (Some(role), None) => role.replicas,
         (Some(role), Some(_)) if !role.counts().is_empty() => role
@@ -186,123 +188,123 @@ fn seed_at_rest(before: &[RoleTarget], set: &Ds, leaf: &LeafKey) -> Option<i32> 
             .map_or(1, |part| part.replicas.max(1)),
         (Some(role), Some(sub_role)) => {
             let size = u32::try_from(role.replicas).ok()?;
-            scalers::first_share(spec, size, sub_role).into()
+            scalers::initial_split(spec, size, sub_role).into()
         }
     };
     i32::try_from(groups).ok()
 }
 
 fn resolved(
-    set: &Ds,
+    ds: &Ds,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
-) -> Result<Vec<RoleTarget>, Unclear> {
-    let wanted = targets::wanted(&set.spec, scaler);
-    targets::targets(&set.spec, &wanted)
-        .ok_or_else(|| Unclear::Unresolved(targets::unresolved(&wanted).join(", ")))
+) -> Result<Vec<RoleTarget>, PreviewError> {
+    let desired = targets::desired_roles(&ds.spec, scaler);
+    targets::targets(&ds.spec, &desired)
+        .ok_or_else(|| PreviewError::Unresolved(targets::unresolved(&desired).join(", ")))
 }
 
-fn slice(set: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<slice::Child>) -> Slice {
+fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<slice::Child>) -> Slice {
     Slice {
-        policy: set.spec.scale_down_policy(),
+        policy: ds.spec.scale_down_policy(),
         revision: revision.into(),
         roles: roles.to_vec(),
-        max_unavailable: MaxUnavailable::recorded(set).into(),
+        max_unavailable: MaxUnavailable::recorded(ds).into(),
         children,
     }
 }
 
 /// Summarizes a child from its status and annotations.
-fn seen(child: &Child) -> Result<slice::Child, Unclear> {
+fn summarize(child: &Child) -> Result<slice::Child, PreviewError> {
     let ready = u64::try_from(child.lws.status.ready_replicas).unwrap_or_default();
     let ready = ready.min(child.replicas().into());
     // The status does not say which groups are unready. Assume the newest, as after a scale-up.
     let unready = u64::from(child.replicas()) - ready;
-    let mut seen = child.for_executor(Some(Ready {
+    let mut summary = child.summary(Some(Readiness {
         unready,
         unready_tail: unready,
-        ..lasting(ready)
+        ..all_committed(ready)
     }));
-    if let Some(issued) = child.issued() {
-        if ready < seen.spec {
-            return Err(Unclear::Unready(seen.name));
+    if let Some(counts) = child.sub_role_replicas() {
+        if ready < summary.replicas {
+            return Err(PreviewError::Unready(summary.name));
         }
-        let baseline = child.sub_role_baseline().unwrap_or_else(|| issued.clone());
-        seen.routing = Some(Ok(divided(issued, baseline)));
+        let baseline = child.sub_role_baseline().unwrap_or_else(|| counts.clone());
+        summary.sub_role_state = Some(Ok(sub_role_state(counts, baseline)));
     }
-    Ok(seen)
+    Ok(summary)
 }
 
-fn lasting(groups: u64) -> Ready {
-    Ready {
-        raw: groups,
+fn all_committed(groups: u64) -> Readiness {
+    Readiness {
+        ready: groups,
         committed: groups,
-        ..Ready::default()
+        ..Readiness::default()
     }
 }
 
-fn at_rest(revision: &str, role: &RoleTarget) -> slice::Child {
+fn ready_child(revision: &str, role: &RoleTarget) -> slice::Child {
     let groups = role.replicas;
     let counts = role.counts();
-    let is_divided = !counts.is_empty();
+    let has_sub_roles = !counts.is_empty();
     slice::Child {
         name: format!("{revision}-{}", role.role).into(),
         role: role.role.clone(),
         revision: revision.into(),
         created: None,
         is_terminating: false,
-        spec: groups,
+        replicas: groups,
         initial: Some(groups),
-        ready: Some(lasting(groups)),
+        readiness: Some(all_committed(groups)),
         has_unschedulable_pod: false,
-        routing: is_divided.then(|| Ok(divided(counts.clone(), counts))),
+        sub_role_state: has_sub_roles.then(|| Ok(sub_role_state(counts.clone(), counts))),
     }
 }
 
 /// Builds the state of a child whose groups are all ready and labeled.
-fn divided(issued: Counts, baseline: Counts) -> Routing {
-    let names = issued.iter().flat_map(|(name, count)| {
+fn sub_role_state(counts: Counts, baseline: Counts) -> SubRoleState {
+    let names = counts.iter().flat_map(|(name, count)| {
         let groups = usize::try_from(count).unwrap_or(usize::MAX);
         std::iter::repeat_n(name.clone(), groups)
     });
-    let group = |name| RoutedGroup::healthy(Some(name));
-    Routing {
-        spec: issued.sum(),
+    let group = |name| LabeledGroup::healthy(Some(name));
+    SubRoleState {
+        replicas: counts.sum(),
         initial: Some(baseline.sum()),
         groups: (0..).zip(names.map(group)).collect(),
-        issued: Some(issued),
+        current_counts: Some(counts),
         baseline: Some(baseline),
         is_observed: true,
-        ..Routing::default()
+        ..SubRoleState::default()
     }
 }
 
 /// Previews the slice at `index`, given the desired number of slices.
-fn fate(index: u32, wanted: u32, slice: &Slice) -> Fate {
-    if index >= wanted {
-        return Fate {
+fn preview_slice(index: u32, desired: u32, slice: &Slice) -> SlicePreview {
+    if index >= desired {
+        return SlicePreview {
             slice: index,
             roles: Vec::new(),
-            course: Course::Removed,
+            outcome: SliceOutcome::Removed,
         };
     }
     let live = || slice.children.iter().filter(|child| !child.is_terminating);
     let is_old = |child: &&slice::Child| child.revision != slice.revision;
     if live().any(|child| is_old(&child)) {
-        return rolled(index, slice);
+        return preview_rollout(index, slice);
     }
-    let change = Change::of(slice);
+    let change = Change::new(slice);
     let (from, to) = (change.from, change.to);
-    let course = if live().next().is_none() {
-        Course::Created(to)
+    let outcome = if live().next().is_none() {
+        SliceOutcome::Created(to)
     } else if from == to {
-        Course::Unchanged
+        SliceOutcome::Unchanged
     } else {
-        Course::Scaled { from, to }
+        SliceOutcome::Scaled { from, to }
     };
-    Fate {
+    SlicePreview {
         slice: index,
         roles: change.roles,
-        course,
+        outcome,
     }
 }
 
@@ -315,10 +317,10 @@ struct Change {
 
 impl Change {
     /// Lists the roles of the spec in order, followed by the removed ones.
-    fn of(slice: &Slice) -> Self {
+    fn new(slice: &Slice) -> Self {
         let mut present: BTreeMap<LeafKey, u64> = BTreeMap::new();
         for child in slice.children.iter().filter(|child| !child.is_terminating) {
-            for (key, groups) in child.shares() {
+            for (key, groups) in child.replicas_by_leaf() {
                 *present.entry(key).or_default() += groups;
             }
         }
@@ -344,21 +346,21 @@ impl Change {
     }
 }
 
-fn rolled(index: u32, slice: &Slice) -> Fate {
-    let (roles, rollout) = rollout_of(slice);
-    let course = rollout.map_or(Course::Unchanged, |rollout| {
+fn preview_rollout(index: u32, slice: &Slice) -> SlicePreview {
+    let (roles, rollout) = planner_input(slice);
+    let outcome = rollout.map_or(SliceOutcome::Unchanged, |rollout| {
         let sum = |at: usize| -> u64 {
             let shares = rollout.old.iter().filter_map(|old| old.get(at));
-            shares.map(|share| share.groups.spec).sum()
+            shares.map(|share| share.groups.replicas).sum()
         };
         let from = (0..rollout.roles.len()).map(sum).collect();
-        let rehearsal = rehearse(rollout);
-        Course::Rolled { from, rehearsal }
+        let simulation = simulate(rollout);
+        SliceOutcome::Rolled { from, simulation }
     });
-    Fate {
+    SlicePreview {
         slice: index,
         roles,
-        course,
+        outcome,
     }
 }
 
@@ -373,25 +375,28 @@ mod tests {
         json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [{"name": "nginx", "image": "nginx:1.28"}]}}}})
     }
 
-    fn courses(old: &Ds, new: &Ds) -> Vec<Course> {
-        let fates = foresee_from_rest(old, new).unwrap();
-        fates.into_iter().map(|fate| fate.course).collect()
+    fn outcomes(old: &Ds, new: &Ds) -> Vec<SliceOutcome> {
+        let previews = preview_from_steady_state(old, new).unwrap();
+        previews
+            .into_iter()
+            .map(|slice_preview| slice_preview.outcome)
+            .collect()
     }
 
     #[test]
     fn distinguishes_no_change_scaling_and_rollout() {
         let old = nginx(json!({}), json!({}));
-        assert_eq!(courses(&old, &old), [Course::Unchanged]);
-        let scaled = courses(&old, &nginx(json!({"replicas": 3}), json!({})));
+        assert_eq!(outcomes(&old, &old), [SliceOutcome::Unchanged]);
+        let scaled = outcomes(&old, &nginx(json!({"replicas": 3}), json!({})));
         let (from, to) = (vec![1, 2], vec![3, 2]);
-        assert_eq!(scaled, [Course::Scaled { from, to }]);
-        let rolled = courses(&old, &nginx(image(), json!({})));
-        let [Course::Rolled { from, rehearsal }] = rolled.as_slice() else {
+        assert_eq!(scaled, [SliceOutcome::Scaled { from, to }]);
+        let rolled = outcomes(&old, &nginx(image(), json!({})));
+        let [SliceOutcome::Rolled { from, simulation }] = rolled.as_slice() else {
             panic!("{rolled:?}");
         };
         assert_eq!(*from, [1, 2]);
-        assert_eq!(rehearsal.scenes.last().unwrap().target, [1, 2]);
-        assert_eq!(rehearsal.lowest, [0, 0]);
+        assert_eq!(simulation.steps.last().unwrap().target, [1, 2]);
+        assert_eq!(simulation.min_serving, [0, 0]);
     }
 
     #[test]
@@ -404,7 +409,7 @@ mod tests {
             serde_json::from_value(json!({"annotations": {key: "rack"}})).unwrap();
         new.spec.roles[0].spec.as_mut().unwrap().placement_policy =
             serde_json::from_value(policy).unwrap();
-        assert_eq!(courses(&old, &new), [Course::Unchanged]);
+        assert_eq!(outcomes(&old, &new), [SliceOutcome::Unchanged]);
     }
 
     #[test]
@@ -413,17 +418,20 @@ mod tests {
         let mut two = one.clone();
         two.spec.slices = Some(2);
         assert_eq!(
-            courses(&one, &two),
-            [Course::Unchanged, Course::Created(vec![1, 2])]
+            outcomes(&one, &two),
+            [SliceOutcome::Unchanged, SliceOutcome::Created(vec![1, 2])]
         );
-        assert_eq!(courses(&two, &one), [Course::Unchanged, Course::Removed]);
+        assert_eq!(
+            outcomes(&two, &one),
+            [SliceOutcome::Unchanged, SliceOutcome::Removed]
+        );
     }
 
     #[test]
     fn previews_against_existing_children() {
-        let set = nginx(json!({}), json!({}));
-        let born = foresee(&set, &Children::default(), |_| None).unwrap();
-        assert_eq!(born[0].course, Course::Created(vec![1, 2]));
+        let ds = nginx(json!({}), json!({}));
+        let created = preview(&ds, &Children::default(), |_| None).unwrap();
+        assert_eq!(created[0].outcome, SliceOutcome::Created(vec![1, 2]));
         let running = |role: &str, replicas: i32, ready: i32| {
             let patch = json!({"spec": {"replicas": replicas}, "status": {"readyReplicas": ready}});
             child("nginx-disagg", 0, "0ld", role, patch)
@@ -432,17 +440,17 @@ mod tests {
             list: vec![running("prefill", 1, 1), running("decode", 2, 1)],
             without_slice: Vec::new(),
         };
-        let fates = foresee(&set, &children, |_| None).unwrap();
-        let [fate] = fates.as_slice() else {
-            panic!("{fates:?}");
+        let previews = preview(&ds, &children, |_| None).unwrap();
+        let [slice_preview] = previews.as_slice() else {
+            panic!("{previews:?}");
         };
-        let Course::Rolled { from, rehearsal } = &fate.course else {
-            panic!("{fate:?}");
+        let SliceOutcome::Rolled { from, simulation } = &slice_preview.outcome else {
+            panic!("{slice_preview:?}");
         };
         assert_eq!(
             (
                 from.as_slice(),
-                rehearsal.scenes.last().unwrap().target.as_slice()
+                simulation.steps.last().unwrap().target.as_slice()
             ),
             ([1, 2].as_slice(), [1, 2].as_slice())
         );
@@ -450,12 +458,12 @@ mod tests {
 
     #[test]
     fn invalid_scaler_value_is_an_error() {
-        let mut set = nginx(json!({}), json!({}));
+        let mut ds = nginx(json!({}), json!({}));
         let external = json!({"mode": "External"});
-        set.spec.roles[0].scaling = serde_json::from_value(external).unwrap();
-        let unclear = foresee(&set, &Children::default(), |_| Some(-1));
-        assert_eq!(unclear, Err(Unclear::Unresolved("prefill".to_owned())));
-        assert!(foresee(&set, &Children::default(), |_| Some(4)).is_ok());
+        ds.spec.roles[0].scaling = serde_json::from_value(external).unwrap();
+        let result = preview(&ds, &Children::default(), |_| Some(-1));
+        assert_eq!(result, Err(PreviewError::Unresolved("prefill".to_owned())));
+        assert!(preview(&ds, &Children::default(), |_| Some(4)).is_ok());
     }
 
     #[test]
@@ -463,7 +471,7 @@ mod tests {
         let old = nginx(json!({}), json!({}));
         let mut new = old.clone();
         new.spec.roles[1].scaling = serde_json::from_value(json!({"mode": "External"})).unwrap();
-        assert_eq!(courses(&old, &new), [Course::Unchanged]);
+        assert_eq!(outcomes(&old, &new), [SliceOutcome::Unchanged]);
         let running = |role: &str, replicas: i32| {
             let patch =
                 json!({"spec": {"replicas": replicas}, "status": {"readyReplicas": replicas}});
@@ -473,21 +481,21 @@ mod tests {
             list: vec![running("prefill", 1), running("decode", 5)],
             without_slice: Vec::new(),
         };
-        let fates = foresee(&new, &children, |_| None).unwrap();
-        let Course::Rolled { from, rehearsal } = &fates[0].course else {
-            panic!("{fates:?}");
+        let previews = preview(&new, &children, |_| None).unwrap();
+        let SliceOutcome::Rolled { from, simulation } = &previews[0].outcome else {
+            panic!("{previews:?}");
         };
         assert_eq!(*from, [1, 5]);
-        assert_eq!(rehearsal.scenes.last().unwrap().target, [1, 5]);
+        assert_eq!(simulation.steps.last().unwrap().target, [1, 5]);
         new.spec.roles[1].sub_roles = serde_json::from_value(json!([
             {"name": "long", "replicas": 1}, {"name": "short", "scaling": {"mode": "External"}},
         ]))
         .unwrap();
         new.spec.roles[1].scaling = None;
-        let fates = foresee_from_rest(&old, &new).unwrap();
+        let previews = preview_from_steady_state(&old, &new).unwrap();
         assert!(
-            matches!(&fates[0].course, Course::Scaled { to, .. } if *to == [1, 1, 1, 0]),
-            "{fates:?}"
+            matches!(&previews[0].outcome, SliceOutcome::Scaled { to, .. } if *to == [1, 1, 1, 0]),
+            "{previews:?}"
         );
     }
 
@@ -496,27 +504,27 @@ mod tests {
     }
 
     fn split(patch: Value) -> Ds {
-        let mut set = nginx(patch, json!({}));
-        set.spec.roles[1].sub_roles = serde_json::from_value(sub_roles()).unwrap();
-        set
+        let mut ds = nginx(patch, json!({}));
+        ds.spec.roles[1].sub_roles = serde_json::from_value(sub_roles()).unwrap();
+        ds
     }
 
     #[test]
     fn previews_each_sub_role() {
         let old = split(json!({}));
-        let fates = foresee_from_rest(&old, &split(image())).unwrap();
-        let roles: Vec<String> = fates[0].roles.iter().map(LeafKey::to_string).collect();
+        let previews = preview_from_steady_state(&old, &split(image())).unwrap();
+        let roles: Vec<String> = previews[0].roles.iter().map(LeafKey::to_string).collect();
         assert_eq!(roles, ["prefill", "decode/long", "decode/short"]);
-        let Course::Rolled { from, rehearsal } = &fates[0].course else {
-            panic!("{fates:?}");
+        let SliceOutcome::Rolled { from, simulation } = &previews[0].outcome else {
+            panic!("{previews:?}");
         };
         assert_eq!(*from, [1, 1, 1]);
-        assert_eq!(rehearsal.scenes.last().unwrap().target, [1, 1, 1]);
-        assert_eq!(courses(&old, &old), [Course::Unchanged]);
+        assert_eq!(simulation.steps.last().unwrap().target, [1, 1, 1]);
+        assert_eq!(outcomes(&old, &old), [SliceOutcome::Unchanged]);
         let whole = nginx(json!({}), json!({}));
-        let fates = foresee_from_rest(&whole, &old).unwrap();
-        let Course::Scaled { from, to } = &fates[0].course else {
-            panic!("{fates:?}");
+        let previews = preview_from_steady_state(&whole, &old).unwrap();
+        let SliceOutcome::Scaled { from, to } = &previews[0].outcome else {
+            panic!("{previews:?}");
         };
         assert_eq!(
             (from.as_slice(), to.as_slice()),
@@ -526,7 +534,7 @@ mod tests {
 
     #[test]
     fn unready_child_with_sub_roles_is_an_error() {
-        let set = split(json!({}));
+        let ds = split(json!({}));
         let running = |ready: i32| {
             let counts =
                 json!({"disaggregatedset.x-k8s.io/subrole-replicas": r#"{"long":1,"short":1}"#});
@@ -540,23 +548,34 @@ mod tests {
                 without_slice: Vec::new(),
             }
         };
-        let fates = foresee(&set, &running(2), |_| None).unwrap();
-        assert!(matches!(&fates[0].course, Course::Rolled { from, .. } if *from == [1, 1, 1]));
-        let unclear = foresee(&set, &running(1), |_| None);
-        assert!(matches!(unclear, Err(Unclear::Unready(_))), "{unclear:?}");
+        let previews = preview(&ds, &running(2), |_| None).unwrap();
+        assert!(
+            matches!(&previews[0].outcome, SliceOutcome::Rolled { from, .. } if *from == [1, 1, 1])
+        );
+        let result = preview(&ds, &running(1), |_| None);
+        assert!(
+            matches!(result, Err(PreviewError::Unready(_))),
+            "{result:?}"
+        );
     }
 
     #[test]
     fn huge_change_is_not_simulated() {
         let (old, new) = (huge(50, "a"), huge(50, "b"));
-        assert_eq!(foresee_from_rest(&old, &new), Err(Unclear::TooLarge));
-        let mut children = Children::default();
-        assert_eq!(foresee(&new, &children, |_| None).unwrap().len(), 50);
         assert_eq!(
-            foresee(&huge(i32::MAX, "a"), &children, |_| None),
-            Err(Unclear::TooLarge)
+            preview_from_steady_state(&old, &new),
+            Err(PreviewError::TooLarge)
+        );
+        let mut children = Children::default();
+        assert_eq!(preview(&new, &children, |_| None).unwrap().len(), 50);
+        assert_eq!(
+            preview(&huge(i32::MAX, "a"), &children, |_| None),
+            Err(PreviewError::TooLarge)
         );
         children.list.push(built_child(&old, 0, "old", "r0"));
-        assert_eq!(foresee(&new, &children, |_| None), Err(Unclear::TooLarge));
+        assert_eq!(
+            preview(&new, &children, |_| None),
+            Err(PreviewError::TooLarge)
+        );
     }
 }

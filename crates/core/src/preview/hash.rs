@@ -6,17 +6,17 @@
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 
-use super::ordinal::{Unclear, is_new_template, running};
+use super::ordinal::{PreviewError, is_new_template, limits_and_workload};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::hash::baseline::baseline;
-use crate::controllers::leaderworkerset::leader_workload::Workload;
+use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::plan_builder::current_revision;
-use crate::controllers::leaderworkerset::rollout::Budget;
+use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::model::{Kind, Pod};
 
 /// The numbers of groups that a change affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Exchange {
+pub struct HashPreview {
     /// The template differs from the Deployment's.
     pub template_changed: bool,
     /// Groups that are recreated.
@@ -28,19 +28,23 @@ pub struct Exchange {
     /// Groups that are ready at the start.
     pub ready: u32,
     /// Minimum number of ready groups, assuming that none fails.
-    pub lowest: u32,
+    pub min_ready: u32,
     /// Maximum number of groups, excluding terminating ones.
-    pub highest: u32,
+    pub max_groups: u32,
 }
 
-impl Exchange {
+impl HashPreview {
     /// Previews the creation of an LWS.
-    pub fn of_nothing(budget: Budget) -> Self {
-        Self::new(budget, false, Groups::default(), None)
+    pub fn for_new_lws(limits: RolloutLimits) -> Self {
+        Self::new(limits, false, Groups::default(), None)
     }
 
     /// Previews a change from `old` to `new`, assuming that all groups are ready.
-    pub fn from_rest(budget: Budget, old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> Self {
+    pub fn from_steady_state(
+        limits: RolloutLimits,
+        old: &LeaderWorkerSetSpec,
+        new: &LeaderWorkerSetSpec,
+    ) -> Self {
         let template_changed = is_new_template(old, new);
         let groups = u32::try_from(old.replicas()).unwrap_or_default();
         let groups = Groups {
@@ -48,51 +52,56 @@ impl Exchange {
             ready: groups,
             updated: if template_changed { 0 } else { groups },
         };
-        Self::new(budget, template_changed, groups, Some(groups.all))
+        Self::new(limits, template_changed, groups, Some(groups.all))
     }
 
     /// Previews a change to a running LWS. `snapshot.lws` holds the proposed spec.
     ///
     /// # Errors
     /// Fails if the Deployment is foreign or being deleted, or if the rollout limits are invalid.
-    pub fn of(snapshot: &Snapshot) -> Result<Self, Unclear> {
+    pub fn from_snapshot(snapshot: &Snapshot) -> Result<Self, PreviewError> {
         let lws = &*snapshot.lws;
-        let deployment = snapshot.deployment.as_deref().map(Workload::from);
-        let (budget, workload) = running(lws, deployment)?;
+        let deployment = snapshot.deployment.as_deref().map(LeaderWorkload::from);
+        let (limits, workload) = limits_and_workload(lws, deployment)?;
         let Some(workload) = workload else {
-            return Ok(Self::of_nothing(budget));
+            return Ok(Self::for_new_lws(limits));
         };
         let revision = current_revision(snapshot, Kind::Deployment, Some(workload));
         let leaders = snapshot.leaders.iter().map(|leader| &**leader);
-        let groups = Groups::of(leaders.filter(|leader| leader.is_hash()), &revision.key);
-        let baseline = baseline(snapshot, budget, &revision);
+        let groups = Groups::from_leaders(leaders.filter(|leader| leader.is_hash()), &revision.key);
+        let baseline = baseline(snapshot, limits, &revision);
         Ok(Self::new(
-            budget,
+            limits,
             revision.template_changed,
             groups,
             baseline,
         ))
     }
 
-    fn new(budget: Budget, template_changed: bool, groups: Groups, baseline: Option<u32>) -> Self {
-        let desired = budget.desired_replicas;
+    fn new(
+        limits: RolloutLimits,
+        template_changed: bool,
+        groups: Groups,
+        baseline: Option<u32>,
+    ) -> Self {
+        let desired = limits.desired_replicas;
         let kept = groups.all.min(desired);
         let replaced = kept.saturating_sub(groups.updated);
         let is_rolled = replaced > 0;
         let floor = if is_rolled {
-            budget.floor(baseline)
+            limits.floor(baseline)
         } else {
             desired
         };
-        let more = if is_rolled { budget.max_surge } else { 0 };
+        let surge = if is_rolled { limits.max_surge } else { 0 };
         Self {
             template_changed,
             replaced,
             created: desired - kept,
             removed: groups.all - kept,
             ready: groups.ready,
-            lowest: groups.ready.min(floor),
-            highest: groups.all.max(desired + more),
+            min_ready: groups.ready.min(floor),
+            max_groups: groups.all.max(desired + surge),
         }
     }
 }
@@ -106,7 +115,7 @@ struct Groups {
 }
 
 impl Groups {
-    fn of<'a>(leaders: impl Iterator<Item = &'a Pod>, revision: &str) -> Self {
+    fn from_leaders<'a>(leaders: impl Iterator<Item = &'a Pod>, revision: &str) -> Self {
         let mut groups = Self::default();
         for leader in leaders.filter(|leader| !leader.meta.is_terminating()) {
             groups.all += 1;
@@ -122,34 +131,36 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::controllers::leaderworkerset::tests::fixture::{bare, demo_with, key_of, leader};
+    use crate::controllers::leaderworkerset::tests::fixture::{
+        demo_with, key_of, leader, without_children,
+    };
     use crate::model::Lws;
 
-    fn set(replicas: i32, size: i32, (surge, unavailable): (Value, Value)) -> Lws {
-        let limits = json!({"maxSurge": surge, "maxUnavailable": unavailable});
+    fn lws(replicas: i32, size: i32, (surge, unavailable): (Value, Value)) -> Lws {
+        let config = json!({"maxSurge": surge, "maxUnavailable": unavailable});
         demo_with(json!({"spec": {
             "replicas": replicas,
             "groupIdentity": "Hash",
             "leaderWorkerTemplate": {"size": size},
-            "rolloutStrategy": {"rollingUpdateConfiguration": limits},
+            "rolloutStrategy": {"rollingUpdateConfiguration": config},
         }}))
     }
 
-    fn numbers(exchange: Exchange) -> [u32; 5] {
-        let Exchange {
+    fn numbers(preview: HashPreview) -> [u32; 5] {
+        let HashPreview {
             replaced,
             created,
             removed,
-            lowest,
-            highest,
+            min_ready,
+            max_groups,
             ..
-        } = exchange;
-        [replaced, created, removed, lowest, highest]
+        } = preview;
+        [replaced, created, removed, min_ready, max_groups]
     }
 
     #[test]
     fn previews_changes_from_steady_state() {
-        for (before, after, is_new, limits, expected) in [
+        for (before, after, is_new, config, expected) in [
             (4, 4, true, (json!(0), json!(1)), [4, 0, 0, 3, 4]),
             (4, 4, true, (json!(1), json!(0)), [4, 0, 0, 4, 5]),
             (4, 4, true, (json!("50%"), json!("50%")), [4, 0, 0, 2, 6]),
@@ -161,38 +172,43 @@ mod tests {
             (4, 6, false, (json!(0), json!(1)), [0, 2, 0, 4, 6]),
             (6, 4, false, (json!(0), json!(1)), [0, 0, 2, 4, 6]),
         ] {
-            let old = set(before, 2, limits.clone());
-            let new = set(after, if is_new { 3 } else { 2 }, limits.clone());
-            let budget = Budget::of(&new.spec).unwrap();
-            let exchange = Exchange::from_rest(budget, &old.spec, &new.spec);
-            assert_eq!(exchange.template_changed, is_new);
+            let old = lws(before, 2, config.clone());
+            let new = lws(after, if is_new { 3 } else { 2 }, config.clone());
+            let budget = RolloutLimits::from_spec(&new.spec).unwrap();
+            let preview = HashPreview::from_steady_state(budget, &old.spec, &new.spec);
+            assert_eq!(preview.template_changed, is_new);
             assert_eq!(
-                numbers(exchange),
+                numbers(preview),
                 expected,
-                "{before} to {after}, {limits:?}"
+                "{before} to {after}, {config:?}"
             );
         }
     }
 
     #[test]
     fn new_lws_only_creates_groups() {
-        let set = set(3, 2, (json!(1), json!(0)));
-        let exchange = Exchange::of(&bare(set)).unwrap();
-        assert_eq!(numbers(exchange), [0, 3, 0, 0, 3]);
+        let set = lws(3, 2, (json!(1), json!(0)));
+        let preview = HashPreview::from_snapshot(&without_children(set)).unwrap();
+        assert_eq!(numbers(preview), [0, 3, 0, 0, 3]);
     }
 
     #[test]
     fn terminating_leaders_are_not_counted() {
-        let set = set(3, 2, (json!(0), json!(1)));
+        let set = lws(3, 2, (json!(0), json!(1)));
         let key = key_of(&set);
         let pod = |revision: &str, is_ready: bool| {
             leader("a", json!({label::REVISION: revision}), is_ready)
         };
-        let mut leaving = pod("old", true);
-        leaving.meta.deleted = Some(jiff::Timestamp::UNIX_EPOCH);
-        let leaders = [pod("old", true), pod(&key, false), leaving];
-        let groups = Groups::of(leaders.iter(), &key);
-        let exchange = Exchange::new(Budget::of(&set.spec).unwrap(), false, groups, None);
-        assert_eq!(numbers(exchange), [1, 1, 0, 1, 3]);
+        let mut terminating = pod("old", true);
+        terminating.meta.deletion_timestamp = Some(jiff::Timestamp::UNIX_EPOCH);
+        let leaders = [pod("old", true), pod(&key, false), terminating];
+        let groups = Groups::from_leaders(leaders.iter(), &key);
+        let preview = HashPreview::new(
+            RolloutLimits::from_spec(&set.spec).unwrap(),
+            false,
+            groups,
+            None,
+        );
+        assert_eq!(numbers(preview), [1, 1, 0, 1, 3]);
     }
 }

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
-use crate::controllers::leaderworkerset::leader_workload::{Found, Workload};
-use crate::controllers::leaderworkerset::ordinal::have;
+use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use crate::controllers::leaderworkerset::ordinal::sts_state;
 use crate::controllers::leaderworkerset::plan_builder::current_revision;
 use crate::controllers::leaderworkerset::rollout::{
-    Budget, BudgetError, Current, GroupState, GroupStates, Parameters,
+    GroupState, GroupStates, InvalidLimit, RolloutLimits, RolloutStep, StsState,
 };
 use crate::controllers::leaderworkerset::{Snapshot, groups, rollout};
 use crate::model::{Kind, Lws};
@@ -24,9 +24,9 @@ const MAX_GROUPS: u32 = 1000;
 
 /// The initial state of a simulation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Start {
+pub struct InitialState {
     /// The state of the leader StatefulSet, if it exists.
-    pub current: Option<Current>,
+    pub current: Option<StsState>,
     /// The template differs from the leader StatefulSet's.
     pub template_changed: bool,
     /// The groups that exist.
@@ -35,10 +35,10 @@ pub struct Start {
 
 /// A reason why a change cannot be previewed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unclear {
+pub enum PreviewError {
     /// `maxUnavailable` or `maxSurge` is invalid.
     #[error(transparent)]
-    Budget(#[from] BudgetError),
+    InvalidLimit(#[from] InvalidLimit),
     /// The LWS does not control the StatefulSet or Deployment with its name.
     #[error("a workload with the same name is not controlled by the LeaderWorkerSet")]
     Foreign,
@@ -50,9 +50,9 @@ pub enum Unclear {
     TooLarge,
 }
 
-impl Start {
+impl InitialState {
     /// Returns the state before an LWS is created.
-    pub fn nothing() -> Self {
+    pub fn for_new_lws() -> Self {
         Self::default()
     }
 
@@ -60,7 +60,10 @@ impl Start {
     ///
     /// # Errors
     /// Fails if the LWS is too large to simulate.
-    pub fn at_rest(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> Result<Self, Unclear> {
+    pub fn from_steady_state(
+        old: &LeaderWorkerSetSpec,
+        new: &LeaderWorkerSetSpec,
+    ) -> Result<Self, PreviewError> {
         Self::healthy(old, is_new_template(old, new))
     }
 
@@ -68,11 +71,11 @@ impl Start {
     ///
     /// # Errors
     /// Fails if the LWS is too large to simulate.
-    pub fn new_template(spec: &LeaderWorkerSetSpec) -> Result<Self, Unclear> {
+    pub fn new_template(spec: &LeaderWorkerSetSpec) -> Result<Self, PreviewError> {
         Self::healthy(spec, true)
     }
 
-    fn healthy(spec: &LeaderWorkerSetSpec, template_changed: bool) -> Result<Self, Unclear> {
+    fn healthy(spec: &LeaderWorkerSetSpec, template_changed: bool) -> Result<Self, PreviewError> {
         let number = |number: i32| u32::try_from(number).unwrap_or_default();
         let replicas = number(spec.replicas());
         check_size(replicas)?;
@@ -81,11 +84,11 @@ impl Start {
             is_updated: !template_changed,
         };
         Ok(Self {
-            current: Some(Current {
+            current: Some(StsState {
                 replicas,
                 partition: number(spec.partition()),
                 desired_replicas: replicas,
-                ..Current::default()
+                ..StsState::default()
             }),
             template_changed,
             groups: (0..replicas).map(|index| (index, group)).collect(),
@@ -96,15 +99,15 @@ impl Start {
     ///
     /// # Errors
     /// Fails if the StatefulSet is foreign or being deleted, or if the rollout limits are invalid.
-    pub fn of(snapshot: &Snapshot) -> Result<Self, Unclear> {
+    pub fn from_snapshot(snapshot: &Snapshot) -> Result<Self, PreviewError> {
         let lws = &*snapshot.lws;
-        let set = snapshot.leader_set.as_deref();
-        let (budget, workload) = running(lws, set.map(Workload::from))?;
+        let object = snapshot.leader_sts.as_deref();
+        let (limits, workload) = limits_and_workload(lws, object.map(LeaderWorkload::from))?;
         let Some(workload) = workload else {
-            return Ok(Self::nothing());
+            return Ok(Self::for_new_lws());
         };
         let revision = current_revision(snapshot, Kind::StatefulSet, Some(workload));
-        let current = set.map(|set| have(snapshot, set, budget, &revision.key));
+        let current = object.map(|object| sts_state(snapshot, object, limits, &revision.key));
         let groups = groups::groups(snapshot, &revision.key);
         Ok(Self {
             current,
@@ -120,43 +123,43 @@ pub(super) fn is_new_template(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSp
 }
 
 /// Returns the rollout limits, and the leader workload if it exists.
-pub(super) fn running<'a>(
+pub(super) fn limits_and_workload<'a>(
     lws: &Lws,
-    workload: Option<Workload<'a>>,
-) -> Result<(Budget, Option<Workload<'a>>), Unclear> {
-    let found = Found::judge(lws, workload).ok_or(Unclear::Leftover)?;
-    let budget = Budget::of(&lws.spec)?;
+    workload: Option<LeaderWorkload<'a>>,
+) -> Result<(RolloutLimits, Option<LeaderWorkload<'a>>), PreviewError> {
+    let found = WorkloadOwnership::classify(lws, workload).ok_or(PreviewError::Leftover)?;
+    let limits = RolloutLimits::from_spec(&lws.spec)?;
     match found {
-        Found::Nothing => Ok((budget, None)),
-        Found::Foreign => Err(Unclear::Foreign),
-        Found::Ours(workload) => Ok((budget, Some(workload))),
+        WorkloadOwnership::Missing => Ok((limits, None)),
+        WorkloadOwnership::Foreign => Err(PreviewError::Foreign),
+        WorkloadOwnership::Owned(workload) => Ok((limits, Some(workload))),
     }
 }
 
 /// All steps of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rehearsal {
+pub struct OrdinalPreview {
     /// The steps, in order.
-    pub scenes: Vec<Scene>,
+    pub steps: Vec<PreviewStep>,
     /// Groups that are ready at the start.
     pub ready: u32,
     /// Minimum number of ready groups, including at the start.
-    pub lowest: u32,
+    pub min_ready: u32,
 }
 
-impl Rehearsal {
+impl OrdinalPreview {
     /// Returns the indexes of the groups that are recreated.
-    pub fn rolled(&self) -> BTreeSet<u32> {
-        let scenes = self.scenes.iter();
-        scenes.flat_map(|scene| scene.replaced.clone()).collect()
+    pub fn replaced_groups(&self) -> BTreeSet<u32> {
+        let steps = self.steps.iter();
+        steps.flat_map(|step| step.replaced.clone()).collect()
     }
 }
 
 /// One write to the leader StatefulSet and its effects until the next write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Scene {
+pub struct PreviewStep {
     /// The settings that are written.
-    pub parameters: Parameters,
+    pub parameters: RolloutStep,
     /// Groups that are created.
     pub created: Vec<u32>,
     /// Groups that are removed.
@@ -173,84 +176,87 @@ pub struct Scene {
 ///
 /// # Errors
 /// Fails if the LWS is too large to simulate.
-pub fn rehearse(budget: Budget, start: Start) -> Result<Rehearsal, Unclear> {
-    check_size(budget.desired_replicas)?;
+pub fn simulate(
+    limits: RolloutLimits,
+    start: InitialState,
+) -> Result<OrdinalPreview, PreviewError> {
+    check_size(limits.desired_replicas)?;
     let ready = ready(&start.groups);
-    let mut play = Play {
-        budget,
+    let mut simulation = Simulation {
+        limits,
         current: start.current,
         template_changed: start.template_changed,
         groups: start.groups,
-        scenes: Vec::new(),
+        steps: Vec::new(),
     };
-    while play.advance() {}
-    let lowest = play.scenes.iter().map(|scene| scene.ready);
-    Ok(Rehearsal {
+    while simulation.advance() {}
+    let min_ready = simulation.steps.iter().map(|step| step.ready);
+    Ok(OrdinalPreview {
         ready,
-        lowest: lowest.fold(ready, u32::min),
-        scenes: play.scenes,
+        min_ready: min_ready.fold(ready, u32::min),
+        steps: simulation.steps,
     })
 }
 
-fn check_size(groups: u32) -> Result<(), Unclear> {
+fn check_size(groups: u32) -> Result<(), PreviewError> {
     if groups > MAX_GROUPS {
-        return Err(Unclear::TooLarge);
+        return Err(PreviewError::TooLarge);
     }
     Ok(())
 }
 
-struct Play {
-    budget: Budget,
-    current: Option<Current>,
+struct Simulation {
+    limits: RolloutLimits,
+    current: Option<StsState>,
     template_changed: bool,
     groups: GroupStates,
-    scenes: Vec<Scene>,
+    steps: Vec<PreviewStep>,
 }
 
-impl Play {
+impl Simulation {
     /// Runs one reconcile or, if that changes nothing, marks one group ready. Returns `false` when
     /// done, which must happen because each group is replaced at most once.
     fn advance(&mut self) -> bool {
-        let want = rollout::parameters(
-            self.budget,
+        let next = rollout::next_step(
+            self.limits,
             self.current,
             self.template_changed,
             &self.groups,
         );
-        let wanted = Current {
-            replicas: want.replicas,
-            partition: want.partition,
-            desired_replicas: self.budget.desired_replicas,
-            baseline: want.baseline,
-            ..Current::default()
+        let desired = StsState {
+            replicas: next.replicas,
+            partition: next.partition,
+            desired_replicas: self.limits.desired_replicas,
+            baseline: next.baseline,
+            ..StsState::default()
         };
-        let scenes = self.scenes.len();
-        if self.current != Some(wanted) || self.template_changed {
-            self.write(want, wanted);
-        } else if self.is_settled(want) {
-            return self.make_ready();
+        let steps = self.steps.len();
+        if self.current != Some(desired) || self.template_changed {
+            self.write(next, desired);
+        } else if self.is_converged(next) {
+            return self.mark_one_ready();
         }
-        self.settle(want);
-        let is_new = self.scenes.len() > scenes;
+        self.converge(next);
+        let is_new = self.steps.len() > steps;
         if is_new {
-            self.note_waiting();
+            self.record_waiting();
         }
         true
     }
 
-    fn write(&mut self, want: Parameters, wanted: Current) {
-        let had = self.current.replace(wanted);
+    fn write(&mut self, next: RolloutStep, desired: StsState) {
+        let previous = self.current.replace(desired);
         self.template_changed = false;
-        let is_same = had.is_some_and(|had| {
-            (had.replicas, had.partition) == (wanted.replicas, wanted.partition)
+        let is_same = previous.is_some_and(|previous| {
+            (previous.replicas, previous.partition) == (desired.replicas, desired.partition)
         });
         if !is_same {
-            self.begin_scene(want);
+            self.begin_step(next);
         }
     }
 
-    fn begin_scene(&mut self, parameters: Parameters) {
-        self.scenes.push(Scene {
+    fn begin_step(&mut self, parameters: RolloutStep) {
+        self.steps.push(PreviewStep {
             parameters,
             created: Vec::new(),
             removed: Vec::new(),
@@ -261,27 +267,27 @@ impl Play {
     }
 
     /// Returns whether no group is left to create or replace.
-    fn is_settled(&self, applied: Parameters) -> bool {
+    fn is_converged(&self, applied: RolloutStep) -> bool {
         u32::try_from(self.groups.len()) == Ok(applied.replicas)
-            && rollout::replaceable(self.budget, applied, &self.groups).is_empty()
+            && rollout::replaceable(self.limits, applied, &self.groups).is_empty()
     }
 
-    fn note_waiting(&mut self) {
+    fn record_waiting(&mut self) {
         let waiting = self.groups.iter().filter(|(_, group)| !group.is_ready);
         let waiting = waiting.map(|(index, _)| *index).collect();
-        if let Some(scene) = self.scenes.last_mut() {
-            scene.waiting = waiting;
+        if let Some(step) = self.steps.last_mut() {
+            step.waiting = waiting;
         }
     }
 
-    fn make_ready(&mut self) -> bool {
+    fn mark_one_ready(&mut self) -> bool {
         let unready = self.groups.values_mut().rev().find(|group| !group.is_ready);
         let found = unready.map(|group| group.is_ready = true);
         found.is_some()
     }
 
     /// Removes, creates and replaces groups as the controllers would after the step `current`.
-    fn settle(&mut self, current: Parameters) {
+    fn converge(&mut self, current: RolloutStep) {
         let removed: Vec<u32> = self
             .groups
             .split_off(&current.replicas)
@@ -290,30 +296,30 @@ impl Play {
         let missing = (0..current.replicas).filter(|index| !self.groups.contains_key(index));
         let created: Vec<u32> = missing.collect();
         for index in &created {
-            let born = GroupState {
+            let added = GroupState {
                 is_ready: false,
                 is_updated: current.on_delete
                     || *index >= current.partition
                     || current.baseline.is_none(),
             };
-            self.groups.insert(*index, born);
+            self.groups.insert(*index, added);
         }
-        let replaced = rollout::replaceable(self.budget, current, &self.groups);
+        let replaced = rollout::replaceable(self.limits, current, &self.groups);
         let starting = GroupState {
             is_ready: false,
             is_updated: true,
         };
         self.groups
             .extend(replaced.iter().map(|index| (*index, starting)));
-        if self.scenes.is_empty() && !replaced.is_empty() {
-            self.begin_scene(current);
+        if self.steps.is_empty() && !replaced.is_empty() {
+            self.begin_step(current);
         }
         let ready = ready(&self.groups);
-        if let Some(scene) = self.scenes.last_mut() {
-            scene.removed.extend(removed);
-            scene.created.extend(created);
-            scene.replaced.extend(replaced);
-            scene.ready = scene.ready.min(ready);
+        if let Some(step) = self.steps.last_mut() {
+            step.removed.extend(removed);
+            step.created.extend(created);
+            step.replaced.extend(replaced);
+            step.ready = step.ready.min(ready);
         }
     }
 }
@@ -333,7 +339,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::leaderworkerset::tests::fixture::{bare, demo_with, running};
+    use crate::controllers::leaderworkerset::tests::fixture::{
+        demo_with, running, without_children,
+    };
 
     fn spec(
         replicas: i32,
@@ -354,17 +362,17 @@ mod tests {
         }
     }
 
-    fn pairs(rehearsal: &Rehearsal) -> Vec<(u32, u32)> {
-        let scenes = rehearsal.scenes.iter();
-        scenes
-            .map(|scene| (scene.parameters.replicas, scene.parameters.partition))
+    fn pairs(preview: &OrdinalPreview) -> Vec<(u32, u32)> {
+        let steps = preview.steps.iter();
+        steps
+            .map(|step| (step.parameters.replicas, step.parameters.partition))
             .collect()
     }
 
-    fn update(spec: &LeaderWorkerSetSpec) -> Rehearsal {
-        rehearse(
-            Budget::of(spec).unwrap(),
-            Start::new_template(spec).unwrap(),
+    fn update(spec: &LeaderWorkerSetSpec) -> OrdinalPreview {
+        simulate(
+            RolloutLimits::from_spec(spec).unwrap(),
+            InitialState::new_template(spec).unwrap(),
         )
         .unwrap()
     }
@@ -372,7 +380,7 @@ mod tests {
     /// `e2e/tests/lws/rollout.rs` observes the same sequences on a real control plane.
     #[test]
     fn steps_match_a_real_control_plane() {
-        for (replicas, surge, unavailable, sequence, lowest) in [
+        for (replicas, surge, unavailable, sequence, min_ready) in [
             (4, 2, 2, vec![(6, 4), (6, 2), (6, 1), (6, 0), (4, 0)], 2),
             (1, 1, 0, vec![(2, 1), (2, 0), (1, 0)], 1),
             (4, 0, 1, vec![(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)], 3),
@@ -386,79 +394,94 @@ mod tests {
             ),
             (2, 0, 1, vec![(2, 2), (2, 1), (2, 0)], 1),
         ] {
-            let rehearsal = update(&spec(replicas, (surge, unavailable), 0));
+            let preview = update(&spec(replicas, (surge, unavailable), 0));
             assert_eq!(
-                pairs(&rehearsal),
+                pairs(&preview),
                 sequence,
                 "{replicas} +{surge} -{unavailable}"
             );
             assert_eq!(
-                rehearsal.lowest, lowest,
+                preview.min_ready, min_ready,
                 "{replicas} +{surge} -{unavailable}"
             );
-            assert_eq!(rehearsal.rolled(), (0..replicas.unsigned_abs()).collect());
+            assert_eq!(
+                preview.replaced_groups(),
+                (0..replicas.unsigned_abs()).collect()
+            );
         }
     }
 
     #[test]
     fn rollout_stops_at_the_user_partition() {
-        let rehearsal = update(&spec(4, (0, 1), 2));
-        assert_eq!(pairs(&rehearsal), [(4, 4), (4, 3), (4, 2)]);
-        assert_eq!(rehearsal.rolled(), [2, 3].into());
+        let preview = update(&spec(4, (0, 1), 2));
+        assert_eq!(pairs(&preview), [(4, 4), (4, 3), (4, 2)]);
+        assert_eq!(preview.replaced_groups(), [2, 3].into());
     }
 
     #[test]
     fn unready_groups_do_not_block_the_rollout() {
-        for (budget, sequence) in [
+        for (limits, sequence) in [
             ((1, 0), vec![(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]),
             ((0, 1), vec![(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]),
         ] {
-            let spec = spec(4, budget, 0);
-            let mut start = Start::new_template(&spec).unwrap();
+            let spec = spec(4, limits, 0);
+            let mut start = InitialState::new_template(&spec).unwrap();
             for group in start.groups.values_mut() {
                 group.is_ready = false;
             }
-            let rehearsal = rehearse(Budget::of(&spec).unwrap(), start).unwrap();
-            assert_eq!(pairs(&rehearsal), sequence, "{budget:?}");
+            let preview = simulate(RolloutLimits::from_spec(&spec).unwrap(), start).unwrap();
+            assert_eq!(pairs(&preview), sequence, "{limits:?}");
         }
     }
 
     #[test]
     fn previews_scaling_with_and_without_a_new_template() {
         let (two, three) = (spec(2, (1, 0), 0), spec(3, (1, 0), 0));
-        let budget = Budget::of(&three).unwrap();
-        let grown = rehearse(budget, Start::at_rest(&two, &three).unwrap()).unwrap();
-        assert_eq!(pairs(&grown), [(3, 0)]);
-        assert_eq!((grown.rolled().len(), grown.lowest), (0, 2));
-        let both = rehearse(budget, Start::new_template(&two).unwrap()).unwrap();
-        assert_eq!(pairs(&both), [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]);
-        assert_eq!(both.lowest, 2);
-        let waiting: Vec<_> = both
-            .scenes
-            .iter()
-            .map(|scene| scene.waiting.as_slice())
-            .collect();
-        assert_eq!(waiting, [&[2][..], &[2, 3], &[1, 2], &[0, 1], &[]]);
-        let born = rehearse(budget, Start::nothing()).unwrap();
-        assert_eq!(pairs(&born), [(3, 0)]);
-        assert_eq!(born.scenes[0].created, [0, 1, 2]);
-        let shrunk = rehearse(
-            Budget::of(&two).unwrap(),
-            Start::at_rest(&three, &two).unwrap(),
+        let limits = RolloutLimits::from_spec(&three).unwrap();
+        let grown = simulate(
+            limits,
+            InitialState::from_steady_state(&two, &three).unwrap(),
         )
         .unwrap();
-        assert_eq!(shrunk.scenes[0].removed, [2]);
+        assert_eq!(pairs(&grown), [(3, 0)]);
+        assert_eq!((grown.replaced_groups().len(), grown.min_ready), (0, 2));
+        let both = simulate(limits, InitialState::new_template(&two).unwrap()).unwrap();
+        assert_eq!(pairs(&both), [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]);
+        assert_eq!(both.min_ready, 2);
+        let waiting: Vec<_> = both
+            .steps
+            .iter()
+            .map(|step| step.waiting.as_slice())
+            .collect();
+        assert_eq!(waiting, [&[2][..], &[2, 3], &[1, 2], &[0, 1], &[]]);
+        let added = simulate(limits, InitialState::for_new_lws()).unwrap();
+        assert_eq!(pairs(&added), [(3, 0)]);
+        assert_eq!(added.steps[0].created, [0, 1, 2]);
+        let shrunk = simulate(
+            RolloutLimits::from_spec(&two).unwrap(),
+            InitialState::from_steady_state(&three, &two).unwrap(),
+        )
+        .unwrap();
+        assert_eq!(shrunk.steps[0].removed, [2]);
     }
 
     #[test]
     fn only_revisioned_fields_change_the_template() {
         let old = demo_with(json!({})).spec;
-        assert!(!Start::at_rest(&old, &old).unwrap().template_changed);
-        let size = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 7}}})).spec;
-        assert!(Start::at_rest(&old, &size).unwrap().template_changed);
-        let budget = json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 7}}});
         assert!(
-            !Start::at_rest(&old, &demo_with(budget).spec)
+            !InitialState::from_steady_state(&old, &old)
+                .unwrap()
+                .template_changed
+        );
+        let size = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 7}}})).spec;
+        assert!(
+            InitialState::from_steady_state(&old, &size)
+                .unwrap()
+                .template_changed
+        );
+        let limits = json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 7}}});
+        assert!(
+            !InitialState::from_steady_state(&old, &demo_with(limits).spec)
                 .unwrap()
                 .template_changed
         );
@@ -466,15 +489,18 @@ mod tests {
 
     #[test]
     fn initial_state_reflects_the_running_groups() {
-        let set = demo_with(json!({"spec": {"replicas": 2}}));
-        assert_eq!(Start::of(&bare(set.clone())), Ok(Start::nothing()));
-        let mut snapshot = running(set, (2, 0), "Nn");
-        let same = Start::of(&snapshot).unwrap();
+        let object = demo_with(json!({"spec": {"replicas": 2}}));
+        assert_eq!(
+            InitialState::from_snapshot(&without_children(object.clone())),
+            Ok(InitialState::for_new_lws())
+        );
+        let mut snapshot = running(object, (2, 0), "Nn");
+        let same = InitialState::from_snapshot(&snapshot).unwrap();
         assert!(!same.template_changed && same.groups[&0].is_updated);
         assert!(same.groups[&0].is_ready && !same.groups[&1].is_ready);
         let other = json!({"spec": {"replicas": 2, "leaderWorkerTemplate": {"size": 9}}});
         snapshot.lws = Arc::new(demo_with(other));
-        let changed = Start::of(&snapshot).unwrap();
+        let changed = InitialState::from_snapshot(&snapshot).unwrap();
         assert!(changed.template_changed && !changed.groups[&0].is_updated);
     }
 
@@ -482,14 +508,14 @@ mod tests {
         #[test]
         fn rollouts_complete_within_their_limits(replicas in 0..12i32, surge in 0..5i32, unavailable in 0..5i32, before in 0..12i32) {
             let new = spec(replicas, (surge, unavailable), 0);
-            let budget = Budget::of(&new).unwrap();
+            let limits = RolloutLimits::from_spec(&new).unwrap();
             let old = spec(before, (0, 1), 0);
-            let rehearsal = rehearse(budget, Start::new_template(&old).unwrap()).unwrap();
-            let floor = budget.desired_replicas.min(before.unsigned_abs()).saturating_sub(budget.max_unavailable);
-            prop_assert!(rehearsal.lowest >= floor, "{rehearsal:?}");
+            let preview = simulate(limits, InitialState::new_template(&old).unwrap()).unwrap();
+            let floor = limits.desired_replicas.min(before.unsigned_abs()).saturating_sub(limits.max_unavailable);
+            prop_assert!(preview.min_ready >= floor, "{preview:?}");
             if replicas > 0 && before > 0 {
-                let last = rehearsal.scenes.last().unwrap();
-                prop_assert_eq!((last.parameters.replicas, last.parameters.partition), (budget.desired_replicas, 0));
+                let last = preview.steps.last().unwrap();
+                prop_assert_eq!((last.parameters.replicas, last.parameters.partition), (limits.desired_replicas, 0));
             }
         }
     }

@@ -2,18 +2,18 @@
 //!
 //! Assumes that the spec does not change and that every new group is ready before the next step.
 
-use crate::controllers::disaggregatedset::planner::bounds::{Row, View};
+use crate::controllers::disaggregatedset::planner::bounds::{Bounds, RoleBounds};
 use crate::controllers::disaggregatedset::planner::{
-    Decision, Groups, Kind, Role, Rollout, Share, Step, decide,
+    Decision, Groups, OldRole, Role, Rollout, Step, StepKind, decide,
 };
 
 /// The predicted steps, availability and capacity of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rehearsal {
+pub struct SliceSimulation {
     /// The steps, in order.
-    pub scenes: Vec<Scene>,
+    pub steps: Vec<SliceStep>,
     /// The minimum number of serving groups per role, including the initial state.
-    pub lowest: Vec<u64>,
+    pub min_serving: Vec<u64>,
     /// Indexes of the roles whose `maxUnavailable` lets the whole slice stop serving.
     pub outage_roles: Vec<usize>,
     /// Groups that the rollout needs at its peak beyond the slice's size and `maxSurge`.
@@ -22,9 +22,9 @@ pub struct Rehearsal {
 
 /// The state of a slice after one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Scene {
+pub struct SliceStep {
     /// The kind of step.
-    pub kind: Kind,
+    pub kind: StepKind,
     /// Replicas per role of each old revision, newest first.
     pub old: Vec<Vec<u64>>,
     /// Replicas per role of the target revision.
@@ -36,8 +36,8 @@ pub struct Scene {
 
 impl Rollout {
     /// Builds the start of a rollout from one revision with `before` ready groups per role.
-    pub fn from_rest(before: &[u64], roles: Vec<Role>) -> Self {
-        let ready = |initial: &u64| Share {
+    pub fn from_steady_state(before: &[u64], roles: Vec<Role>) -> Self {
+        let ready = |initial: &u64| OldRole {
             initial: *initial,
             groups: Groups::all_ready(*initial),
         };
@@ -49,27 +49,35 @@ impl Rollout {
     }
 
     /// Returns an upper bound for the number of steps, which the planner's property tests check.
-    fn longest(&self) -> u64 {
-        let old = self.old.iter().flatten().map(|share| share.baseline());
+    fn max_steps(&self) -> u64 {
+        let old = self
+            .old
+            .iter()
+            .flatten()
+            .map(|old_role| old_role.baseline());
         let new = self.roles.iter().map(|role| role.desired);
         old.chain(new).sum::<u64>() + 10
     }
 
-    fn take(&mut self, step: &Step) {
+    fn apply(&mut self, step: &Step) {
         let active = step.active.and_then(|index| self.old.get_mut(index));
-        for (share, count) in active.into_iter().flatten().zip(&step.old) {
-            share.groups.resize(*count);
+        for (old_role, count) in active.into_iter().flatten().zip(&step.old) {
+            old_role.groups.resize(*count);
         }
         for (role, count) in self.roles.iter_mut().zip(&step.target) {
             role.target.resize(*count);
         }
     }
 
-    fn settle(&mut self) {
-        let old = self.old.iter_mut().flatten().map(|share| &mut share.groups);
+    fn mark_all_ready(&mut self) {
+        let old = self
+            .old
+            .iter_mut()
+            .flatten()
+            .map(|old_role| &mut old_role.groups);
         let new = self.roles.iter_mut().map(|role| &mut role.target);
         for groups in old.chain(new) {
-            *groups = Groups::all_ready(groups.spec);
+            *groups = Groups::all_ready(groups.replicas);
         }
     }
 
@@ -78,7 +86,7 @@ impl Rollout {
         for revision in self.old_revisions().iter().chain([&self.target_revision()]) {
             for (sum, groups) in serving
                 .iter_mut()
-                .zip(revision.usable(|groups| groups.committed))
+                .zip(revision.serving(|groups| groups.committed))
             {
                 *sum += groups;
             }
@@ -87,128 +95,144 @@ impl Rollout {
     }
 
     fn old_size(&self) -> u64 {
-        let size = |shares: &Vec<Share>| shares.iter().map(|share| share.baseline()).sum();
+        let size =
+            |old_roles: &Vec<OldRole>| old_roles.iter().map(|old_role| old_role.baseline()).sum();
         self.old.iter().map(size).max().unwrap_or_default()
     }
 
     fn replicas(&self) -> u64 {
-        View::of(self, None).rows.iter().map(Row::all_spec).sum()
+        Bounds::new(self, None)
+            .rows
+            .iter()
+            .map(RoleBounds::total_replicas)
+            .sum()
     }
 
     fn outage_roles(&self) -> Vec<usize> {
         if self
             .target_revision()
-            .usable(|groups| groups.committed)
+            .serving(|groups| groups.committed)
             .any(|groups| groups > 0)
         {
             return Vec::new();
         }
-        let rows = View::of(self, None).rows.into_iter().enumerate();
-        let rows = rows.filter(|(_, row)| row.old_spec > 0 && row.role.allows_outage());
+        let rows = Bounds::new(self, None).rows.into_iter().enumerate();
+        let rows = rows.filter(|(_, row)| row.old_replicas > 0 && row.role.allows_outage());
         rows.map(|(index, _)| index).collect()
     }
 
-    fn scene(&self, kind: Kind) -> Scene {
-        let specs = |shares: &Vec<Share>| shares.iter().map(|share| share.groups.spec).collect();
-        Scene {
+    fn slice_step(&self, kind: StepKind) -> SliceStep {
+        let specs = |old_roles: &Vec<OldRole>| {
+            old_roles
+                .iter()
+                .map(|old_role| old_role.groups.replicas)
+                .collect()
+        };
+        SliceStep {
             kind,
             old: self.old.iter().map(specs).collect(),
-            target: self.roles.iter().map(|role| role.target.spec).collect(),
+            target: self.roles.iter().map(|role| role.target.replicas).collect(),
             serving: self.serving(),
         }
     }
 }
 
 impl Groups {
-    pub(crate) fn all_ready(spec: u64) -> Self {
+    pub(crate) fn all_ready(replicas: u64) -> Self {
         Self {
-            spec,
-            raw: spec,
-            committed: spec,
+            replicas,
+            ready: replicas,
+            committed: replicas,
             ..Self::default()
         }
     }
 
-    fn resize(&mut self, spec: u64) {
+    fn resize(&mut self, replicas: u64) {
         *self = Self {
-            spec,
-            raw: self.raw.min(spec),
-            committed: self.committed.min(spec),
+            replicas,
+            ready: self.ready.min(replicas),
+            committed: self.committed.min(replicas),
             ..*self
         };
     }
 }
 
 /// Simulates `rollout` until no step remains.
-pub fn rehearse(mut rollout: Rollout) -> Rehearsal {
-    let mut rehearsal = Rehearsal {
-        scenes: Vec::new(),
-        lowest: rollout.serving(),
+pub fn simulate(mut rollout: Rollout) -> SliceSimulation {
+    let mut simulation = SliceSimulation {
+        steps: Vec::new(),
+        min_serving: rollout.serving(),
         outage_roles: rollout.outage_roles(),
         extra_groups: 0,
     };
-    if !rehearsal.outage_roles.is_empty() {
+    if !simulation.outage_roles.is_empty() {
         // Whether the gap occurs can depend on which new group becomes ready first.
-        rehearsal.lowest.fill(0);
+        simulation.min_serving.fill(0);
     }
     let desired: u64 = rollout.roles.iter().map(|role| role.desired).sum();
-    let surge: u64 = rollout.roles.iter().map(|role| role.surge).sum();
+    let surge: u64 = rollout.roles.iter().map(|role| role.max_surge).sum();
     let capacity = rollout
         .replicas()
         .max(desired + surge)
         .max(rollout.old_size() + surge);
     if decide(&rollout) == Decision::Blocked {
-        rollout.settle();
+        rollout.mark_all_ready();
     }
-    for _ in 0..rollout.longest() {
+    for _ in 0..rollout.max_steps() {
         let Decision::Step(step) = decide(&rollout) else {
             break;
         };
-        rollout.take(&step);
-        rehearsal.extra_groups = rehearsal
+        rollout.apply(&step);
+        simulation.extra_groups = simulation
             .extra_groups
             .max(rollout.replicas().saturating_sub(capacity));
-        let scene = rollout.scene(step.kind);
-        for (lowest, serving) in rehearsal.lowest.iter_mut().zip(&scene.serving) {
-            *lowest = (*lowest).min(*serving);
+        let state = rollout.slice_step(step.kind);
+        for (min_serving, serving) in simulation.min_serving.iter_mut().zip(&state.serving) {
+            *min_serving = (*min_serving).min(*serving);
         }
-        rehearsal.scenes.push(scene);
-        rollout.settle();
+        simulation.steps.push(state);
+        rollout.mark_all_ready();
     }
-    rehearsal
+    simulation
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn play(before: &[u64], after: &[u64], (surge, unavailable): (u64, u64)) -> Rehearsal {
+    fn simulate_change(
+        before: &[u64],
+        after: &[u64],
+        (surge, unavailable): (u64, u64),
+    ) -> SliceSimulation {
         let role = |desired: &u64| Role {
             desired: *desired,
-            surge,
-            unavailable,
+            max_surge: surge,
+            max_unavailable: unavailable,
             ..Role::default()
         };
         let roles = after.iter().map(role).collect();
-        rehearse(Rollout::from_rest(before, roles))
+        simulate(Rollout::from_steady_state(before, roles))
     }
 
     #[test]
     fn surge_keeps_single_groups_serving() {
-        let Rehearsal { scenes, lowest, .. } = play(&[1, 1], &[1, 1], (1, 0));
-        let scene = |old: [u64; 2], target: [u64; 2]| Scene {
-            kind: Kind::Ordinary,
+        let SliceSimulation {
+            steps, min_serving, ..
+        } = simulate_change(&[1, 1], &[1, 1], (1, 0));
+        let state = |old: [u64; 2], target: [u64; 2]| SliceStep {
+            kind: StepKind::Ordinary,
             old: vec![old.to_vec()],
             target: target.to_vec(),
             serving: vec![1, 1],
         };
-        assert_eq!(scenes, [scene([1, 1], [1, 1]), scene([0, 0], [1, 1])]);
-        assert_eq!(lowest, [1, 1]);
+        assert_eq!(steps, [state([1, 1], [1, 1]), state([0, 0], [1, 1])]);
+        assert_eq!(min_serving, [1, 1]);
     }
 
     #[test]
     fn predicts_step_count_and_minimum_availability() {
-        for (before, after, budget, steps, lowest) in [
+        for (before, after, budget, steps, min_serving) in [
             (vec![1, 1], vec![1, 1], (0, 1), 2, vec![0, 0]),
             (vec![1, 2], vec![1, 2], (0, 1), 4, vec![0, 0]),
             (vec![1, 2], vec![1, 2], (1, 0), 4, vec![1, 2]),
@@ -218,14 +242,17 @@ mod tests {
             (vec![2, 4], vec![0, 0], (1, 0), 1, vec![0, 0]),
             (vec![6, 14], vec![6, 14], (0, 1), 28, vec![5, 13]),
         ] {
-            let played = play(&before, &after, budget);
+            let simulation = simulate_change(&before, &after, budget);
             assert_eq!(
-                played.scenes.len(),
+                simulation.steps.len(),
                 steps,
                 "{before:?} to {after:?}, {budget:?}"
             );
-            assert_eq!(played.lowest, lowest, "{before:?} to {after:?}, {budget:?}");
-            assert_eq!(played.scenes.last().unwrap().target, after);
+            assert_eq!(
+                simulation.min_serving, min_serving,
+                "{before:?} to {after:?}, {budget:?}"
+            );
+            assert_eq!(simulation.steps.last().unwrap().target, after);
         }
     }
 }

@@ -17,9 +17,9 @@ pub const APP_LABEL: &str = "app";
 
 /// The inputs of a child LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
-pub struct ChildSet<'a> {
+pub struct ChildLws<'a> {
     /// The DisaggregatedSet.
-    pub set: &'a Ds,
+    pub ds: &'a Ds,
     /// The role from its spec.
     pub role: &'a Role,
     /// The index of the slice.
@@ -47,7 +47,7 @@ pub fn name(ds: &str, slice: u32, revision: &str, role: &str) -> String {
 }
 
 /// Builds a child LeaderWorkerSet.
-pub fn child_set(child: &ChildSet<'_>) -> Value {
+pub fn child_lws(child: &ChildLws<'_>) -> Value {
     let mut spec = child.spec().unwrap_or_default();
     spec.replicas = Some(int32(child.replicas));
     // A role without a spec yields no template, so the API server rejects its child.
@@ -58,7 +58,7 @@ pub fn child_set(child: &ChildSet<'_>) -> Value {
     )
 }
 
-impl ChildSet<'_> {
+impl ChildLws<'_> {
     fn metadata(&self) -> ObjectMeta {
         let role = self.role.metadata.clone().unwrap_or_default();
         let mut labels = role.labels.unwrap_or_default();
@@ -72,12 +72,12 @@ impl ChildSet<'_> {
             ),
         ]));
         let name = name(
-            &self.set.key().name,
+            &self.ds.key().name,
             self.slice,
             self.revision,
             &self.role.name,
         );
-        let mut metadata = owned_metadata(&name, labels, Kind::DisaggregatedSet, &self.set.meta);
+        let mut metadata = owned_metadata(&name, labels, Kind::DisaggregatedSet, &self.ds.meta);
         metadata.annotations = Some(annotations);
         // Children do not block the foreground deletion of their DisaggregatedSet.
         for owner in metadata.owner_references.iter_mut().flatten() {
@@ -88,7 +88,7 @@ impl ChildSet<'_> {
 
     /// Returns the labels that the controller adds to the child and its pod templates.
     fn labels(&self, has_app_label: bool) -> StringMap {
-        let (ds, role) = (&*self.set.key().name, self.role.name.as_str());
+        let (ds, role) = (&*self.ds.key().name, self.role.name.as_str());
         let mut labels = string_map([
             (ds_label::NAME, ds),
             (ds_label::ROLE, role),
@@ -125,7 +125,7 @@ impl ChildSet<'_> {
         let mut template = template.as_value().clone();
         let labels = self.labels(template.pointer("/metadata/labels/app").is_some());
         json_patch::merge(&mut template, &json!({"metadata": {"labels": labels}}));
-        Placement::new(&self.set.key().name, &self.set.spec, self.slice).add_to(&mut template);
+        Placement::new(&self.ds.key().name, &self.ds.spec, self.slice).add_to(&mut template);
         PodTemplate::new(template)
     }
 }
@@ -170,14 +170,14 @@ mod tests {
             "workerTemplate": {"spec": {"containers": [{"name": "c", "image": "i"}]}},
         }}});
         json_patch::merge(&mut role, &patch);
-        let set = ds_with(
+        let object = ds_with(
             "pd",
             json!({"roles": [role], "placementPolicy": {"type": "ExclusiveSlice", "topology": "rack"}}),
             json!({"metadata": {"labels": {"team": "not-inherited"}}}),
         );
-        let child = ChildSet {
-            set: &set,
-            role: &set.spec.roles[0],
+        let child = ChildLws {
+            ds: &object,
+            role: &object.spec.roles[0],
             slice: 1,
             revision: "907fa611",
             content_hash: "907fa611",
@@ -185,7 +185,7 @@ mod tests {
             initial_replicas: 4,
             budget: (1, 0),
         };
-        child_set(&child)
+        child_lws(&child)
     }
 
     #[test]

@@ -17,11 +17,11 @@ use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
 use crate::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use crate::plan::outcome::Outcome;
-use crate::plan::{IfFailed, Intent, Step, Why};
+use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::group_size;
 use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
-use crate::resources::leader_sts::{LeaderSet, leader_set};
-use crate::resources::worker_sts::{GroupTemplate, worker_set};
+use crate::resources::leader_sts::{LeaderSts, leader_sts};
+use crate::resources::worker_sts::{WorkerSts, worker_sts};
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
@@ -36,22 +36,22 @@ pub(crate) fn is_permanent(message: &str) -> bool {
 }
 
 /// Returns whether the user disabled the check for a LeaderWorkerSet or DisaggregatedSet.
-pub(crate) fn is_skipped(set: &Meta) -> bool {
-    set.annotation(annotation::SKIP_DRY_RUN) == "true"
+pub(crate) fn is_skipped(object: &Meta) -> bool {
+    object.annotation(annotation::SKIP_DRY_RUN) == "true"
 }
 
 /// Returns the dry runs for a revision. If one fails, all later steps of the plan are skipped.
 pub(crate) fn steps(lws: &Lws, revision: &str) -> Vec<Step> {
     let step = |(target, body)| {
         Step::new(
-            Why::TemplateChanged,
+            Reason::TemplateChanged,
             Intent::DryRun {
                 target,
                 body: Arc::new(body),
             },
         )
-        .doing(prefix(revision))
-        .if_failed(IfFailed::Report)
+        .context(prefix(revision))
+        .on_error(OnError::SkipToStatus)
     };
     objects(lws, revision).into_iter().map(step).collect()
 }
@@ -61,9 +61,9 @@ fn prefix(revision: &str) -> String {
 }
 
 /// Returns the stored rejection of `revision`, unless the spec changed since.
-pub(crate) fn recorded(set: &Meta, conditions: &[Condition], revision: &str) -> Option<String> {
+pub(crate) fn recorded(object: &Meta, conditions: &[Condition], revision: &str) -> Option<String> {
     find_true(conditions, STALLED)
-        .filter(|stalled| stalled.observed_generation == Some(set.generation))
+        .filter(|stalled| stalled.observed_generation == Some(object.generation))
         .filter(|stalled| stalled.message.starts_with(&prefix(revision)))
         .map(|stalled| stalled.message.clone())
 }
@@ -79,7 +79,7 @@ pub(crate) fn rejection(
 ) -> Option<String> {
     let last = steps
         .iter()
-        .rposition(|step| step.why == Why::TemplateChanged);
+        .rposition(|step| step.reason == Reason::TemplateChanged);
     let has_passed = last
         .and_then(|last| outcome.responses.get(last))
         .is_some_and(Option::is_some);
@@ -90,7 +90,7 @@ pub(crate) fn rejection(
 /// Returns the error of a dry run that was neither accepted nor rejected.
 pub(crate) fn server_error<'a>(steps: &[Step], outcome: &'a Outcome) -> Option<&'a str> {
     let (step, failure) = (steps.get(outcome.failed_at?)?, outcome.failure.as_ref()?);
-    (step.why == Why::TemplateChanged && outcome.rejected_dry_run.is_none())
+    (step.reason == Reason::TemplateChanged && outcome.rejected_dry_run.is_none())
         .then_some(failure.message.as_str())
 }
 
@@ -144,25 +144,25 @@ fn leader_workload(lws: &Lws, revision_key: &str) -> (Kind, Value) {
     let replicas = u32::try_from(lws.spec.replicas()).unwrap_or_default();
     match lws.spec.group_identity() {
         GroupIdentity::Ordinal => {
-            let set = LeaderSet {
+            let input = LeaderSts {
                 lws,
                 revision_key,
                 desired_replicas: replicas,
                 replicas,
                 partition: 0,
                 max_unavailable: 1,
-                parallel_hint: false,
-                membership: None,
+                parallel_termination: false,
+                pod_group: None,
             };
-            (Kind::StatefulSet, leader_set(&set))
+            (Kind::StatefulSet, leader_sts(&input))
         }
         GroupIdentity::Hash => {
             let deployment = LeaderDeployment {
                 lws,
                 revision_key,
                 replicas,
-                parallel_hint: false,
-                membership: None,
+                parallel_termination: false,
+                pod_group: None,
             };
             (Kind::Deployment, leader_deployment(&deployment))
         }
@@ -185,12 +185,12 @@ fn worker_workload(lws: &Lws, revision: &str, leader: &str) -> Option<Value> {
         "spec": {"hostname": leader, "subdomain": &*lws.key().name, "containers": containers},
     });
     let leader = Pod::from(serde_json::from_value::<wire::Pod>(leader).ok()?);
-    Some(worker_set(&GroupTemplate {
+    Some(worker_sts(&WorkerSts {
         lws,
         spec: &lws.spec,
         leader: &leader,
         topology: None,
-        membership: None,
+        pod_group: None,
     }))
 }
 

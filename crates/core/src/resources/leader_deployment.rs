@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::leader_template::{LeaderTemplate, metadata};
 use super::{group_size, int32, match_labels, set_spec_field, to_json};
-use crate::model::{IntOrPercent, Lws, Membership};
+use crate::model::{IntOrPercent, Lws, PodGroupRef};
 use crate::plan::ownership::leader_selector;
 use crate::revision::without_nulls;
 
@@ -28,9 +28,9 @@ pub struct LeaderDeployment<'a> {
     /// The desired number of groups.
     pub replicas: u32,
     /// Whether leaders are annotated with the `Parallel` termination policy.
-    pub parallel_hint: bool,
+    pub parallel_termination: bool,
     /// The gang of the leaders, if gang scheduling is enabled.
-    pub membership: Option<&'a Membership>,
+    pub pod_group: Option<&'a PodGroupRef>,
 }
 
 /// Builds the Deployment for a create or a server-side apply.
@@ -53,8 +53,8 @@ pub fn leader_deployment(input: &LeaderDeployment<'_>) -> Value {
     let leaders = LeaderTemplate {
         lws,
         revision_key: input.revision_key,
-        parallel_hint: input.parallel_hint,
-        membership: input.membership,
+        parallel_termination: input.parallel_termination,
+        pod_group: input.pod_group,
     };
     set_spec_field(&mut deployment, "template", template(&leaders));
     deployment
@@ -110,16 +110,16 @@ mod tests {
     use crate::resources::tests::{demo, lws};
 
     fn built(patch: Value) -> Value {
-        let mut set = demo();
-        json_patch::merge(&mut set, &json!({"spec": {"groupIdentity": "Hash"}}));
-        json_patch::merge(&mut set, &patch);
-        let lws = lws(set);
+        let mut object = demo();
+        json_patch::merge(&mut object, &json!({"spec": {"groupIdentity": "Hash"}}));
+        json_patch::merge(&mut object, &patch);
+        let lws = lws(object);
         let mut built = leader_deployment(&LeaderDeployment {
             lws: &lws,
             revision_key: "key",
             replicas: 2,
-            parallel_hint: false,
-            membership: None,
+            parallel_termination: false,
+            pod_group: None,
         });
         built.sort_all_objects();
         built

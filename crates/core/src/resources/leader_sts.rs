@@ -9,12 +9,12 @@ use serde_json::Value;
 use super::claims::add_claims;
 use super::leader_template::{LeaderTemplate, metadata};
 use super::{int32, match_labels, set_spec_field, to_json};
-use crate::model::{Lws, Membership};
+use crate::model::{Lws, PodGroupRef};
 use crate::plan::ownership::leader_selector;
 
 /// The inputs of the leader StatefulSet.
 #[derive(Clone, Copy, Debug)]
-pub struct LeaderSet<'a> {
+pub struct LeaderSts<'a> {
     /// The current LeaderWorkerSet.
     pub lws: &'a Lws,
     /// The value of the revision label.
@@ -28,13 +28,13 @@ pub struct LeaderSet<'a> {
     /// The number of leaders that the StatefulSet controller may replace concurrently.
     pub max_unavailable: u32,
     /// Whether leaders are annotated with the `Parallel` termination policy.
-    pub parallel_hint: bool,
+    pub parallel_termination: bool,
     /// The gang of the leaders, if gang scheduling is enabled.
-    pub membership: Option<&'a Membership>,
+    pub pod_group: Option<&'a PodGroupRef>,
 }
 
 /// Builds the StatefulSet for a create or a server-side apply.
-pub fn leader_set(input: &LeaderSet<'_>) -> Value {
+pub fn leader_sts(input: &LeaderSts<'_>) -> Value {
     let lws = input.lws;
     let mut sts = to_json(StatefulSet {
         metadata: metadata(lws, input.revision_key, input.desired_replicas),
@@ -57,8 +57,8 @@ pub fn leader_set(input: &LeaderSet<'_>) -> Value {
     let leaders = LeaderTemplate {
         lws,
         revision_key: input.revision_key,
-        parallel_hint: input.parallel_hint,
-        membership: input.membership,
+        parallel_termination: input.parallel_termination,
+        pod_group: input.pod_group,
     };
     set_spec_field(&mut sts, "template", template(&leaders));
     add_claims(

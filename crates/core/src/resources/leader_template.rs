@@ -6,7 +6,7 @@ use lws_api::names::{annotation, label, role};
 
 use super::pod_template::TemplatePatch;
 use super::{inherit, lws_labels, owned_metadata, string_map};
-use crate::model::{Kind, Lws, Membership};
+use crate::model::{Kind, Lws, PodGroupRef};
 
 /// The inputs of the leader pod template.
 #[derive(Clone, Copy, Debug)]
@@ -16,9 +16,9 @@ pub struct LeaderTemplate<'a> {
     /// The value of the revision label.
     pub revision_key: &'a str,
     /// Whether leaders are annotated with the `Parallel` termination policy.
-    pub parallel_hint: bool,
+    pub parallel_termination: bool,
     /// The gang of the leaders, if gang scheduling is enabled.
-    pub membership: Option<&'a Membership>,
+    pub pod_group: Option<&'a PodGroupRef>,
 }
 
 /// Builds the metadata of the leader StatefulSet or Deployment.
@@ -40,7 +40,7 @@ impl LeaderTemplate<'_> {
             (label::WORKER_INDEX, "0"),
             (label::REVISION, self.revision_key),
         ];
-        let mut patch = TemplatePatch::new(lws_labels(self.lws, &labels), spec, self.membership);
+        let mut patch = TemplatePatch::new(lws_labels(self.lws, &labels), spec, self.pod_group);
         // Unlike workers, leaders also get the default type. Omitting it would restart them.
         if let Some(policy) = &spec.leader_worker_template.sub_group_policy {
             patch.annotate_subgroup_type(policy.policy_type());
@@ -48,7 +48,7 @@ impl LeaderTemplate<'_> {
         if spec.subdomain_policy() == SubdomainPolicy::UniquePerReplica {
             patch.annotate(annotation::SUBDOMAIN_POLICY, "UniquePerReplica");
         }
-        if self.parallel_hint {
+        if self.parallel_termination {
             patch.annotate(annotation::POD_TERMINATION_POLICY, "Parallel");
         }
         patch

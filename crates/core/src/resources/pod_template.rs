@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{StringMap, group_size, non_default_fields, to_json};
-use crate::model::Membership;
+use crate::model::PodGroupRef;
 use crate::revision::without_nulls;
 
 /// A merge patch for a pod template.
@@ -40,7 +40,7 @@ impl TemplatePatch {
     pub fn new(
         labels: StringMap,
         spec: &LeaderWorkerSetSpec,
-        membership: Option<&Membership>,
+        pod_group: Option<&PodGroupRef>,
     ) -> Self {
         let mut patch = Self::default();
         patch.metadata.labels = labels;
@@ -59,7 +59,7 @@ impl TemplatePatch {
                 patch.annotate(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY, key);
             }
         }
-        if let Some(Membership { level, workload }) = membership {
+        if let Some(PodGroupRef { level, workload }) = pod_group {
             patch.annotate(annotation::WORKLOAD_AWARE_SCHEDULING, level.as_str());
             patch.annotate(annotation::WORKLOAD_NAME, workload);
         }

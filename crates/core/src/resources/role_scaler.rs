@@ -38,8 +38,8 @@ mod tests {
 
     #[test]
     fn builds_role_scaler() {
-        let set = ds("pd", json!({"roles": []}));
-        let scaler = role_scaler(&set, "decode", Some("long"), 3);
+        let object = ds("pd", json!({"roles": []}));
+        let scaler = role_scaler(&object, "decode", Some("long"), 3);
         assert_eq!(
             scaler,
             json!({
@@ -57,7 +57,7 @@ mod tests {
                 "spec": {"replicas": 3},
             })
         );
-        let whole = role_scaler(&set, "decode", None, 0);
+        let whole = role_scaler(&object, "decode", None, 0);
         assert_eq!(whole["metadata"]["name"], "pd-decode");
         assert_eq!(whole["metadata"]["labels"].get(ds_label::SUBROLE), None);
     }

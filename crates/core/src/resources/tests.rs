@@ -6,10 +6,10 @@ use k8s_openapi::api::core::v1 as core;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use serde_json::{Value, json};
 
-use super::leader_sts::{LeaderSet, leader_set};
+use super::leader_sts::{LeaderSts, leader_sts};
 use super::revision::{canonical, revision, revision_data, revision_hash};
 use super::service::{repair, replica_selector, replica_service, shared_selector, shared_service};
-use super::worker_sts::{GroupTemplate, worker_set, worker_set_name};
+use super::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
 use crate::model::{Lws, Pod, Service, wire};
 
 /// Returns a LeaderWorkerSet with 2 groups of 3 pods and a separate leader template.
@@ -53,37 +53,37 @@ fn leader() -> Pod {
     serde_json::from_value::<wire::Pod>(pod).unwrap().into()
 }
 
-fn built_leader_set(lws: &Lws, parallel_hint: bool) -> Value {
-    leader_set(&LeaderSet {
+fn build_leader_sts(lws: &Lws, parallel_termination: bool) -> Value {
+    leader_sts(&LeaderSts {
         lws,
         revision_key: "key",
         desired_replicas: 2,
         replicas: 3,
         partition: 1,
         max_unavailable: 2,
-        parallel_hint,
-        membership: None,
+        parallel_termination,
+        pod_group: None,
     })
 }
 
-fn built_worker_set(lws: &Lws, leader: &Pod, topology: Option<(&str, &str)>) -> Value {
-    worker_set(&GroupTemplate {
+fn build_worker_sts(lws: &Lws, leader: &Pod, topology: Option<(&str, &str)>) -> Value {
+    worker_sts(&WorkerSts {
         lws,
         spec: &lws.spec,
         leader,
         topology,
-        membership: None,
+        pod_group: None,
     })
 }
 
 #[test]
 fn builds_leader_sts() {
-    insta::assert_yaml_snapshot!(sorted(built_leader_set(&lws(demo()), false)));
+    insta::assert_yaml_snapshot!(sorted(build_leader_sts(&lws(demo()), false)));
 }
 
 #[test]
 fn builds_worker_sts() {
-    insta::assert_yaml_snapshot!(sorted(built_worker_set(&lws(demo()), &leader(), None)));
+    insta::assert_yaml_snapshot!(sorted(build_worker_sts(&lws(demo()), &leader(), None)));
 }
 
 #[test]
@@ -102,11 +102,11 @@ fn builds_replica_service() {
 
 #[test]
 fn builds_controller_revision() {
-    let set = lws(demo());
-    let data = revision_data(&set.spec);
+    let object = lws(demo());
+    let data = revision_data(&object.spec);
     let key = revision_hash(&canonical(&data));
     insta::assert_yaml_snapshot!(sorted(revision(
-        &set,
+        &object,
         &format!("demo-{key}-1"),
         &key,
         1,
@@ -116,7 +116,7 @@ fn builds_controller_revision() {
 
 #[test]
 fn annotates_leader_pods() {
-    let set = demo_with(json!({
+    let object = demo_with(json!({
         "metadata": {"annotations": {
             "leaderworkerset.sigs.k8s.io/exclusive-topology": "rack",
             "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology": "block",
@@ -127,7 +127,7 @@ fn annotates_leader_pods() {
             "leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 1}, "leaderTemplate": null},
         },
     }));
-    let built = built_leader_set(&set, true);
+    let built = build_leader_sts(&object, true);
     insta::assert_yaml_snapshot!(sorted(built["spec"]["template"]["metadata"].clone()));
     assert_eq!(
         built["metadata"]["annotations"]["leaderworkerset.sigs.k8s.io/replicas"],
@@ -141,7 +141,7 @@ fn annotates_leader_pods() {
 
 #[test]
 fn annotates_and_places_worker_pods() {
-    let set = demo_with(json!({
+    let object = demo_with(json!({
         "metadata": {"annotations": {
             "leaderworkerset.sigs.k8s.io/exclusive-topology": "rack",
             "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology": "block",
@@ -155,7 +155,7 @@ fn annotates_and_places_worker_pods() {
         requests_tpus: true,
         ..leader()
     };
-    let built = built_worker_set(&set, &leader, Some(("rack", "r7")));
+    let built = build_worker_sts(&object, &leader, Some(("rack", "r7")));
     insta::assert_yaml_snapshot!(sorted(built["spec"]["template"].clone()));
 }
 
@@ -164,19 +164,19 @@ fn annotates_and_places_worker_pods() {
 fn removes_the_worker_index_from_the_template() {
     let labels = json!({"app": "w", "leaderworkerset.sigs.k8s.io/worker-index": "0"});
     let template = json!({"metadata": {"labels": labels}});
-    let set = demo_with(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}));
-    let built = built_worker_set(&set, &leader(), None);
-    assert_eq!(built, built_worker_set(&lws(demo()), &leader(), None));
+    let object = demo_with(json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}));
+    let built = build_worker_sts(&object, &leader(), None);
+    assert_eq!(built, build_worker_sts(&lws(demo()), &leader(), None));
 }
 
 #[test]
 fn subgroup_topology_requires_a_subgroup_policy() {
-    let set = demo_with(
+    let object = demo_with(
         json!({"metadata": {"annotations": {"leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology": "block"}}}),
     );
     for built in [
-        built_leader_set(&set, false),
-        built_worker_set(&set, &leader(), None),
+        build_leader_sts(&object, false),
+        build_worker_sts(&object, &leader(), None),
     ] {
         let annotations = &built["spec"]["template"]["metadata"]["annotations"];
         assert!(
@@ -189,15 +189,15 @@ fn subgroup_topology_requires_a_subgroup_policy() {
 
 #[test]
 fn overrides_reserved_labels_and_omits_last_applied() {
-    let set = demo_with(json!({"metadata": {"labels": {
+    let object = demo_with(json!({"metadata": {"labels": {
         "leaderworkerset.sigs.k8s.io/name": "forged",
         "leaderworkerset.sigs.k8s.io/role": "forged",
         "leaderworkerset.sigs.k8s.io/template-revision-hash": "forged",
         "leaderworkerset.sigs.k8s.io/group-index": "forged",
     }}}));
     for built in [
-        built_leader_set(&set, false),
-        built_worker_set(&set, &leader(), None),
+        build_leader_sts(&object, false),
+        build_worker_sts(&object, &leader(), None),
     ] {
         let metadata = &built["metadata"];
         assert_eq!(
@@ -220,7 +220,7 @@ fn overrides_reserved_labels_and_omits_last_applied() {
         );
     }
     assert_eq!(
-        built_worker_set(&set, &leader(), None)["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/group-index"],
+        build_worker_sts(&object, &leader(), None)["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/group-index"],
         "1"
     );
 }
@@ -229,12 +229,12 @@ fn overrides_reserved_labels_and_omits_last_applied() {
 fn workers_use_the_revision_of_their_leader() {
     let live = lws(demo());
     let old = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 5}}}));
-    let built = worker_set(&GroupTemplate {
+    let built = worker_sts(&WorkerSts {
         lws: &live,
         spec: &old.spec,
         leader: &leader(),
         topology: None,
-        membership: None,
+        pod_group: None,
     });
     assert_eq!(built["spec"]["replicas"], 4);
     assert_eq!(
@@ -246,14 +246,14 @@ fn workers_use_the_revision_of_their_leader() {
 #[test]
 fn worker_sts_name_is_the_hostname_or_pod_name() {
     assert_eq!(
-        worker_set_name(&Pod {
+        worker_sts_name(&Pod {
             hostname: "demo-c6da7bcc".into(),
             ..leader()
         }),
         "demo-c6da7bcc"
     );
     assert_eq!(
-        worker_set_name(&Pod {
+        worker_sts_name(&Pod {
             hostname: "".into(),
             ..leader()
         }),
@@ -263,12 +263,12 @@ fn worker_sts_name_is_the_hostname_or_pod_name() {
 
 #[test]
 fn adds_claim_templates_to_both_statefulsets() {
-    let set = demo_with(
+    let object = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}}),
     );
     for built in [
-        built_leader_set(&set, false),
-        built_worker_set(&set, &leader(), None),
+        build_leader_sts(&object, false),
+        build_worker_sts(&object, &leader(), None),
     ] {
         assert_eq!(
             built["spec"]["volumeClaimTemplates"][0]["metadata"],
@@ -313,14 +313,14 @@ fn malformed_templates_do_not_panic() {
     ];
     for template in malformed {
         for size in [i32::MIN, 0, 1, i32::MAX] {
-            let set = demo_with(json!({"spec": {"leaderWorkerTemplate": null}}));
+            let object = demo_with(json!({"spec": {"leaderWorkerTemplate": null}}));
             let template = serde_json::from_value(template.clone()).unwrap();
-            let mut spec = set.spec.clone();
+            let mut spec = object.spec.clone();
             spec.leader_worker_template.worker_template = template;
             spec.leader_worker_template.size = Some(size);
-            let set = Arc::new(Lws { spec, ..set });
-            assert_eq!(built_leader_set(&set, true)["metadata"]["name"], "demo");
-            let workers = built_worker_set(&set, &leader(), Some(("rack", "r")));
+            let object = Arc::new(Lws { spec, ..object });
+            assert_eq!(build_leader_sts(&object, true)["metadata"]["name"], "demo");
+            let workers = build_worker_sts(&object, &leader(), Some(("rack", "r")));
             assert!(workers["spec"]["replicas"].as_u64().unwrap() <= 2_147_483_646);
             assert_eq!(
                 workers["spec"]["template"]["spec"]["nodeSelector"]["rack"],
@@ -332,13 +332,13 @@ fn malformed_templates_do_not_panic() {
 
 #[test]
 fn removes_nulls_from_templates() {
-    let set = demo_with(
+    let object = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": {"spec": {"volumes": [{"name": "v"}]}}}}}),
     );
-    let mut spec = set.spec.clone();
+    let mut spec = object.spec.clone();
     let template = json!({"metadata": {"creationTimestamp": null}, "spec": {"volumes": [{"name": "v", "emptyDir": {}, "secret": null}]}});
     spec.leader_worker_template.leader_template = serde_json::from_value(template).unwrap();
-    let built = built_leader_set(&Lws { spec, ..set }, false);
+    let built = build_leader_sts(&Lws { spec, ..object }, false);
     assert_eq!(
         built["spec"]["template"]["spec"]["volumes"],
         json!([{"name": "v", "emptyDir": {}}])
@@ -353,20 +353,26 @@ fn removes_nulls_from_templates() {
 /// Kueue follows these references from a pod to its LeaderWorkerSet.
 #[test]
 fn every_object_has_one_blocking_controller_reference() {
-    let set = lws(demo());
+    let object = lws(demo());
     let lws_owner = json!([{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": "demo-uid",
         "controller": true, "blockOwnerDeletion": true}]);
     let leader_owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": "demo-1", "uid": "leader-uid",
         "controller": true, "blockOwnerDeletion": true}]);
     for (built, owner) in [
-        (built_leader_set(&set, false), &lws_owner),
-        (shared_service(&set), &lws_owner),
+        (build_leader_sts(&object, false), &lws_owner),
+        (shared_service(&object), &lws_owner),
         (
-            revision(&set, "demo-key-1", "key", 1, &revision_data(&set.spec)),
+            revision(
+                &object,
+                "demo-key-1",
+                "key",
+                1,
+                &revision_data(&object.spec),
+            ),
             &lws_owner,
         ),
-        (built_worker_set(&set, &leader(), None), &leader_owner),
-        (replica_service(&set, &leader()), &leader_owner),
+        (build_worker_sts(&object, &leader(), None), &leader_owner),
+        (replica_service(&object, &leader()), &leader_owner),
     ] {
         assert_eq!(
             built["metadata"]["ownerReferences"], *owner,
@@ -390,16 +396,16 @@ fn preserves_third_party_template_fields() {
         "fieldOfTheFuture": {"x": [1]},
     });
     let template = json!({"metadata": metadata, "spec": pod});
-    let set = demo_with(
+    let object = demo_with(
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": null, "workerTemplate": null}}}),
     );
-    let mut spec = set.spec.clone();
+    let mut spec = object.spec.clone();
     spec.leader_worker_template.leader_template = serde_json::from_value(template.clone()).unwrap();
     spec.leader_worker_template.worker_template = serde_json::from_value(template).unwrap();
-    let set = Lws { spec, ..set };
+    let object = Lws { spec, ..object };
     for built in [
-        built_leader_set(&set, false),
-        built_worker_set(&set, &leader(), None),
+        build_leader_sts(&object, false),
+        build_worker_sts(&object, &leader(), None),
     ] {
         let template = &built["spec"]["template"];
         for kind in ["labels", "annotations"] {
@@ -423,12 +429,12 @@ fn subgroups_change_only_annotations() {
     let without = lws(demo());
     for (mut one, mut other) in [
         (
-            built_leader_set(&with, false),
-            built_leader_set(&without, false),
+            build_leader_sts(&with, false),
+            build_leader_sts(&without, false),
         ),
         (
-            built_worker_set(&with, &leader(), None),
-            built_worker_set(&without, &leader(), None),
+            build_worker_sts(&with, &leader(), None),
+            build_worker_sts(&without, &leader(), None),
         ),
     ] {
         assert_ne!(one, other);
@@ -442,20 +448,20 @@ fn subgroups_change_only_annotations() {
 /// The pods of a group resolve each other during startup.
 #[test]
 fn addresses_resolve_before_pods_are_ready() {
-    let set = lws(demo());
+    let object = lws(demo());
     let unique = Pod {
         subdomain: "demo-1".into(),
         ..leader()
     };
     for (service, pods) in [
-        (shared_service(&set), built_leader_set(&set, false)),
+        (shared_service(&object), build_leader_sts(&object, false)),
         (
-            shared_service(&set),
-            built_worker_set(&set, &leader(), None),
+            shared_service(&object),
+            build_worker_sts(&object, &leader(), None),
         ),
         (
-            replica_service(&set, &unique),
-            built_worker_set(&set, &unique, None),
+            replica_service(&object, &unique),
+            build_worker_sts(&object, &unique, None),
         ),
     ] {
         assert_eq!(service["metadata"]["name"], pods["spec"]["serviceName"]);
@@ -477,7 +483,7 @@ fn addresses_resolve_before_pods_are_ready() {
 
 /// Builds [`demo`] and applies a merge patch.
 pub(crate) fn demo_with(patch: Value) -> Lws {
-    let mut set = demo();
-    json_patch::merge(&mut set, &patch);
-    lws(set)
+    let mut object = demo();
+    json_patch::merge(&mut object, &patch);
+    lws(object)
 }

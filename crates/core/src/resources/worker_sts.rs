@@ -12,11 +12,11 @@ use super::{
     StringMap, group_size, inherit, int32, lws_labels, match_labels, owned_metadata,
     set_spec_field, string_map, to_json,
 };
-use crate::model::{Kind, Lws, Membership, Pod};
+use crate::model::{Kind, Lws, Pod, PodGroupRef};
 
 /// The inputs of a worker StatefulSet.
 #[derive(Clone, Copy, Debug)]
-pub struct GroupTemplate<'a> {
+pub struct WorkerSts<'a> {
     /// The current LeaderWorkerSet, which provides labels and annotations.
     pub lws: &'a Lws,
     /// The spec at the leader's revision. Its size must be greater than 1.
@@ -26,11 +26,11 @@ pub struct GroupTemplate<'a> {
     /// The key and value of the node label that the workers must share with the leader.
     pub topology: Option<(&'a str, &'a str)>,
     /// The gang of the workers, if gang scheduling is enabled.
-    pub membership: Option<&'a Membership>,
+    pub pod_group: Option<&'a PodGroupRef>,
 }
 
 /// Returns the name of a leader's worker StatefulSet.
-pub fn worker_set_name(leader: &Pod) -> &str {
+pub fn worker_sts_name(leader: &Pod) -> &str {
     if leader.hostname.is_empty() {
         &leader.key().name
     } else {
@@ -39,7 +39,7 @@ pub fn worker_set_name(leader: &Pod) -> &str {
 }
 
 /// Builds the StatefulSet. Its pod template is never updated: a rollout replaces the whole group.
-pub fn worker_set(group: &GroupTemplate<'_>) -> Value {
+pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
     let (lws, leader) = (group.lws, group.leader);
     let from_leader = |key| (key, leader.meta.label(key));
     let selector = [label::GROUP_INDEX, label::GROUP_KEY].map(from_leader);
@@ -51,7 +51,7 @@ pub fn worker_set(group: &GroupTemplate<'_>) -> Value {
         metadata: ObjectMeta {
             namespace: Some(lws.key().namespace.to_string()),
             annotations: Some(inherit(&lws.meta.annotations, StringMap::new())),
-            ..owned_metadata(worker_set_name(leader), labels, Kind::Pod, &leader.meta)
+            ..owned_metadata(worker_sts_name(leader), labels, Kind::Pod, &leader.meta)
         },
         spec: StatefulSetSpec {
             service_name: Some(leader.subdomain.to_string()),
@@ -73,10 +73,10 @@ pub fn worker_set(group: &GroupTemplate<'_>) -> Value {
     sts
 }
 
-fn template(group: &GroupTemplate<'_>, labels: StringMap) -> Value {
+fn template(group: &WorkerSts<'_>, labels: StringMap) -> Value {
     let (leader, namespace) = (group.leader, &group.lws.key().namespace);
     let address = format!("{}.{}.{namespace}", leader.hostname, leader.subdomain);
-    let mut patch = TemplatePatch::new(labels, group.spec, group.membership);
+    let mut patch = TemplatePatch::new(labels, group.spec, group.pod_group);
     patch.annotate(annotation::LEADER_NAME, &leader.key().name);
     patch.annotate(annotation::LEADER_ADDRESS, address);
     if leader.is_hash() {

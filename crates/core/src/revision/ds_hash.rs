@@ -7,7 +7,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::schema_defaults::Shape;
+use super::schema_defaults::SchemaDefaults;
 use super::without_nulls;
 
 /// Fields of a role's spec that are updated in place, without a rollout.
@@ -17,12 +17,12 @@ const LIVE_IN_TEMPLATE: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
 
 /// Returns the first 8 hex digits of the SHA-256 of the canonical roles.
 pub(crate) fn hash(roles: &[Role]) -> String {
-    let digest = Sha256::digest(text(roles).as_bytes());
+    let digest = Sha256::digest(serialize(roles).as_bytes());
     hex::encode(digest.get(..4).unwrap_or_default())
 }
 
 /// Serializes the roles as JSON, sorted by name and with sorted keys.
-fn text(roles: &[Role]) -> String {
+fn serialize(roles: &[Role]) -> String {
     let mut sorted: Vec<&Role> = roles.iter().collect();
     sorted.sort_by(|a, b| a.name.cmp(&b.name));
     let mut document: Value = sorted.into_iter().map(role).collect();
@@ -71,7 +71,7 @@ pub(crate) fn canonical_json(spec: Value) -> Value {
         remove(template, &LIVE_IN_TEMPLATE);
     }
     replace_aliases(&mut spec);
-    Shape::of_role().reduce(&mut spec);
+    SchemaDefaults::for_role().reduce(&mut spec);
     drop_empty_objects(&mut spec);
     spec
 }
@@ -186,9 +186,9 @@ mod tests {
     fn hash_matches_known_values() {
         let none = json!({});
         let two = json!({"spec": {"replicas": 2}});
-        let text_of_vector = text(&nginx(none.clone(), two.clone()));
-        assert_eq!(text_of_vector.len(), 388, "{text_of_vector}");
-        assert!(text_of_vector.starts_with(r#"[{"name":"decode","spec":{"leaderWorkerTemplate":"#));
+        let serialized = serialize(&nginx(none.clone(), two.clone()));
+        assert_eq!(serialized.len(), 388, "{serialized}");
+        assert!(serialized.starts_with(r#"[{"name":"decode","spec":{"leaderWorkerTemplate":"#));
         for (prefill, decode, value) in [
             (none.clone(), two.clone(), "907fa611"),
             (

@@ -12,47 +12,52 @@ const ROLE_SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec
 /// The prefix of the pattern that marks a quantity in Kubernetes schemas.
 const QUANTITY_PATTERN: &str = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)";
 
-static ROLE_SHAPE: LazyLock<Shape> = LazyLock::new(|| {
+static ROLE_DEFAULTS: LazyLock<SchemaDefaults> = LazyLock::new(|| {
     // The schemas are compiled in, and a test checks that they parse.
     let crds = lws_api::crd::all().unwrap_or_default();
     let schema = crds
         .iter()
         .find_map(|crd| crd.definition.pointer(ROLE_SPEC))
-        .map(Shape::of);
+        .map(SchemaDefaults::from_schema);
     schema.flatten().unwrap_or_default()
 });
 
 /// A schema node. Subtrees without defaults or quantities are omitted.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Shape {
+pub(super) struct SchemaDefaults {
     default: Option<Value>,
     is_quantity: bool,
-    fields: BTreeMap<String, Shape>,
+    fields: BTreeMap<String, SchemaDefaults>,
     /// Elements of a list, or values of a map.
-    elements: Option<Box<Shape>>,
+    elements: Option<Box<SchemaDefaults>>,
 }
 
-impl Shape {
+impl SchemaDefaults {
     /// Returns the shape of a role's spec.
-    pub(super) fn of_role() -> &'static Self {
-        &ROLE_SHAPE
+    pub(super) fn for_role() -> &'static Self {
+        &ROLE_DEFAULTS
     }
 
-    fn of(schema: &Value) -> Option<Self> {
-        let below = |keyword| schema.get(keyword).and_then(Self::of).map(Box::new);
+    fn from_schema(schema: &Value) -> Option<Self> {
+        let below = |keyword| {
+            schema
+                .get(keyword)
+                .and_then(Self::from_schema)
+                .map(Box::new)
+        };
         let fields = schema.get("properties").and_then(Value::as_object);
         let pattern = schema.get("pattern").and_then(Value::as_str);
-        let shape = Self {
+        let defaults = Self {
             default: schema.get("default").cloned(),
             is_quantity: pattern.is_some_and(|pattern| pattern.starts_with(QUANTITY_PATTERN)),
             fields: fields
                 .into_iter()
                 .flatten()
-                .filter_map(|(name, schema)| Some((name.clone(), Self::of(schema)?)))
+                .filter_map(|(name, schema)| Some((name.clone(), Self::from_schema(schema)?)))
                 .collect(),
             elements: below("items").or_else(|| below("additionalProperties")),
         };
-        (shape != Self::default()).then_some(shape)
+        (defaults != Self::default()).then_some(defaults)
     }
 
     /// Removes the fields that equal their default, and converts quantities to decimals.
@@ -75,18 +80,18 @@ impl Shape {
 
     fn reduce_fields(&self, fields: &mut Map<String, Value>) {
         fields.retain(|name, field| {
-            let Some(shape) = self.fields.get(name) else {
+            let Some(defaults) = self.fields.get(name) else {
                 self.reduce_element(field);
                 return true;
             };
-            shape.reduce(field);
-            shape.default.as_ref() != Some(field)
+            defaults.reduce(field);
+            defaults.default.as_ref() != Some(field)
         });
     }
 
     fn reduce_element(&self, element: &mut Value) {
-        if let Some(shape) = &self.elements {
-            shape.reduce(element);
+        if let Some(defaults) = &self.elements {
+            defaults.reduce(element);
         }
     }
 }
@@ -99,14 +104,14 @@ mod tests {
 
     #[test]
     fn finds_the_role_schema() {
-        let shape = Shape::of_role();
+        let defaults = SchemaDefaults::for_role();
         assert_eq!(
-            shape.fields["groupIdentity"].default,
+            defaults.fields["groupIdentity"].default,
             Some(json!("Ordinal"))
         );
-        let template = &shape.fields["leaderWorkerTemplate"];
+        let template = &defaults.fields["leaderWorkerTemplate"];
         assert_eq!(template.fields["size"].default, Some(json!(1)));
-        assert_eq!(shape.fields["replicas"].default, Some(json!(1)));
+        assert_eq!(defaults.fields["replicas"].default, Some(json!(1)));
     }
 
     #[test]
@@ -120,7 +125,7 @@ mod tests {
                 "resources": {"limits": {"cpu": "1000m", "example.com/gpu": 2}},
             }]}}},
         });
-        Shape::of_role().reduce(&mut spec);
+        SchemaDefaults::for_role().reduce(&mut spec);
         assert_eq!(
             spec,
             json!({

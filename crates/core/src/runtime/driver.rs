@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
-use crate::cache::{Cache, Wakes};
+use crate::cache::{Cache, Triggers};
 use crate::controllers::leaderworkerset::Applied;
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
 use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
@@ -159,13 +159,13 @@ impl Runtime {
 
     /// Enqueues every cached object, if this replica leads.
     pub fn enqueue_all(&mut self, now: Duration) {
-        self.enqueue(self.cache.all(), now);
+        self.enqueue(self.cache.all_keys(), now);
     }
 
     /// Discards old tombstones on a standby, which has no reconciles that would consume them.
     pub fn expire_tombstones(&mut self, now: Duration) {
         if !self.is_leading {
-            self.cache.expire(now);
+            self.cache.expire_tombstones(now);
         }
     }
 
@@ -182,7 +182,7 @@ impl Runtime {
         &mut self,
         kind: Option<Kind>,
         now: Duration,
-        update: impl FnOnce(&mut Cache) -> Wakes,
+        update: impl FnOnce(&mut Cache) -> Triggers,
     ) {
         let triggers = update(&mut self.cache);
         self.enqueue(triggers, now);
@@ -199,7 +199,7 @@ impl Runtime {
         &mut self,
         target: Option<Target>,
         now: Duration,
-        update: impl FnOnce(&mut Cache) -> Wakes,
+        update: impl FnOnce(&mut Cache) -> Triggers,
     ) {
         let triggers = update(&mut self.cache);
         self.enqueue(triggers, now);
@@ -211,17 +211,21 @@ impl Runtime {
     }
 
     /// Enqueues the triggered keys, if this replica leads.
-    pub fn enqueue(&mut self, triggers: Wakes, now: Duration) {
+    pub fn enqueue(&mut self, triggers: Triggers, now: Duration) {
         if !self.is_leading {
             return;
         }
         for (controller, keys, changed_specs) in [
-            (Controller::LeaderWorkerSet, triggers.sets, triggers.renewed),
+            (
+                Controller::LeaderWorkerSet,
+                triggers.lws,
+                triggers.lws_spec_changed,
+            ),
             (Controller::Group, triggers.groups, Default::default()),
             (
                 Controller::DisaggregatedSet,
-                triggers.disaggregated_sets,
-                triggers.renewed_disaggregated_sets,
+                triggers.ds,
+                triggers.ds_spec_changed,
             ),
         ] {
             if let Some(state) = self.queues.get_mut(&controller) {
@@ -259,8 +263,8 @@ impl Runtime {
             Controller::Group => Snapshot::Group(group::observe(key, &self.cache)?.into()),
             Controller::DisaggregatedSet => {
                 let mut snapshot = disaggregatedset::capture(key, &self.cache)?;
-                snapshot.told_of =
-                    state_of(&self.ignored_children, &snapshot.set.meta).unwrap_or_default();
+                snapshot.reported_children =
+                    state_of(&self.ignored_children, &snapshot.ds.meta).unwrap_or_default();
                 Snapshot::DisaggregatedSet(snapshot.into())
             }
         }))
@@ -316,7 +320,7 @@ impl Runtime {
         match &completed.planned {
             Planned::LeaderWorkerSet(snapshot, plan) => {
                 self.cache
-                    .note_unneeded(key, &plan.unneeded, completed.finished_at);
+                    .mark_unneeded(key, &plan.unneeded, completed.finished_at);
                 let uid = snapshot.lws.meta.uid.clone();
                 match completed.applied.clone() {
                     Some(applied) => self.applied.insert(key.clone(), (uid, applied)),
@@ -325,11 +329,11 @@ impl Runtime {
             }
             Planned::Group(_, plan) => {
                 let succeeded = completed.all_steps_succeeded;
-                plan.remember(&mut self.cache, key, succeeded, completed.finished_at);
+                plan.record_outcome(&mut self.cache, key, succeeded, completed.finished_at);
             }
             Planned::DisaggregatedSet(snapshot, plan) => {
-                if let Some(children) = plan.left_alone.clone() {
-                    let uid = snapshot.set.meta.uid.clone();
+                if let Some(children) = plan.ignored_children.clone() {
+                    let uid = snapshot.ds.meta.uid.clone();
                     self.ignored_children.insert(key.clone(), (uid, children));
                 }
             }

@@ -52,7 +52,7 @@ impl PendingWrite {
 
     fn is_satisfied(&self, cache: &Cache, now: Duration) -> bool {
         let is_conflict = matches!(self.written.expectation, Expectation::NotVersion(_));
-        cache.sees(&self.written) || (is_conflict && now >= self.deadline())
+        cache.has_observed(&self.written) || (is_conflict && now >= self.deadline())
     }
 }
 
@@ -179,7 +179,7 @@ impl<K: Ord + Clone> Expectations<K> {
     /// Returns the blocked keys that a cached change of `target` unblocks.
     pub fn observe_event(&mut self, target: &Target, cache: &Cache) -> Vec<K> {
         let writers = self.writers.get(target).cloned().unwrap_or_default();
-        self.release(writers, |pending| cache.sees(&pending.written))
+        self.release(writers, |pending| cache.has_observed(&pending.written))
     }
 
     /// Records the start of a LIST, whose response reflects all earlier writes.
@@ -213,7 +213,7 @@ impl<K: Ord + Clone> Expectations<K> {
             }
         }
         self.release(writers, |pending| {
-            cache.sees(&pending.written) || is_listed(pending)
+            cache.has_observed(&pending.written) || is_listed(pending)
         })
     }
 

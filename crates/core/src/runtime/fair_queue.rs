@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::model::ObjectKey;
-use crate::plan::events::correlator::Post;
+use crate::plan::events::correlator::CorrelatedEvent;
 
 /// An item that belongs to a namespace.
 pub trait Namespaced {
@@ -18,9 +18,9 @@ impl Namespaced for ObjectKey {
     }
 }
 
-impl Namespaced for Post {
+impl Namespaced for CorrelatedEvent {
     fn namespace(&self) -> &str {
-        &self.notice.regarding.target.key.namespace
+        &self.event.regarding.target.key.namespace
     }
 }
 

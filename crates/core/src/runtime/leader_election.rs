@@ -110,7 +110,7 @@ pub enum Failed {
     /// The Lease changed since it was read.
     Conflict,
     /// Any other error, including a timeout.
-    Otherwise,
+    Other,
 }
 
 /// The deadlines that keep a leader's writes from overlapping with its successor's.
@@ -294,7 +294,7 @@ impl Elector {
                 self.is_stale = true;
                 self.read_at = Some(sent);
             }
-            Failed::Otherwise => {}
+            Failed::Other => {}
         }
     }
 

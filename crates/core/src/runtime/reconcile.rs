@@ -10,7 +10,7 @@ use super::workqueue::ReconcileResult;
 use crate::controllers::leaderworkerset::{Applied, CreateFailure};
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
 use crate::plan::Plan;
-use crate::plan::events::Notice;
+use crate::plan::events::Event;
 use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::{Outcome, Written};
 
@@ -45,14 +45,14 @@ pub enum Planned {
     /// A plan for a LeaderWorkerSet.
     LeaderWorkerSet(
         Arc<leaderworkerset::Snapshot>,
-        Box<leaderworkerset::SetPlan>,
+        Box<leaderworkerset::LwsPlan>,
     ),
     /// A plan for a group.
     Group(Arc<group::GroupSnapshot>, Box<group::GroupPlan>),
     /// A plan for a DisaggregatedSet.
     DisaggregatedSet(
         Arc<disaggregatedset::Snapshot>,
-        Box<disaggregatedset::SetPlan>,
+        Box<disaggregatedset::DsPlan>,
     ),
 }
 
@@ -144,12 +144,12 @@ impl Reconcile {
         let steps = match &mut self.planned {
             Planned::LeaderWorkerSet(snapshot, plan) => {
                 Arc::make_mut(snapshot).create_failure = create_failure;
-                let report = leaderworkerset::report(snapshot, plan, outcome, self.planned_at);
+                let report = leaderworkerset::plan_status(snapshot, plan, outcome, self.planned_at);
                 self.applied = report.applied;
                 report.steps
             }
             Planned::DisaggregatedSet(snapshot, plan) => {
-                disaggregatedset::report(snapshot, plan, outcome, self.planned_at)
+                disaggregatedset::plan_status(snapshot, plan, outcome, self.planned_at)
             }
             Planned::Group(..) => Vec::new(),
         };
@@ -166,14 +166,14 @@ impl Reconcile {
             .chain([self.executor.outcome()])
             .collect();
         let failure = outcomes.iter().find_map(|outcome| outcome.failure.as_ref());
-        let events = outcomes.iter().flat_map(|outcome| &outcome.notices);
+        let events = outcomes.iter().flat_map(|outcome| &outcome.events);
         let written = outcomes.iter().flat_map(|outcome| &outcome.written);
         Completed {
-            result: ReconcileResult::new(plan.wake_after, &plan.errors, &outcomes),
+            result: ReconcileResult::new(plan.requeue_after, &plan.errors, &outcomes),
             error: failure
                 .map(|failure| failure.message.clone())
                 .or_else(|| plan.errors.first().map(|error| error.message.clone())),
-            events: plan.notices.iter().chain(events).cloned().collect(),
+            events: plan.events.iter().chain(events).cloned().collect(),
             written: written.cloned().collect(),
             all_steps_succeeded: outcomes.iter().all(|outcome| outcome.is_complete()),
             planned: self.planned,
@@ -191,7 +191,7 @@ pub struct Completed {
     /// The first error, for the log.
     pub error: Option<String>,
     /// The events to record.
-    pub events: Vec<Notice>,
+    pub events: Vec<Event>,
     /// The writes that the cache must observe before the key is reconciled again.
     pub written: Vec<Written>,
     /// Whether every step succeeded. Only then are the tombstones of a group discarded.

@@ -40,7 +40,7 @@ pub enum Retry {
     /// A failed request, or a plan error that is treated as [`ErrorKind::Unknown`].
     Failed {
         /// Kind of failure.
-        class: ErrorKind,
+        kind: ErrorKind,
         /// The server's `Retry-After`.
         after: Option<Duration>,
     },
@@ -56,7 +56,7 @@ impl ReconcileResult {
         Self {
             requeue_after: None,
             retry: Some(Retry::Failed {
-                class: ErrorKind::Unknown,
+                kind: ErrorKind::Unknown,
                 after: None,
             }),
         }
@@ -71,7 +71,7 @@ impl ReconcileResult {
     ) -> Self {
         let failure = outcomes.iter().find_map(|outcome| outcome.failure.as_ref());
         let failed = failure.map(|failure| Retry::Failed {
-            class: failure.class,
+            kind: failure.kind,
             after: failure.retry_after,
         });
         let conflict = outcomes
@@ -81,7 +81,7 @@ impl ReconcileResult {
         let plan_error = errors.first().map(|error| match error.retry_after {
             Some(delay) => Retry::After(delay),
             None => Retry::Failed {
-                class: ErrorKind::Unknown,
+                kind: ErrorKind::Unknown,
                 after: None,
             },
         });
@@ -431,7 +431,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 fn backs_off(retry: &Retry) -> bool {
     match retry {
         Retry::After(_) | Retry::Conflict => false,
-        Retry::Failed { class, .. } => matches!(class, ErrorKind::Rejected | ErrorKind::Unknown),
+        Retry::Failed { kind, .. } => matches!(kind, ErrorKind::Rejected | ErrorKind::Unknown),
     }
 }
 
@@ -440,7 +440,7 @@ fn retry_delay(retry: &Retry, attempts: u32, jitter: f64) -> (u32, Option<Durati
     match retry {
         Retry::After(delay) => (attempts, Some(*delay)),
         Retry::Conflict => (attempts, Some(CONFLICT_DELAY)),
-        Retry::Failed { class, after } => match class {
+        Retry::Failed { kind, after } => match kind {
             ErrorKind::NotFound | ErrorKind::Conflict => (attempts, Some(CONFLICT_DELAY)),
             ErrorKind::AlreadyExists => (attempts, Some(FOREIGN_DELAY)),
             ErrorKind::Throttled => (

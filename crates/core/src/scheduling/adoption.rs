@@ -8,8 +8,8 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 
 use super::native::workload;
-use super::{Gangs, incarnation, volcano};
-use crate::model::{Kind, Lws, Meta, Pairs, Pod, PodGroup, Workload};
+use super::{GangSnapshot, split_incarnation, volcano};
+use crate::model::{CompactMap, Kind, Lws, Meta, Pod, PodGroup, Workload};
 use crate::plan::Step;
 use crate::plan::ownership::{
     adopt, adopt_by_lws, adopt_or_delete, controller_reference, delete_orphan, is_named_after,
@@ -18,7 +18,7 @@ use crate::plan::ownership::{
 /// Leader pods by group index.
 type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
 
-impl Gangs {
+impl GangSnapshot {
     /// Returns the writes for orphaned PodGroups and duplicate Workloads. A needed Workload is
     /// adopted where it would otherwise be created.
     pub(crate) fn resolve_orphans(&self, lws: &Lws, leaders: &Leaders<'_>) -> Vec<Step> {
@@ -37,7 +37,7 @@ impl Gangs {
     pub(super) fn adoptable_workloads(&self, lws: &Lws) -> impl Iterator<Item = &Arc<Workload>> {
         self.orphaned_workloads.iter().filter(|orphan| {
             orphan.meta.is_adoptable()
-                && workload::is_of(orphan, lws)
+                && workload::has_controller_ref(orphan, lws)
                 && is_named_after(lws, &orphan.key().name)
         })
     }
@@ -49,9 +49,10 @@ impl Gangs {
     pub(super) fn inherited_workload_name<'a>(
         &self,
         lws: &Lws,
-        leader_annotations: Option<&'a Pairs>,
+        leader_annotations: Option<&'a CompactMap>,
     ) -> Option<&'a str> {
-        let (name, _) = incarnation(leader_annotations?.text(annotation::WORKLOAD_NAME));
+        let (name, _) =
+            split_incarnation(leader_annotations?.get_or_empty(annotation::WORKLOAD_NAME));
         let mut orphans = self.orphaned_workloads.iter();
         let is_free = orphans.all(|orphan| &*orphan.key().name != name);
         (is_free && is_named_after(lws, name)).then_some(name)
@@ -61,7 +62,7 @@ impl Gangs {
 /// Adopts a native PodGroup. If no pod uses it, the regular cleanup deletes it later.
 fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
     let meta = &group.meta;
-    let is_ours = meta.owner.is_none()
+    let is_owned = meta.controller_ref.is_none()
         && !meta.is_terminating()
         && group
             .owners
@@ -70,7 +71,7 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
         && meta.label(label::NAME) == &*lws.key().name
         && !meta.label(label::SCHEDULING_LEVEL).is_empty()
         && is_named_after(lws, &meta.key.name);
-    is_ours.then(|| {
+    is_owned.then(|| {
         let mut owners = group.owners.clone();
         owners.push(controller_reference(Kind::LeaderWorkerSet, &lws.meta));
         adopt(Kind::PodGroup, meta, owners)

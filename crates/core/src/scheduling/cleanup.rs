@@ -11,9 +11,9 @@ use lws_api::names::label;
 
 use super::plan::{LwsGangPlan, LwsInput};
 use crate::model::{Kind, Meta};
-use crate::plan::{IfFailed, Intent, Step, Why};
+use crate::plan::{Intent, OnError, Reason, Step};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 impl LwsGangPlan {
     /// Plans the deletion of owned PodGroups that are neither in `desired` nor referenced by a pod.
@@ -25,23 +25,23 @@ impl LwsGangPlan {
         desired: &BTreeSet<String>,
     ) {
         let (gangs, lws) = (input.gangs, input.lws);
-        let unneeded = stored.filter(|group| {
+        let unused = stored.filter(|group| {
             group.is_controlled_by(&lws.meta.uid)
                 && !group.is_terminating()
                 && !desired.contains(&*group.key.name)
-                && !gangs.named.contains(&group.key.name)
+                && !gangs.referenced.contains(&group.key.name)
         });
         let has_unseen_leader = unseen_leader_check(input);
-        for group in unneeded {
-            self.status.unneeded.push(group.uid.clone());
-            let since = gangs.unneeded.get(&group.key.name);
-            match left(since.copied(), input.now) {
-                Some(left) => self.requeue(left),
+        for group in unused {
+            self.status.unused.push(group.uid.clone());
+            let since = gangs.unused_since.get(&group.key.name);
+            match remaining_grace(since.copied(), input.now) {
+                Some(remaining) => self.requeue(remaining),
                 None if has_unseen_leader(group) => {}
                 None => {
                     let intent = Intent::delete_unchanged(kind, group);
-                    let step = Step::new(Why::PodGroupObsolete, intent);
-                    self.plan.steps.push(step.if_failed(IfFailed::Continue));
+                    let step = Step::new(Reason::PodGroupObsolete, intent);
+                    self.plan.steps.push(step.on_error(OnError::Continue));
                 }
             }
         }
@@ -60,7 +60,7 @@ fn unseen_leader_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
         .stateful_sets
         .values()
         .filter(|sts| {
-            let owner = sts.meta.owner.as_ref();
+            let owner = sts.meta.controller_ref.as_ref();
             owner.is_some_and(|owner| owner.kind == "Pod" && !leaders.contains(&owner.uid))
         })
         .map(|sts| sts.meta.label(label::GROUP_INDEX))
@@ -69,9 +69,11 @@ fn unseen_leader_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
 }
 
 /// Returns the rest of the grace period, or `None` if it has expired.
-fn left(since: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
+fn remaining_grace(since: Option<Timestamp>, now: Timestamp) -> Option<Duration> {
     let waited = since.map_or(Duration::ZERO, |since| {
         Duration::try_from(now.duration_since(since)).unwrap_or_default()
     });
-    PATIENCE.checked_sub(waited).filter(|left| !left.is_zero())
+    GRACE_PERIOD
+        .checked_sub(waited)
+        .filter(|remaining| !remaining.is_zero())
 }

@@ -4,7 +4,7 @@ use crate::plan::batch::truncate_messages;
 
 /// Reasons of the condition `WorkloadSchedulingCreated` when it is False.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
-pub enum Reason {
+pub enum SchedulingReason {
     /// The API server does not serve a required kind, or drops a required field.
     #[strum(serialize = "APINotAvailable")]
     ApiNotAvailable,
@@ -26,7 +26,7 @@ pub enum Reason {
     CleanupBlocked,
 }
 
-impl Reason {
+impl SchedulingReason {
     /// Returns the reason as it appears in conditions and events.
     pub fn as_str(self) -> &'static str {
         self.into()
@@ -35,15 +35,15 @@ impl Reason {
 
 /// An error that is reported in a condition or an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct SchedulingError {
     /// The machine-readable reason.
-    pub reason: Reason,
+    pub reason: SchedulingReason,
     /// The message for the user.
     pub message: String,
 }
 
-impl Fault {
-    pub(crate) fn new(reason: Reason, message: impl Into<String>) -> Self {
+impl SchedulingError {
+    pub(crate) fn new(reason: SchedulingReason, message: impl Into<String>) -> Self {
         Self {
             reason,
             message: message.into(),
@@ -51,61 +51,61 @@ impl Fault {
     }
 
     /// Combines errors under the reason of the first. Returns `None` if there are none.
-    pub(crate) fn joined(faults: Vec<Self>) -> Option<Self> {
-        let reason = faults.first()?.reason;
-        let mut messages: Vec<_> = faults.into_iter().map(|fault| fault.message).collect();
+    pub(crate) fn joined(errors: Vec<Self>) -> Option<Self> {
+        let reason = errors.first()?.reason;
+        let mut messages: Vec<_> = errors.into_iter().map(|error| error.message).collect();
         truncate_messages(&mut messages);
         Some(Self::new(reason, messages.join("; ")))
     }
 
     pub(crate) fn no_provider() -> Self {
         Self::new(
-            Reason::Unsupported,
+            SchedulingReason::Unsupported,
             "spec.scheduling is set, but no scheduler provider is configured",
         )
     }
 
     /// Reports an ambiguous level, which is only possible if the webhook was bypassed.
-    pub(crate) fn no_level() -> Self {
+    pub(crate) fn ambiguous_level() -> Self {
         Self::new(
-            Reason::Invalid,
+            SchedulingReason::Invalid,
             "spec.scheduling requires exactly one active scheduling level",
         )
     }
 
     /// Reports role-level scheduling with a parent Workload, which the webhook also rejects.
-    pub(crate) fn no_roles_of_parent() -> Self {
+    pub(crate) fn roles_with_parent() -> Self {
         Self::new(
-            Reason::Invalid,
+            SchedulingReason::Invalid,
             "leader and workers cannot be scheduled separately with a template of a parent Workload",
         )
     }
 
     pub(crate) fn not_served() -> Self {
         Self::new(
-            Reason::ApiNotAvailable,
+            SchedulingReason::ApiNotAvailable,
             "the API server does not serve Workload and PodGroup of scheduling.k8s.io/v1beta1",
         )
     }
 
     pub(crate) fn volcano_not_served() -> Self {
         Self::new(
-            Reason::ApiNotAvailable,
+            SchedulingReason::ApiNotAvailable,
             "the API server does not serve PodGroup of scheduling.volcano.sh/v1beta1",
         )
     }
 
-    pub(crate) fn no_group_yet(name: &str) -> Self {
+    pub(crate) fn pod_group_missing(name: &str) -> Self {
         Self::new(
-            Reason::PodGroupCreateFailed,
+            SchedulingReason::PodGroupCreateFailed,
             format!("PodGroup {name} does not exist yet"),
         )
     }
 
     /// Reports a pod that Volcano would schedule outside its gang.
-    pub(crate) fn names_no_group(pod: &str) -> Self {
+    pub(crate) fn not_a_member(pod: &str) -> Self {
         Self::new(
-            Reason::Unsupported,
+            SchedulingReason::Unsupported,
             format!(
                 "pod {pod} was created for another scheduler and does not reference its Volcano PodGroup; delete it to recreate its group"
             ),
@@ -114,7 +114,7 @@ impl Fault {
 
     pub(crate) fn field_dropped(pod: &str) -> Self {
         Self::new(
-            Reason::ApiNotAvailable,
+            SchedulingReason::ApiNotAvailable,
             format!(
                 "pod {pod} has no spec.schedulingGroup: the feature gate GenericWorkload of the API server is off, or the pod was not admitted by lws"
             ),

@@ -7,23 +7,23 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
-use super::condition::Prepared;
-use super::error::{Fault, Reason};
-use super::snapshot::Gangs;
-use crate::model::{Lws, Membership, Pairs, Pod, StatefulSet};
-use crate::plan::events::{Action, Notice};
-use crate::plan::{IfFailed, Plan, PlanError, Step};
+use super::condition::SchedulingStatus;
+use super::error::{SchedulingError, SchedulingReason};
+use super::snapshot::GangSnapshot;
+use crate::model::{CompactMap, Lws, Pod, PodGroupRef, StatefulSet};
+use crate::plan::events::{Action, Event};
+use crate::plan::{OnError, Plan, PlanError, Step};
 
 /// A LeaderWorkerSet whose leader workload is about to be written.
 pub(crate) struct LwsInput<'a> {
     pub lws: &'a Lws,
-    pub gangs: &'a Gangs,
+    pub gangs: &'a GangSnapshot,
     pub leaders: &'a [Arc<Pod>],
     pub leader_sts: Option<&'a StatefulSet>,
     /// The StatefulSets with the LeaderWorkerSet's name label, by name.
     pub stateful_sets: &'a BTreeMap<Arc<str>, Arc<StatefulSet>>,
     /// The annotations of the existing leader template, or of a restored leader.
-    pub leader_annotations: Option<&'a Pairs>,
+    pub leader_annotations: Option<&'a CompactMap>,
     /// `None` with Hash identity.
     pub ordinals: Option<Ordinals<'a>>,
     pub now: Timestamp,
@@ -38,7 +38,7 @@ pub(crate) struct Ordinals<'a> {
     /// The revision key of missing leaders below the partition.
     pub previous_revision: &'a str,
     /// Returns the spec at a revision key, or `None` if the live spec applies.
-    pub spec_at: &'a dyn Fn(&str) -> Result<Option<LeaderWorkerSetSpec>, Fault>,
+    pub spec_at: &'a dyn Fn(&str) -> Result<Option<LeaderWorkerSetSpec>, SchedulingError>,
 }
 
 impl LwsInput<'_> {
@@ -53,41 +53,41 @@ impl LwsInput<'_> {
 
 /// The decision whether the leader workload may be written.
 #[derive(Default)]
-pub(crate) enum Clearance {
+pub(crate) enum GangReadiness {
     /// It may be written, with this gang reference in its pod template.
-    Given(Option<Membership>),
+    Ready(Option<PodGroupRef>),
     /// It must wait, because its pods would not be scheduled as a gang.
     #[default]
-    Refused,
+    Blocked,
 }
 
 /// A provider's result for a LeaderWorkerSet.
 #[derive(Default)]
 pub(crate) struct LwsGangPlan {
     pub plan: Plan,
-    pub readiness: Clearance,
+    pub readiness: GangReadiness,
     /// The input of the status condition. Its step indexes refer to `plan`.
-    pub status: Prepared,
+    pub status: SchedulingStatus,
 }
 
 impl LwsGangPlan {
     /// Adds a step whose failure skips the leader workload and is reported with `reason`.
-    pub(super) fn require(&mut self, step: Option<Step>, reason: Reason) {
+    pub(super) fn require(&mut self, step: Option<Step>, reason: SchedulingReason) {
         if let Some(step) = step {
             self.status.steps.push((self.plan.steps.len(), reason));
-            self.plan.steps.push(step.if_failed(IfFailed::Report));
+            self.plan.steps.push(step.on_error(OnError::SkipToStatus));
         }
     }
 
     pub(super) fn requeue(&mut self, delay: Duration) {
-        self.plan.wake_after = Some(delay.min(self.plan.wake_after.unwrap_or(delay)));
+        self.plan.requeue_after = Some(delay.min(self.plan.requeue_after.unwrap_or(delay)));
     }
 }
 
 /// A group whose leader exists.
 pub(crate) struct GroupInput<'a> {
     pub lws: &'a Lws,
-    pub gangs: &'a Gangs,
+    pub gangs: &'a GangSnapshot,
     pub leader: &'a Pod,
     /// The spec at the leader's revision.
     pub spec: &'a LeaderWorkerSetSpec,
@@ -95,8 +95,8 @@ pub(crate) struct GroupInput<'a> {
 
 impl GroupInput<'_> {
     /// Builds a warning event. Only the LeaderWorkerSet controller writes the status condition.
-    pub(super) fn warning(&self, reason: Reason, note: String) -> Notice {
-        Notice::warning(self.lws, reason.as_str(), Action::Create, note).related(self.leader)
+    pub(super) fn warning(&self, reason: SchedulingReason, note: String) -> Event {
+        Event::warning(self.lws, reason.as_str(), Action::Create, note).related(self.leader)
     }
 }
 
@@ -105,13 +105,13 @@ impl GroupInput<'_> {
 pub(crate) struct GroupGangPlan {
     /// The writes, which apply even if the group is blocked.
     pub steps: Vec<Step>,
-    pub event: Option<Notice>,
+    pub event: Option<Event>,
     /// The reason why the leader must stay gated and get no workers, if any.
-    pub blocked: Option<Fault>,
+    pub blocked: Option<SchedulingError>,
 }
 
-impl From<Fault> for PlanError {
-    fn from(error: Fault) -> Self {
+impl From<SchedulingError> for PlanError {
+    fn from(error: SchedulingError) -> Self {
         Self {
             message: error.message,
             retry_after: None,

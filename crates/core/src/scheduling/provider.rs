@@ -2,12 +2,12 @@
 
 use lws_api::scheduling::Scheduling;
 
-use super::error::Fault;
+use super::error::SchedulingError;
 use super::native::plan as native;
 use super::plan::{GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
-use super::snapshot::Gangs;
+use super::snapshot::GangSnapshot;
 use super::volcano::plan as volcano;
-use crate::model::{Lws, Membership, Pod, SchedulerProvider, StatefulSet};
+use crate::model::{Lws, Pod, PodGroupRef, SchedulerProvider, StatefulSet};
 
 /// A gang scheduling implementation.
 #[derive(Clone, Copy)]
@@ -27,13 +27,13 @@ impl Provider {
     pub fn plan_lws(self, input: &LwsInput<'_>, scheduling: &Scheduling) -> LwsGangPlan {
         let mut out = LwsGangPlan::default();
         let result = match self {
-            Self::Disabled => Err(Fault::no_provider()),
+            Self::Disabled => Err(SchedulingError::no_provider()),
             Self::Native => native::plan_lws(input, scheduling, &mut out),
             Self::Volcano => volcano::plan_lws(input, scheduling, &mut out),
         };
         if let Err(error) = result {
             out.plan.errors.push(error.clone().into());
-            out.status.fault = Some(error);
+            out.status.error = Some(error);
         }
         out
     }
@@ -43,7 +43,7 @@ impl Provider {
         let mut out = GroupGangPlan::default();
         let result = match (self, &input.lws.spec.scheduling) {
             (Self::Disabled | Self::Native, None) => Ok(()),
-            (Self::Disabled, Some(_)) => Err(Fault::no_provider()),
+            (Self::Disabled, Some(_)) => Err(SchedulingError::no_provider()),
             (Self::Native, Some(scheduling)) => native::plan_group(input, scheduling, &mut out),
             (Self::Volcano, _) => volcano::plan_group(input, &mut out),
         };
@@ -56,7 +56,7 @@ impl Provider {
     }
 
     /// Returns the gang reference for the worker pod template, if the provider needs one.
-    pub fn worker_membership(self, input: &GroupInput<'_>) -> Option<Membership> {
+    pub fn worker_membership(self, input: &GroupInput<'_>) -> Option<PodGroupRef> {
         match self {
             Self::Native => native::worker_membership(input),
             Self::Disabled | Self::Volcano => None,
@@ -72,7 +72,7 @@ impl Provider {
     }
 }
 
-impl Gangs {
+impl GangSnapshot {
     pub(crate) fn provider(&self) -> Provider {
         match self.environment.scheduler_provider {
             None => Provider::Disabled,
@@ -82,7 +82,7 @@ impl Gangs {
     }
 
     /// Returns whether the PodGroups of a Hash leader are usable, so that it can be ungated.
-    pub(crate) fn has_groups_of(&self, leader: &Pod, lws: &Lws) -> bool {
+    pub(crate) fn has_pod_groups(&self, leader: &Pod, lws: &Lws) -> bool {
         match (self.provider(), &lws.spec.scheduling) {
             (Provider::Disabled | Provider::Native, None) => true,
             (Provider::Disabled, Some(_)) => false,

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::native::parent;
-use super::{Fault, Parent, Part, Source, carried, volcano};
+use super::{Parent, PodGroupScope, SchedulingError, TemplateSource, volcano, worker_annotation};
 use crate::cache::{Cache, PodGroups};
 use crate::model::{
-    Environment, Kind, Lws, Meta, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload,
+    Capabilities, Kind, Lws, Meta, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload,
 };
 
 /// The gang scheduling objects of a LeaderWorkerSet, or of one of its groups.
 #[derive(Clone, Debug, PartialEq, Default)]
-pub struct Gangs {
+pub struct GangSnapshot {
     /// The configured provider and the kinds that the API server serves.
-    pub environment: Environment,
+    pub environment: Capabilities,
     /// The Workloads that the LeaderWorkerSet controls.
     pub workloads: Vec<Arc<Workload>>,
     /// The parent Workload, if the LeaderWorkerSet uses one.
@@ -26,14 +26,14 @@ pub struct Gangs {
     /// Volcano PodGroups by name, regardless of their owner.
     pub volcano_groups: BTreeMap<Arc<str>, Arc<VolcanoGroup>>,
     /// The names of the PodGroups that a pod references.
-    pub named: BTreeSet<Arc<str>>,
+    pub referenced: BTreeSet<Arc<str>>,
     /// The time at which each unused PodGroup was first found unused.
-    pub unneeded: BTreeMap<Arc<str>, Timestamp>,
+    pub unused_since: BTreeMap<Arc<str>, Timestamp>,
     pub(super) orphaned_workloads: Vec<Arc<Workload>>,
     pub(super) orphaned_volcano_groups: Vec<Arc<VolcanoGroup>>,
 }
 
-impl Gangs {
+impl GangSnapshot {
     /// Collects the objects that have the name label of `lws` or that its leaders reference.
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
         let (key, mut gangs) = (lws.key(), Self::new(lws, cache));
@@ -42,7 +42,7 @@ impl Gangs {
             let referenced = cache
                 .leaders_of(key)
                 .filter_map(|leader| all.get(&key.sibling(&volcano::name_for(leader))));
-            for group in all.of(key).chain(referenced) {
+            for group in all.for_lws(key).chain(referenced) {
                 let name = group.key().name.clone();
                 gangs.volcano_groups.insert(name, group.clone());
                 gangs.record_usage(all, &group.meta);
@@ -52,7 +52,7 @@ impl Gangs {
             let referenced = cache
                 .leaders_of(key)
                 .filter_map(|leader| all.get(&key.sibling(&leader.scheduling_group)));
-            for group in all.of(key).chain(referenced) {
+            for group in all.for_lws(key).chain(referenced) {
                 let name = group.key().name.clone();
                 gangs.pod_groups.insert(name, group.clone());
                 gangs.record_usage(all, &group.meta);
@@ -64,7 +64,7 @@ impl Gangs {
             .collect();
         gangs.orphaned_volcano_groups = cache
             .volcano_groups()
-            .of(key)
+            .for_lws(key)
             .filter(|group| group.meta.is_adoptable())
             .cloned()
             .collect();
@@ -81,7 +81,8 @@ impl Gangs {
             }
         } else if lws.spec.scheduling.is_some() {
             let for_workers = gangs.workloads.first().map(|workload| {
-                Part::Workers.of_group(carried(leader, &workload.key().name), leader)
+                PodGroupScope::Workers
+                    .name_for(worker_annotation(leader, &workload.key().name), leader)
             });
             gangs.pod_groups = std::iter::once(&*leader.scheduling_group)
                 .chain(for_workers.as_deref())
@@ -94,7 +95,7 @@ impl Gangs {
 
     fn new(lws: &Lws, cache: &Cache) -> Self {
         let mut gangs = Self {
-            environment: cache.environment(),
+            environment: cache.capabilities(),
             ..Self::default()
         };
         if lws.spec.scheduling.is_some() && !gangs.uses_volcano() {
@@ -109,16 +110,16 @@ impl Gangs {
     }
 
     fn record_usage<T>(&mut self, all: &PodGroups<T>, group: &Meta) {
-        if all.is_named(&group.key) {
-            self.named.insert(group.key.name.clone());
+        if all.is_referenced(&group.key) {
+            self.referenced.insert(group.key.name.clone());
         }
         if let Some(since) = all.unneeded_since(&group.key, &group.uid) {
-            self.unneeded.insert(group.key.name.clone(), since);
+            self.unused_since.insert(group.key.name.clone(), since);
         }
     }
 
     /// Returns the source of native PodGroups, or `None` if the Workload does not exist yet.
-    pub(super) fn source(&self, lws: &Lws) -> Result<Option<Source<'_>>, Fault> {
-        Source::of(lws, &self.workloads, self.parent.as_ref())
+    pub(super) fn source(&self, lws: &Lws) -> Result<Option<TemplateSource<'_>>, SchedulingError> {
+        TemplateSource::resolve(lws, &self.workloads, self.parent.as_ref())
     }
 }

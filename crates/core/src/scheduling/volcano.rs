@@ -13,17 +13,17 @@ use lws_api::leaderworkerset::{LeaderWorkerSetSpec, StartupPolicy};
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
-use super::{Fault, Reason};
+use super::{SchedulingError, SchedulingReason};
 use crate::model::{Kind, Level, Lws, Pod, Target, VolcanoGroup};
-use crate::plan::events::{Action, Notice, Reference};
-use crate::plan::ownership::{self, Expected, Ownership, controller};
-use crate::plan::{Accept, Intent, Step, Why};
+use crate::plan::events::{Action, Event, Reference};
+use crate::plan::ownership::{self, ExpectedController, Ownership, controller};
+use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::resources::group_size;
 use crate::scheduling::volcano::resources::{VolcanoGroupBody, volcano_group};
 
 /// Builds a PodGroup name from the name, group index and revision labels of its pods.
-pub(crate) fn name(set: &str, group: &str, revision: &str) -> String {
-    format!("{set}-{group}-{revision}")
+pub(crate) fn name(lws_name: &str, group: &str, revision: &str) -> String {
+    format!("{lws_name}-{group}-{revision}")
 }
 
 /// Returns the name of the PodGroup for the pod's group.
@@ -42,10 +42,11 @@ fn is_member(pod: &Pod) -> bool {
 }
 
 /// Rejects settings that Volcano cannot express. It supports only one plain gang per group.
-fn check(scheduling: &Scheduling) -> Result<(), Fault> {
-    let unsupported = |what: &str| Err(Fault::new(Reason::Unsupported, what));
-    match Level::of(scheduling) {
-        None => return Err(Fault::no_level()),
+fn check(scheduling: &Scheduling) -> Result<(), SchedulingError> {
+    let unsupported =
+        |message: &str| Err(SchedulingError::new(SchedulingReason::Unsupported, message));
+    match Level::from_spec(scheduling) {
+        None => return Err(SchedulingError::ambiguous_level()),
         Some(Level::Set | Level::Role) => {
             return unsupported("Volcano supports the replica level only");
         }
@@ -69,7 +70,7 @@ fn check(scheduling: &Scheduling) -> Result<(), Fault> {
 
 /// A desired PodGroup.
 #[derive(Clone, Debug)]
-struct Wanted<'a> {
+struct DesiredPodGroup<'a> {
     pub lws: &'a Lws,
     /// The spec at the group's revision.
     pub spec: &'a LeaderWorkerSetSpec,
@@ -89,18 +90,18 @@ enum Owner<'a> {
     /// The PodGroup is garbage collected with its leader.
     Leader(&'a Pod),
     /// The PodGroup is created before its leader.
-    Set(&'a Lws),
+    Lws(&'a Lws),
 }
 
 impl Owner<'_> {
-    pub fn expected(self) -> Expected {
+    pub fn expected(self) -> ExpectedController {
         match self {
-            Self::Leader(leader) => Expected {
+            Self::Leader(leader) => ExpectedController {
                 kind: Kind::Pod.name(),
                 name: leader.key().name.to_string(),
                 uid: leader.meta.uid.clone(),
             },
-            Self::Set(lws) => controller(lws),
+            Self::Lws(lws) => controller(lws),
         }
     }
 }
@@ -109,49 +110,49 @@ impl Owner<'_> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Blocked {
     /// It is terminating or awaits garbage collection.
-    Leaving(Fault),
+    Terminating(SchedulingError),
     /// It has another controller, or none.
-    Foreign(Fault),
+    Foreign(SchedulingError),
 }
 
 impl Blocked {
     /// Returns a warning unless the conflict resolves by itself.
-    fn event(&self, regarding: Reference) -> Option<Notice> {
+    fn event(&self, regarding: Reference) -> Option<Event> {
         match self {
-            Self::Leaving(_) => None,
+            Self::Terminating(_) => None,
             Self::Foreign(error) => Some(unexpected_owner(regarding, error.message.clone())),
         }
     }
 
-    fn into_error(self) -> Fault {
+    fn into_error(self) -> SchedulingError {
         match self {
-            Self::Leaving(fault) | Self::Foreign(fault) => fault,
+            Self::Terminating(error) | Self::Foreign(error) => error,
         }
     }
 }
 
 /// Checks that an existing PodGroup is controlled by `owner` and is not terminating.
-fn judge(stored: &VolcanoGroup, owner: Owner<'_>) -> Result<(), Blocked> {
+fn check_existing(stored: &VolcanoGroup, owner: Owner<'_>) -> Result<(), Blocked> {
     let name = &stored.key().name;
     let expected = owner.expected();
     if stored.meta.is_terminating() {
-        return Err(Blocked::Leaving(Fault::new(
-            Reason::CleanupBlocked,
+        return Err(Blocked::Terminating(SchedulingError::new(
+            SchedulingReason::CleanupBlocked,
             format!("PodGroup {name} is being deleted"),
         )));
     }
-    let fault = |message| Fault::new(Reason::PodGroupCreateFailed, message);
-    match ownership::judge(&stored.meta, &expected) {
-        Ownership::Ours => Ok(()),
-        Ownership::Leftover => Err(Blocked::Leaving(fault(format!(
+    let error = |message| SchedulingError::new(SchedulingReason::PodGroupCreateFailed, message);
+    match ownership::classify(&stored.meta, &expected) {
+        Ownership::Owned => Ok(()),
+        Ownership::Leftover => Err(Blocked::Terminating(error(format!(
             "PodGroup {name} belongs to a previous {} {}",
             expected.kind, expected.name
         )))),
-        Ownership::Foreign => Err(Blocked::Foreign(fault(foreign(name, &expected)))),
+        Ownership::Foreign => Err(Blocked::Foreign(error(conflict_message(name, &expected)))),
     }
 }
 
-fn foreign(name: &str, expected: &Expected) -> String {
+fn conflict_message(name: &str, expected: &ExpectedController) -> String {
     format!(
         "PodGroup {name} exists and is not controlled by {} {}",
         expected.kind, expected.name
@@ -159,8 +160,8 @@ fn foreign(name: &str, expected: &Expected) -> String {
 }
 
 /// Builds the event for a foreign PodGroup that holds the desired name.
-fn unexpected_owner(regarding: Reference, message: String) -> Notice {
-    Notice::warning(
+fn unexpected_owner(regarding: Reference, message: String) -> Event {
+    Event::warning(
         regarding,
         "UnexpectedPodGroupOwner",
         Action::Create,
@@ -169,9 +170,9 @@ fn unexpected_owner(regarding: Reference, message: String) -> Notice {
 }
 
 /// Builds the step that creates the PodGroup. If it already exists, the executor applies the same
-/// checks as [`judge`].
-fn create(wanted: &Wanted<'_>) -> Step {
-    let Wanted {
+/// checks as [`classify`].
+fn create(desired: &DesiredPodGroup<'_>) -> Step {
+    let DesiredPodGroup {
         lws,
         spec,
         name,
@@ -179,38 +180,42 @@ fn create(wanted: &Wanted<'_>) -> Step {
         revision,
         owner,
         regarding,
-    } = wanted;
+    } = desired;
     // A leader that predates the provider never joins, so a full gang could not form. Its workers
     // are scheduled individually.
-    let is_of_old_group = matches!(owner, Owner::Leader(leader) if !is_member(leader));
+    let predates_provider = matches!(owner, Owner::Leader(leader) if !is_member(leader));
     let body = volcano_group(&VolcanoGroupBody {
         lws,
         spec,
         name,
         group,
         revision,
-        min_member: if is_of_old_group { 1 } else { min_member(spec) },
-        reserves: !is_of_old_group,
+        min_member: if predates_provider {
+            1
+        } else {
+            min_member(spec)
+        },
+        reserves: !predates_provider,
         owner: match owner {
             Owner::Leader(leader) => (Kind::Pod, &leader.meta),
-            Owner::Set(lws) => (Kind::LeaderWorkerSet, &lws.meta),
+            Owner::Lws(lws) => (Kind::LeaderWorkerSet, &lws.meta),
         },
     });
     let by = owner.expected();
-    let message = foreign(name, &by);
+    let message = conflict_message(name, &by);
     let intent = Intent::Create {
         target: Target {
             kind: Kind::VolcanoPodGroup,
             key: lws.key().sibling(name),
         },
         body: Arc::new(body),
-        accept: Accept::Staying {
-            by,
+        on_already_exists: OnAlreadyExists::AcceptUnlessTerminating {
+            controller: by,
             foreign: Box::new(unexpected_owner(regarding.clone(), message)),
         },
-        claim: false,
+        upgrade_managed_fields: false,
     };
-    Step::new(Why::PodGroupMissing, intent)
+    Step::new(Reason::PodGroupMissing, intent)
 }
 
 /// Returns `spec.minMember`.

@@ -8,7 +8,7 @@ use lws_api::names::{DS_GROUP, GROUP};
 use serde::Serialize;
 use x509_parser::pem::Pem;
 
-use super::facts::{Facts, MUTATING, Trial, VALIDATING};
+use super::facts::{DryRunResult, Installation, MUTATING, VALIDATING};
 use super::gang;
 
 /// The CRDs of an installation.
@@ -26,12 +26,12 @@ const WEBHOOKS: [(&str, &[&str]); 2] = [
     ),
 ];
 /// The supported range of Kubernetes minor versions.
-const OLDEST: u32 = 34;
-const NEWEST: u32 = 37;
+const MIN_MINOR: u32 = 34;
+const MAX_MINOR: u32 = 37;
 /// Remaining certificate lifetime below which a warning is shown.
-const SOON: SignedDuration = SignedDuration::from_hours(14 * 24);
+const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(14 * 24);
 /// Number of lease durations without renewal after which a Lease counts as abandoned.
-const STALE: i64 = 2;
+const STALE_LEASE_DURATIONS: i64 = 2;
 
 /// An RBAC permission.
 pub struct Permission {
@@ -42,7 +42,7 @@ pub struct Permission {
     pub verb: &'static str,
 }
 
-const fn may(
+const fn require(
     group: &'static str,
     resource: &'static str,
     subresource: &'static str,
@@ -57,56 +57,56 @@ const fn may(
 }
 
 /// The permissions that the manager cannot work without.
-pub const NEEDED: &[Permission] = &[
-    may("", "pods", "", "watch"),
-    may("", "pods", "", "patch"),
-    may("", "pods", "", "delete"),
-    may("", "pods", "status", "patch"),
-    may("", "pods", "finalizers", "update"),
-    may("", "namespaces", "", "watch"),
-    may("", "nodes", "", "watch"),
-    may("", "services", "", "create"),
-    may("", "persistentvolumeclaims", "", "watch"),
-    may("", "persistentvolumeclaims", "", "patch"),
-    may("", "persistentvolumeclaims", "", "delete"),
-    may("events.k8s.io", "events", "", "create"),
-    may("apps", "statefulsets", "", "create"),
-    may("apps", "statefulsets", "", "patch"),
-    may("apps", "statefulsets", "", "delete"),
-    may("apps", "controllerrevisions", "", "create"),
-    may("apps", "controllerrevisions", "", "delete"),
-    may("apps", "deployments", "", "patch"),
-    may("apps", "replicasets", "", "watch"),
-    may(GROUP, "leaderworkersets", "", "watch"),
-    may(GROUP, "leaderworkersets", "", "create"),
-    may(GROUP, "leaderworkersets", "status", "patch"),
-    may(DS_GROUP, "disaggregatedsets", "", "watch"),
-    may(DS_GROUP, "disaggregatedsets", "status", "patch"),
-    may(DS_GROUP, "disaggregatedsetrolescalers", "", "create"),
-    may("", "pods", "", "list"),
-    may("", "services", "", "list"),
-    may("", "services", "", "watch"),
-    may("", "nodes", "", "list"),
-    may("", "namespaces", "", "list"),
-    may("", "persistentvolumeclaims", "", "list"),
-    may("apps", "statefulsets", "", "list"),
-    may("apps", "statefulsets", "", "watch"),
-    may("apps", "deployments", "", "list"),
-    may("apps", "deployments", "", "watch"),
-    may("apps", "replicasets", "", "list"),
-    may("apps", "controllerrevisions", "", "list"),
-    may("apps", "controllerrevisions", "", "watch"),
-    may(GROUP, "leaderworkersets", "", "list"),
-    may(DS_GROUP, "disaggregatedsets", "", "list"),
-    may(DS_GROUP, "disaggregatedsetrolescalers", "", "list"),
-    may(DS_GROUP, "disaggregatedsetrolescalers", "", "watch"),
+pub const REQUIRED_PERMISSIONS: &[Permission] = &[
+    require("", "pods", "", "watch"),
+    require("", "pods", "", "patch"),
+    require("", "pods", "", "delete"),
+    require("", "pods", "status", "patch"),
+    require("", "pods", "finalizers", "update"),
+    require("", "namespaces", "", "watch"),
+    require("", "nodes", "", "watch"),
+    require("", "services", "", "create"),
+    require("", "persistentvolumeclaims", "", "watch"),
+    require("", "persistentvolumeclaims", "", "patch"),
+    require("", "persistentvolumeclaims", "", "delete"),
+    require("events.k8s.io", "events", "", "create"),
+    require("apps", "statefulsets", "", "create"),
+    require("apps", "statefulsets", "", "patch"),
+    require("apps", "statefulsets", "", "delete"),
+    require("apps", "controllerrevisions", "", "create"),
+    require("apps", "controllerrevisions", "", "delete"),
+    require("apps", "deployments", "", "patch"),
+    require("apps", "replicasets", "", "watch"),
+    require(GROUP, "leaderworkersets", "", "watch"),
+    require(GROUP, "leaderworkersets", "", "create"),
+    require(GROUP, "leaderworkersets", "status", "patch"),
+    require(DS_GROUP, "disaggregatedsets", "", "watch"),
+    require(DS_GROUP, "disaggregatedsets", "status", "patch"),
+    require(DS_GROUP, "disaggregatedsetrolescalers", "", "create"),
+    require("", "pods", "", "list"),
+    require("", "services", "", "list"),
+    require("", "services", "", "watch"),
+    require("", "nodes", "", "list"),
+    require("", "namespaces", "", "list"),
+    require("", "persistentvolumeclaims", "", "list"),
+    require("apps", "statefulsets", "", "list"),
+    require("apps", "statefulsets", "", "watch"),
+    require("apps", "deployments", "", "list"),
+    require("apps", "deployments", "", "watch"),
+    require("apps", "replicasets", "", "list"),
+    require("apps", "controllerrevisions", "", "list"),
+    require("apps", "controllerrevisions", "", "watch"),
+    require(GROUP, "leaderworkersets", "", "list"),
+    require(DS_GROUP, "disaggregatedsets", "", "list"),
+    require(DS_GROUP, "disaggregatedsetrolescalers", "", "list"),
+    require(DS_GROUP, "disaggregatedsetrolescalers", "", "watch"),
 ];
 
 /// The outcome of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
 #[strum(serialize_all = "camelCase")]
 #[serde(rename_all = "camelCase")]
-pub enum Verdict {
+pub enum CheckStatus {
     Good,
     /// Works, but needs attention.
     Doubtful,
@@ -121,7 +121,7 @@ pub enum Verdict {
 pub struct Check {
     /// The checked component.
     pub area: &'static str,
-    pub verdict: Verdict,
+    pub verdict: CheckStatus,
     /// The observed state.
     pub found: String,
     /// The suggested fix.
@@ -130,7 +130,7 @@ pub struct Check {
 }
 
 impl Check {
-    pub fn new(area: &'static str, verdict: Verdict, found: impl Into<String>) -> Self {
+    pub fn new(area: &'static str, verdict: CheckStatus, found: impl Into<String>) -> Self {
         let found = found.into();
         Self {
             area,
@@ -146,32 +146,36 @@ impl Check {
     }
 
     /// Creates an inconclusive check for an object that could not be read.
-    pub fn unreadable(area: &'static str, words: &str) -> Self {
-        Self::new(area, Verdict::Unknown, format!("cannot be read: {words}"))
+    pub fn unreadable(area: &'static str, message: &str) -> Self {
+        Self::new(
+            area,
+            CheckStatus::Unknown,
+            format!("cannot be read: {message}"),
+        )
     }
 }
 
 /// Runs all checks.
-pub fn checks(facts: &Facts) -> Vec<Check> {
-    let mut checks = vec![version(facts)];
-    checks.extend(crds(facts));
-    checks.extend(webhooks(facts));
-    checks.push(trial("LWS webhook", &facts.set_trial));
-    checks.push(trial("pod webhook", &facts.pod_trial));
-    checks.push(secret(facts));
-    checks.push(manager(facts));
-    checks.push(lease(facts));
-    checks.push(installations(facts));
-    checks.push(gang::check(facts));
-    checks.push(access(facts));
+pub fn checks(installation: &Installation) -> Vec<Check> {
+    let mut checks = vec![version(installation)];
+    checks.extend(crds(installation));
+    checks.extend(webhooks(installation));
+    checks.push(check_dry_run("LWS webhook", &installation.lws_dry_run));
+    checks.push(check_dry_run("pod webhook", &installation.pod_dry_run));
+    checks.push(secret(installation));
+    checks.push(manager(installation));
+    checks.push(lease(installation));
+    checks.push(installations(installation));
+    checks.push(gang::check(installation));
+    checks.push(access(installation));
     checks
 }
 
-fn version(facts: &Facts) -> Check {
+fn version(installation: &Installation) -> Check {
     let area = "Kubernetes version";
-    let text = match &facts.version {
+    let text = match &installation.version {
         Ok(text) => text,
-        Err(words) => return Check::unreadable(area, words),
+        Err(message) => return Check::unreadable(area, message),
     };
     let minor = text
         .trim_start_matches('v')
@@ -179,24 +183,24 @@ fn version(facts: &Facts) -> Check {
         .nth(1)
         .and_then(|minor| minor.parse::<u32>().ok());
     match minor {
-        Some(minor) if minor < OLDEST => Check::new(area, Verdict::Broken, text).advise(format!(
-            "1.{OLDEST} is the oldest supported version; upgrade the cluster"
-        )),
-        Some(minor) if minor > NEWEST => Check::new(area, Verdict::Doubtful, text)
-            .advise(format!("the newest tested version is 1.{NEWEST}")),
-        Some(_) => Check::new(area, Verdict::Good, text),
-        None => Check::new(area, Verdict::Unknown, text),
+        Some(minor) if minor < MIN_MINOR => Check::new(area, CheckStatus::Broken, text).advise(
+            format!("1.{MIN_MINOR} is the oldest supported version; upgrade the cluster"),
+        ),
+        Some(minor) if minor > MAX_MINOR => Check::new(area, CheckStatus::Doubtful, text)
+            .advise(format!("the newest tested version is 1.{MAX_MINOR}")),
+        Some(_) => Check::new(area, CheckStatus::Good, text),
+        None => Check::new(area, CheckStatus::Unknown, text),
     }
 }
 
-fn crds(facts: &Facts) -> Vec<Check> {
+fn crds(installation: &Installation) -> Vec<Check> {
     let area = "CRD";
     let found = CRDS
         .iter()
-        .zip(&facts.crds)
-        .map(|(name, looked)| match looked {
-            Err(words) => Check::unreadable(area, words),
-            Ok(None) => Check::new(area, Verdict::Broken, format!("{name} is missing"))
+        .zip(&installation.crds)
+        .map(|(name, lookup)| match lookup {
+            Err(message) => Check::unreadable(area, message),
+            Ok(None) => Check::new(area, CheckStatus::Broken, format!("{name} is missing"))
                 .advise("kubectl apply --server-side -k crds/"),
             Ok(Some(crd)) => {
                 let conditions = crd
@@ -212,18 +216,22 @@ fn crds(facts: &Facts) -> Vec<Check> {
                     .iter()
                     .any(|version| version.name == "v1" && version.served);
                 if is_established && serves {
-                    Check::new(area, Verdict::Good, *name)
+                    Check::new(area, CheckStatus::Good, *name)
                 } else {
-                    Check::new(area, Verdict::Broken, format!("{name} does not serve v1"))
-                        .advise(format!("kubectl describe crd {name}"))
+                    Check::new(
+                        area,
+                        CheckStatus::Broken,
+                        format!("{name} does not serve v1"),
+                    )
+                    .advise(format!("kubectl describe crd {name}"))
                 }
             }
         });
     found.collect()
 }
 
-fn webhooks(facts: &Facts) -> Vec<Check> {
-    let mutating = facts.mutating.as_ref().map(|found| {
+fn webhooks(installation: &Installation) -> Vec<Check> {
+    let mutating = installation.mutating.as_ref().map(|found| {
         let hooks = found.as_ref().map(|found| found.webhooks.iter().flatten());
         hooks.map(|hooks| {
             hooks
@@ -231,7 +239,7 @@ fn webhooks(facts: &Facts) -> Vec<Check> {
                 .collect()
         })
     });
-    let validating = facts.validating.as_ref().map(|found| {
+    let validating = installation.validating.as_ref().map(|found| {
         let hooks = found.as_ref().map(|found| found.webhooks.iter().flatten());
         hooks.map(|hooks| {
             hooks
@@ -241,7 +249,7 @@ fn webhooks(facts: &Facts) -> Vec<Check> {
     });
     let found = WEBHOOKS.iter().zip([mutating, validating]);
     found
-        .map(|((name, hooks), found)| configuration(name, hooks, found, facts.now))
+        .map(|((name, hooks), found)| configuration(name, hooks, found, installation.now))
         .collect()
 }
 
@@ -249,35 +257,39 @@ type Hooks<'a> = Vec<(&'a str, &'a WebhookClientConfig)>;
 
 fn configuration(
     name: &str,
-    wanted: &[&str],
+    expected: &[&str],
     found: Result<Option<Hooks<'_>>, &String>,
     now: Timestamp,
 ) -> Check {
     let area = "webhook configuration";
     let hooks = match found {
-        Err(words) => return Check::unreadable(area, words),
+        Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
-            return Check::new(area, Verdict::Broken, format!("{name} is missing")).advise(
+            return Check::new(area, CheckStatus::Broken, format!("{name} is missing")).advise(
                 "pods need the webhooks to join their groups; see docs/getting-started/install.md",
             );
         }
         Ok(Some(hooks)) => hooks,
     };
-    for wanted in wanted {
-        let Some((_, client)) = hooks.iter().find(|(name, _)| name == wanted) else {
-            return Check::new(area, Verdict::Broken, format!("{name} lacks {wanted}"))
-                .advise("reapply the manifests of this release");
+    for expected in expected {
+        let Some((_, client)) = hooks.iter().find(|(name, _)| name == expected) else {
+            return Check::new(
+                area,
+                CheckStatus::Broken,
+                format!("{name} lacks {expected}"),
+            )
+            .advise("reapply the manifests of this release");
         };
         if let Some(check) = bundle(
             area,
-            &format!("{name}, {wanted}"),
+            &format!("{name}, {expected}"),
             client.ca_bundle.as_ref(),
             now,
         ) {
             return check;
         }
     }
-    Check::new(area, Verdict::Good, name)
+    Check::new(area, CheckStatus::Good, name)
 }
 
 /// Returns a failed check if a `caBundle` is missing, invalid or about to expire.
@@ -289,28 +301,44 @@ fn bundle(
 ) -> Option<Check> {
     let bundle = bundle.map(|bundle| bundle.0.as_slice()).unwrap_or_default();
     if bundle.is_empty() {
-        let check = Check::new(area, Verdict::Broken, format!("{name} has no caBundle"));
+        let check = Check::new(area, CheckStatus::Broken, format!("{name} has no caBundle"));
         return Some(check.advise("the manager injects it at startup; with cert-manager, check the cert-manager.io/inject-ca-from annotation"));
     }
-    expiry_check(area, name, bundle, now).filter(|check| check.verdict != Verdict::Good)
+    expiry_check(area, name, bundle, now).filter(|check| check.verdict != CheckStatus::Good)
 }
 
 fn expiry_check(area: &'static str, name: &str, pem: &[u8], now: Timestamp) -> Option<Check> {
-    let Some(end) = expiry(pem) else {
+    let Some(not_after) = expiry(pem) else {
         return Some(
-            Check::new(area, Verdict::Broken, format!("{name}: not a certificate"))
-                .advise("clear the value so that it is regenerated"),
+            Check::new(
+                area,
+                CheckStatus::Broken,
+                format!("{name}: not a certificate"),
+            )
+            .advise("clear the value so that it is regenerated"),
         );
     };
-    let left = end.duration_since(now);
+    let left = not_after.duration_since(now);
     Some(if left.is_negative() {
-        Check::new(area, Verdict::Broken, format!("{name}: expired at {end}"))
-            .advise("restart the manager, or renew the certificate with its issuer")
-    } else if left < SOON {
-        Check::new(area, Verdict::Doubtful, format!("{name}: expires at {end}"))
-            .advise("check that certificate renewal is working")
+        Check::new(
+            area,
+            CheckStatus::Broken,
+            format!("{name}: expired at {not_after}"),
+        )
+        .advise("restart the manager, or renew the certificate with its issuer")
+    } else if left < EXPIRY_WARNING {
+        Check::new(
+            area,
+            CheckStatus::Doubtful,
+            format!("{name}: expires at {not_after}"),
+        )
+        .advise("check that certificate renewal is working")
     } else {
-        Check::new(area, Verdict::Good, format!("{name}: valid until {end}"))
+        Check::new(
+            area,
+            CheckStatus::Good,
+            format!("{name}: valid until {not_after}"),
+        )
     })
 }
 
@@ -321,42 +349,44 @@ fn expiry(pem: &[u8]) -> Option<Timestamp> {
     Timestamp::from_second(certificate.validity().not_after.timestamp()).ok()
 }
 
-fn trial(area: &'static str, trial: &Trial) -> Check {
-    match trial {
-        Trial::Completed => Check::new(area, Verdict::Good, "responds and mutates objects"),
-        Trial::Untouched => Check::new(area, Verdict::Broken, "was not called")
+fn check_dry_run(area: &'static str, result: &DryRunResult) -> Check {
+    match result {
+        DryRunResult::Mutated => {
+            Check::new(area, CheckStatus::Good, "responds and mutates objects")
+        }
+        DryRunResult::Unchanged => Check::new(area, CheckStatus::Broken, "was not called")
             .advise("check the rules and selectors of the webhook configurations"),
-        Trial::Refused(words) if words.contains("failed calling webhook") => {
-            Check::new(area, Verdict::Broken, words.as_str()).advise(why_it_fails(words))
+        DryRunResult::Rejected(message) if message.contains("failed calling webhook") => {
+            Check::new(area, CheckStatus::Broken, message.as_str()).advise(webhook_advice(message))
         }
         // A denial shows that the webhook is reachable.
-        Trial::Refused(words) if words.contains("denied the request") => {
-            Check::new(area, Verdict::Good, "responds")
+        DryRunResult::Rejected(message) if message.contains("denied the request") => {
+            Check::new(area, CheckStatus::Good, "responds")
         }
-        Trial::Refused(words) => Check::new(area, Verdict::Unknown, words.as_str()),
+        DryRunResult::Rejected(message) => Check::new(area, CheckStatus::Unknown, message.as_str()),
     }
 }
 
-fn why_it_fails(words: &str) -> &'static str {
-    if words.contains("x509") || words.contains("certificate") {
+fn webhook_advice(message: &str) -> &'static str {
+    if message.contains("x509") || message.contains("certificate") {
         "the API server does not trust the certificate; compare caBundle with the manager's Secret"
-    } else if words.contains("no endpoints") || words.contains("connection refused") {
+    } else if message.contains("no endpoints") || message.contains("connection refused") {
         "no manager is ready; check its pods and logs"
-    } else if words.contains("deadline") || words.contains("timeout") {
+    } else if message.contains("deadline") || message.contains("timeout") {
         "the API server cannot reach the manager; check network policies and firewalls for port 9443"
     } else {
         "check the manager's logs"
     }
 }
 
-fn secret(facts: &Facts) -> Check {
+fn secret(installation: &Installation) -> Check {
     let area = "serving certificate";
-    let secret = match &facts.secret {
-        Err(words) => return Check::unreadable(area, words),
+    let secret = match &installation.secret {
+        Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
             return Check::new(
                 area,
-                Verdict::Unknown,
+                CheckStatus::Unknown,
                 "Secret lws-webhook-server-cert not found; the certificate may be managed externally",
             );
         }
@@ -366,22 +396,22 @@ fn secret(facts: &Facts) -> Check {
     let pem = data
         .map(|data| data.0.as_slice())
         .filter(|pem| !pem.is_empty());
-    let check = pem.and_then(|pem| expiry_check(area, "tls.crt", pem, facts.now));
+    let check = pem.and_then(|pem| expiry_check(area, "tls.crt", pem, installation.now));
     check.unwrap_or_else(|| {
-        Check::new(area, Verdict::Broken, "the Secret has no certificate")
+        Check::new(area, CheckStatus::Broken, "the Secret has no certificate")
             .advise("the manager generates it at startup; check its logs")
     })
 }
 
-fn manager(facts: &Facts) -> Check {
+fn manager(installation: &Installation) -> Check {
     let area = "manager";
-    let namespace = &facts.namespace;
-    let manager = match &facts.manager {
-        Err(words) => return Check::unreadable(area, words),
+    let namespace = &installation.namespace;
+    let manager = match &installation.manager {
+        Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
             return Check::new(
                 area,
-                Verdict::Unknown,
+                CheckStatus::Unknown,
                 format!("no Deployment lws-controller-manager in {namespace}"),
             )
             .advise("if it runs in another namespace, pass --system-namespace");
@@ -393,25 +423,25 @@ fn manager(facts: &Facts) -> Check {
         .as_ref()
         .and_then(|status| status.available_replicas)
         .unwrap_or_default();
-    let wanted = manager.spec.replicas.unwrap_or(1);
-    let found = format!("{available} of {wanted} replicas are available");
+    let desired = manager.spec.replicas.unwrap_or(1);
+    let found = format!("{available} of {desired} replicas are available");
     match available {
-        0 => Check::new(area, Verdict::Broken, found).advise(format!(
+        0 => Check::new(area, CheckStatus::Broken, found).advise(format!(
             "kubectl -n {namespace} describe deployment lws-controller-manager"
         )),
-        some if some < wanted => Check::new(area, Verdict::Doubtful, found),
-        _ => Check::new(area, Verdict::Good, found),
+        some if some < desired => Check::new(area, CheckStatus::Doubtful, found),
+        _ => Check::new(area, CheckStatus::Good, found),
     }
 }
 
-fn lease(facts: &Facts) -> Check {
+fn lease(installation: &Installation) -> Check {
     let area = "leader election";
-    let spec = match &facts.lease {
-        Err(words) => return Check::unreadable(area, words),
+    let spec = match &installation.lease {
+        Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
             return Check::new(
                 area,
-                Verdict::Unknown,
+                CheckStatus::Unknown,
                 "Lease not found; leader election is disabled or no manager has started",
             );
         }
@@ -419,47 +449,47 @@ fn lease(facts: &Facts) -> Check {
     };
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
     if holder.is_empty() {
-        return Check::new(area, Verdict::Broken, "the Lease has no holder")
+        return Check::new(area, CheckStatus::Broken, "the Lease has no holder")
             .advise("start a manager and check its logs");
     }
-    match renewed(&spec, facts.now) {
-        Some((_, true)) => Check::new(area, Verdict::Good, format!("held by {holder}")),
+    match renewed(&spec, installation.now) {
+        Some((_, true)) => Check::new(area, CheckStatus::Good, format!("held by {holder}")),
         Some((age, false)) => Check::new(
             area,
-            Verdict::Broken,
+            CheckStatus::Broken,
             format!("{holder} has not renewed the Lease for {age}s"),
         )
         .advise("the manager is down or cannot reach the API server; check its logs"),
-        None => Check::new(area, Verdict::Unknown, format!("held by {holder}")),
+        None => Check::new(area, CheckStatus::Unknown, format!("held by {holder}")),
     }
 }
 
 /// Returns the seconds since the last renewal, if any, and whether that is recent.
 fn renewed(spec: &LeaseSpec, now: Timestamp) -> Option<(i64, bool)> {
     let age = now.duration_since(spec.renew_time.as_ref()?.0).as_secs();
-    let limit = STALE * i64::from(spec.lease_duration_seconds.unwrap_or(15));
+    let limit = STALE_LEASE_DURATIONS * i64::from(spec.lease_duration_seconds.unwrap_or(15));
     Some((age, age <= limit))
 }
 
 /// Detects duplicate installations. Leases in different namespaces do not exclude each other.
-fn installations(facts: &Facts) -> Check {
+fn installations(installation: &Installation) -> Check {
     let area = "installations";
-    let leases = match &facts.leases {
-        Err(words) => return Check::unreadable(area, words),
+    let leases = match &installation.leases {
+        Err(message) => return Check::unreadable(area, message),
         Ok(leases) => leases,
     };
-    let led: Vec<_> = leases
+    let namespaces: Vec<_> = leases
         .iter()
-        .filter(|lease| is_held(lease, facts.now))
+        .filter(|lease| is_held(lease, installation.now))
         .filter_map(|lease| lease.metadata.namespace.as_deref())
         .collect();
-    match led.as_slice() {
-        [] => Check::new(area, Verdict::Unknown, "no active manager in any namespace"),
-        [one] => Check::new(area, Verdict::Good, format!("one, in {one}")),
+    match namespaces.as_slice() {
+        [] => Check::new(area, CheckStatus::Unknown, "no active manager in any namespace"),
+        [one] => Check::new(area, CheckStatus::Good, format!("one, in {one}")),
         _ => Check::new(
             area,
-            Verdict::Broken,
-            format!("active managers in {}", led.join(" and ")),
+            CheckStatus::Broken,
+            format!("active managers in {}", namespaces.join(" and ")),
         )
         .advise("they reconcile the same objects; uninstall one, then reapply the manifests of the other"),
     }
@@ -473,19 +503,19 @@ fn is_held(lease: &Lease, now: Timestamp) -> bool {
     !holder.is_empty() && renewed(spec, now).is_some_and(|(_, is_recent)| is_recent)
 }
 
-fn access(facts: &Facts) -> Check {
+fn access(installation: &Installation) -> Check {
     let area = "permissions";
-    if facts.access.is_empty() {
+    if installation.access.is_empty() {
         return Check::new(
             area,
-            Verdict::Unknown,
+            CheckStatus::Unknown,
             "skipped because the manager's ServiceAccount is unknown",
         );
     }
     let mut missing = Vec::new();
-    for (permission, answer) in NEEDED.iter().zip(&facts.access) {
-        match answer {
-            Err(words) => return Check::unreadable(area, words),
+    for (permission, response) in REQUIRED_PERMISSIONS.iter().zip(&installation.access) {
+        match response {
+            Err(message) => return Check::unreadable(area, message),
             Ok(true) => {}
             Ok(false) => missing.push(permission.to_string()),
         }
@@ -493,32 +523,32 @@ fn access(facts: &Facts) -> Check {
     if missing.is_empty() {
         return Check::new(
             area,
-            Verdict::Good,
+            CheckStatus::Good,
             "the manager has the required permissions",
         );
     }
     Check::new(
         area,
-        Verdict::Broken,
+        CheckStatus::Broken,
         format!("the manager cannot {}", missing.join(", ")),
     )
     .advise("reapply the ClusterRole of this release")
 }
 
 impl std::fmt::Display for Permission {
-    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self {
             group,
             resource,
             subresource,
             verb,
         } = self;
-        write!(to, "{verb} {resource}")?;
+        write!(f, "{verb} {resource}")?;
         if !subresource.is_empty() {
-            write!(to, "/{subresource}")?;
+            write!(f, "/{subresource}")?;
         }
         if !group.is_empty() {
-            write!(to, " in {group}")?;
+            write!(f, " in {group}")?;
         }
         Ok(())
     }

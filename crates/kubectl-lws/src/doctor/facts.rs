@@ -16,7 +16,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{env, label};
 use serde_json::json;
 
-use super::checks::{CRDS, NEEDED, Permission};
+use super::checks::{CRDS, Permission, REQUIRED_PERMISSIONS};
 use crate::cluster::Cluster;
 use crate::objects;
 
@@ -25,46 +25,46 @@ const LEASE: &str = "b8b2488c.x-k8s.io";
 pub const MUTATING: &str = "lws-mutating-webhook-configuration";
 pub const VALIDATING: &str = "lws-validating-webhook-configuration";
 /// Name of the objects that are created as dry runs.
-const TRIAL: &str = "kubectl-lws-doctor";
+const DRY_RUN_NAME: &str = "kubectl-lws-doctor";
 
 /// The result of a GET: the object, `None` if it does not exist, or an error message.
-pub type Looked<T> = Result<Option<T>, String>;
+pub type Lookup<T> = Result<Option<T>, String>;
 
 /// The result of a dry-run create.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trial {
+pub enum DryRunResult {
     /// The webhook mutated the object.
-    Completed,
+    Mutated,
     /// The object was accepted without mutation.
-    Untouched,
+    Unchanged,
     /// The request failed with this message.
-    Refused(String),
+    Rejected(String),
 }
 
 /// The observed state of an installation.
-pub struct Facts {
+pub struct Installation {
     /// Version of the API server.
     pub version: Result<String, String>,
     /// The CRDs, in the order of [`CRDS`].
-    pub crds: Vec<Looked<CustomResourceDefinition>>,
-    pub mutating: Looked<MutatingWebhookConfiguration>,
-    pub validating: Looked<ValidatingWebhookConfiguration>,
-    pub set_trial: Trial,
-    pub pod_trial: Trial,
+    pub crds: Vec<Lookup<CustomResourceDefinition>>,
+    pub mutating: Lookup<MutatingWebhookConfiguration>,
+    pub validating: Lookup<ValidatingWebhookConfiguration>,
+    pub lws_dry_run: DryRunResult,
+    pub pod_dry_run: DryRunResult,
     /// The Secret with the serving certificate.
-    pub secret: Looked<Secret>,
+    pub secret: Lookup<Secret>,
     /// The leader election Lease.
-    pub lease: Looked<Lease>,
+    pub lease: Lookup<Lease>,
     /// The Leases of that name in all namespaces.
     pub leases: Result<Vec<Lease>, String>,
     /// Configuration of the manager.
-    pub configuration: Looked<ConfigMap>,
-    pub manager: Looked<Deployment>,
+    pub configuration: Lookup<ConfigMap>,
+    pub manager: Lookup<Deployment>,
     /// Kinds of `scheduling.k8s.io/v1beta1` that are served.
     pub scheduling: Vec<String>,
     /// Kinds of `scheduling.volcano.sh/v1beta1` that are served.
     pub volcano: Vec<String>,
-    /// Access review results in the order of [`NEEDED`]. Empty if the manager was not found.
+    /// Access review results in the order of [`REQUIRED_PERMISSIONS`]. Empty if the manager was not found.
     pub access: Vec<Result<bool, String>>,
     /// The namespace of the manager.
     pub namespace: String,
@@ -72,13 +72,13 @@ pub struct Facts {
 }
 
 /// Inspects the installation in `namespace`.
-pub async fn gather(cluster: &Cluster, namespace: &str) -> Facts {
+pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
     let client = &cluster.client;
     let mut crds = Vec::new();
     for name in CRDS {
-        crds.push(look(&Api::all(client.clone()), name).await);
+        crds.push(get(&Api::all(client.clone()), name).await);
     }
-    let manager: Looked<Deployment> = look(
+    let manager: Lookup<Deployment> = get(
         &Api::namespaced(client.clone(), namespace),
         "lws-controller-manager",
     )
@@ -87,25 +87,25 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Facts {
         Ok(Some(manager)) => access(cluster, namespace, manager).await,
         Ok(None) | Err(_) => Vec::new(),
     };
-    Facts {
+    Installation {
         version: client
             .apiserver_version()
             .await
             .map(|info| info.git_version)
-            .map_err(told),
+            .map_err(error_message),
         crds,
-        mutating: look(&Api::all(client.clone()), MUTATING).await,
-        validating: look(&Api::all(client.clone()), VALIDATING).await,
-        set_trial: try_set(cluster).await,
-        pod_trial: try_pod(cluster).await,
-        secret: look(
+        mutating: get(&Api::all(client.clone()), MUTATING).await,
+        validating: get(&Api::all(client.clone()), VALIDATING).await,
+        lws_dry_run: dry_run_lws(cluster).await,
+        pod_dry_run: dry_run_pod(cluster).await,
+        secret: get(
             &Api::namespaced(client.clone(), namespace),
             "lws-webhook-server-cert",
         )
         .await,
-        lease: look(&Api::namespaced(client.clone(), namespace), LEASE).await,
+        lease: get(&Api::namespaced(client.clone(), namespace), LEASE).await,
         leases: leases(client).await,
-        configuration: look(
+        configuration: get(
             &Api::namespaced(client.clone(), namespace),
             "lws-manager-config",
         )
@@ -119,21 +119,21 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Facts {
     }
 }
 
-async fn look<K>(api: &Api<K>, name: &str) -> Looked<K>
+async fn get<K>(api: &Api<K>, name: &str) -> Lookup<K>
 where
     K: Clone + std::fmt::Debug + serde::de::DeserializeOwned,
 {
-    api.get_opt(name).await.map_err(told)
+    api.get_opt(name).await.map_err(error_message)
 }
 
 async fn leases(client: &Client) -> Result<Vec<Lease>, String> {
     let named = ListParams::default().fields(&format!("metadata.name={LEASE}"));
     objects::list(&Api::all(client.clone()), &named)
         .await
-        .map_err(told)
+        .map_err(error_message)
 }
 
-fn told(error: kube::Error) -> String {
+fn error_message(error: kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
         other => other.to_string(),
@@ -147,38 +147,38 @@ fn dry_run() -> PostParams {
     }
 }
 
-async fn try_set(cluster: &Cluster) -> Trial {
+async fn dry_run_lws(cluster: &Cluster) -> DryRunResult {
     let template = json!({"spec": {"containers": [{"name": "c", "image": "i"}]}});
-    let set = json!({
-        "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "metadata": {"name": TRIAL},
+    let lws = json!({
+        "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "metadata": {"name": DRY_RUN_NAME},
         "spec": {"leaderWorkerTemplate": {"workerTemplate": template}},
     });
     let api: Api<LeaderWorkerSet> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    let created = match serde_json::from_value(set) {
-        Ok(set) => api.create(&dry_run(), &set).await.map_err(told),
+    let created = match serde_json::from_value(lws) {
+        Ok(lws) => api.create(&dry_run(), &lws).await.map_err(error_message),
         Err(error) => Err(error.to_string()),
     };
     match created {
         // Only the webhook defaults this field. The CRD does not.
-        Ok(set) if set.spec.network_config.is_some() => Trial::Completed,
-        Ok(_) => Trial::Untouched,
-        Err(words) => Trial::Refused(words),
+        Ok(lws) if lws.spec.network_config.is_some() => DryRunResult::Mutated,
+        Ok(_) => DryRunResult::Unchanged,
+        Err(message) => DryRunResult::Rejected(message),
     }
 }
 
-async fn try_pod(cluster: &Cluster) -> Trial {
-    let labels = json!({label::NAME: TRIAL, label::WORKER_INDEX: "0"});
-    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": format!("{TRIAL}-0"), "labels": labels},
+async fn dry_run_pod(cluster: &Cluster) -> DryRunResult {
+    let labels = json!({label::NAME: DRY_RUN_NAME, label::WORKER_INDEX: "0"});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": format!("{DRY_RUN_NAME}-0"), "labels": labels},
         "spec": {"containers": [{"name": "c", "image": "i"}]}});
     let api: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let created = match serde_json::from_value(pod) {
-        Ok(pod) => api.create(&dry_run(), &pod).await.map_err(told),
+        Ok(pod) => api.create(&dry_run(), &pod).await.map_err(error_message),
         Err(error) => Err(error.to_string()),
     };
     match created {
-        Ok(pod) if has_address(&pod) => Trial::Completed,
-        Ok(_) => Trial::Untouched,
-        Err(words) => Trial::Refused(words),
+        Ok(pod) if has_address(&pod) => DryRunResult::Mutated,
+        Ok(_) => DryRunResult::Unchanged,
+        Err(message) => DryRunResult::Rejected(message),
     }
 }
 
@@ -209,19 +209,19 @@ async fn access(
         .unwrap_or("default");
     let user = format!("system:serviceaccount:{namespace}:{account}");
     let reviews: Api<SubjectAccessReview> = Api::all(cluster.client.clone());
-    let mut answers = Vec::new();
-    for permission in NEEDED {
-        let asked = review(&user, permission);
-        let answer = match serde_json::from_value(asked) {
+    let mut responses = Vec::new();
+    for permission in REQUIRED_PERMISSIONS {
+        let request = review(&user, permission);
+        let response = match serde_json::from_value(request) {
             Ok(review) => reviews
                 .create(&PostParams::default(), &review)
                 .await
-                .map_err(told),
+                .map_err(error_message),
             Err(error) => Err(error.to_string()),
         };
-        answers.push(answer.map(|review| review.status.is_some_and(|status| status.allowed)));
+        responses.push(response.map(|review| review.status.is_some_and(|status| status.allowed)));
     }
-    answers
+    responses
 }
 
 fn review(user: &str, permission: &Permission) -> serde_json::Value {

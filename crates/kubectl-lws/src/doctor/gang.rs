@@ -2,18 +2,18 @@
 
 use serde_json::Value;
 
-use super::checks::{Check, Verdict};
-use super::facts::Facts;
+use super::checks::{Check, CheckStatus};
+use super::facts::Installation;
 
 const AREA: &str = "gang scheduling";
 
-pub fn check(facts: &Facts) -> Check {
-    let map = match &facts.configuration {
-        Err(words) => return Check::unreadable(AREA, words),
+pub fn check(installation: &Installation) -> Check {
+    let map = match &installation.configuration {
+        Err(message) => return Check::unreadable(AREA, message),
         Ok(None) => {
             return Check::new(
                 AREA,
-                Verdict::Unknown,
+                CheckStatus::Unknown,
                 "ConfigMap lws-manager-config not found; the manager may be configured elsewhere",
             );
         }
@@ -24,7 +24,7 @@ pub fn check(facts: &Facts) -> Check {
         Ok(configuration) => configuration,
         Err(error) => {
             let found = format!("the manager's configuration is not valid YAML: {error}");
-            return Check::new(AREA, Verdict::Broken, found)
+            return Check::new(AREA, CheckStatus::Broken, found)
                 .advise("fix ConfigMap lws-manager-config and restart the manager");
         }
     };
@@ -32,15 +32,15 @@ pub fn check(facts: &Facts) -> Check {
     match provider.and_then(Value::as_str) {
         Some("volcano") => served(
             ("scheduling.volcano.sh/v1beta1", &["PodGroup"]),
-            &facts.volcano,
+            &installation.volcano,
             "install Volcano; workers are not created without it",
         ),
         Some("kubernetes") if is_gate_on(&configuration) => served(
             ("scheduling.k8s.io/v1beta1", &["Workload", "PodGroup"]),
-            &facts.scheduling,
+            &installation.scheduling,
             "requires Kubernetes 1.37 or later with the GenericWorkload feature gate and --runtime-config=scheduling.k8s.io/v1beta1=true",
         ),
-        _ => Check::new(AREA, Verdict::Good, "disabled"),
+        _ => Check::new(AREA, CheckStatus::Good, "disabled"),
     }
 }
 
@@ -53,15 +53,15 @@ fn is_gate_on(configuration: &Value) -> bool {
         .unwrap_or(false)
 }
 
-fn served((api, kinds): (&str, &[&str]), there: &[String], advice: &str) -> Check {
-    let is_missing = |kind: &&&str| !there.iter().any(|served| served == **kind);
+fn served((api, kinds): (&str, &[&str]), served_kinds: &[String], advice: &str) -> Check {
+    let is_missing = |kind: &&&str| !served_kinds.iter().any(|served| served == **kind);
     let missing: Vec<&str> = kinds.iter().filter(is_missing).copied().collect();
     if missing.is_empty() {
-        return Check::new(AREA, Verdict::Good, format!("enabled, using {api}"));
+        return Check::new(AREA, CheckStatus::Good, format!("enabled, using {api}"));
     }
     let found = format!(
         "enabled, but {api} does not serve {}",
         missing.join(" and ")
     );
-    Check::new(AREA, Verdict::Broken, found).advise(advice)
+    Check::new(AREA, CheckStatus::Broken, found).advise(advice)
 }

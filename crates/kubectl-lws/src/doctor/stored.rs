@@ -9,7 +9,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::decode::Lenient;
 use serde_json::Value;
 
-use super::checks::{Check, Verdict};
+use super::checks::{Check, CheckStatus};
 use crate::cluster::Cluster;
 use crate::objects;
 use crate::schema;
@@ -33,7 +33,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     if checks.is_empty() {
         checks.push(Check::new(
             AREA,
-            Verdict::Good,
+            CheckStatus::Good,
             "all fields and values are supported",
         ));
     }
@@ -53,7 +53,7 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
         if !decoded.errors.is_empty() {
             checks.push(Check::new(
                 AREA,
-                Verdict::Doubtful,
+                CheckStatus::Doubtful,
                 objects::describe_errors(kind, &decoded),
             ));
         }
@@ -62,7 +62,7 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
         let spec = object.data.get("spec").unwrap_or(&Value::Null);
         for problem in schema::incompatibilities(kind, spec)? {
             let found = format!("{kind} {namespace}/{name}: {problem}");
-            checks.push(Check::new(AREA, Verdict::Doubtful, found));
+            checks.push(Check::new(AREA, CheckStatus::Doubtful, found));
         }
     }
     if let Some(last) = checks.last_mut() {

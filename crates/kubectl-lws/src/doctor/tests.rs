@@ -6,10 +6,10 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::checks::{CRDS, Check, NEEDED, Verdict, checks};
-use super::facts::{Facts, Looked, Trial};
+use super::checks::{CRDS, Check, CheckStatus, REQUIRED_PERMISSIONS, checks};
+use super::facts::{DryRunResult, Installation, Lookup};
 use super::render;
-use crate::output::Paint;
+use crate::output::Colors;
 
 fn from<T: DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()
@@ -36,18 +36,18 @@ fn held(namespace: &str) -> Lease {
     from(json!({"metadata": {"namespace": namespace}, "spec": spec}))
 }
 
-fn configured(file: &str) -> Looked<ConfigMap> {
+fn configured(file: &str) -> Lookup<ConfigMap> {
     Ok(Some(from(json!({"data": {"c.yaml": file}}))))
 }
 
 /// Returns a configuration with the `kubernetes` provider and the given feature gates.
-fn native(gates: &str) -> Looked<ConfigMap> {
+fn native(gates: &str) -> Lookup<ConfigMap> {
     configured(&format!(
         "featureGates: {{{gates}}}\ngangSchedulingManagement: {{schedulerProvider: kubernetes}}"
     ))
 }
 
-fn healthy() -> Facts {
+fn healthy() -> Installation {
     let crd = |name: &&str| {
         let version = json!({"name": "v1", "served": true, "storage": true});
         let names = json!({"kind": "X", "plural": "xs"});
@@ -57,7 +57,7 @@ fn healthy() -> Facts {
         )))
     };
     let data = json!({"tls.crt": ByteString(pem(2040).into_bytes())});
-    Facts {
+    Installation {
         version: Ok("v1.37.2".to_owned()),
         crds: CRDS.iter().map(crd).collect(),
         mutating: Ok(Some(from(hooks(&["mleaderworkerset.kb.io", "mpod.kb.io"])))),
@@ -65,8 +65,8 @@ fn healthy() -> Facts {
             "vleaderworkerset.kb.io",
             "vdisaggregatedset.kb.io",
         ])))),
-        set_trial: Trial::Completed,
-        pod_trial: Trial::Completed,
+        lws_dry_run: DryRunResult::Mutated,
+        pod_dry_run: DryRunResult::Mutated,
         secret: Ok(Some(from(json!({"metadata": {}, "data": data})))),
         lease: Ok(Some(from(
             json!({"metadata": {}, "spec": {"holderIdentity": "m-1", "renewTime": "2030-01-01T00:00:00.000000Z", "leaseDurationSeconds": 15}}),
@@ -78,24 +78,24 @@ fn healthy() -> Facts {
         ))),
         scheduling: Vec::new(),
         volcano: Vec::new(),
-        access: NEEDED.iter().map(|_| Ok(true)).collect(),
+        access: REQUIRED_PERMISSIONS.iter().map(|_| Ok(true)).collect(),
         namespace: "lws-system".to_owned(),
         now: "2030-01-01T00:00:10Z".parse::<Timestamp>().unwrap(),
     }
 }
 
-fn worst(facts: &Facts) -> Vec<Check> {
-    checks(facts)
+fn problems(installation: &Installation) -> Vec<Check> {
+    checks(installation)
         .into_iter()
-        .filter(|check| check.verdict != Verdict::Good)
+        .filter(|check| check.verdict != CheckStatus::Good)
         .collect()
 }
 
 #[test]
 fn healthy_installation_passes() {
-    let facts = healthy();
-    assert_eq!(worst(&facts), []);
-    let text = render(&checks(&facts), Paint::default());
+    let installation = healthy();
+    assert_eq!(problems(&installation), []);
+    let text = render(&checks(&installation), Colors::default());
     assert!(
         text.contains("leader election         good      held by m-1\n"),
         "{text}"
@@ -104,74 +104,74 @@ fn healthy_installation_passes() {
 
 #[test]
 fn reports_each_problem_with_advice() {
-    type Spoil = fn(&mut Facts);
-    let rows: [(Spoil, &str, Verdict, &str); 19] = [
+    type Mutation = fn(&mut Installation);
+    let cases: [(Mutation, &str, CheckStatus, &str); 19] = [
         (
             |f| f.leases = Ok(vec![held("lws-system"), held("other"), Lease::default()]),
             "installations",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "active managers in lws-system and other",
         ),
         (
             |f| f.version = Ok("v1.33.1".to_owned()),
             "Kubernetes version",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "v1.33.1",
         ),
         (
             |f| f.crds[1] = Ok(None),
             "CRD",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "disaggregatedsets.disaggregatedset.x-k8s.io is missing",
         ),
         (
             |f| f.mutating = Ok(None),
             "webhook configuration",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "is missing",
         ),
         (
             |f| f.mutating = Ok(Some(from(hooks(&["mleaderworkerset.kb.io"])))),
             "webhook configuration",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "lacks mpod.kb.io",
         ),
         (
             |f| {
-                let mut spoilt = hooks(&["mleaderworkerset.kb.io", "mpod.kb.io"]);
-                spoilt["webhooks"][1]["clientConfig"] = json!({});
-                f.mutating = Ok(Some(from(spoilt)));
+                let mut invalid = hooks(&["mleaderworkerset.kb.io", "mpod.kb.io"]);
+                invalid["webhooks"][1]["clientConfig"] = json!({});
+                f.mutating = Ok(Some(from(invalid)));
             },
             "webhook configuration",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "mpod.kb.io has no caBundle",
         ),
         (
             |f| {
-                f.pod_trial = Trial::Refused(
+                f.pod_dry_run = DryRunResult::Rejected(
                     "failed calling webhook \"mpod.kb.io\": x509: unknown authority".to_owned(),
                 )
             },
             "pod webhook",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "unknown authority",
         ),
         (
-            |f| f.set_trial = Trial::Untouched,
+            |f| f.lws_dry_run = DryRunResult::Unchanged,
             "LWS webhook",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "was not called",
         ),
         (
-            |f| f.set_trial = Trial::Refused("namespaces \"x\" not found".to_owned()),
+            |f| f.lws_dry_run = DryRunResult::Rejected("namespaces \"x\" not found".to_owned()),
             "LWS webhook",
-            Verdict::Unknown,
+            CheckStatus::Unknown,
             "not found",
         ),
         (
             |f| f.secret = Ok(Some(from(json!({"metadata": {}})))),
             "serving certificate",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "has no certificate",
         ),
         (
@@ -181,19 +181,19 @@ fn reports_each_problem_with_advice() {
                 )))
             },
             "serving certificate",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "expired at 2029-01-01",
         ),
         (
             |f| f.now = "2039-12-25T00:00:00Z".parse().unwrap(),
             "serving certificate",
-            Verdict::Doubtful,
+            CheckStatus::Doubtful,
             "expires at 2040-01-01",
         ),
         (
             |f| f.now = "2030-01-01T00:01:00Z".parse().unwrap(),
             "leader election",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "has not renewed the Lease for 60s",
         ),
         (
@@ -203,25 +203,25 @@ fn reports_each_problem_with_advice() {
                 )))
             },
             "manager",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "0 of 1",
         ),
         (
             |f| f.manager = Ok(None),
             "manager",
-            Verdict::Unknown,
+            CheckStatus::Unknown,
             "no Deployment",
         ),
         (
             |f| f.configuration = native("WorkloadAwareScheduling: true"),
             "gang scheduling",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "does not serve Workload and PodGroup",
         ),
         (
             |f| f.configuration = native("AllAlpha: true"),
             "gang scheduling",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "does not serve Workload and PodGroup",
         ),
         (
@@ -230,26 +230,26 @@ fn reports_each_problem_with_advice() {
                     configured("gangSchedulingManagement:\n  schedulerProvider: volcano\n");
             },
             "gang scheduling",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "scheduling.volcano.sh/v1beta1 does not serve PodGroup",
         ),
         (
             |f| f.access[4] = Ok(false),
             "permissions",
-            Verdict::Broken,
+            CheckStatus::Broken,
             "the manager cannot update pods/finalizers",
         ),
     ];
-    for (spoil, area, verdict, words) in rows {
-        let mut facts = healthy();
-        spoil(&mut facts);
-        let found = worst(&facts);
+    for (mutate, area, verdict, message) in cases {
+        let mut installation = healthy();
+        mutate(&mut installation);
+        let found = problems(&installation);
         let check = found.iter().find(|check| check.area == area);
-        let check = check.unwrap_or_else(|| panic!("{area}: {words}"));
+        let check = check.unwrap_or_else(|| panic!("{area}: {message}"));
         assert_eq!(check.verdict, verdict, "{check:?}");
-        assert!(check.found.contains(words), "{check:?}");
+        assert!(check.found.contains(message), "{check:?}");
         assert!(
-            check.advice.is_some() || verdict == Verdict::Unknown,
+            check.advice.is_some() || verdict == CheckStatus::Unknown,
             "{check:?}"
         );
     }
@@ -263,39 +263,44 @@ fn native_gang_scheduling_needs_both_provider_and_gate() {
         native("AllAlpha: true, WorkloadAwareScheduling: false"),
         native(""),
     ] {
-        let mut facts = healthy();
-        facts.configuration = configuration;
-        assert_eq!(worst(&facts), [], "{:?}", facts.configuration);
+        let mut installation = healthy();
+        installation.configuration = configuration;
+        assert_eq!(
+            problems(&installation),
+            [],
+            "{:?}",
+            installation.configuration
+        );
     }
 }
 
 #[test]
 fn forbidden_reads_are_inconclusive() {
-    let mut facts = healthy();
-    facts.secret = Err("secrets is forbidden".to_owned());
-    facts.access[0] = Err("subjectaccessreviews is forbidden".to_owned());
-    let found = worst(&facts);
+    let mut installation = healthy();
+    installation.secret = Err("secrets is forbidden".to_owned());
+    installation.access[0] = Err("subjectaccessreviews is forbidden".to_owned());
+    let found = problems(&installation);
     assert_eq!(found.len(), 2);
     assert!(
         found
             .iter()
-            .all(|check| check.verdict == Verdict::Unknown && check.found.contains("forbidden"))
+            .all(|check| check.verdict == CheckStatus::Unknown && check.found.contains("forbidden"))
     );
 }
 
 #[test]
 fn webhook_denial_counts_as_a_response() {
-    let mut facts = healthy();
-    facts.pod_trial =
-        Trial::Refused("admission webhook \"mpod.kb.io\" denied the request: x".to_owned());
-    assert_eq!(worst(&facts), []);
+    let mut installation = healthy();
+    installation.pod_dry_run =
+        DryRunResult::Rejected("admission webhook \"mpod.kb.io\" denied the request: x".to_owned());
+    assert_eq!(problems(&installation), []);
 }
 
 #[test]
 fn older_supported_versions_need_no_feature_gate() {
     for version in ["v1.34.0", "v1.36.0"] {
-        let mut facts = healthy();
-        facts.version = Ok(version.to_owned());
-        assert_eq!(worst(&facts), []);
+        let mut installation = healthy();
+        installation.version = Ok(version.to_owned());
+        assert_eq!(problems(&installation), []);
     }
 }

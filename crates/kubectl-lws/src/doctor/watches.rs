@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Event;
 use kube::api::{Api, ListParams};
 use lws_api::names::{WATCH_FAILED, WATCH_RECOVERED};
 
-use super::checks::{Check, Verdict};
+use super::checks::{Check, CheckStatus};
 use crate::cluster::Cluster;
 use crate::objects;
 
@@ -43,13 +43,13 @@ fn evaluate(mut events: Vec<Event>, now: Timestamp) -> Vec<Check> {
     if latest.is_empty() {
         return vec![Check::new(
             AREA,
-            Verdict::Good,
+            CheckStatus::Good,
             "no manager reports a failing watch",
         )];
     }
     let checks = latest.into_iter().map(|((manager, _), event)| {
         let message = event.message.unwrap_or_default();
-        Check::new(AREA, Verdict::Broken, format!("{manager}: {message}")).advise(ADVICE)
+        Check::new(AREA, CheckStatus::Broken, format!("{manager}: {message}")).advise(ADVICE)
     });
     checks.collect()
 }
@@ -77,14 +77,14 @@ mod tests {
             event_time: Some(MicroTime(time(second))),
             ..Event::default()
         };
-        for (recovered, at, now, expected) in [
-            ("WatchPod", 5, 30, Verdict::Broken),
-            ("WatchNode", 20, 30, Verdict::Broken),
-            ("WatchPod", 20, 30, Verdict::Good),
-            ("WatchPod", 5, 300, Verdict::Good),
+        for (recovered, position, now, expected) in [
+            ("WatchPod", 5, 30, CheckStatus::Broken),
+            ("WatchNode", 20, 30, CheckStatus::Broken),
+            ("WatchPod", 20, 30, CheckStatus::Good),
+            ("WatchPod", 5, 300, CheckStatus::Good),
         ] {
             let events = vec![
-                event(WATCH_RECOVERED, recovered, at),
+                event(WATCH_RECOVERED, recovered, position),
                 event(WATCH_FAILED, "WatchPod", 10),
             ];
             assert_eq!(evaluate(events, time(now))[0].verdict, expected);

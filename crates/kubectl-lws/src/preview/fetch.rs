@@ -35,7 +35,7 @@ const LAST_APPLIED: &str =
     "/metadata/annotations/kubectl.kubernetes.io~1last-applied-configuration";
 
 /// The live state and the dry-run result for one manifest.
-pub struct Seen {
+pub struct LiveState {
     /// The live object.
     pub old: Option<Value>,
     /// The object as it would be stored, or the rejection message.
@@ -58,7 +58,7 @@ pub enum Running {
 }
 
 /// Dry-runs `manifest` and reads the objects that it would affect.
-pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<Seen> {
+pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<LiveState> {
     let namespace = manifest.namespace().unwrap_or(&cluster.namespace);
     let resource = match manifest.kind {
         Kind::LeaderWorkerSet => ApiResource::erase::<LeaderWorkerSet>(&()),
@@ -81,7 +81,7 @@ pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<Seen> {
         }
         (Some(old), Ok(_), Kind::DisaggregatedSet) => slices(cluster, namespace, old).await?,
     };
-    Ok(Seen { old, new, running })
+    Ok(LiveState { old, new, running })
 }
 
 /// Returns what `kubectl apply` would store, or the rejection. Unknown fields are rejected.
@@ -94,13 +94,13 @@ async fn apply(
     let parameters = PatchParams::apply(KUBECTL).dry_run().validation_strict();
     let outcome = match old {
         None => create(cluster, api, &manifest.object, "Strict").await?,
-        Some(old) if is_applied_by_server(old) => {
+        Some(old) if uses_server_side_apply(old) => {
             let patch = Patch::Apply(&manifest.object);
             api.patch(manifest.name(), &parameters.force(), &patch)
                 .await
         }
         Some(old) => {
-            let patch = Patch::Merge(patch_of(manifest, old));
+            let patch = Patch::Merge(client_side_patch(manifest, old));
             api.patch(manifest.name(), &parameters, &patch).await
         }
     };
@@ -129,7 +129,7 @@ pub(super) async fn create(
 }
 
 /// Returns whether the object is managed with `kubectl apply --server-side`.
-fn is_applied_by_server(old: &Value) -> bool {
+fn uses_server_side_apply(old: &Value) -> bool {
     let managers = old.pointer("/metadata/managedFields");
     let mut managers = managers.and_then(Value::as_array).into_iter().flatten();
     managers.any(|one| one["manager"] == KUBECTL && one["operation"] == "Apply")
@@ -137,7 +137,7 @@ fn is_applied_by_server(old: &Value) -> bool {
 
 /// Builds the merge patch of client-side apply: the manifest, plus a null for each field that was
 /// removed since the last apply.
-fn patch_of(manifest: &Manifest, old: &Value) -> Value {
+fn client_side_patch(manifest: &Manifest, old: &Value) -> Value {
     let last = old.pointer(LAST_APPLIED).and_then(Value::as_str);
     let last = last.and_then(|text| serde_json::from_str(text).ok());
     let mut last: Value = last.unwrap_or_default();
@@ -149,27 +149,27 @@ fn patch_of(manifest: &Manifest, old: &Value) -> Value {
     if let Some(metadata) = new.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.entry("annotations").or_insert_with(|| json!({}));
     }
-    without_dropped(&new, &last)
+    null_removed_fields(&new, &last)
 }
 
-fn without_dropped(new: &Value, last: &Value) -> Value {
-    let (Value::Object(members), Value::Object(last)) = (new, last) else {
+fn null_removed_fields(new: &Value, last: &Value) -> Value {
+    let (Value::Object(fields), Value::Object(last)) = (new, last) else {
         return new.clone();
     };
-    let dropped = last.keys().filter(|name| !members.contains_key(*name));
+    let dropped = last.keys().filter(|name| !fields.contains_key(*name));
     let dropped = dropped.map(|name| (name.clone(), Value::Null));
-    let kept = members.iter().map(|(name, value)| {
+    let kept = fields.iter().map(|(name, value)| {
         let last = last.get(name).unwrap_or(&Value::Null);
-        (name.clone(), without_dropped(value, last))
+        (name.clone(), null_removed_fields(value, last))
     });
     kept.chain(dropped).collect()
 }
 
-async fn groups(cluster: &Cluster, namespace: &str, set: Lws) -> Result<Running> {
-    let selector = format!("{}={}", label::NAME, set.key().name);
+async fn groups(cluster: &Cluster, namespace: &str, object: Lws) -> Result<Running> {
+    let selector = format!("{}={}", label::NAME, object.key().name);
     let mut cache = Cache::default();
-    let key = set.key().clone();
-    cache.apply_sets(Change::Applied(set));
+    let key = object.key().clone();
+    cache.apply_leader_worker_sets(Change::Applied(object));
     let pods = list::<wire::Pod>(cluster, namespace, &selector).await?;
     cache.apply_pods(relisted(pods));
     let stateful_sets = list::<wire::StatefulSet>(cluster, namespace, &selector).await?;
@@ -206,12 +206,15 @@ async fn slices(cluster: &Cluster, namespace: &str, old: &Value) -> Result<Runni
     };
     let selector = format!("{}={}", ds_label::NAME, text("/metadata/name"));
     let found = list::<LeaderWorkerSet>(cluster, namespace, &selector).await?;
-    let found: Vec<Arc<Lws>> = found.into_iter().map(|set| Arc::new(set.into())).collect();
-    let children = Children::of(&Uid::from(text("/metadata/uid")), found.iter());
+    let found: Vec<Arc<Lws>> = found
+        .into_iter()
+        .map(|object| Arc::new(object.into()))
+        .collect();
+    let children = Children::owned_by(&Uid::from(text("/metadata/uid")), found.iter());
     let found = list::<DisaggregatedSetRoleScaler>(cluster, namespace, &selector).await?;
     let scalers = found.into_iter().map(|scaler| {
         let scaler = RoleScaler::from(scaler);
-        let (role, sub_role) = scaler.drives();
+        let (role, sub_role) = scaler.target();
         let sub_role = (!sub_role.is_empty()).then(|| sub_role.into());
         let role = role.into();
         (LeafKey { role, sub_role }, scaler.replicas)
@@ -235,7 +238,7 @@ mod tests {
             "spec": {"replicas": 3, "leaderWorkerTemplate": {"size": 1, "restartPolicy": "None"}}});
         let key = "kubectl.kubernetes.io/last-applied-configuration";
         let live = json!({"metadata": {"annotations": {key: last.to_string()}}});
-        let patch = patch_of(&manifest, &live);
+        let patch = client_side_patch(&manifest, &live);
         assert_eq!(
             patch["spec"],
             json!({"replicas": null, "startupPolicy": "LeaderReady", "leaderWorkerTemplate": {"size": 2, "restartPolicy": null}})
@@ -244,14 +247,14 @@ mod tests {
             patch["metadata"],
             json!({"name": "a", "annotations": {"old": null}})
         );
-        let never = patch_of(&manifest, &json!({}));
+        let never = client_side_patch(&manifest, &json!({}));
         assert_eq!(never["spec"], manifest.object["spec"]);
     }
 
     #[test]
     fn detects_kubectl_server_side_apply() {
         let by = |manager: &str, operation: &str| {
-            is_applied_by_server(
+            uses_server_side_apply(
                 &json!({"metadata": {"managedFields": [{"manager": manager, "operation": operation}]}}),
             )
         };

@@ -1,14 +1,17 @@
 //! Formats previews as human-readable text.
 
 use super::report::{Against, Groups, HashGroups, Report, Slice};
-use crate::output::{Cell, Paint, Table, Tone};
+use crate::output::{Cell, Colors, Style, Table};
 
-pub fn render(reports: &[Report], paint: Paint) -> String {
-    let reports: Vec<String> = reports.iter().map(|report| one(report, paint)).collect();
+pub fn render(reports: &[Report], colors: Colors) -> String {
+    let reports: Vec<String> = reports
+        .iter()
+        .map(|report| render_report(report, colors))
+        .collect();
     reports.join("\n")
 }
 
-fn one(report: &Report, paint: Paint) -> String {
+fn render_report(report: &Report, colors: Colors) -> String {
     let against = match report.against {
         Against::Nothing => "as a new object",
         Against::LiveObject => "against the live object",
@@ -16,19 +19,19 @@ fn one(report: &Report, paint: Paint) -> String {
     };
     let mut text = format!("{} {}, {against}: ", report.kind, report.name);
     match &report.denial {
-        Some(denial) => text.push_str(&paint.paint(Tone::Bad, &format!("denied: {denial}"))),
-        None => text.push_str(&paint.paint(Tone::Good, "valid")),
+        Some(denial) => text.push_str(&colors.paint(Style::Error, &format!("denied: {denial}"))),
+        None => text.push_str(&colors.paint(Style::Success, "valid")),
     }
     text.push('\n');
     for warning in &report.warnings {
-        text.push_str(&paint.paint(Tone::Busy, &format!("warning: {warning}")));
+        text.push_str(&colors.paint(Style::Warning, &format!("warning: {warning}")));
         text.push('\n');
     }
     if !report.changes.is_empty() {
         text.push_str(&format!("Changes: {}\n", report.changes.join(", ")));
     }
-    if let Some(unclear) = &report.unclear {
-        text.push_str(&format!("Cannot preview: {unclear}\n"));
+    if let Some(error) = &report.unclear {
+        text.push_str(&format!("Cannot preview: {error}\n"));
     }
     let desired = report.groups.as_ref().map(|groups| groups.desired);
     let desired = desired.or_else(|| Some(report.hash_groups.as_ref()?.desired));
@@ -36,17 +39,17 @@ fn one(report: &Report, paint: Paint) -> String {
         (Against::Nothing, Some(1)) => text.push_str("1 group is created.\n"),
         (Against::Nothing, Some(count)) => text.push_str(&format!("{count} groups are created.\n")),
         _ => {
-            text.extend(report.groups.as_ref().map(|found| groups(found, paint)));
+            text.extend(report.groups.as_ref().map(|found| groups(found, colors)));
             text.extend(report.hash_groups.as_ref().map(hash_groups));
         }
     }
-    for fate in &report.slices {
-        text.push_str(&slice(fate, paint));
+    for preview in &report.slices {
+        text.push_str(&slice(preview, colors));
     }
     text
 }
 
-fn groups(groups: &Groups, paint: Paint) -> String {
+fn groups(groups: &Groups, colors: Colors) -> String {
     let mut text = match (groups.template_changed, groups.rolls.as_slice()) {
         (true, []) => "The template changes, but no group is recreated yet.\n".to_owned(),
         (true, [one]) => format!("The template changes: group {one} is recreated.\n"),
@@ -71,20 +74,20 @@ fn groups(groups: &Groups, paint: Paint) -> String {
         "REMOVED",
         "MIN READY",
     ]);
-    for (at, step) in groups.steps.iter().enumerate() {
-        let tone = tone(step.lowest_ready, groups.desired);
+    for (position, step) in groups.steps.iter().enumerate() {
+        let style = readiness_style(step.lowest_ready, groups.desired);
         table.row(vec![
-            (at + 1).to_string().into(),
+            (position + 1).to_string().into(),
             step.replicas.to_string().into(),
             step.partition.to_string().into(),
             numbers(&step.replaced).into(),
             numbers(&step.created).into(),
             numbers(&step.removed).into(),
-            Cell::toned(tone, step.lowest_ready.to_string()),
+            Cell::styled(style, step.lowest_ready.to_string()),
         ]);
     }
     if !groups.steps.is_empty() {
-        text.push_str(&table.render(paint));
+        text.push_str(&table.render(colors));
     }
     text.push_str(&format!(
         "At least {} of {} groups are ready at any time; {} are ready now.\n",
@@ -117,13 +120,13 @@ fn hash_groups(groups: &HashGroups) -> String {
     )
 }
 
-fn tone(ready: u32, desired: u32) -> Tone {
+fn readiness_style(ready: u32, desired: u32) -> Style {
     if ready >= desired {
-        Tone::Good
+        Style::Success
     } else if ready > 0 {
-        Tone::Busy
+        Style::Warning
     } else {
-        Tone::Bad
+        Style::Error
     }
 }
 
@@ -132,7 +135,7 @@ fn numbers<T: ToString>(list: &[T]) -> String {
     list.join(" ")
 }
 
-fn slice(slice: &Slice, paint: Paint) -> String {
+fn slice(slice: &Slice, colors: Colors) -> String {
     let heading = format!("Slice {}", slice.slice);
     let counts = |counts: &[u64]| {
         let pairs = slice.roles.iter().zip(counts);
@@ -163,8 +166,8 @@ fn slice(slice: &Slice, paint: Paint) -> String {
         .chain(columns)
         .collect();
     let mut table = Table::new(&columns.iter().map(String::as_str).collect::<Vec<_>>());
-    for (at, step) in slice.steps.iter().enumerate() {
-        let mut row: Vec<Cell> = vec![(at + 1).to_string().into(), step.kind.into()];
+    for (position, step) in slice.steps.iter().enumerate() {
+        let mut row: Vec<Cell> = vec![(position + 1).to_string().into(), step.kind.into()];
         let counts = step.old.iter().zip(&step.new).zip(&step.serving);
         row.extend(
             counts.map(|((old, new), serving)| Cell::from(format!("{old}+{new} ({serving})"))),
@@ -175,7 +178,7 @@ fn slice(slice: &Slice, paint: Paint) -> String {
         "{heading} is updated in {} steps, from {}\n{}Minimum serving groups: {}\n",
         slice.steps.len(),
         counts(&slice.from),
-        table.render(paint),
+        table.render(colors),
         counts(&slice.lowest_serving)
     )
 }
@@ -185,9 +188,9 @@ mod tests {
     use super::*;
     use crate::manifest::{Manifest, parse};
     use crate::preview::report::offline;
-    use crate::validate::Assumed;
+    use crate::validate::AssumedConfig;
 
-    fn set(image: &str) -> Manifest {
+    fn manifest(image: &str) -> Manifest {
         let text = format!(
             "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {{replicas: 2, leaderWorkerTemplate: {{size: 2, workerTemplate: {{spec: {{containers: [{{name: c, image: '{image}'}}]}}}}}}}}}}"
         );
@@ -196,7 +199,12 @@ mod tests {
 
     #[test]
     fn renders_update_no_op_and_creation() {
-        let report = offline(&set("b"), Some(&set("a")), Assumed::default()).unwrap();
+        let report = offline(
+            &manifest("b"),
+            Some(&manifest("a")),
+            AssumedConfig::default(),
+        )
+        .unwrap();
         let expected = "LeaderWorkerSet llm, against the other file: valid
 Changes: spec.leaderWorkerTemplate.workerTemplate
 The template changes: groups 1 0 are recreated, in this order.
@@ -206,10 +214,15 @@ STEP   REPLICAS   PARTITION   REPLACED   CREATED   REMOVED   MIN READY
 3      2          0           0                              1
 At least 1 of 2 groups are ready at any time; 2 are ready now.
 ";
-        assert_eq!(render(&[report], Paint::default()), expected);
-        let same = offline(&set("a"), Some(&set("a")), Assumed::default()).unwrap();
-        assert!(render(&[same], Paint::default()).ends_with("valid\nNo groups change.\n"));
-        let new = offline(&set("a"), None, Assumed::default()).unwrap();
-        assert!(render(&[new], Paint::default()).ends_with("valid\n2 groups are created.\n"));
+        assert_eq!(render(&[report], Colors::default()), expected);
+        let same = offline(
+            &manifest("a"),
+            Some(&manifest("a")),
+            AssumedConfig::default(),
+        )
+        .unwrap();
+        assert!(render(&[same], Colors::default()).ends_with("valid\nNo groups change.\n"));
+        let new = offline(&manifest("a"), None, AssumedConfig::default()).unwrap();
+        assert!(render(&[new], Colors::default()).ends_with("valid\n2 groups are created.\n"));
     }
 }

@@ -4,20 +4,20 @@ use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_core::controllers::leaderworkerset::Snapshot;
-use lws_core::controllers::leaderworkerset::rollout::Budget;
+use lws_core::controllers::leaderworkerset::rollout::RolloutLimits;
 use lws_core::model::{Ds, Lws};
-use lws_core::preview::disaggregatedset::{Course, Fate};
-use lws_core::preview::hash::Exchange;
-use lws_core::preview::ordinal::{Rehearsal, Start, Unclear};
+use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
+use lws_core::preview::hash::HashPreview;
+use lws_core::preview::ordinal::{InitialState, OrdinalPreview, PreviewError};
 use lws_core::preview::{disaggregatedset, ordinal};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::fetch::{Running, Seen};
+use super::fetch::{LiveState, Running};
 use crate::cluster::Kind;
 use crate::manifest::Manifest;
 use crate::validate;
-use crate::validate::Assumed;
+use crate::validate::AssumedConfig;
 
 const GROUP_GAP: &str = "gap in serving: no group is ready during part of this change. \
     A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
@@ -151,17 +151,17 @@ pub struct RoleStep {
 }
 
 /// Previews an update from `old`, or a creation, without a cluster.
-pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: Assumed) -> Result<Report> {
-    let before = old.map(validate::complete);
-    let judgement = validate::judge(new, before.as_ref(), assumed)?;
+pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: AssumedConfig) -> Result<Report> {
+    let before = old.map(validate::with_defaults);
+    let result = validate::validate(new, before.as_ref(), assumed)?;
     let against = match old {
         Some(_) => Against::OtherFile,
         None => Against::Nothing,
     };
-    let after = validate::complete(new);
+    let after = validate::with_defaults(new);
     let mut report = Report::new(new, against);
-    report.warnings = judgement.warnings;
-    report.denial = judgement.denial;
+    report.warnings = result.warnings;
+    report.denial = result.denial;
     if report.denial.is_some() {
         return Ok(report);
     }
@@ -170,16 +170,16 @@ pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: Assumed) -> Resu
         Kind::LeaderWorkerSet => {
             let after = lws(after)?;
             let before = before.map(lws).transpose()?;
-            report.foretell_groups(
+            report.preview_groups(
                 &after,
-                &before.as_ref().map_or(Before::Nothing, Before::Rest),
+                &before.as_ref().map_or(Before::Nothing, Before::Steady),
             );
         }
         Kind::DisaggregatedSet => {
             let after = ds(after)?;
-            report.foretell_slices(match before.map(ds).transpose()? {
-                Some(before) => disaggregatedset::foresee_from_rest(&before, &after),
-                None => disaggregatedset::foresee(&after, &Default::default(), |_| None),
+            report.preview_slices(match before.map(ds).transpose()? {
+                Some(before) => disaggregatedset::preview_from_steady_state(&before, &after),
+                None => disaggregatedset::preview(&after, &Default::default(), |_| None),
             });
         }
     }
@@ -187,36 +187,36 @@ pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: Assumed) -> Resu
 }
 
 /// Previews a change to the live state.
-pub fn live(new: &Manifest, seen: &Seen) -> Result<Report> {
-    let against = match &seen.old {
+pub fn live(new: &Manifest, state: &LiveState) -> Result<Report> {
+    let against = match &state.old {
         Some(_) => Against::LiveObject,
         None => Against::Nothing,
     };
     let mut report = Report::new(new, against);
-    let after = match &seen.new {
+    let after = match &state.new {
         Ok(after) => after,
         Err(denial) => {
             report.denial = Some(denial.clone());
             return Ok(report);
         }
     };
-    report.changes = changes(seen.old.as_ref(), after);
-    match &seen.running {
+    report.changes = changes(state.old.as_ref(), after);
+    match &state.running {
         Running::Nothing if new.kind == Kind::LeaderWorkerSet => {
-            report.foretell_groups(&lws(after.clone())?, &Before::Nothing);
+            report.preview_groups(&lws(after.clone())?, &Before::Nothing);
         }
         Running::Nothing => {
-            let fates =
-                disaggregatedset::foresee(&ds(after.clone())?, &Default::default(), |_| None);
-            report.foretell_slices(fates);
+            let previews =
+                disaggregatedset::preview(&ds(after.clone())?, &Default::default(), |_| None);
+            report.preview_slices(previews);
         }
         Running::Groups(snapshot) => {
-            report.foretell_groups(&lws(after.clone())?, &Before::Running(snapshot));
+            report.preview_groups(&lws(after.clone())?, &Before::Running(snapshot));
         }
         Running::Slices { children, scalers } => {
             let scaler = |leaf: &_| scalers.get(leaf).copied();
-            let fates = disaggregatedset::foresee(&ds(after.clone())?, children, scaler);
-            report.foretell_slices(fates);
+            let previews = disaggregatedset::preview(&ds(after.clone())?, children, scaler);
+            report.preview_slices(previews);
         }
     }
     Ok(report)
@@ -238,17 +238,17 @@ impl Report {
         }
     }
 
-    fn foretell_groups(&mut self, set: &Lws, before: &Before<'_>) {
-        let foretold = match set.spec.group_identity() {
+    fn preview_groups(&mut self, object: &Lws, before: &Before<'_>) {
+        let result = match object.spec.group_identity() {
             GroupIdentity::Ordinal => {
-                Groups::foretold(set, before).map(|groups| self.groups = Some(groups))
+                Groups::preview(object, before).map(|groups| self.groups = Some(groups))
             }
             GroupIdentity::Hash => {
-                HashGroups::foretold(set, before).map(|groups| self.hash_groups = Some(groups))
+                HashGroups::preview(object, before).map(|groups| self.hash_groups = Some(groups))
             }
         };
-        if let Err(unclear) = foretold {
-            self.unclear = Some(unclear.to_string());
+        if let Err(error) = result {
+            self.unclear = Some(error.to_string());
         }
         let ordinal = self.groups.iter().map(|it| (it.ready, it.lowest_ready));
         let hash = self
@@ -258,19 +258,22 @@ impl Report {
         let has_gap = ordinal
             .chain(hash)
             .any(|(now, lowest)| now > 0 && lowest == 0);
-        if has_gap && set.spec.replicas() > 0 {
+        if has_gap && object.spec.replicas() > 0 {
             self.warnings.push(GROUP_GAP.to_owned());
         }
     }
 
-    fn foretell_slices(&mut self, fates: Result<Vec<Fate>, disaggregatedset::Unclear>) {
-        match fates {
-            Ok(fates) => {
+    fn preview_slices(
+        &mut self,
+        previews: Result<Vec<SlicePreview>, disaggregatedset::PreviewError>,
+    ) {
+        match previews {
+            Ok(previews) => {
                 self.warnings
-                    .extend(super::slice_warnings::warnings(&fates));
-                self.slices = fates.into_iter().map(Slice::of).collect();
+                    .extend(super::slice_warnings::warnings(&previews));
+                self.slices = previews.into_iter().map(Slice::new).collect();
             }
-            Err(unclear) => self.unclear = Some(unclear.to_string()),
+            Err(error) => self.unclear = Some(error.to_string()),
         }
     }
 }
@@ -280,47 +283,47 @@ enum Before<'a> {
     /// It does not exist yet.
     Nothing,
     /// This object, with all groups ready.
-    Rest(&'a Lws),
+    Steady(&'a Lws),
     /// The observed state in the cluster.
     Running(&'a Snapshot),
 }
 
 impl HashGroups {
-    fn foretold(set: &Lws, before: &Before<'_>) -> Result<Self, Unclear> {
-        let budget = Budget::of(&set.spec)?;
-        let exchange = match before {
-            Before::Nothing => Exchange::of_nothing(budget),
-            Before::Rest(old) => Exchange::from_rest(budget, &old.spec, &set.spec),
-            Before::Running(snapshot) => Exchange::of(snapshot)?,
+    fn preview(object: &Lws, before: &Before<'_>) -> Result<Self, PreviewError> {
+        let budget = RolloutLimits::from_spec(&object.spec)?;
+        let preview = match before {
+            Before::Nothing => HashPreview::for_new_lws(budget),
+            Before::Steady(old) => HashPreview::from_steady_state(budget, &old.spec, &object.spec),
+            Before::Running(snapshot) => HashPreview::from_snapshot(snapshot)?,
         };
         Ok(Self {
             desired: budget.desired_replicas,
-            template_changed: exchange.template_changed,
-            replaced: exchange.replaced,
-            created: exchange.created,
-            removed: exchange.removed,
-            ready: exchange.ready,
-            lowest_ready: exchange.lowest,
-            most: exchange.highest,
+            template_changed: preview.template_changed,
+            replaced: preview.replaced,
+            created: preview.created,
+            removed: preview.removed,
+            ready: preview.ready,
+            lowest_ready: preview.min_ready,
+            most: preview.max_groups,
         })
     }
 }
 
 impl Groups {
-    fn foretold(set: &Lws, before: &Before<'_>) -> Result<Self, Unclear> {
+    fn preview(object: &Lws, before: &Before<'_>) -> Result<Self, PreviewError> {
         let start = match before {
-            Before::Nothing => Start::nothing(),
-            Before::Rest(old) => Start::at_rest(&old.spec, &set.spec)?,
-            Before::Running(snapshot) => Start::of(snapshot)?,
+            Before::Nothing => InitialState::for_new_lws(),
+            Before::Steady(old) => InitialState::from_steady_state(&old.spec, &object.spec)?,
+            Before::Running(snapshot) => InitialState::from_snapshot(snapshot)?,
         };
-        let budget = Budget::of(&set.spec)?;
+        let budget = RolloutLimits::from_spec(&object.spec)?;
         let template_changed = start.template_changed;
-        let Rehearsal {
-            scenes,
+        let OrdinalPreview {
+            steps: rollout_steps,
             ready,
-            lowest,
-        } = ordinal::rehearse(budget, start)?;
-        let steps: Vec<Step> = scenes
+            min_ready: lowest,
+        } = ordinal::simulate(budget, start)?;
+        let steps: Vec<Step> = rollout_steps
             .into_iter()
             .map(|scene| Step {
                 replicas: scene.parameters.replicas,
@@ -347,12 +350,12 @@ impl Groups {
 }
 
 impl Slice {
-    fn of(fate: Fate) -> Self {
-        let Fate {
+    fn new(preview: SlicePreview) -> Self {
+        let SlicePreview {
             slice,
             roles,
-            course,
-        } = fate;
+            outcome: course,
+        } = preview;
         let roles = roles.iter().map(|role| role.to_string()).collect();
         let plain = |course, from, to| Self {
             slice,
@@ -364,16 +367,19 @@ impl Slice {
             steps: Vec::new(),
         };
         match course {
-            Course::Created(to) => plain("created", Vec::new(), to),
-            Course::Removed => plain("removed", Vec::new(), Vec::new()),
-            Course::Scaled { from, to } => plain("scaled", from, to),
-            Course::Unchanged => plain("unchanged", Vec::new(), Vec::new()),
-            Course::Rolled { from, rehearsal } => {
-                let last = rehearsal.scenes.last();
-                let to = last.map(|scene| scene.target.clone()).unwrap_or_default();
+            SliceOutcome::Created(to) => plain("created", Vec::new(), to),
+            SliceOutcome::Removed => plain("removed", Vec::new(), Vec::new()),
+            SliceOutcome::Scaled { from, to } => plain("scaled", from, to),
+            SliceOutcome::Unchanged => plain("unchanged", Vec::new(), Vec::new()),
+            SliceOutcome::Rolled {
+                from,
+                simulation: rollout,
+            } => {
+                let last = rollout.steps.last();
+                let to = last.map(|step| step.target.clone()).unwrap_or_default();
                 Self {
-                    lowest_serving: rehearsal.lowest,
-                    steps: rehearsal.scenes.into_iter().map(RoleStep::of).collect(),
+                    lowest_serving: rollout.min_serving,
+                    steps: rollout.steps.into_iter().map(RoleStep::new).collect(),
                     ..plain("rolled", from, to)
                 }
             }
@@ -382,14 +388,14 @@ impl Slice {
 }
 
 impl RoleStep {
-    fn of(scene: lws_core::preview::slice::Scene) -> Self {
-        let lws_core::preview::slice::Scene {
+    fn new(step: lws_core::preview::slice::SliceStep) -> Self {
+        let lws_core::preview::slice::SliceStep {
             kind,
             old,
             target,
             serving,
-        } = scene;
-        let sum = |at: usize| old.iter().filter_map(|counts| counts.get(at)).sum();
+        } = step;
+        let sum = |position: usize| old.iter().filter_map(|counts| counts.get(position)).sum();
         Self {
             kind: kind.into(),
             old: (0..target.len()).map(sum).collect(),
@@ -407,10 +413,10 @@ fn changes(old: Option<&Value>, new: &Value) -> Vec<String> {
     let mut paths = Vec::new();
     for path in ["spec", "spec.leaderWorkerTemplate"] {
         let pointer = format!("/{}", path.replace('.', "/"));
-        let members = |object: &Value| object.pointer(&pointer).and_then(Value::as_object).cloned();
+        let fields = |object: &Value| object.pointer(&pointer).and_then(Value::as_object).cloned();
         let (old, new) = (
-            members(old).unwrap_or_default(),
-            members(new).unwrap_or_default(),
+            fields(old).unwrap_or_default(),
+            fields(new).unwrap_or_default(),
         );
         let names = old
             .keys()
@@ -446,7 +452,7 @@ mod tests {
     use super::*;
     use crate::manifest::parse;
 
-    fn set(image: &str, spec: &str) -> Manifest {
+    fn manifest(image: &str, spec: &str) -> Manifest {
         let template = format!("{{spec: {{containers: [{{name: c, image: '{image}'}}]}}}}");
         let text = format!(
             "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {{leaderWorkerTemplate: {{size: 2, workerTemplate: {template}}}, {spec}}}}}"
@@ -455,7 +461,7 @@ mod tests {
     }
 
     fn report(new: &Manifest, old: Option<&Manifest>) -> Report {
-        offline(new, old, Assumed::default()).unwrap()
+        offline(new, old, AssumedConfig::default()).unwrap()
     }
 
     const BUDGET: &str = "replicas: 4, rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 2, maxUnavailable: 2}}";
@@ -463,8 +469,8 @@ mod tests {
     #[test]
     fn huge_sets_are_validated_but_not_simulated() {
         for (from, to) in [(1, 1_000_000), (1_000_000, 1), (1_000_000, 1_000_000)] {
-            let old = set("a", &format!("replicas: {from}"));
-            let report = report(&set("b", &format!("replicas: {to}")), Some(&old));
+            let old = manifest("a", &format!("replicas: {from}"));
+            let report = report(&manifest("b", &format!("replicas: {to}")), Some(&old));
             assert_eq!((report.denial, report.groups), (None, None));
             assert!(report.unclear.unwrap().contains("up to 1000 groups"));
         }
@@ -472,7 +478,7 @@ mod tests {
 
     #[test]
     fn update_lists_every_step() {
-        let report = report(&set("b", BUDGET), Some(&set("a", BUDGET)));
+        let report = report(&manifest("b", BUDGET), Some(&manifest("a", BUDGET)));
         assert_eq!(report.changes, ["spec.leaderWorkerTemplate.workerTemplate"]);
         let groups = report.groups.unwrap();
         let pairs: Vec<_> = groups
@@ -501,7 +507,7 @@ mod tests {
             ] {
                 let spec =
                     |replicas| format!("{budget} replicas: {replicas}, groupIdentity: {identity}");
-                let report = report(&set("b", &spec(to)), Some(&set("a", &spec(from))));
+                let report = report(&manifest("b", &spec(to)), Some(&manifest("a", &spec(from))));
                 assert_eq!(report.warnings == [GROUP_GAP], has_gap, "{report:?}");
             }
         }
@@ -509,8 +515,8 @@ mod tests {
 
     #[test]
     fn scaling_and_startup_policy_recreate_no_groups() {
-        let new = set("a", "replicas: 5, startupPolicy: LeaderReady");
-        let report = report(&new, Some(&set("a", "replicas: 4")));
+        let new = manifest("a", "replicas: 5, startupPolicy: LeaderReady");
+        let report = report(&new, Some(&manifest("a", "replicas: 4")));
         assert_eq!(report.changes, ["spec.replicas", "spec.startupPolicy"]);
         let groups = report.groups.unwrap();
         assert!(!groups.template_changed && groups.rolls.is_empty());
@@ -519,10 +525,15 @@ mod tests {
 
     #[test]
     fn rejected_manifest_has_no_steps() {
-        let report = report(&set("a", "replicas: -1"), None);
+        let report = report(&manifest("a", "replicas: -1"), None);
         assert!(report.denial.is_some() && report.groups.is_none());
-        let hash = set("a", "groupIdentity: Hash");
-        let report = offline(&hash, Some(&set("a", "replicas: 1")), Assumed::default()).unwrap();
+        let hash = manifest("a", "groupIdentity: Hash");
+        let report = offline(
+            &hash,
+            Some(&manifest("a", "replicas: 1")),
+            AssumedConfig::default(),
+        )
+        .unwrap();
         assert!(
             report.denial.unwrap().contains("groupIdentity"),
             "immutable"
@@ -532,7 +543,7 @@ mod tests {
     #[test]
     fn hash_rollout_reports_group_counts() {
         let spec = "replicas: 4, groupIdentity: Hash";
-        let report = report(&set("b", spec), Some(&set("a", spec)));
+        let report = report(&manifest("b", spec), Some(&manifest("a", spec)));
         let groups = report.hash_groups.unwrap();
         assert!(groups.template_changed && report.unclear.is_none());
         assert_eq!((groups.replaced, groups.created, groups.removed), (4, 0, 0));
@@ -542,10 +553,10 @@ mod tests {
     #[test]
     fn changed_placement_is_a_rollout() {
         for spec in ["replicas: 4", "replicas: 4, groupIdentity: Hash"] {
-            let mut placed = set("a", spec);
+            let mut placed = manifest("a", spec);
             placed.object["metadata"]["annotations"] =
                 json!({lws_api::names::annotation::EXCLUSIVE_TOPOLOGY: "rack"});
-            let changed = report(&placed, Some(&set("a", spec)));
+            let changed = report(&placed, Some(&manifest("a", spec)));
             let ordinal = changed
                 .groups
                 .map(|groups| (groups.template_changed, groups.lowest_ready));

@@ -1,42 +1,46 @@
 //! Warns of DisaggregatedSet rollouts that interrupt serving or need spare capacity.
 
-use lws_core::preview::disaggregatedset::{Course, Fate};
-use lws_core::preview::slice::{Rehearsal, Scene};
+use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
+use lws_core::preview::slice::{SliceSimulation, SliceStep};
 
 /// Returns the warnings for all slices.
-pub fn warnings(fates: &[Fate]) -> Vec<String> {
+pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
     let mut warnings = Vec::new();
-    for fate in fates {
-        let Course::Rolled { rehearsal, .. } = &fate.course else {
+    for preview in previews {
+        let SliceOutcome::Rolled {
+            simulation: rollout,
+            ..
+        } = &preview.outcome
+        else {
             continue;
         };
-        warnings.extend(gap(fate, rehearsal));
-        if rehearsal.extra_groups > 0 {
+        warnings.extend(gap(preview, rollout));
+        if rollout.extra_groups > 0 {
             warnings.push(format!(
                 "slice {} needs capacity for {} more group(s) than replicas and maxSurge allow; \
                  the rollout can stall on a full cluster or quota",
-                fate.slice, rehearsal.extra_groups
+                preview.slice, rollout.extra_groups
             ));
         }
     }
     warnings
 }
 
-fn gap(fate: &Fate, rehearsal: &Rehearsal) -> Option<String> {
+fn gap(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
     let is_zero = |counts: &[u64]| counts.iter().all(|count| *count == 0);
-    if is_zero(&rehearsal.scenes.last()?.target) {
+    if is_zero(&rollout.steps.last()?.target) {
         return None;
     }
-    let is_down = |scene: &Scene| is_zero(&scene.serving);
-    let when = match rehearsal.scenes.iter().position(is_down) {
+    let is_down = |step: &SliceStep| is_zero(&step.serving);
+    let when = match rollout.steps.iter().position(is_down) {
         Some(index) => format!("serves nothing from step {}", index + 1),
-        None if rehearsal.outage_roles.is_empty() => return None,
+        None if rollout.outage_roles.is_empty() => return None,
         None => "may serve nothing".to_owned(),
     };
-    let roles = rehearsal
+    let roles = rollout
         .outage_roles
         .iter()
-        .filter_map(|index| fate.roles.get(*index));
+        .filter_map(|index| preview.roles.get(*index));
     let roles: Vec<String> = roles.map(ToString::to_string).collect();
     let roles = if roles.is_empty() {
         "each role".to_owned()
@@ -46,13 +50,13 @@ fn gap(fate: &Fate, rehearsal: &Rehearsal) -> Option<String> {
     Some(format!(
         "gap in serving: slice {} {when} until every role has a ready new group; to keep \
          serving, set maxUnavailable: 0 and maxSurge: 1 on {roles} (needs spare capacity)",
-        fate.slice
+        preview.slice
     ))
 }
 
 #[cfg(test)]
 mod tests {
-    use lws_core::preview::disaggregatedset::foresee_from_rest;
+    use lws_core::preview::disaggregatedset::preview_from_steady_state;
     use serde_json::json;
 
     use crate::preview::report::ds;
@@ -60,7 +64,7 @@ mod tests {
     type Roles = [(&'static str, i32); 2];
 
     fn warnings(before: Roles, after: Roles, (surge, unavailable): (i32, i32)) -> String {
-        let set = |roles: Roles, size: i32| {
+        let object = |roles: Roles, size: i32| {
             let limits = json!({"maxSurge": surge, "maxUnavailable": unavailable});
             let roles = roles.map(|(name, replicas)| {
                 json!({"name": name, "spec": {
@@ -71,7 +75,8 @@ mod tests {
             });
             ds(json!({"metadata": {"name": "pd"}, "spec": {"roles": roles}})).unwrap()
         };
-        super::warnings(&foresee_from_rest(&set(before, 1), &set(after, 2)).unwrap()).join("\n")
+        super::warnings(&preview_from_steady_state(&object(before, 1), &object(after, 2)).unwrap())
+            .join("\n")
     }
 
     #[test]

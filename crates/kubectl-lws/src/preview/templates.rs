@@ -3,7 +3,7 @@
 use anyhow::Result;
 use kube::api::{Api, ApiResource, GroupVersionKind};
 use lws_core::model::Lws;
-use lws_core::resources::child_lws::{ChildSet, child_set};
+use lws_core::resources::child_lws::{ChildLws, child_lws};
 use lws_core::resources::dry_run;
 use serde_json::Value;
 
@@ -66,8 +66,8 @@ fn sets(kind: Kind, object: &Value) -> Result<Vec<Lws>> {
     }
     let set = ds(object.clone())?;
     let child = |role| {
-        lws(child_set(&ChildSet {
-            set: &set,
+        lws(child_lws(&ChildLws {
+            ds: &set,
             role,
             slice: 0,
             revision: REVISION,

@@ -2,7 +2,7 @@ use futures::{FutureExt, stream};
 
 use super::*;
 
-fn set(patch: Value) -> LeaderWorkerSet {
+fn lws(patch: Value) -> LeaderWorkerSet {
     let mut object = json!({
         "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
         "metadata": {"name": "llm", "generation": 2, "uid": "u", "resourceVersion": "7"},
@@ -78,8 +78,9 @@ fn reports_lws_progress() {
             "llm is rolled out: 0 groups are ready",
         ),
     ] {
-        let progress = progress(&set(patch.clone()));
-        let (Progress::Done(shown) | Progress::Going(shown) | Progress::Stalled(shown)) = &progress;
+        let progress = progress(&lws(patch.clone()));
+        let (Progress::Done(shown) | Progress::InProgress(shown) | Progress::Stalled(shown)) =
+            &progress;
         assert_eq!(
             (matches!(progress, Progress::Done(_)), shown.as_str()),
             (is_done, text),
@@ -90,41 +91,42 @@ fn reports_lws_progress() {
 
 #[test]
 fn reports_ds_progress_per_role() {
-    let set = |ready: i32, updated: i32| -> DisaggregatedSet {
+    let object = |ready: i32, updated: i32| -> DisaggregatedSet {
         let role = json!({"name": "a", "desiredReplicas": 2, "replicas": 2, "readyReplicas": ready, "updatedReplicas": updated});
         serde_json::from_value(json!({"metadata": {"name": "pd"}, "spec": {"roles": []},
             "status": {"roleStatuses": [role], "conditions": [condition("Available", "True")]}}))
         .unwrap()
     };
     assert_eq!(
-        progress_of_roles(&set(2, 2)),
+        ds_progress(&object(2, 2)),
         Progress::Done("pd is rolled out: a: 2 updated and 2 ready of 2".to_owned())
     );
     assert_eq!(
-        progress_of_roles(&set(1, 2)),
-        Progress::Going("pd: a: 2 updated and 1 ready of 2".to_owned())
+        ds_progress(&object(1, 2)),
+        Progress::InProgress("pd: a: 2 updated and 1 ready of 2".to_owned())
     );
 }
 
 #[test]
 fn status_retries_only_transient_watch_errors() {
-    let refused = |code| {
+    let api_error = |code| {
         let status = Status::failure("no", "R").with_code(code);
         Err(watcher::Error::WatchStartFailed(kube::Error::Api(
             status.boxed(),
         )))
     };
     let follow = |first: watcher::Result<Option<LeaderWorkerSet>>| {
-        let changes = stream::iter([first, Ok(Some(set(json!({}))))]);
-        let going = Progress::Going(String::new());
-        let told = follow_changes(changes, &"llm".parse().unwrap(), going, progress).now_or_never();
-        told.unwrap().map(drop).map_err(|error| error.to_string())
+        let changes = stream::iter([first, Ok(Some(lws(json!({}))))]);
+        let in_progress = Progress::InProgress(String::new());
+        let result =
+            follow_changes(changes, &"llm".parse().unwrap(), in_progress, progress).now_or_never();
+        result.unwrap().map(drop).map_err(|error| error.to_string())
     };
     assert_eq!(follow(Err(watcher::Error::NoResourceVersion)), Ok(()));
-    assert_eq!(follow(refused(503)), Ok(()));
+    assert_eq!(follow(api_error(503)), Ok(()));
     for code in [401, 403] {
         let denied = "cannot watch LeaderWorkerSet llm: no".to_owned();
-        assert_eq!(follow(refused(code)), Err(denied), "{code}");
+        assert_eq!(follow(api_error(code)), Err(denied), "{code}");
     }
     let gone = "LeaderWorkerSet llm was deleted".to_owned();
     assert_eq!(follow(Ok(None)), Err(gone));
@@ -163,7 +165,7 @@ fn pause_holds_the_current_partition() {
             Err("there is no partition"),
         ),
     ] {
-        let outcome = pause(&set(patch.clone()), Some(&leaders(reached)));
+        let outcome = pause(&lws(patch.clone()), Some(&leaders(reached)));
         match expected {
             Ok(partition) => assert_eq!(outcome, Ok(partition), "{patch}"),
             Err(part) => assert!(
@@ -176,15 +178,15 @@ fn pause_holds_the_current_partition() {
 
 #[test]
 fn resume_only_lowers_the_partition() {
-    assert_eq!(resume(&set(json!({"spec": partition(3)})), 0), Ok(0));
-    assert_eq!(resume(&set(json!({"spec": partition(3)})), 1), Ok(1));
-    assert!(resume(&set(json!({"spec": partition(3)})), 3).is_err());
+    assert_eq!(resume(&lws(json!({"spec": partition(3)})), 0), Ok(0));
+    assert_eq!(resume(&lws(json!({"spec": partition(3)})), 1), Ok(1));
+    assert!(resume(&lws(json!({"spec": partition(3)})), 3).is_err());
     assert!(
-        resume(&set(json!({})), 0)
+        resume(&lws(json!({})), 0)
             .unwrap_err()
             .contains("not paused")
     );
-    let patch = partition_patch(&set(json!({})), 3);
+    let patch = partition_patch(&lws(json!({})), 3);
     assert_eq!(
         patch["metadata"],
         json!({"uid": "u", "resourceVersion": "7"})
@@ -196,10 +198,10 @@ fn restart_annotates_every_template() {
     let now = Timestamp::UNIX_EPOCH;
     let template = json!({"metadata": {"annotations": {RESTARTED_AT: "1970-01-01T00:00:00Z"}}});
     assert_eq!(
-        restart(&set(json!({})), now)["spec"]["leaderWorkerTemplate"],
+        restart(&lws(json!({})), now)["spec"]["leaderWorkerTemplate"],
         json!({"workerTemplate": template})
     );
-    let both = set(
+    let both = lws(
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": {"spec": {"containers": []}}}}}),
     );
     assert_eq!(
@@ -224,9 +226,9 @@ fn parses_timeouts() {
 
 #[test]
 fn restart_is_rejected_while_paused() {
-    assert!(ensure_not_paused(&set(json!({}))).is_ok());
+    assert!(ensure_not_paused(&lws(json!({}))).is_ok());
     for paused_at in [1, 4] {
-        let error = ensure_not_paused(&set(json!({"spec": partition(paused_at)}))).unwrap_err();
+        let error = ensure_not_paused(&lws(json!({"spec": partition(paused_at)}))).unwrap_err();
         assert!(error.to_string().contains("rollout resume llm"), "{error}");
     }
 }
@@ -236,7 +238,7 @@ fn pause_is_rejected_while_the_last_leader_starts() {
     let mut leaders = leaders(0);
     let status = json!({"replicas": 4, "currentRevision": "a", "updateRevision": "b"});
     leaders.status = serde_json::from_value(status).unwrap();
-    assert!(pause(&set(json!({})), Some(&leaders)).is_err());
+    assert!(pause(&lws(json!({})), Some(&leaders)).is_err());
 }
 
 #[test]
@@ -244,7 +246,7 @@ fn status_fails_only_if_the_current_generation_is_stalled() {
     for (generation, fails) in [(1, false), (2, true)] {
         let mut stalled = condition("Stalled", "True");
         stalled["observedGeneration"] = generation.into();
-        let progress = progress(&set(json!({"status": {"conditions": [stalled]}})));
+        let progress = progress(&lws(json!({"status": {"conditions": [stalled]}})));
         assert_eq!(matches!(progress, Progress::Stalled(_)), fails);
     }
 }

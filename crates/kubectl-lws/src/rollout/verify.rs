@@ -11,15 +11,15 @@ use lws_core::model::decode::Lenient;
 use lws_core::model::membership::retain_members;
 use lws_core::model::{Lws, Pod, wire};
 
-use super::sets;
-use crate::cluster::{Cluster, Kind, Named};
+use super::lws_api;
+use crate::cluster::{Cluster, Kind, ObjectName};
 use crate::{objects, output};
 
 /// Describes how the pods fall short of the desired groups, if they do.
-pub(super) async fn shortfall(cluster: &Cluster, name: &Named) -> Result<Option<String>> {
+pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Option<String>> {
     match compare(cluster, name).await {
         Err(kube::Error::Api(status)) if status.code == 403 => {
-            output::complain(&format!(
+            output::print_stderr(&format!(
                 "warning: cannot check the status against the pods: {}",
                 status.message
             ));
@@ -29,16 +29,16 @@ pub(super) async fn shortfall(cluster: &Cluster, name: &Named) -> Result<Option<
     }
 }
 
-async fn compare(cluster: &Cluster, name: &Named) -> kube::Result<Option<String>> {
+async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<String>> {
     let labeled = |key| ListParams::default().labels(&format!("{key}={}", name.name));
     let (sets, selector) = match name.kind {
         Kind::LeaderWorkerSet => (
-            vec![sets(cluster).get(&name.name).await?.object],
+            vec![lws_api(cluster).get(&name.name).await?.object],
             labeled(label::NAME),
         ),
         Kind::DisaggregatedSet => {
             let selector = labeled(ds_label::NAME);
-            (objects::list(&sets(cluster), &selector).await?, selector)
+            (objects::list(&lws_api(cluster), &selector).await?, selector)
         }
     };
     let api: Api<Lenient<wire::Pod>> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
@@ -49,11 +49,11 @@ async fn compare(cluster: &Cluster, name: &Named) -> kube::Result<Option<String>
         .collect();
     let mut sets = sets
         .iter()
-        .filter(|set| set.metadata.deletion_timestamp.is_none());
-    Ok(sets.find_map(|set| {
-        let name = set.metadata.name.as_deref()?;
-        let desired = usize::try_from(set.spec.replicas()).ok()?;
-        let ready = ready_groups(&set.clone().into(), &pods);
+        .filter(|object| object.metadata.deletion_timestamp.is_none());
+    Ok(sets.find_map(|object| {
+        let name = object.metadata.name.as_deref()?;
+        let desired = usize::try_from(object.spec.replicas()).ok()?;
+        let ready = ready_groups(&object.clone().into(), &pods);
         (ready < desired).then(|| format!("only {ready} of {desired} groups of {name} are ready"))
     }))
 }

@@ -9,7 +9,7 @@ use cel::{Context, Env, Program};
 use lws_core::model::{FieldError, FieldErrorType};
 use serde_json::Value;
 
-use super::{child_path, entries, field_schema, member, present};
+use super::{child_path, entries, field_or_null, field_schema, non_null_fields};
 
 static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::stdlib()));
 /// Compiled rules by their source. Parsing takes much longer than evaluating.
@@ -35,7 +35,7 @@ pub(super) fn check(
             ));
         }
     }
-    for (name, field) in present(value) {
+    for (name, field) in non_null_fields(value) {
         if let Some(schema) = field_schema(schema, name) {
             let old = old.and_then(|old| old.get(name));
             check(&child_path(path, name), schema, field, old, errors)?;
@@ -47,7 +47,7 @@ pub(super) fn check(
         let old = old_items.find(|old| key.is_some() && super::list_key(schema, old) == key);
         check(
             &format!("{path}[{index}]"),
-            member(schema, "items"),
+            field_or_null(schema, "items"),
             item,
             old,
             errors,
@@ -94,7 +94,7 @@ fn to_cel(value: &Value) -> cel::Value {
         },
         Value::String(text) => text.as_str().into(),
         Value::Array(items) => items.iter().map(to_cel).collect::<Vec<_>>().into(),
-        Value::Object(_) => present(value)
+        Value::Object(_) => non_null_fields(value)
             .map(|(name, field)| (name.to_owned(), to_cel(field)))
             .collect::<HashMap<_, _>>()
             .into(),

@@ -10,22 +10,22 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_core::model::decode::Lenient;
 
-use super::report::Seen;
-use super::roles::Roles;
-use crate::cluster::{Cluster, Named};
+use super::report::Snapshot;
+use super::roles::DsReport;
+use crate::cluster::{Cluster, ObjectName};
 use crate::objects;
 
 /// Reads a LeaderWorkerSet and its related objects.
-pub async fn set(cluster: &Cluster, name: &Named) -> Result<Seen> {
+pub async fn lws(cluster: &Cluster, name: &ObjectName) -> Result<Snapshot> {
     let found = api::<LeaderWorkerSet>(cluster).get(&name.name).await;
     let found = found
         .map(objects::with_warning)
         .with_context(|| format!("cannot read {name}"))?;
-    one(cluster, found, &around(cluster).await?).await
+    fetch_snapshot(cluster, found, &list_related(cluster).await?).await
 }
 
 /// Reads a DisaggregatedSet and its LeaderWorkerSets.
-pub async fn roles(cluster: &Cluster, name: &Named) -> Result<Roles> {
+pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
     let found = api::<DisaggregatedSet>(cluster).get(&name.name).await;
     let found = found
         .map(objects::with_warning)
@@ -36,17 +36,17 @@ pub async fn roles(cluster: &Cluster, name: &Named) -> Result<Roles> {
         &ListParams::default().labels(&selector),
     )
     .await?;
-    let around = around(cluster).await?;
-    let mut seen = Vec::new();
-    for set in sets {
-        seen.push(one(cluster, set, &around).await?);
+    let related = list_related(cluster).await?;
+    let mut snapshot = Vec::new();
+    for object in sets {
+        snapshot.push(fetch_snapshot(cluster, object, &related).await?);
     }
-    Ok(Roles::of(&found, &around.events, &seen))
+    Ok(DsReport::new(&found, &related.events, &snapshot))
 }
 
 /// Lists the LeaderWorkerSets in the selected namespace or in all namespaces.
-pub async fn all(cluster: &Cluster, everywhere: bool) -> Result<Vec<LeaderWorkerSet>> {
-    let sets: Api<Lenient<LeaderWorkerSet>> = if everywhere {
+pub async fn all(cluster: &Cluster, all_namespaces: bool) -> Result<Vec<LeaderWorkerSet>> {
+    let sets: Api<Lenient<LeaderWorkerSet>> = if all_namespaces {
         Api::all(cluster.client.clone())
     } else {
         api(cluster)
@@ -56,7 +56,7 @@ pub async fn all(cluster: &Cluster, everywhere: bool) -> Result<Vec<LeaderWorker
 }
 
 /// Objects listed without a label selector, to detect name conflicts with foreign objects.
-struct Around {
+struct RelatedObjects {
     stateful_sets: Vec<StatefulSet>,
     services: Vec<Service>,
     deployments: Vec<Deployment>,
@@ -64,10 +64,10 @@ struct Around {
     nodes: Vec<Node>,
 }
 
-async fn around(cluster: &Cluster) -> Result<Around> {
+async fn list_related(cluster: &Cluster) -> Result<RelatedObjects> {
     let all = ListParams::default();
     let nodes: Api<Lenient<Node>> = Api::all(cluster.client.clone());
-    Ok(Around {
+    Ok(RelatedObjects {
         stateful_sets: objects::list(&api::<StatefulSet>(cluster), &all).await?,
         services: objects::list(&api::<Service>(cluster), &all).await?,
         deployments: objects::list(&api::<Deployment>(cluster), &all).await?,
@@ -77,27 +77,31 @@ async fn around(cluster: &Cluster) -> Result<Around> {
     })
 }
 
-async fn one(cluster: &Cluster, set: LeaderWorkerSet, around: &Around) -> Result<Seen> {
-    let name = set.metadata.name.clone().unwrap_or_default();
+async fn fetch_snapshot(
+    cluster: &Cluster,
+    object: LeaderWorkerSet,
+    related: &RelatedObjects,
+) -> Result<Snapshot> {
+    let name = object.metadata.name.clone().unwrap_or_default();
     let selector = format!("{}={name}", label::NAME);
     let pods = objects::list(
         &api::<Pod>(cluster),
         &ListParams::default().labels(&selector),
     )
     .await?;
-    Ok(Seen {
-        pods: objects::members(&set, pods),
-        stateful_sets: around.stateful_sets.clone(),
-        deployment: around
+    Ok(Snapshot {
+        pods: objects::members(&object, pods),
+        stateful_sets: related.stateful_sets.clone(),
+        deployment: related
             .deployments
             .iter()
             .find(|found| found.metadata.name.as_ref() == Some(&name))
             .cloned(),
-        services: around.services.clone(),
-        events: around.events.clone(),
-        nodes: around.nodes.clone(),
+        services: related.services.clone(),
+        events: related.events.clone(),
+        nodes: related.nodes.clone(),
         now: Timestamp::now(),
-        set,
+        lws: object,
     })
 }
 

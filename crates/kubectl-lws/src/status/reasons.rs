@@ -13,7 +13,7 @@ use lws_core::model;
 use lws_core::model::Lws;
 use lws_core::resources::service::shared_selector;
 
-use super::report::{Seen, is_controlled_by, is_leader, is_ready, note, warnings};
+use super::report::{Snapshot, annotation_value, is_controlled_by, is_leader, is_ready, warnings};
 
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";
@@ -21,56 +21,63 @@ const KUEUE_GATES: &str = "kueue.x-k8s.io/";
 const WORKLOAD_SCHEDULING: &str = "WorkloadSchedulingCreated";
 
 /// Returns the problems that affect the whole LeaderWorkerSet.
-pub fn set(seen: &Seen) -> Vec<String> {
-    let name = seen.set.name_any();
+pub fn lws(snapshot: &Snapshot) -> Vec<String> {
+    let name = snapshot.lws.name_any();
     let mut reasons = Vec::new();
-    if seen.set.metadata.deletion_timestamp.is_some() {
+    if snapshot.lws.metadata.deletion_timestamp.is_some() {
         reasons.push("the LeaderWorkerSet is being deleted".to_owned());
     }
-    let workload = match seen.set.spec.group_identity() {
-        GroupIdentity::Ordinal => seen
+    let workload = match snapshot.lws.spec.group_identity() {
+        GroupIdentity::Ordinal => snapshot
             .stateful_set(&name)
             .map(|found| ("StatefulSet", &found.metadata)),
-        GroupIdentity::Hash => seen
+        GroupIdentity::Hash => snapshot
             .deployment
             .as_ref()
             .map(|found| ("Deployment", &found.metadata)),
     };
     match workload {
-        Some((kind, meta)) if !is_controlled_by(meta, &seen.set.metadata) => {
-            reasons.push(in_the_way(kind, meta))
+        Some((kind, meta)) if !is_controlled_by(meta, &snapshot.lws.metadata) => {
+            reasons.push(name_conflict(kind, meta))
         }
-        Some((_, meta)) if has_missing_leaders(seen) => reasons.extend(failures(seen, meta)),
+        Some((_, meta)) if has_missing_leaders(snapshot) => {
+            reasons.extend(failures(snapshot, meta))
+        }
         Some(_) => {}
-        None => reasons.push(no_workload(seen)),
+        None => reasons.push(no_workload(snapshot)),
     }
-    if seen.set.spec.subdomain_policy() == SubdomainPolicy::Shared {
-        let service = seen
+    if snapshot.lws.spec.subdomain_policy() == SubdomainPolicy::Shared {
+        let service = snapshot
             .services
             .iter()
             .find(|service| service.metadata.name.as_ref() == Some(&name));
         let foreign = service.filter(|service| {
-            !is_controlled_by(&service.metadata, &seen.set.metadata) && !serves(seen, service)
+            !is_controlled_by(&service.metadata, &snapshot.lws.metadata)
+                && !serves(snapshot, service)
         });
-        reasons.extend(foreign.map(|service| in_the_way("Service", &service.metadata)));
+        reasons.extend(foreign.map(|service| name_conflict("Service", &service.metadata)));
     }
     reasons
 }
 
 /// Explains a missing leader workload. The controller creates the gang scheduling objects first, so
 /// their failure takes precedence.
-fn no_workload(seen: &Seen) -> String {
-    let conditions = seen.set.status.iter().flat_map(|status| &status.conditions);
+fn no_workload(snapshot: &Snapshot) -> String {
+    let conditions = snapshot
+        .lws
+        .status
+        .iter()
+        .flat_map(|status| &status.conditions);
     let scheduling = conditions
         .into_iter()
         .find(|condition| condition.type_ == WORKLOAD_SCHEDULING && condition.status == "False");
-    let told = warnings(&seen.events, &seen.set.metadata);
+    let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
     if let Some(condition) = scheduling {
         format!(
             "leaders are waiting for gang scheduling ({}): {}",
             condition.reason, condition.message
         )
-    } else if let Some(message) = told.get("FailedCreate") {
+    } else if let Some(message) = messages.get("FailedCreate") {
         format!("the leader workload cannot be created: {message}")
     } else {
         "the leader workload is not created yet; check the manager with `kubectl lws doctor`"
@@ -79,45 +86,45 @@ fn no_workload(seen: &Seen) -> String {
 }
 
 /// Returns whether the controller would use this unowned Service in place of its own.
-fn serves(seen: &Seen, service: &Service) -> bool {
-    let selector = shared_selector(&Lws::from(seen.set.clone()));
-    model::Service::from(service.clone()).serves(&selector)
+fn serves(snapshot: &Snapshot, service: &Service) -> bool {
+    let selector = shared_selector(&Lws::from(snapshot.lws.clone()));
+    model::Service::from(service.clone()).is_reusable_for(&selector)
 }
 
-fn has_missing_leaders(seen: &Seen) -> bool {
-    let leaders = seen.pods.iter().filter(|pod| is_leader(pod)).count();
-    leaders < usize::try_from(seen.set.spec.replicas()).unwrap_or_default()
+fn has_missing_leaders(snapshot: &Snapshot) -> bool {
+    let leaders = snapshot.pods.iter().filter(|pod| is_leader(pod)).count();
+    leaders < usize::try_from(snapshot.lws.spec.replicas()).unwrap_or_default()
 }
 
 /// Explains why a group is stopped or is missing pods.
-pub fn group(seen: &Seen, index: &str, pods: &[&Pod], size: usize) -> Vec<String> {
+pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<String> {
     let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
         return vec!["no leader pod".to_owned()];
     };
-    if note(&leader.metadata, annotation::RESTART_BUDGET_EXHAUSTED) == "true" {
-        let name = seen.set.name_any();
+    if annotation_value(&leader.metadata, annotation::RESTART_BUDGET_EXHAUSTED) == "true" {
+        let name = snapshot.lws.name_any();
         return vec![format!(
             "restart budget exhausted; pods are kept for inspection. To recreate the group, run: kubectl lws recover {name} {index}"
         )];
     }
     let mut reasons = Vec::new();
-    if !note(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty() {
+    if !annotation_value(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty() {
         reasons.push("failed; will be recreated after the restart backoff".to_owned());
     }
     if pods.len() < size {
-        reasons.extend(missing_workers(seen, leader));
+        reasons.extend(missing_workers(snapshot, leader));
     }
     reasons
 }
 
-fn missing_workers(seen: &Seen, leader: &Pod) -> Vec<String> {
+fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> Vec<String> {
     let name = leader.name_any();
     if leader.metadata.deletion_timestamp.is_some() {
         return vec!["the leader is terminating; the group will be recreated".to_owned()];
     }
-    match worker_set(seen, leader) {
+    match worker_sts(snapshot, leader) {
         Some(workers) if is_controlled_by(&workers.metadata, &leader.metadata) => {
-            let failures = failures(seen, &workers.metadata);
+            let failures = failures(snapshot, &workers.metadata);
             if failures.is_empty() {
                 vec!["workers are being created".to_owned()]
             } else {
@@ -127,24 +134,24 @@ fn missing_workers(seen: &Seen, leader: &Pod) -> Vec<String> {
         Some(workers) if is_of_predecessor(&workers.metadata, &name) => {
             vec!["the previous group's workers are still terminating".to_owned()]
         }
-        Some(workers) => vec![in_the_way("StatefulSet", &workers.metadata)],
-        None => vec![workers_wait(seen, leader)],
+        Some(workers) => vec![name_conflict("StatefulSet", &workers.metadata)],
+        None => vec![workers_wait(snapshot, leader)],
     }
 }
 
 /// Finds the worker StatefulSet, which is named after the leader's hostname. Upstream pre-releases
 /// used the pod name, so such a StatefulSet takes precedence if this leader controls it.
-fn worker_set<'a>(seen: &'a Seen, leader: &Pod) -> Option<&'a StatefulSet> {
+fn worker_sts<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {
     let name = leader.name_any();
     let hostname = leader
         .spec
         .as_ref()
         .and_then(|spec| spec.hostname.as_ref())
         .filter(|hostname| !hostname.is_empty());
-    let named_after_pod = seen
+    let named_after_pod = snapshot
         .stateful_set(&name)
-        .filter(|set| is_controlled_by(&set.metadata, &leader.metadata));
-    named_after_pod.or_else(|| seen.stateful_set(hostname.unwrap_or(&name)))
+        .filter(|object| is_controlled_by(&object.metadata, &leader.metadata));
+    named_after_pod.or_else(|| snapshot.stateful_set(hostname.unwrap_or(&name)))
 }
 
 fn is_of_predecessor(meta: &ObjectMeta, leader: &str) -> bool {
@@ -154,8 +161,8 @@ fn is_of_predecessor(meta: &ObjectMeta, leader: &str) -> bool {
 }
 
 /// Explains why the controller has not created the worker StatefulSet.
-fn workers_wait(seen: &Seen, leader: &Pod) -> String {
-    let topology = note(&leader.metadata, annotation::EXCLUSIVE_TOPOLOGY);
+fn workers_wait(snapshot: &Snapshot, leader: &Pod) -> String {
+    let topology = annotation_value(&leader.metadata, annotation::EXCLUSIVE_TOPOLOGY);
     let node = leader
         .spec
         .as_ref()
@@ -165,7 +172,7 @@ fn workers_wait(seen: &Seen, leader: &Pod) -> String {
             return "workers are waiting for the leader to be scheduled (exclusive placement)"
                 .to_owned();
         };
-        let found = seen
+        let found = snapshot
             .nodes
             .iter()
             .find(|found| found.metadata.name.as_deref() == Some(node));
@@ -175,42 +182,42 @@ fn workers_wait(seen: &Seen, leader: &Pod) -> String {
             );
         }
     }
-    if waits_for_leader(seen, leader) {
+    if waits_for_leader(snapshot, leader) {
         return "workers are waiting for the leader to be ready (startupPolicy LeaderReady)"
             .to_owned();
     }
-    let told = warnings(&seen.events, &seen.set.metadata);
-    match told.get("FailedCreate") {
+    let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
+    match messages.get("FailedCreate") {
         Some(message) => format!("workers cannot be created: {message}"),
         None => "workers are not created yet".to_owned(),
     }
 }
 
 /// Returns whether `startupPolicy: LeaderReady` is holding back the workers.
-fn waits_for_leader(seen: &Seen, leader: &Pod) -> bool {
-    let is_up = match seen.set.spec.group_identity() {
+fn waits_for_leader(snapshot: &Snapshot, leader: &Pod) -> bool {
+    let is_up = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => is_ready(leader),
         // A Hash leader's readiness gate waits for its workers, so only its containers count.
         GroupIdentity::Hash => leader.status.as_ref().is_some_and(are_containers_ready),
     };
-    seen.set.spec.startup_policy() == StartupPolicy::LeaderReady && !is_up
+    snapshot.lws.spec.startup_policy() == StartupPolicy::LeaderReady && !is_up
 }
 
 /// Explains why a pod is not ready.
-pub fn pod(seen: &Seen, pod: &Pod) -> Option<String> {
+pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let status = pod.status.clone().unwrap_or_default();
     if pod.metadata.deletion_timestamp.is_some() {
-        return Some(terminating(seen, pod));
+        return Some(terminating(snapshot, pod));
     }
     gated(pod)
         .or_else(|| unscheduled(&status))
         .or_else(|| container(&status))
-        .or_else(|| on_bad_node(seen, pod))
+        .or_else(|| on_bad_node(snapshot, pod))
         .or_else(|| unready(&status))
-        .or_else(|| not_started(seen, pod))
+        .or_else(|| not_started(snapshot, pod))
 }
 
-fn terminating(seen: &Seen, pod: &Pod) -> String {
+fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
     if pod
         .finalizers()
         .iter()
@@ -218,7 +225,7 @@ fn terminating(seen: &Seen, pod: &Pod) -> String {
     {
         return "kept for inspection".to_owned();
     }
-    match on_bad_node(seen, pod) {
+    match on_bad_node(snapshot, pod) {
         Some(node) => {
             format!("stuck terminating because {node}; see docs/tasks/troubleshooting.md")
         }
@@ -242,8 +249,8 @@ fn gated(pod: &Pod) -> Option<String> {
 /// Returns the scheduler's message for an unschedulable pod.
 fn unscheduled(status: &PodStatus) -> Option<String> {
     let condition = condition(status, "PodScheduled").filter(|found| found.status == "False")?;
-    let words = condition.message.as_deref().unwrap_or_default();
-    Some(format!("not scheduled: {words}"))
+    let message = condition.message.as_deref().unwrap_or_default();
+    Some(format!("not scheduled: {message}"))
 }
 
 fn condition<'a>(status: &'a PodStatus, kind: &str) -> Option<&'a PodCondition> {
@@ -281,48 +288,48 @@ fn stopped(container: &ContainerStatus) -> Option<String> {
             }
             "CrashLoopBackOff" => Some(format!(
                 "container {name} is crashing ({}): {message}",
-                last_end(container)
+                last_termination(container)
             )),
             "" => None,
             _ => Some(format!("container {name} is waiting ({reason}): {message}")),
         };
     }
-    let ended = state
+    let terminated = state
         .terminated
         .as_ref()
-        .filter(|ended| ended.exit_code != 0)?;
-    let reason = ended.reason.as_deref().unwrap_or_default();
+        .filter(|terminated| terminated.exit_code != 0)?;
+    let reason = terminated.reason.as_deref().unwrap_or_default();
     Some(format!(
         "container {name} exited with code {} ({reason})",
-        ended.exit_code
+        terminated.exit_code
     ))
 }
 
-fn last_end(container: &ContainerStatus) -> String {
-    let ended = container
+fn last_termination(container: &ContainerStatus) -> String {
+    let terminated = container
         .last_state
         .as_ref()
         .and_then(|state| state.terminated.as_ref());
-    ended.map_or_else(
+    terminated.map_or_else(
         || format!("restarted {} times", container.restart_count),
-        |ended| {
+        |terminated| {
             format!(
                 "exit code {}, {}",
-                ended.exit_code,
-                ended.reason.as_deref().unwrap_or_default()
+                terminated.exit_code,
+                terminated.reason.as_deref().unwrap_or_default()
             )
         },
     )
 }
 
-fn on_bad_node(seen: &Seen, pod: &Pod) -> Option<String> {
+fn on_bad_node(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let name = pod.spec.as_ref()?.node_name.as_deref()?;
-    let Some(node) = seen
+    let Some(node) = snapshot
         .nodes
         .iter()
         .find(|node| node.metadata.name.as_deref() == Some(name))
     else {
-        return (!seen.nodes.is_empty()).then(|| format!("node {name} no longer exists"));
+        return (!snapshot.nodes.is_empty()).then(|| format!("node {name} no longer exists"));
     };
     let conditions = node.status.as_ref()?.conditions.iter().flatten();
     let ready = conditions
@@ -333,9 +340,9 @@ fn on_bad_node(seen: &Seen, pod: &Pod) -> Option<String> {
 
 fn unready(status: &PodStatus) -> Option<String> {
     if status.phase.as_deref() == Some("Failed") {
-        let words = [status.reason.as_deref(), status.message.as_deref()];
-        let words: Vec<&str> = words.into_iter().flatten().collect();
-        return Some(format!("failed: {}", words.join(": ")));
+        let message = [status.reason.as_deref(), status.message.as_deref()];
+        let message: Vec<&str> = message.into_iter().flatten().collect();
+        return Some(format!("failed: {}", message.join(": ")));
     }
     let waits = condition(status, GROUP_READY).is_some_and(|found| found.status != "True");
     if waits && are_containers_ready(status) {
@@ -353,9 +360,9 @@ fn unready(status: &PodStatus) -> Option<String> {
     is_running.then(|| format!("container {} is running but not ready", unready.name))
 }
 
-fn not_started(seen: &Seen, pod: &Pod) -> Option<String> {
-    let told = warnings(&seen.events, &pod.metadata);
-    let words = told
+fn not_started(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
+    let messages = warnings(&snapshot.events, &pod.metadata);
+    let words = messages
         .iter()
         .next_back()
         .map(|(reason, message)| format!("{reason}: {message}"));
@@ -363,9 +370,9 @@ fn not_started(seen: &Seen, pod: &Pod) -> Option<String> {
 }
 
 /// Returns the latest `FailedCreate` message of a workload.
-fn failures(seen: &Seen, workload: &ObjectMeta) -> Vec<String> {
-    let told = warnings(&seen.events, workload);
-    let message = told.get("FailedCreate").copied();
+fn failures(snapshot: &Snapshot, workload: &ObjectMeta) -> Vec<String> {
+    let messages = warnings(&snapshot.events, workload);
+    let message = messages.get("FailedCreate").copied();
     message.map(explained).into_iter().collect()
 }
 
@@ -380,13 +387,13 @@ fn explained(message: &str) -> String {
     format!("{what}: {message}")
 }
 
-fn in_the_way(kind: &str, meta: &ObjectMeta) -> String {
+fn name_conflict(kind: &str, meta: &ObjectMeta) -> String {
     let name = meta.name.as_deref().unwrap_or_default();
     let mut owners = meta.owner_references.iter().flatten();
     let owner = owners.find(|owner| owner.controller == Some(true));
-    let whose = owner.map_or_else(
+    let ownership = owner.map_or_else(
         || "has no controller".to_owned(),
         |owner| format!("belongs to {} {}", owner.kind, owner.name),
     );
-    format!("{kind} {name} already exists and {whose}; delete it or rename the LeaderWorkerSet")
+    format!("{kind} {name} already exists and {ownership}; delete it or rename the LeaderWorkerSet")
 }

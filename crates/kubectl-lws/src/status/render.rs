@@ -1,10 +1,10 @@
 //! Formats status reports as human-readable text.
 
 use super::report::{Group, Member, Report, Summary};
-use crate::output::{Cell, Paint, SHORT_KEY, Table, Tone, age};
+use crate::output::{Cell, Colors, SHORT_KEY_LEN, Style, Table, age};
 
 /// Renders one row per LeaderWorkerSet.
-pub fn list(sets: &[Summary], with_namespace: bool, paint: Paint) -> String {
+pub fn list(sets: &[Summary], with_namespace: bool, colors: Colors) -> String {
     if sets.is_empty() {
         return "No LeaderWorkerSets found.\n".to_owned();
     }
@@ -20,28 +20,28 @@ pub fn list(sets: &[Summary], with_namespace: bool, paint: Paint) -> String {
         heading.insert(0, "NAMESPACE");
     }
     let mut table = Table::new(&heading);
-    for set in sets {
+    for object in sets {
         let mut row: Vec<Cell> = vec![
-            set.name.as_str().into(),
-            Cell::toned(
-                tone(set.ready >= set.desired, set.ready > 0),
-                set.ready.to_string(),
+            object.name.as_str().into(),
+            Cell::styled(
+                readiness_style(object.ready >= object.desired, object.ready > 0),
+                object.ready.to_string(),
             ),
-            set.desired.to_string().into(),
-            set.updated.to_string().into(),
-            set.identity.as_str().into(),
-            set.conditions.join(",").into(),
+            object.desired.to_string().into(),
+            object.updated.to_string().into(),
+            object.identity.as_str().into(),
+            object.conditions.join(",").into(),
         ];
         if with_namespace {
-            row.insert(0, set.namespace.as_str().into());
+            row.insert(0, object.namespace.as_str().into());
         }
         table.row(row);
     }
-    table.render(paint)
+    table.render(colors)
 }
 
 /// Renders the groups and pods of a LeaderWorkerSet.
-pub fn tree(report: &Report, wide: bool, paint: Paint) -> String {
+pub fn tree(report: &Report, wide: bool, colors: Colors) -> String {
     let Summary {
         namespace,
         name,
@@ -62,7 +62,7 @@ pub fn tree(report: &Report, wide: bool, paint: Paint) -> String {
     }
     text.push('\n');
     for reason in &report.reasons {
-        text.push_str(&paint.paint(Tone::Bad, &format!("! {reason}")));
+        text.push_str(&colors.paint(Style::Error, &format!("! {reason}")));
         text.push('\n');
     }
     let mut heading = vec!["NAME", "READY", "STATUS", "REVISION", "RESTARTS", "NODE"];
@@ -71,10 +71,10 @@ pub fn tree(report: &Report, wide: bool, paint: Paint) -> String {
     }
     let mut table = Table::new(&heading);
     let last = report.groups.len().saturating_sub(1);
-    for (at, group) in report.groups.iter().enumerate() {
-        rows(&mut table, group, at == last, wide);
+    for (position, group) in report.groups.iter().enumerate() {
+        rows(&mut table, group, position == last, wide);
     }
-    text.push_str(&table.render(paint));
+    text.push_str(&table.render(colors));
     if let Some(omitted) = report.omitted_groups {
         text.push_str(&format!("... and {omitted} more groups without pods\n"));
     }
@@ -90,8 +90,8 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
     let is_ready = group.ready >= group.size;
     table.row(vec![
         format!("{branch} group {}", shortened(&group.index)).into(),
-        Cell::toned(
-            tone(is_ready, group.ready > 0),
+        Cell::styled(
+            readiness_style(is_ready, group.ready > 0),
             format!("{}/{}", group.ready, group.size),
         ),
         state(group).into(),
@@ -99,19 +99,19 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
         restarts(group).into(),
     ]);
     for reason in &group.reasons {
-        table.text(Tone::Bad, format!("{trunk}! {reason}"));
+        table.text(Style::Error, format!("{trunk}! {reason}"));
     }
     let last = group.pods.len().saturating_sub(1);
-    for (at, member) in group.pods.iter().enumerate() {
-        let branch = if at == last { "└─" } else { "├─" };
+    for (position, member) in group.pods.iter().enumerate() {
+        let branch = if position == last { "└─" } else { "├─" };
         table.row(pod(member, &format!("{trunk}{branch} "), wide));
         if let Some(reason) = &member.reason {
-            let trunk = if at == last {
+            let trunk = if position == last {
                 format!("{trunk}   ")
             } else {
                 format!("{trunk}│  ")
             };
-            table.text(Tone::Bad, format!("{trunk}! {reason}"));
+            table.text(Style::Error, format!("{trunk}! {reason}"));
         }
     }
 }
@@ -119,8 +119,8 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
 fn pod(member: &Member, branch: &str, wide: bool) -> Vec<Cell> {
     let mut row: Vec<Cell> = vec![
         format!("{branch}{}", member.name).into(),
-        Cell::toned(
-            tone(member.is_ready, false),
+        Cell::styled(
+            readiness_style(member.is_ready, false),
             if member.is_ready { "yes" } else { "no" },
         ),
         member.phase.as_str().into(),
@@ -134,11 +134,11 @@ fn pod(member: &Member, branch: &str, wide: bool) -> Vec<Cell> {
     row
 }
 
-fn tone(is_good: bool, is_partly: bool) -> Tone {
+fn readiness_style(is_good: bool, is_partly: bool) -> Style {
     match (is_good, is_partly) {
-        (true, _) => Tone::Good,
-        (false, true) => Tone::Busy,
-        (false, false) => Tone::Bad,
+        (true, _) => Style::Success,
+        (false, true) => Style::Warning,
+        (false, false) => Style::Error,
     }
 }
 
@@ -170,5 +170,5 @@ fn revision(key: &str, is_current: bool) -> String {
 }
 
 fn shortened(key: &str) -> String {
-    key.chars().take(SHORT_KEY).collect()
+    key.chars().take(SHORT_KEY_LEN).collect()
 }

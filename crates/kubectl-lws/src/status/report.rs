@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::{annotation, label};
-use lws_core::controllers::group::backoff_left;
+use lws_core::controllers::group::remaining_backoff;
 use lws_core::model::restart_counts::RestartCounts;
 use serde::Serialize;
 
@@ -20,8 +20,8 @@ const MAX_EMPTY_GROUPS: usize = 10;
 
 /// The objects that a report is built from.
 #[derive(Clone, Debug)]
-pub struct Seen {
-    pub set: LeaderWorkerSet,
+pub struct Snapshot {
+    pub lws: LeaderWorkerSet,
     /// The member pods of the LeaderWorkerSet.
     pub pods: Vec<Pod>,
     /// All StatefulSets of the namespace.
@@ -121,74 +121,78 @@ pub struct Member {
     pub reason: Option<String>,
 }
 
-pub fn summary(set: &LeaderWorkerSet) -> Summary {
-    let status = set.status.clone().unwrap_or_default();
-    let held = status
+pub fn summary(object: &LeaderWorkerSet) -> Summary {
+    let status = object.status.clone().unwrap_or_default();
+    let true_conditions = status
         .conditions
         .into_iter()
         .filter(|condition| condition.status == "True");
     Summary {
-        namespace: set.namespace().unwrap_or_default(),
-        name: set.name_any(),
-        identity: format!("{:?}", set.spec.group_identity()),
-        desired: set.spec.replicas(),
+        namespace: object.namespace().unwrap_or_default(),
+        name: object.name_any(),
+        identity: format!("{:?}", object.spec.group_identity()),
+        desired: object.spec.replicas(),
         ready: status.ready_replicas,
         updated: status.updated_replicas,
-        conditions: held.map(|condition| condition.type_).collect(),
+        conditions: true_conditions.map(|condition| condition.type_).collect(),
     }
 }
 
 /// Builds the tree of groups and pods.
-pub fn report(seen: &Seen) -> Report {
-    let leaders = seen.leader_set();
-    let revision = match seen.set.spec.group_identity() {
-        GroupIdentity::Ordinal => leaders.map(|set| &set.metadata),
-        GroupIdentity::Hash => seen.deployment.as_ref().map(|found| &found.metadata),
+pub fn report(snapshot: &Snapshot) -> Report {
+    let leaders = snapshot.leader_sts();
+    let revision = match snapshot.lws.spec.group_identity() {
+        GroupIdentity::Ordinal => leaders.map(|object| &object.metadata),
+        GroupIdentity::Hash => snapshot.deployment.as_ref().map(|found| &found.metadata),
     };
     let revision = revision
-        .map(|meta| text(meta, label::REVISION))
+        .map(|meta| label_value(meta, label::REVISION))
         .unwrap_or_default();
-    let counts = RestartCounts::parse(note(&seen.set.metadata, annotation::GROUP_RESTART_COUNTS))
-        .unwrap_or_default();
-    let (groups, omitted) = pods_by_group(seen);
+    let counts = RestartCounts::parse(annotation_value(
+        &snapshot.lws.metadata,
+        annotation::GROUP_RESTART_COUNTS,
+    ))
+    .unwrap_or_default();
+    let (groups, omitted) = pods_by_group(snapshot);
     let groups = groups
         .into_iter()
-        .map(|((_, index), pods)| group(seen, &index, pods, revision, &counts))
+        .map(|((_, index), pods)| group(snapshot, &index, pods, revision, &counts))
         .collect();
     Report {
-        summary: summary(&seen.set),
+        summary: summary(&snapshot.lws),
         revision: revision.to_owned(),
-        partition: leaders.and_then(|set| {
-            set.spec
+        partition: leaders.and_then(|object| {
+            object
+                .spec
                 .update_strategy
                 .as_ref()?
                 .rolling_update
                 .as_ref()?
                 .partition
         }),
-        reasons: reasons::set(seen),
+        reasons: reasons::lws(snapshot),
         groups,
         omitted_groups: (omitted > 0).then_some(omitted),
     }
 }
 
-impl Seen {
+impl Snapshot {
     /// Returns the leader StatefulSet, if the LeaderWorkerSet controls it.
-    pub fn leader_set(&self) -> Option<&StatefulSet> {
-        self.stateful_set(&self.set.name_any())
-            .filter(|set| is_controlled_by(&set.metadata, &self.set.metadata))
+    pub fn leader_sts(&self) -> Option<&StatefulSet> {
+        self.stateful_set(&self.lws.name_any())
+            .filter(|object| is_controlled_by(&object.metadata, &self.lws.metadata))
     }
 
     /// Returns the StatefulSet with this name, regardless of its owner.
     pub fn stateful_set(&self, name: &str) -> Option<&StatefulSet> {
         self.stateful_sets
             .iter()
-            .find(|set| set.metadata.name.as_deref() == Some(name))
+            .find(|object| object.metadata.name.as_deref() == Some(name))
     }
 }
 
 /// Returns a label value, or an empty string.
-pub fn text<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
+pub fn label_value<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
     meta.labels
         .as_ref()
         .and_then(|labels| labels.get(key))
@@ -196,10 +200,10 @@ pub fn text<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
 }
 
 /// Returns an annotation value, or an empty string.
-pub fn note<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
+pub fn annotation_value<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
     meta.annotations
         .as_ref()
-        .and_then(|notes| notes.get(key))
+        .and_then(|annotations| annotations.get(key))
         .map_or("", String::as_str)
 }
 
@@ -211,7 +215,7 @@ pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
 }
 
 pub fn is_leader(pod: &Pod) -> bool {
-    text(&pod.metadata, label::WORKER_INDEX) == "0"
+    label_value(&pod.metadata, label::WORKER_INDEX) == "0"
 }
 
 /// Returns whether the pod is ready and not terminating.
@@ -230,20 +234,21 @@ pub fn is_ready(pod: &Pod) -> bool {
 type PodsByGroup<'a> = BTreeMap<(usize, String), Vec<&'a Pod>>;
 
 /// Returns the groups that have pods and the first empty ones, and the number of omitted groups.
-fn pods_by_group(seen: &Seen) -> (PodsByGroup<'_>, usize) {
+fn pods_by_group(snapshot: &Snapshot) -> (PodsByGroup<'_>, usize) {
     let mut groups = PodsByGroup::new();
-    for pod in &seen.pods {
-        let index = text(&pod.metadata, label::GROUP_INDEX);
+    for pod in &snapshot.pods {
+        let index = label_value(&pod.metadata, label::GROUP_INDEX);
         if !index.is_empty() {
             let key = (index.parse().unwrap_or(usize::MAX), index.to_owned());
             groups.entry(key).or_default().push(pod);
         }
     }
-    if seen.set.spec.group_identity() == GroupIdentity::Hash {
+    if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
         return (groups, 0);
     }
-    let desired = seen.leader_set().and_then(|sts| sts.spec.replicas);
-    let desired = usize::try_from(desired.unwrap_or(seen.set.spec.replicas())).unwrap_or_default();
+    let desired = snapshot.leader_sts().and_then(|sts| sts.spec.replicas);
+    let desired =
+        usize::try_from(desired.unwrap_or(snapshot.lws.spec.replicas())).unwrap_or_default();
     let empty: Vec<_> = (0..desired)
         .map(|index| (index, index.to_string()))
         .filter(|key| !groups.contains_key(key))
@@ -255,7 +260,7 @@ fn pods_by_group(seen: &Seen) -> (PodsByGroup<'_>, usize) {
 }
 
 fn group(
-    seen: &Seen,
+    snapshot: &Snapshot,
     index: &str,
     mut pods: Vec<&Pod>,
     current: &str,
@@ -264,14 +269,14 @@ fn group(
     let leader = pods.iter().copied().find(|pod| is_leader(pod));
     let meta = leader.map(|leader| &leader.metadata);
     let revision = meta
-        .map(|meta| text(meta, label::REVISION))
+        .map(|meta| label_value(meta, label::REVISION))
         .unwrap_or_default();
-    let spec = &seen.set.spec.leader_worker_template;
-    let size = meta.and_then(|meta| note(meta, annotation::SIZE).parse().ok());
+    let spec = &snapshot.lws.spec.leader_worker_template;
+    let size = meta.and_then(|meta| annotation_value(meta, annotation::SIZE).parse().ok());
     let size = size.unwrap_or_else(|| usize::try_from(spec.size()).unwrap_or_default());
     let restarts = counts.get(revision, index);
     pods.sort_by_key(|pod| {
-        text(&pod.metadata, label::WORKER_INDEX)
+        label_value(&pod.metadata, label::WORKER_INDEX)
             .parse::<u64>()
             .unwrap_or(u64::MAX)
     });
@@ -287,37 +292,39 @@ fn group(
         budget_left: spec
             .max_group_restarts
             .map(|limit| limit.saturating_sub(restarts).max(0)),
-        is_exhausted: meta
-            .is_some_and(|meta| note(meta, annotation::RESTART_BUDGET_EXHAUSTED) == "true"),
-        backoff_seconds: leader.and_then(|leader| backoff(seen, leader, restarts)),
+        is_exhausted: meta.is_some_and(|meta| {
+            annotation_value(meta, annotation::RESTART_BUDGET_EXHAUSTED) == "true"
+        }),
+        backoff_seconds: leader.and_then(|leader| backoff(snapshot, leader, restarts)),
         reasons: if ready < size {
-            reasons::group(seen, index, &pods, size)
+            reasons::group(snapshot, index, &pods, size)
         } else {
             Vec::new()
         },
-        pods: pods.into_iter().map(|pod| member(seen, pod)).collect(),
+        pods: pods.into_iter().map(|pod| member(snapshot, pod)).collect(),
     }
 }
 
 /// Returns the remaining backoff in seconds, if a recreation is pending.
-fn backoff(seen: &Seen, leader: &Pod, restarts: i32) -> Option<u64> {
-    let backoff = seen
-        .set
+fn backoff(snapshot: &Snapshot, leader: &Pod, restarts: i32) -> Option<u64> {
+    let backoff = snapshot
+        .lws
         .spec
         .leader_worker_template
         .restart_backoff
         .as_ref()?;
-    let is_waiting = !note(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty();
+    let is_waiting =
+        !annotation_value(&leader.metadata, annotation::GROUP_RECREATE_PENDING).is_empty();
     let created = leader
         .metadata
         .creation_timestamp
         .as_ref()
         .map(|time| time.0);
-    let left = backoff_left(backoff, restarts, created, seen.now)?;
+    let left = remaining_backoff(backoff, restarts, created, snapshot.now)?;
     is_waiting.then_some(left.as_secs().max(1))
 }
 
-fn member(seen: &Seen, pod: &Pod) -> Member {
+fn member(snapshot: &Snapshot, pod: &Pod) -> Member {
     let status = pod.status.clone().unwrap_or_default();
     let containers = status
         .container_statuses
@@ -338,32 +345,34 @@ fn member(seen: &Seen, pod: &Pod) -> Member {
             .as_ref()
             .and_then(|spec| spec.node_name.clone())
             .unwrap_or_default(),
-        revision: text(&pod.metadata, label::REVISION).to_owned(),
+        revision: label_value(&pod.metadata, label::REVISION).to_owned(),
         restarts: containers
             .map(|container| container.restart_count)
             .fold(0, i32::saturating_add),
-        age_seconds: created.map_or(0, |created| seen.now.duration_since(created.0).as_secs()),
+        age_seconds: created.map_or(0, |created| {
+            snapshot.now.duration_since(created.0).as_secs()
+        }),
         reason: if is_ready(pod) {
             None
         } else {
-            reasons::pod(seen, pod)
+            reasons::pod(snapshot, pod)
         },
     }
 }
 
 /// Returns the latest warning message for each event reason of an object.
 pub fn warnings<'a>(events: &'a [Event], about: &ObjectMeta) -> BTreeMap<&'a str, &'a str> {
-    let told = told(events, about).into_iter();
-    let warnings = told.filter(|event| event.type_.as_deref() == Some("Warning"));
+    let related = events_for(events, about).into_iter();
+    let warnings = related.filter(|event| event.type_.as_deref() == Some("Warning"));
     let pairs =
         warnings.filter_map(|event| Some((event.reason.as_deref()?, event.message.as_deref()?)));
     pairs.collect()
 }
 
 /// Returns the events of an object, oldest first.
-pub fn told<'a>(events: &'a [Event], about: &ObjectMeta) -> Vec<&'a Event> {
-    let is_meant = |event: &&Event| event.involved_object.uid == about.uid;
-    let mut found: Vec<&Event> = events.iter().filter(is_meant).collect();
+pub fn events_for<'a>(events: &'a [Event], about: &ObjectMeta) -> Vec<&'a Event> {
+    let is_match = |event: &&Event| event.involved_object.uid == about.uid;
+    let mut found: Vec<&Event> = events.iter().filter(is_match).collect();
     let time = |event: &&Event| {
         let series = event
             .series

@@ -7,16 +7,16 @@ use lws_core::plan::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde::Serialize;
 
 use super::render;
-use super::report::{Report, Seen, report, told};
-use crate::output::{Paint, Tone};
+use super::report::{Report, Snapshot, events_for, report};
+use crate::output::{Colors, Style};
 
 /// The only Normal event that explains why a rollout is not progressing.
-const WAITS: &str = "RevisionDrainBlocked";
+const DRAIN_BLOCKED: &str = "RevisionDrainBlocked";
 
 /// A DisaggregatedSet with its LeaderWorkerSets.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Roles {
+pub struct DsReport {
     pub namespace: String,
     pub name: String,
     /// Types of the conditions that are true.
@@ -30,22 +30,25 @@ pub struct Roles {
     pub sets: Vec<Report>,
 }
 
-impl Roles {
-    pub fn of(set: &DisaggregatedSet, events: &[Event], sets: &[Seen]) -> Self {
-        let status = set.status.clone().unwrap_or_default();
-        let held = status.conditions.iter().filter(|one| one.status == "True");
-        let conditions: Vec<String> = held.map(|condition| condition.type_.clone()).collect();
+impl DsReport {
+    pub fn new(object: &DisaggregatedSet, events: &[Event], sets: &[Snapshot]) -> Self {
+        let status = object.status.clone().unwrap_or_default();
+        let true_conditions = status.conditions.iter().filter(|one| one.status == "True");
+        let conditions: Vec<String> = true_conditions
+            .map(|condition| condition.type_.clone())
+            .collect();
         let is_available = conditions.iter().any(|kind| kind == "Available");
-        let last = told(events, &set.metadata).pop();
+        let last = events_for(events, &object.metadata).pop();
         let last = last.filter(|event| {
-            event.type_.as_deref() == Some("Warning") || event.reason.as_deref() == Some(WAITS)
+            event.type_.as_deref() == Some("Warning")
+                || event.reason.as_deref() == Some(DRAIN_BLOCKED)
         });
         let failure = [STALLED, REPLICA_FAILURE]
             .into_iter()
             .find_map(|kind| find_true(&status.conditions, kind));
         Self {
-            namespace: set.namespace().unwrap_or_default(),
-            name: set.name_any(),
+            namespace: object.namespace().unwrap_or_default(),
+            name: object.name_any(),
             conditions,
             roles: status.entries(),
             reason: failure
@@ -56,7 +59,7 @@ impl Roles {
     }
 
     /// Formats the report as human-readable text.
-    pub fn render(&self, wide: bool, paint: Paint) -> String {
+    pub fn render(&self, wide: bool, colors: Colors) -> String {
         let roles = self.roles.iter().map(|role| {
             format!(
                 "{} {} of {} ready",
@@ -78,12 +81,12 @@ impl Roles {
         }
         text.push('\n');
         if let Some(reason) = &self.reason {
-            text.push_str(&paint.paint(Tone::Bad, &format!("! {reason}")));
+            text.push_str(&colors.paint(Style::Error, &format!("! {reason}")));
             text.push('\n');
         }
-        for set in &self.sets {
+        for object in &self.sets {
             text.push('\n');
-            text.push_str(&render::tree(set, wide, paint));
+            text.push_str(&render::tree(object, wide, colors));
         }
         text
     }

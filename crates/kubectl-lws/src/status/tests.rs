@@ -7,9 +7,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::render;
-use super::report::{Report, Seen, report, summary};
-use super::roles::Roles;
-use crate::output::Paint;
+use super::report::{Report, Snapshot, report, summary};
+use super::roles::DsReport;
+use crate::output::Colors;
 
 fn from<T: DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()
@@ -44,15 +44,15 @@ fn stateful_set(name: &str, owner: Value) -> Value {
 }
 
 /// Returns a LeaderWorkerSet with one ready group of two pods.
-fn healthy() -> Seen {
-    let set = json!({
+fn healthy() -> Snapshot {
+    let object = json!({
         "metadata": {"namespace": "demo", "name": "llm", "uid": "set-uid"},
         "spec": {"replicas": 1, "leaderWorkerTemplate": {"size": 2, "workerTemplate": {"spec": {"containers": []}}}},
         "status": {"replicas": 1, "readyReplicas": 1, "updatedReplicas": 1},
     });
     let of_set = json!([{"apiVersion": "v1", "kind": "LeaderWorkerSet", "name": "llm", "uid": "set-uid", "controller": true}]);
-    Seen {
-        set: from(set),
+    Snapshot {
+        lws: from(object),
         pods: vec![
             from(pod("llm-0", "0", "0", json!({}))),
             from(pod("llm-0-1", "0", "1", json!({}))),
@@ -87,8 +87,8 @@ fn reasons(report: &Report) -> String {
 
 #[test]
 fn renders_a_healthy_lws() {
-    let seen = healthy();
-    let report = report(&seen);
+    let snapshot = healthy();
+    let report = report(&snapshot);
     assert_eq!(reasons(&report), "");
     let expected = "LeaderWorkerSet demo/llm: 1 of 1 groups ready, 1 up to date
 NAME            READY   STATUS    REVISION   RESTARTS   NODE
@@ -96,8 +96,8 @@ NAME            READY   STATUS    REVISION   RESTARTS   NODE
    ├─ llm-0     yes     Running   r1         0          n1
    └─ llm-0-1   yes     Running   r1         0          n1
 ";
-    assert_eq!(render::tree(&report, false, Paint::default()), expected);
-    let listed = render::list(&[summary(&seen.set)], true, Paint::default());
+    assert_eq!(render::tree(&report, false, Colors::default()), expected);
+    let listed = render::list(&[summary(&snapshot.lws)], true, Colors::default());
     assert!(
         listed.contains("demo        llm    1       1         1            Ordinal"),
         "{listed}"
@@ -112,7 +112,7 @@ fn explains_why_a_pod_is_not_ready() {
         json!({"status": {"conditions": [], "containerStatuses": [status]}})
     };
     let gate = |name: &str| json!({"status": {"conditions": []}, "spec": {"schedulingGates": [{"name": name}]}});
-    for (patch, words) in [
+    for (patch, expected) in [
         (
             json!({"status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."}]}}),
             "not scheduled: 0/3 nodes are available: 3 Insufficient nvidia.com/gpu.",
@@ -155,11 +155,11 @@ fn explains_why_a_pod_is_not_ready() {
             "failed: Evicted: low on memory",
         ),
     ] {
-        let mut seen = healthy();
-        seen.pods[1] = from(pod("llm-0-1", "0", "1", patch.clone()));
-        let report = report(&seen);
+        let mut snapshot = healthy();
+        snapshot.pods[1] = from(pod("llm-0-1", "0", "1", patch.clone()));
+        let report = report(&snapshot);
         assert!(
-            reasons(&report).contains(words),
+            reasons(&report).contains(expected),
             "{patch}: {}",
             reasons(&report)
         );
@@ -170,60 +170,60 @@ fn explains_why_a_pod_is_not_ready() {
 #[test]
 fn explains_why_workers_are_missing() {
     let without_workers = || {
-        let mut seen = healthy();
-        seen.pods.truncate(1);
-        seen.stateful_sets.truncate(1);
-        seen
+        let mut snapshot = healthy();
+        snapshot.pods.truncate(1);
+        snapshot.stateful_sets.truncate(1);
+        snapshot
     };
     assert!(reasons(&report(&without_workers())).contains("workers are not created yet"));
 
-    let mut seen = without_workers();
-    seen.set.spec.startup_policy = from(json!("LeaderReady"));
-    seen.pods[0] = from(pod("llm-0", "0", "0", unready()));
+    let mut snapshot = without_workers();
+    snapshot.lws.spec.startup_policy = from(json!("LeaderReady"));
+    snapshot.pods[0] = from(pod("llm-0", "0", "0", unready()));
     assert!(
-        reasons(&report(&seen))
+        reasons(&report(&snapshot))
             .contains("waiting for the leader to be ready (startupPolicy LeaderReady)")
     );
 
-    let mut seen = without_workers();
+    let mut snapshot = without_workers();
     let exclusive = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
-    seen.pods[0] = from(pod("llm-0", "0", "0", exclusive.clone()));
-    assert!(reasons(&report(&seen)).contains("the leader's node n1 to have the label rack"));
-    seen.pods[0] = from(pod(
+    snapshot.pods[0] = from(pod("llm-0", "0", "0", exclusive.clone()));
+    assert!(reasons(&report(&snapshot)).contains("the leader's node n1 to have the label rack"));
+    snapshot.pods[0] = from(pod(
         "llm-0",
         "0",
         "0",
         merged(exclusive, json!({"spec": {"nodeName": null}})),
     ));
-    assert!(reasons(&report(&seen)).contains("waiting for the leader to be scheduled"));
+    assert!(reasons(&report(&snapshot)).contains("waiting for the leader to be scheduled"));
 
-    let mut seen = without_workers();
-    seen.stateful_sets.push(from(stateful_set(
+    let mut snapshot = without_workers();
+    snapshot.stateful_sets.push(from(stateful_set(
         "llm-0",
         owner("LeaderWorkerSet", "other"),
     )));
     assert!(
-        reasons(&report(&seen))
+        reasons(&report(&snapshot))
             .contains("StatefulSet llm-0 already exists and belongs to LeaderWorkerSet other")
     );
 
-    let mut seen = healthy();
-    seen.pods.truncate(1);
+    let mut snapshot = healthy();
+    snapshot.pods.truncate(1);
     let message = "create Pod llm-0-1 failed error: failed calling webhook \"mpod.kb.io\": connection refused";
-    seen.events = vec![from(
+    snapshot.events = vec![from(
         json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": message, "involvedObject": {"uid": "llm-0-sts-uid"}}),
     )];
     assert!(
-        reasons(&report(&seen))
+        reasons(&report(&snapshot))
             .contains("a webhook is failing (run `kubectl lws doctor`): create Pod")
     );
 }
 
 #[test]
 fn finds_the_workers_of_hash_groups() {
-    let mut seen = healthy();
-    seen.set.spec.group_identity = Some(GroupIdentity::Hash);
-    seen.set.spec.startup_policy = Some(StartupPolicy::LeaderReady);
+    let mut snapshot = healthy();
+    snapshot.lws.spec.group_identity = Some(GroupIdentity::Hash);
+    snapshot.lws.spec.startup_policy = Some(StartupPolicy::LeaderReady);
     let leader = |containers: &str| {
         let conditions = [
             condition("Ready", "False"),
@@ -232,92 +232,93 @@ fn finds_the_workers_of_hash_groups() {
         let patch = json!({"spec": {"hostname": "llm-k"}, "status": {"conditions": conditions}});
         from(pod("llm-x", "k", "0", patch))
     };
-    let mut told = |containers: &str, sets: &[(&str, &str)]| {
-        seen.pods = vec![leader(containers)];
+    let mut messages = |containers: &str, sets: &[(&str, &str)]| {
+        snapshot.pods = vec![leader(containers)];
         let sets = sets.iter();
         let sets = sets.map(|(name, of)| from(stateful_set(name, owner("Pod", of))));
-        seen.stateful_sets = sets.collect();
-        report(&seen).groups[0].reasons.join("\n")
+        snapshot.stateful_sets = sets.collect();
+        report(&snapshot).groups[0].reasons.join("\n")
     };
     let created = "workers are being created";
-    assert_eq!(told("True", &[("llm-k", "llm-x")]), created);
+    assert_eq!(messages("True", &[("llm-k", "llm-x")]), created);
     assert_eq!(
-        told("True", &[("llm-x", "other"), ("llm-k", "llm-x")]),
+        messages("True", &[("llm-x", "other"), ("llm-k", "llm-x")]),
         created
     );
     assert_eq!(
-        told("True", &[("llm-x", "llm-x")]),
+        messages("True", &[("llm-x", "llm-x")]),
         created,
         "legacy StatefulSet name"
     );
-    assert_eq!(told("True", &[]), "workers are not created yet");
-    assert!(told("False", &[]).contains("startupPolicy LeaderReady"));
+    assert_eq!(messages("True", &[]), "workers are not created yet");
+    assert!(messages("False", &[]).contains("startupPolicy LeaderReady"));
 }
 
 #[test]
 fn explains_why_leaders_are_missing() {
-    let mut seen = healthy();
-    seen.pods.clear();
-    seen.stateful_sets = vec![from(stateful_set("llm", Value::Null))];
-    let foreign = report(&seen);
+    let mut snapshot = healthy();
+    snapshot.pods.clear();
+    snapshot.stateful_sets = vec![from(stateful_set("llm", Value::Null))];
+    let foreign = report(&snapshot);
     assert!(reasons(&foreign).contains("StatefulSet llm already exists and has no controller"));
     assert!(reasons(&foreign).contains("no leader pod"));
-    seen.stateful_sets.clear();
-    assert!(reasons(&report(&seen)).contains("check the manager"));
-    let refusal = "statefulsets.apps \"llm\" is forbidden: exceeded quota: q";
-    seen.events = vec![from(
-        json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": refusal, "involvedObject": {"uid": seen.set.metadata.uid}}),
+    snapshot.stateful_sets.clear();
+    assert!(reasons(&report(&snapshot)).contains("check the manager"));
+    let rejection = "statefulsets.apps \"llm\" is forbidden: exceeded quota: q";
+    snapshot.events = vec![from(
+        json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": rejection, "involvedObject": {"uid": snapshot.lws.metadata.uid}}),
     )];
-    assert!(reasons(&report(&seen)).contains("workload cannot be created: statefulsets.apps"));
+    assert!(reasons(&report(&snapshot)).contains("workload cannot be created: statefulsets.apps"));
     let condition = json!({
         "type": "WorkloadSchedulingCreated", "status": "False", "reason": "PodGroupConflict",
         "message": "PodGroup llm belongs to another owner", "lastTransitionTime": "2026-01-01T00:00:00Z"
     });
-    seen.set.status = Some(from(json!({"conditions": [condition]})));
-    assert!(reasons(&report(&seen)).contains("(PodGroupConflict): PodGroup llm belongs"));
+    snapshot.lws.status = Some(from(json!({"conditions": [condition]})));
+    assert!(reasons(&report(&snapshot)).contains("(PodGroupConflict): PodGroup llm belongs"));
 
-    let mut seen = healthy();
-    seen.pods.clear();
+    let mut snapshot = healthy();
+    snapshot.pods.clear();
     let message = "create Pod llm-0 failed error: pods \"llm-0\" is forbidden: exceeded quota: q";
-    seen.events = vec![from(
+    snapshot.events = vec![from(
         json!({"metadata": {}, "type": "Warning", "reason": "FailedCreate", "message": message, "involvedObject": {"uid": "llm-sts-uid"}}),
     )];
-    assert!(reasons(&report(&seen)).contains("resource quota exceeded: create Pod"));
+    assert!(reasons(&report(&snapshot)).contains("resource quota exceeded: create Pod"));
 }
 
 #[test]
 fn compatible_unowned_service_is_not_a_conflict() {
-    for (address, words) in [
+    for (address, expected) in [
         ("None", ""),
         (
             "10.0.0.1",
             "Service llm already exists and has no controller",
         ),
     ] {
-        let mut seen = healthy();
+        let mut snapshot = healthy();
         let spec = json!({"clusterIP": address, "selector": {label::NAME: "llm"}});
-        seen.services = vec![from(json!({"metadata": {"name": "llm"}, "spec": spec}))];
-        let told = reasons(&report(&seen));
-        assert_eq!(told.split(';').next(), Some(words), "{address}");
+        snapshot.services = vec![from(json!({"metadata": {"name": "llm"}, "spec": spec}))];
+        let messages = reasons(&report(&snapshot));
+        assert_eq!(messages.split(';').next(), Some(expected), "{address}");
     }
 }
 
 #[test]
 fn shows_restart_budget_and_backoff() {
-    let mut seen = healthy();
-    let group = &mut seen.set.spec.leader_worker_template;
+    let mut snapshot = healthy();
+    let group = &mut snapshot.lws.spec.leader_worker_template;
     group.max_group_restarts = Some(3);
     group.restart_backoff = from(json!({"baseSeconds": 100, "capSeconds": 300}));
-    seen.set.metadata.annotations = from(json!({annotation::GROUP_RESTART_COUNTS: "{\"r1/0\":1}"}));
+    snapshot.lws.metadata.annotations =
+        from(json!({annotation::GROUP_RESTART_COUNTS: "{\"r1/0\":1}"}));
     let pending = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: "2026-01-01T00:00:00Z"}}});
-    seen.pods[0] = from(pod("llm-0", "0", "0", merged(pending, unready())));
-    let waiting = report(&seen);
+    snapshot.pods[0] = from(pod("llm-0", "0", "0", merged(pending, unready())));
+    let waiting = report(&snapshot);
     let group = &waiting.groups[0];
     assert_eq!(
         (group.restarts, group.budget_left, group.backoff_seconds),
         (1, Some(2), Some(100))
     );
-    let text = render::tree(&waiting, true, Paint::default());
+    let text = render::tree(&waiting, true, Colors::default());
     assert!(
         text.contains("BackOff 100s") && text.contains("1, 2 left") && text.contains("100s\n"),
         "{text}"
@@ -325,21 +326,21 @@ fn shows_restart_budget_and_backoff() {
 
     let exhausted =
         json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}});
-    seen.pods[0] = from(pod("llm-0", "0", "0", merged(exhausted, unready())));
-    assert!(reasons(&report(&seen)).contains("kubectl lws recover llm 0"));
+    snapshot.pods[0] = from(pod("llm-0", "0", "0", merged(exhausted, unready())));
+    assert!(reasons(&report(&snapshot)).contains("kubectl lws recover llm 0"));
 }
 
 #[test]
 fn shows_old_revisions_and_missing_groups() {
-    let mut seen = healthy();
-    seen.stateful_sets[0].spec.replicas = Some(2);
-    seen.pods[0] = from(pod(
+    let mut snapshot = healthy();
+    snapshot.stateful_sets[0].spec.replicas = Some(2);
+    snapshot.pods[0] = from(pod(
         "llm-0",
         "0",
         "0",
         json!({"metadata": {"labels": {label::REVISION: "r0"}}}),
     ));
-    let report = report(&seen);
+    let report = report(&snapshot);
     let indices: Vec<&str> = report
         .groups
         .iter()
@@ -347,16 +348,16 @@ fn shows_old_revisions_and_missing_groups() {
         .collect();
     assert_eq!(indices, ["0", "1"]);
     assert!(!report.groups[0].is_updated && report.groups[1].leader.is_none());
-    assert!(render::tree(&report, false, Paint::default()).contains("r0 (old)"));
+    assert!(render::tree(&report, false, Colors::default()).contains("r0 (old)"));
 }
 
 #[test]
 fn explains_a_blocked_ds_rollout() {
     let condition = |kind: &str| json!({"type": kind, "status": "True", "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
-    let set = |held: &str| -> DisaggregatedSet {
+    let object = |true_conditions: &str| -> DisaggregatedSet {
         from(json!({
             "metadata": {"namespace": "demo", "name": "pd", "uid": "pd-uid"}, "spec": {"roles": []},
-            "status": {"roleStatuses": [{"name": "decode", "desiredReplicas": 2, "readyReplicas": 1}], "conditions": [condition(held)]},
+            "status": {"roleStatuses": [{"name": "decode", "desiredReplicas": 2, "readyReplicas": 1}], "conditions": [condition(true_conditions)]},
         }))
     };
     let event = |reason: &str, time: &str| -> Event {
@@ -368,24 +369,30 @@ fn explains_a_blocked_ds_rollout() {
     let started = event("RollingUpdateStarted", "2026-01-01T00:00:00.000000Z");
     let blocked = event("RevisionDrainBlocked", "2026-01-01T00:00:01.000000Z");
     let events = [blocked.clone(), started.clone()];
-    let roles = Roles::of(&set("Progressing"), &events, &[healthy()]);
-    let text = roles.render(false, Paint::default());
+    let roles = DsReport::new(&object("Progressing"), &events, &[healthy()]);
+    let text = roles.render(false, Colors::default());
     assert!(
         text.starts_with("DisaggregatedSet demo/pd: decode 1 of 2 ready (Progressing)\n! RevisionDrainBlocked message\n\nLeaderWorkerSet demo/llm: "),
         "{text}"
     );
-    for (held, events) in [("Available", &events[..]), ("Progressing", &events[1..])] {
-        assert_eq!(Roles::of(&set(held), events, &[]).reason, None, "{held}");
+    for (true_conditions, events) in [("Available", &events[..]), ("Progressing", &events[1..])] {
+        assert_eq!(
+            DsReport::new(&object(true_conditions), events, &[]).reason,
+            None,
+            "{true_conditions}"
+        );
     }
 }
 
 #[test]
 fn groups_without_pods_are_summarized() {
-    let mut seen = healthy();
-    seen.set.spec.replicas = Some(1_000_000);
-    seen.stateful_sets[0].spec.replicas = Some(1_000_000);
-    seen.pods.push(from(pod("llm-500", "500", "0", json!({}))));
-    let report = report(&seen);
+    let mut snapshot = healthy();
+    snapshot.lws.spec.replicas = Some(1_000_000);
+    snapshot.stateful_sets[0].spec.replicas = Some(1_000_000);
+    snapshot
+        .pods
+        .push(from(pod("llm-500", "500", "0", json!({}))));
+    let report = report(&snapshot);
     assert_eq!(
         (report.groups.len(), report.omitted_groups),
         (12, Some(999_988))

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Service;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
-use lws_core::cache::{Cache, Change, Object, Wakes};
+use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::decode::Lenient;
 use lws_core::model::identity::sha256_hex;
 use lws_core::model::{ObjectKey, wire};
@@ -64,7 +64,7 @@ pub struct ScaledCluster<'a> {
     pub groups: u32,
 }
 
-type CacheUpdate = Box<dyn FnOnce(&mut Cache) -> Wakes>;
+type CacheUpdate = Box<dyn FnOnce(&mut Cache) -> Triggers>;
 
 impl ScaledCluster<'_> {
     /// Lists all kinds into the cache, and returns the time spent decoding and indexing.
@@ -78,7 +78,11 @@ impl ScaledCluster<'_> {
                 cache,
                 Cache::apply_disaggregated_sets,
             ),
-            self.list::<LeaderWorkerSet, _>(Kind::LeaderWorkerSet, cache, Cache::apply_sets),
+            self.list::<LeaderWorkerSet, _>(
+                Kind::LeaderWorkerSet,
+                cache,
+                Cache::apply_leader_worker_sets,
+            ),
             self.list::<ControllerRevision, _>(
                 Kind::ControllerRevision,
                 cache,
@@ -100,7 +104,7 @@ impl ScaledCluster<'_> {
         &self,
         kind: Kind,
         cache: &Cache,
-        apply: fn(&mut Cache, Change<T>) -> Wakes,
+        apply: fn(&mut Cache, Change<T>) -> Triggers,
     ) -> (Duration, CacheUpdate) {
         // The manager does not watch the revisions of StatefulSets.
         let watched = self.original.list(kind).filter(|object| {

@@ -9,16 +9,16 @@ use lws_api::names::label as labels;
 use serde_json::Value;
 
 use super::{is_ready, label, number};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The autoscaler's `maxReplicas`.
-pub const MOST: i64 = 6;
+pub const MAX_REPLICAS: i64 = 6;
 
 /// Returns the new replica count for a load measured in groups, or `None` if it is unchanged.
-pub fn next(store: &Store, key: &Key, work: i64) -> Option<i64> {
+pub fn next(store: &Store, key: &Key, load: i64) -> Option<i64> {
     let set = store.get(key)?;
-    let selector = text(set, "/status/hpaPodSelector").filter(|selector| !selector.is_empty())?;
-    let wanted = number(set, "/spec/replicas");
+    let selector = str_at(set, "/status/hpaPodSelector").filter(|selector| !selector.is_empty())?;
+    let desired = number(set, "/spec/replicas");
     let pods = pods(store, key);
     let serving = pods.iter().filter(|pod| is_leader(pod) && is_ready(pod));
     let serving = count(serving.count());
@@ -26,18 +26,18 @@ pub fn next(store: &Store, key: &Key, work: i64) -> Option<i64> {
     let ready = count(found().filter(|pod| is_ready(pod)).count());
     let others = count(found().count()) - ready;
     // The HPA is disabled at zero replicas and does nothing without metrics.
-    if wanted == 0 || ready == 0 || serving == 0 {
+    if desired == 0 || ready == 0 || serving == 0 {
         return None;
     }
-    let busy = (ready * work + serving - 1) / serving;
+    let busy = (ready * load + serving - 1) / serving;
     // Pods without metrics count as idle for a scale-up and as busy for a scale-down.
-    let should = match work.cmp(&serving) {
-        std::cmp::Ordering::Greater => busy.max(wanted),
-        std::cmp::Ordering::Less => (busy + others).min(wanted),
-        std::cmp::Ordering::Equal => wanted,
+    let recommended = match load.cmp(&serving) {
+        std::cmp::Ordering::Greater => busy.max(desired),
+        std::cmp::Ordering::Less => (busy + others).min(desired),
+        std::cmp::Ordering::Equal => desired,
     };
-    let should = should.clamp(1, MOST);
-    (should != wanted).then_some(should)
+    let recommended = recommended.clamp(1, MAX_REPLICAS);
+    (recommended != desired).then_some(recommended)
 }
 
 fn count(pods: usize) -> i64 {
@@ -50,7 +50,7 @@ fn pods<'a>(store: &'a Store, set: &Key) -> Vec<&'a Arc<Value>> {
         key.namespace == set.namespace && label(pod, labels::NAME) == &*set.name
     });
     let all = all.map(|(_, pod)| pod);
-    all.filter(|pod| !is_terminating(pod) && text(pod, "/status/phase") != Some("Failed"))
+    all.filter(|pod| !is_terminating(pod) && str_at(pod, "/status/phase") != Some("Failed"))
         .collect()
 }
 
@@ -74,10 +74,10 @@ mod tests {
         "leaderworkerset.sigs.k8s.io/name=demo,leaderworkerset.sigs.k8s.io/worker-index=0";
 
     /// Builds a LeaderWorkerSet with groups of two pods and the given readiness.
-    fn set(wanted: i64, groups: &[bool], selector: &str) -> (Store, Key) {
+    fn set(desired: i64, groups: &[bool], selector: &str) -> (Store, Key) {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::LeaderWorkerSet, "default", "demo");
-        let body = json!({"spec": {"replicas": wanted}});
+        let body = json!({"spec": {"replicas": desired}});
         store.create("user", key.clone(), body).unwrap();
         let status = json!({"status": {"hpaPodSelector": selector}});
         store.patch("lws", &key, true, &status).unwrap();
@@ -99,11 +99,11 @@ mod tests {
 
     #[test]
     fn replicas_follow_the_load() {
-        for (wanted, groups, work, should) in [
+        for (desired, groups, load, recommended) in [
             (2, vec![true, true], 2, None),
             (2, vec![true, true], 4, Some(4)),
             (2, vec![true, true], 1, Some(1)),
-            (2, vec![true, true], 99, Some(MOST)),
+            (2, vec![true, true], 99, Some(MAX_REPLICAS)),
             // Starting groups are not requested twice.
             (4, vec![true, true, false, false], 4, None),
             // Pods without metrics may be busy.
@@ -111,9 +111,9 @@ mod tests {
             (2, vec![false, false], 4, None),
             (0, vec![true], 4, None),
         ] {
-            let (store, key) = set(wanted, &groups, LEADERS);
-            let found = next(&store, &key, work);
-            assert_eq!(found, should, "{wanted} {groups:?}, work for {work}");
+            let (store, key) = set(desired, &groups, LEADERS);
+            let found = next(&store, &key, load);
+            assert_eq!(found, recommended, "{desired} {groups:?}, work for {load}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! Limits on the number of pods in the simulated cluster.
 
-use crate::actors::scheduler::{is_live, node_of};
+use crate::actors::scheduler::{is_live, node_name};
 use crate::apiserver::{Kind, Store};
 
 /// A limit on pods. Terminating pods count until they are gone.
@@ -30,7 +30,7 @@ impl Capacity {
     pub fn binds(self, store: &Store) -> bool {
         let pods = store
             .list(Kind::Pod)
-            .filter(|(_, pod)| is_live(pod) && node_of(pod).is_some());
+            .filter(|(_, pod)| is_live(pod) && node_name(pod).is_some());
         match self {
             Self::Nodes(limit) => pods.count() < limit,
             Self::Unlimited | Self::Quota(_) => true,

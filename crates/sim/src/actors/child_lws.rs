@@ -11,15 +11,15 @@ use serde_json::{Value, json};
 
 use crate::actors::kubelet::{self, Event};
 use crate::actors::{controller, is_ready, label, number, owners, uid};
-use crate::apiserver::{Cascade, Deletion, Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Cascade, Deletion, Key, Kind, Store, is_terminating, str_at};
 
 const BY: &str = "child-controller";
 
 /// One write.
 #[derive(Clone, Debug)]
-pub enum Move {
+pub enum Operation {
     /// Creates the StatefulSet.
-    Make,
+    CreateStatefulSet,
     /// Adopts an orphaned StatefulSet.
     Adopt,
     /// Copies the child's replicas to the StatefulSet.
@@ -27,16 +27,16 @@ pub enum Move {
     /// Updates the StatefulSet's `observedGeneration`.
     Observe,
     /// Updates the child's status.
-    Report(Value),
+    UpdateStatus(Value),
     /// Creates a leader.
-    Raise(i64),
+    CreateLeader(i64),
     /// Deletes a leader.
-    End(Key),
+    DeleteLeader(Key),
     /// Marks a pod as unschedulable.
-    Refuse(Key),
+    MarkUnschedulable(Key),
 }
 
-fn below(child: &Key, kind: Kind, suffix: &str) -> Key {
+fn descendant_key(child: &Key, kind: Kind, suffix: &str) -> Key {
     let name = format!("{}{suffix}", child.name);
     Key::new(kind, &child.namespace, &name)
 }
@@ -51,7 +51,7 @@ pub fn leaders<'a>(
     store: &'a Store,
     child: &'a Key,
 ) -> impl Iterator<Item = (i64, &'a Key, &'a Arc<Value>)> {
-    let set = store.get(&below(child, Kind::StatefulSet, ""));
+    let set = store.get(&descendant_key(child, Kind::StatefulSet, ""));
     let owner = set.map(|set| uid(set)).unwrap_or_default();
     let pods = store.list(Kind::Pod);
     pods.filter_map(move |(key, pod)| Some((ordinal(child, key)?, key, pod)))
@@ -59,39 +59,42 @@ pub fn leaders<'a>(
 }
 
 /// Returns the possible next writes for a child.
-pub fn moves(store: &Store, key: &Key, child: &Value) -> Vec<Move> {
-    let set = store.get(&below(key, Kind::StatefulSet, ""));
+pub fn next_operations(store: &Store, key: &Key, child: &Value) -> Vec<Operation> {
+    let set = store.get(&descendant_key(key, Kind::StatefulSet, ""));
     let Some(set) = set.filter(|_| !is_terminating(child)) else {
         let is_missing = set.is_none() && !is_terminating(child);
-        return is_missing.then_some(Move::Make).into_iter().collect();
+        return is_missing
+            .then_some(Operation::CreateStatefulSet)
+            .into_iter()
+            .collect();
     };
     match controller(set) {
         _ if is_terminating(set) => return Vec::new(),
-        None => return vec![Move::Adopt],
+        None => return vec![Operation::Adopt],
         Some(owner) if owner["uid"] != uid(child) => return Vec::new(),
         Some(_) => {}
     }
-    let mut moves = of_workload(key, child, set, store);
+    let mut moves = workload_operations(key, child, set, store);
     let replicas = number(set, "/spec/replicas");
     for (ordinal, pod, object) in leaders(store, key) {
-        let is_over = text(object, "/status/phase") == Some("Failed");
-        if !is_terminating(object) && (is_over || ordinal >= replicas) {
-            moves.push(Move::End(pod.clone()));
+        let is_terminal = str_at(object, "/status/phase") == Some("Failed");
+        if !is_terminating(object) && (is_terminal || ordinal >= replicas) {
+            moves.push(Operation::DeleteLeader(pod.clone()));
         }
     }
-    let name = |ordinal: &i64| below(key, Kind::Pod, &format!("-{ordinal}"));
+    let name = |ordinal: &i64| descendant_key(key, Kind::Pod, &format!("-{ordinal}"));
     let missing = (0..replicas).filter(|ordinal| store.get(&name(ordinal)).is_none());
-    moves.extend(missing.map(Move::Raise));
+    moves.extend(missing.map(Operation::CreateLeader));
     moves
 }
 
-fn of_workload(key: &Key, child: &Value, set: &Value, store: &Store) -> Vec<Move> {
+fn workload_operations(key: &Key, child: &Value, set: &Value, store: &Store) -> Vec<Operation> {
     let mut moves = Vec::new();
     if number(set, "/status/observedGeneration") != number(set, "/metadata/generation") {
-        moves.push(Move::Observe);
+        moves.push(Operation::Observe);
     }
     if number(set, "/spec/replicas") != number(child, "/spec/replicas") {
-        moves.push(Move::Scale);
+        moves.push(Operation::Scale);
         return moves;
     }
     let (mut all, mut ready) = (0, 0);
@@ -102,24 +105,24 @@ fn of_workload(key: &Key, child: &Value, set: &Value, store: &Store) -> Vec<Move
     let status = json!({"observedGeneration": number(child, "/metadata/generation"),
         "replicas": all, "readyReplicas": ready, "updatedReplicas": ready});
     if child.get("status") != Some(&status) {
-        moves.push(Move::Report(status));
+        moves.push(Operation::UpdateStatus(status));
     }
     moves
 }
 
 /// Returns a pod's next kubelet event, or as `Err` the write that marks it unschedulable.
-pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, Move> {
+pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, Operation> {
     match kubelet::next(pod) {
         Some(Event::Bind) if !has_room => {
             let is_known = pod.pointer("/status/conditions/0/reason").is_some();
             if is_known {
                 Ok(None)
             } else {
-                Err(Move::Refuse(key.clone()))
+                Err(Operation::MarkUnschedulable(key.clone()))
             }
         }
         // Skipping the state between started and ready saves steps.
-        Some(Event::Start) if text(pod, "/spec/containers/0/image") != Some(kubelet::BROKEN) => {
+        Some(Event::Start) if str_at(pod, "/spec/containers/0/image") != Some(kubelet::BROKEN) => {
             Ok(Some(Event::Ready))
         }
         other => Ok(other),
@@ -127,39 +130,39 @@ pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, 
 }
 
 /// Performs a write. With `bound`, new pods are created on a node.
-pub fn perform(store: &mut Store, key: &Key, step: Move, bound: bool, now: Timestamp) {
-    let set = below(key, Kind::StatefulSet, "");
+pub fn perform(store: &mut Store, key: &Key, step: Operation, bound: bool, now: Timestamp) {
+    let set = descendant_key(key, Kind::StatefulSet, "");
     let Some(child) = store.get(key).cloned() else {
         return;
     };
     // A failed write is recomputed from the new state in a later step.
     let _ = match step {
-        Move::Make => store.create(BY, set, workload(key, &child)),
-        Move::Adopt => {
+        Operation::CreateStatefulSet => store.create(BY, set, workload(key, &child)),
+        Operation::Adopt => {
             let patch = json!({"metadata": {"ownerReferences": [owner(key, &child)]}});
             store.patch(BY, &set, false, &patch)
         }
-        Move::Scale => {
+        Operation::Scale => {
             let patch = json!({"spec": {"replicas": child["spec"]["replicas"]}});
             store.patch(BY, &set, false, &patch)
         }
-        Move::Observe => {
+        Operation::Observe => {
             let seen = store
                 .get(&set)
                 .map(|set| number(set, "/metadata/generation"));
             let patch = json!({"status": {"observedGeneration": seen}});
             store.patch(BY, &set, true, &patch)
         }
-        Move::Report(status) => store.patch(BY, key, true, &json!({"status": status})),
-        Move::Raise(ordinal) => {
+        Operation::UpdateStatus(status) => store.patch(BY, key, true, &json!({"status": status})),
+        Operation::CreateLeader(ordinal) => {
             let Some(workload) = store.get(&set).cloned() else {
                 return;
             };
             let pod = leader(key, &child, &workload, ordinal, bound);
-            let name = below(key, Kind::Pod, &format!("-{ordinal}"));
+            let name = descendant_key(key, Kind::Pod, &format!("-{ordinal}"));
             store.create(BY, name, pod)
         }
-        Move::End(pod) => {
+        Operation::DeleteLeader(pod) => {
             let deletion = Deletion {
                 uid: None,
                 version: None,
@@ -168,7 +171,7 @@ pub fn perform(store: &mut Store, key: &Key, step: Move, bound: bool, now: Times
             };
             store.delete(BY, &pod, &deletion)
         }
-        Move::Refuse(pod) => {
+        Operation::MarkUnschedulable(pod) => {
             let condition = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
                 "lastTransitionTime": now.to_string()});
             let patch = json!({"status": {"phase": "Pending", "conditions": [condition]}});
@@ -211,7 +214,7 @@ fn leader(key: &Key, child: &Value, workload: &Value, ordinal: i64, bound: bool)
 }
 
 /// Returns whether an object descends from a DisaggregatedSet.
-pub fn is_below(object: &Value) -> bool {
+pub fn is_descendant(object: &Value) -> bool {
     !label(object, lws_api::names::ds_label::NAME).is_empty()
         || owners(object).any(|owner| owner["kind"] == "LeaderWorkerSet")
 }

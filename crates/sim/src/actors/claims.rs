@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 
 use super::stateful_set::{Write, owner};
 use super::{controller, owners, uid};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The claims of one pod.
 pub(super) struct Claims<'a> {
     pub(super) key: &'a Key,
     pub(super) set: &'a Value,
     pub(super) pod: &'a str,
-    pub(super) is_wanted: bool,
+    pub(super) is_desired: bool,
 }
 
 impl Claims<'_> {
@@ -30,8 +30,8 @@ impl Claims<'_> {
     }
 
     /// Returns a patch for the next claim whose owners do not match the retention policy.
-    pub(super) fn to_own(&self, store: &Store, pod: &Value) -> Option<Write> {
-        let wanted = self.owners(Some(pod));
+    pub(super) fn update_owners(&self, store: &Store, pod: &Value) -> Option<Write> {
+        let desired = self.owners(Some(pod));
         let mut names = self.templates().map(|template| self.name(template));
         let (name, claim) = names.find_map(|name| {
             let claim = store.get(&name)?;
@@ -42,10 +42,10 @@ impl Claims<'_> {
                 return None;
             }
             let has: Vec<&Value> = owners(claim).map(|owner| &owner["uid"]).collect();
-            let is_right = has == wanted.iter().map(|o| &o["uid"]).collect::<Vec<_>>();
+            let is_right = has == desired.iter().map(|o| &o["uid"]).collect::<Vec<_>>();
             (!is_right && !is_terminating(claim)).then_some((name, claim))
         })?;
-        let patch = json!({"metadata": {"uid": uid(claim), "ownerReferences": wanted}});
+        let patch = json!({"metadata": {"uid": uid(claim), "ownerReferences": desired}});
         Some(Write::Patch(name, patch))
     }
 
@@ -55,7 +55,7 @@ impl Claims<'_> {
     }
 
     fn name(&self, template: &Value) -> Key {
-        let of = text(template, "/metadata/name").unwrap_or_default();
+        let of = str_at(template, "/metadata/name").unwrap_or_default();
         let name = format!("{of}-{}", self.pod);
         Key::new(Kind::PersistentVolumeClaim, &self.key.namespace, &name)
     }
@@ -68,7 +68,7 @@ impl Claims<'_> {
     /// StatefulSet for `whenDeleted: Delete`.
     fn owners(&self, pod: Option<&Value>) -> Vec<Value> {
         match pod {
-            Some(pod) if !self.is_wanted && self.deletes("whenScaled") => {
+            Some(pod) if !self.is_desired && self.deletes("whenScaled") => {
                 vec![
                     json!({"apiVersion": "v1", "kind": "Pod", "name": self.pod, "uid": uid(pod), "controller": true, "blockOwnerDeletion": true}),
                 ]

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{annotation, controller, label, number, owners, uid};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The label that identifies the template of a ReplicaSet and its pods.
 pub const HASH: &str = "pod-template-hash";
 const REVISION: &str = "deployment.kubernetes.io/revision";
 const DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
-const MOST: &str = "deployment.kubernetes.io/max-replicas";
+const MAX_REPLICAS: &str = "deployment.kubernetes.io/max-replicas";
 
 /// A write by the Deployment or ReplicaSet controller.
 #[derive(Clone, Debug)]
@@ -41,15 +41,15 @@ struct Sync<'a> {
 /// Returns the next write for a Deployment.
 pub fn next(store: &Store, key: &Key) -> Option<Write> {
     let deployment = store.get(key)?;
-    let is_its = |set: &Value| match controller(set) {
+    let is_owned = |set: &Value| match controller(set) {
         Some(owner) => owner["uid"] == uid(deployment),
         None => selects(deployment, set) && !is_terminating(set),
     };
     let mut sets: Vec<_> = store
         .list(Kind::ReplicaSet)
-        .filter(|(set, object)| set.namespace == key.namespace && is_its(object))
+        .filter(|(set, object)| set.namespace == key.namespace && is_owned(object))
         .collect();
-    sets.sort_by_key(|(key, set)| (text(set, "/metadata/creationTimestamp"), *key));
+    sets.sort_by_key(|(key, set)| (str_at(set, "/metadata/creationTimestamp"), *key));
     let sync = Sync {
         key,
         deployment,
@@ -72,8 +72,8 @@ pub fn next(store: &Store, key: &Key) -> Option<Write> {
 /// Returns whether a workload's selector matches an object.
 pub(super) fn selects(set: &Value, object: &Value) -> bool {
     let selector = set["spec"]["selector"]["matchLabels"].as_object();
-    selector.is_some_and(|wanted| {
-        wanted
+    selector.is_some_and(|desired| {
+        desired
             .iter()
             .all(|(name, value)| label(object, name) == value)
     })
@@ -114,14 +114,14 @@ pub fn resolve(value: &Value, all: i64, up: bool) -> i64 {
 }
 
 impl Sync<'_> {
-    fn wanted(&self) -> i64 {
+    fn desired_replicas(&self) -> i64 {
         replicas(self.deployment)
     }
 
     /// Returns `maxUnavailable` and `maxSurge`. If both resolve to 0, `maxUnavailable` is 1.
     fn budget(&self) -> (i64, i64) {
         let rolling = &self.deployment["spec"]["strategy"]["rollingUpdate"];
-        let all = self.wanted();
+        let all = self.desired_replicas();
         let surge = resolve(&rolling["maxSurge"], all, true);
         match resolve(&rolling["maxUnavailable"], all, false) {
             0 if surge == 0 => (1.min(all), 0),
@@ -129,8 +129,8 @@ impl Sync<'_> {
         }
     }
 
-    fn most(&self) -> i64 {
-        self.wanted() + self.budget().1
+    fn max_replicas(&self) -> i64 {
+        self.desired_replicas() + self.budget().1
     }
 
     fn is_paused(&self) -> bool {
@@ -173,7 +173,7 @@ impl Sync<'_> {
 
     /// Returns whether `spec.replicas` changed since an active ReplicaSet was last sized.
     fn is_scaled(&self) -> bool {
-        let wanted = self.wanted().to_string();
+        let wanted = self.desired_replicas().to_string();
         let desired = |set: &Value| annotation(set, DESIRED).to_owned();
         self.active()
             .map(|(_, set)| desired(set))
@@ -181,11 +181,11 @@ impl Sync<'_> {
     }
 
     fn resize(&self, key: &Key, set: &Value, size: i64) -> Option<Write> {
-        let told = json!({DESIRED: self.wanted().to_string(), MOST: self.most().to_string()});
-        let is_told =
-            annotation(set, DESIRED) == told[DESIRED] && annotation(set, MOST) == told[MOST];
-        let patch = json!({"metadata": {"uid": uid(set), "annotations": told}, "spec": {"replicas": size.max(0)}});
-        (replicas(set) != size.max(0) || !is_told).then(|| Write::Patch(key.clone(), patch))
+        let reported = json!({DESIRED: self.desired_replicas().to_string(), MAX_REPLICAS: self.max_replicas().to_string()});
+        let is_reported = annotation(set, DESIRED) == reported[DESIRED]
+            && annotation(set, MAX_REPLICAS) == reported[MAX_REPLICAS];
+        let patch = json!({"metadata": {"uid": uid(set), "annotations": reported}, "spec": {"replicas": size.max(0)}});
+        (replicas(set) != size.max(0) || !is_reported).then(|| Write::Patch(key.clone(), patch))
     }
 
     /// Scales the ReplicaSets proportionally, unless only one is active or the new one is
@@ -195,22 +195,26 @@ impl Sync<'_> {
         if active.len() <= 1 {
             let latest = self.newest().or_else(|| self.sets.last().copied());
             let (key, set) = active.first().copied().or(latest)?;
-            return self.resize(key, set, self.wanted());
+            return self.resize(key, set, self.desired_replicas());
         }
         let is_full = |set: &Value| {
-            let wanted = self.wanted();
-            replicas(set) == wanted
-                && annotation(set, DESIRED) == wanted.to_string()
-                && available(set) == wanted
+            let desired = self.desired_replicas();
+            replicas(set) == desired
+                && annotation(set, DESIRED) == desired.to_string()
+                && available(set) == desired
         };
         if self.newest().is_some_and(|(_, set)| is_full(set)) {
             let mut old = self.old().filter(|(_, set)| replicas(set) > 0);
             return old.find_map(|(key, set)| self.resize(key, set, 0));
         }
-        let allowed = if self.wanted() > 0 { self.most() } else { 0 };
+        let allowed = if self.desired_replicas() > 0 {
+            self.max_replicas()
+        } else {
+            0
+        };
         let add = allowed - active.iter().map(|(_, set)| replicas(set)).sum::<i64>();
         // The largest comes first. Ties favor the newer ReplicaSet in a scale-up.
-        active.sort_by_key(|(key, set)| (text(set, "/metadata/creationTimestamp"), *key));
+        active.sort_by_key(|(key, set)| (str_at(set, "/metadata/creationTimestamp"), *key));
         if add > 0 {
             active.reverse();
         }
@@ -233,15 +237,15 @@ impl Sync<'_> {
         if add == 0 || add == added {
             return 0;
         }
-        let before = annotation(set, MOST).parse();
+        let before = annotation(set, MAX_REPLICAS).parse();
         let before: i64 = before.unwrap_or(number(self.deployment, "/status/replicas"));
-        let share = if self.wanted() == 0 {
+        let share = if self.desired_replicas() == 0 {
             -replicas(set)
         } else if before == 0 {
             0
         } else {
             // Round to the nearest integer.
-            let size = (2 * replicas(set) * self.most() + before) / (2 * before);
+            let size = (2 * replicas(set) * self.max_replicas() + before) / (2 * before);
             size - replicas(set)
         };
         if add > 0 {
@@ -263,21 +267,25 @@ impl Sync<'_> {
     /// Gives the new ReplicaSet the highest revision number and copies it to the Deployment.
     fn number(&self, key: &Key, new: &Value) -> Option<Write> {
         let newest = self.old().map(|(_, set)| revision(set)).max().unwrap_or(0);
-        let told = |key: &Key, object: &Value, number: i64| {
+        let reported = |key: &Key, object: &Value, number: i64| {
             let patch = json!({"metadata": {"uid": uid(object), "annotations": {REVISION: number.to_string()}}});
             Write::Patch(key.clone(), patch)
         };
         if revision(new) <= newest {
-            return Some(told(key, new, newest + 1));
+            return Some(reported(key, new, newest + 1));
         }
-        let is_told = revision(self.deployment) == revision(new);
-        (!is_told).then(|| told(self.key, self.deployment, revision(new)))
+        let is_reported = revision(self.deployment) == revision(new);
+        (!is_reported).then(|| reported(self.key, self.deployment, revision(new)))
     }
 
     fn new_size(&self, now: i64) -> i64 {
         let all: i64 = self.sets.iter().map(|(_, set)| replicas(set)).sum();
-        let more = (self.most() - all).min(self.wanted() - now);
-        if all >= self.most() { now } else { now + more }
+        let more = (self.max_replicas() - all).min(self.desired_replicas() - now);
+        if all >= self.max_replicas() {
+            now
+        } else {
+            now + more
+        }
     }
 
     fn create(&self, store: &Store) -> Write {
@@ -289,7 +297,7 @@ impl Sync<'_> {
         let name = format!("{}-{hash}", self.key.name);
         let key = Key::new(Kind::ReplicaSet, &self.key.namespace, &name);
         if store.get(&key).is_some() {
-            return Write::Status(self.key.clone(), json!({"status": self.told(1)}));
+            return Write::Status(self.key.clone(), json!({"status": self.compute_status(1)}));
         }
         let newest = self.old().map(|(_, set)| revision(set)).max().unwrap_or(0);
         let mut template = template.clone();
@@ -297,7 +305,7 @@ impl Sync<'_> {
         let mut selector = self.deployment["spec"]["selector"].clone();
         selector["matchLabels"][HASH] = json!(hash);
         let metadata = json!({"labels": template["metadata"]["labels"],
-            "annotations": {DESIRED: self.wanted().to_string(), MOST: self.most().to_string(), REVISION: (newest + 1).to_string()},
+            "annotations": {DESIRED: self.desired_replicas().to_string(), MAX_REPLICAS: self.max_replicas().to_string(), REVISION: (newest + 1).to_string()},
             "ownerReferences": [owner("Deployment", self.key, self.deployment)]});
         let spec =
             json!({"replicas": self.new_size(0), "selector": selector, "template": template});
@@ -305,9 +313,9 @@ impl Sync<'_> {
     }
 
     fn grow(&self, key: &Key, new: &Value) -> Option<Write> {
-        let (has, wanted) = (replicas(new), self.wanted());
-        let size = if has > wanted {
-            wanted
+        let (has, desired) = (replicas(new), self.desired_replicas());
+        let size = if has > desired {
+            desired
         } else {
             self.new_size(has)
         };
@@ -317,8 +325,8 @@ impl Sync<'_> {
     /// Scales old ReplicaSets down within `maxUnavailable`, unavailable pods first.
     fn shrink(&self, new: &Value) -> Option<Write> {
         let sum = |of: fn(&Value) -> i64| self.sets.iter().map(|(_, set)| of(set)).sum::<i64>();
-        let least = self.wanted() - self.budget().0;
-        let spare = sum(replicas) - least - (replicas(new) - available(new));
+        let min = self.desired_replicas() - self.budget().0;
+        let spare = sum(replicas) - min - (replicas(new) - available(new));
         if spare <= 0 {
             return None;
         }
@@ -327,7 +335,7 @@ impl Sync<'_> {
         if let Some((key, set)) = old.find(|(_, set)| broken(set) > 0) {
             return self.resize(key, set, replicas(set) - broken(set).min(spare));
         }
-        let spare = spare.min(sum(available) - least);
+        let spare = spare.min(sum(available) - min);
         let mut old = self.old();
         let (key, set) = old.find(|(_, set)| replicas(set) > 0)?;
         (spare > 0)
@@ -339,7 +347,9 @@ impl Sync<'_> {
         let status = &self.deployment["status"];
         let of = |name: &str| status[name].as_i64().unwrap_or(0);
         let counts = ["updatedReplicas", "replicas", "availableReplicas"];
-        counts.into_iter().all(|name| of(name) == self.wanted())
+        counts
+            .into_iter()
+            .all(|name| of(name) == self.desired_replicas())
             && of("observedGeneration") >= number(self.deployment, "/metadata/generation")
     }
 
@@ -365,7 +375,7 @@ impl Sync<'_> {
     }
 
     /// Computes the status, adding `collisions` to `collisionCount`.
-    fn told(&self, collisions: i64) -> Value {
+    fn compute_status(&self, collisions: i64) -> Value {
         let sum = |name: &str| {
             let of = |set: &Value| set["status"][name].as_i64().unwrap_or(0);
             self.sets.iter().map(|(_, set)| of(set)).sum::<i64>()
@@ -387,7 +397,7 @@ impl Sync<'_> {
     }
 
     fn status(&self) -> Option<Write> {
-        let status = self.told(0);
+        let status = self.compute_status(0);
         (self.deployment.get("status") != Some(&status))
             .then(|| Write::Status(self.key.clone(), json!({"status": status})))
     }

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use crate::actors::kubelet::BROKEN;
 use crate::actors::user;
 use crate::actors::{annotation, number, uid};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
-use crate::random::Random;
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
+use crate::random::Rng;
 
 /// The name of the DisaggregatedSet that scenarios use.
 pub const NAME: &str = "demo";
@@ -77,7 +77,7 @@ pub struct DsSpec {
 
 impl DsSpec {
     /// Creates a spec with one slice and the `Deferred` policy.
-    pub fn of(roles: impl Into<Vec<Role>>) -> Self {
+    pub fn new(roles: impl Into<Vec<Role>>) -> Self {
         Self {
             roles: roles.into(),
             slices: 1,
@@ -88,7 +88,7 @@ impl DsSpec {
     /// Returns a set whose roles `a`, `b` and `c` have these sizes and share one budget.
     pub fn uniform(sizes: &[i64], budget: (i64, i64)) -> Self {
         let roles = ["a", "b", "c"].into_iter().zip(sizes);
-        Self::of(Vec::from_iter(
+        Self::new(Vec::from_iter(
             roles.map(|(name, size)| Role::new(name, *size, budget)),
         ))
     }
@@ -134,12 +134,12 @@ pub enum DsEdit {
 
 impl DsEdit {
     /// Draws a random edit.
-    pub fn random(random: &mut Random) -> Self {
-        let role = random.below(3);
-        let image = random.pick(&["v1", "v2", "v3"]).copied().unwrap_or("v1");
-        let name = random.pick(&["c", "e"]).copied().unwrap_or("c");
-        let groups = i64::try_from(random.below(4)).unwrap_or(0);
-        match random.below(20) {
+    pub fn random(rng: &mut Rng) -> Self {
+        let role = rng.below(3);
+        let image = rng.pick(&["v1", "v2", "v3"]).copied().unwrap_or("v1");
+        let name = rng.pick(&["c", "e"]).copied().unwrap_or("c");
+        let groups = i64::try_from(rng.below(4)).unwrap_or(0);
+        match rng.below(20) {
             0..=4 => Self::Image(role, image),
             5 => Self::Images(image),
             6 => Self::Image(role, BROKEN),
@@ -152,10 +152,10 @@ impl DsEdit {
             14 => Self::External(role, groups % 2 == 0),
             15..=17 => Self::Scale(role, groups),
             18 => {
-                let (surge, unavailable) = budget(random);
+                let (surge, unavailable) = budget(rng);
                 Self::Budget(role, surge, unavailable)
             }
-            _ => Self::Policy(policy(random)),
+            _ => Self::Policy(policy(rng)),
         }
     }
 
@@ -208,8 +208,8 @@ fn spec(members: &Value) -> Option<(Key, Value)> {
 }
 
 /// Draws `maxSurge` and `maxUnavailable`.
-pub fn budget(random: &mut Random) -> (Value, Value) {
-    match random.below(8) {
+pub fn budget(rng: &mut Rng) -> (Value, Value) {
+    match rng.below(8) {
         0..=2 => (json!(0), json!(1)),
         3..=4 => (json!(1), json!(0)),
         5 => (json!(1), json!(1)),
@@ -219,8 +219,8 @@ pub fn budget(random: &mut Random) -> (Value, Value) {
 }
 
 /// Draws a value of `scaleDownDuringRollout`.
-pub fn policy(random: &mut Random) -> &'static str {
-    if random.chance(700) {
+pub fn policy(rng: &mut Rng) -> &'static str {
+    if rng.chance(700) {
         "Deferred"
     } else {
         "Immediate"
@@ -256,7 +256,7 @@ fn set_mode(role: &mut Value, is_external: bool) {
 /// Mirrors the CRD's validation: names are unique, and either all static roles are empty or none
 /// is.
 fn is_accepted(roles: &[Value]) -> bool {
-    let mut names: Vec<_> = roles.iter().map(|role| text(role, "/name")).collect();
+    let mut names: Vec<_> = roles.iter().map(|role| str_at(role, "/name")).collect();
     names.sort_unstable();
     let all = names.len();
     names.dedup();
@@ -274,16 +274,16 @@ fn is_accepted(roles: &[Value]) -> bool {
 ///
 /// Children with sub-roles are skipped, because the controller stops planning for a child whose
 /// sub-role counts do not add up to its replicas.
-pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
+pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
     let children = store.list(Kind::LeaderWorkerSet);
     let is_divided = |child: &Value| !annotation(child, ds_annotation::SUBROLE_REPLICAS).is_empty();
     let whole: Vec<_> = children.filter(|(_, child)| !is_divided(child)).collect();
-    let (key, child) = random.pick(&whole)?;
-    let patch = if random.chance(300) {
+    let (key, child) = rng.pick(&whole)?;
+    let patch = if rng.chance(300) {
         let name = ds_annotation::INITIAL_REPLICAS;
         json!({"metadata": {"uid": uid(child), "annotations": {name: null}}})
     } else {
-        json!({"metadata": {"uid": uid(child)}, "spec": {"replicas": random.below(4)}})
+        json!({"metadata": {"uid": uid(child)}, "spec": {"replicas": rng.below(4)}})
     };
     Some(((*key).clone(), patch))
 }

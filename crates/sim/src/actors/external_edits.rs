@@ -3,13 +3,13 @@
 use lws_api::names::label as labels;
 use serde_json::{Value, json};
 
-use crate::actors::scheduler::least;
+use crate::actors::scheduler::min_count;
 use crate::actors::{label, number, owners};
 use crate::apiserver::{Key, Kind, Store};
-use crate::random::Random;
+use crate::random::Rng;
 
 /// Draws a third-party patch of a Workload or PodGroup.
-pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
+pub fn tamper(store: &Store, rng: &mut Rng) -> Option<(Key, Value)> {
     let of_sets = |kind| {
         let all = store.list(kind);
         all.filter(|(_, object)| !label(object, labels::NAME).is_empty())
@@ -17,9 +17,9 @@ pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
     let all: Vec<_> = of_sets(Kind::PodGroup)
         .chain(of_sets(Kind::Workload))
         .collect();
-    let (key, object) = random.pick(&all).copied()?;
-    let count = 1 + i64::try_from(random.below(4)).unwrap_or(0);
-    let patch = match (key.kind, random.below(4)) {
+    let (key, object) = rng.pick(&all).copied()?;
+    let count = 1 + i64::try_from(rng.below(4)).unwrap_or(0);
+    let patch = match (key.kind, rng.below(4)) {
         (Kind::Workload, 0) => json!({"metadata": {"labels": {labels::NAME: "other"}}}),
         (Kind::Workload, _) => {
             let mut templates = object["spec"]["podGroupTemplates"].clone();
@@ -33,7 +33,7 @@ pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
         }
         (_, 2) => json!({"metadata": {"labels": {labels::GROUP_INDEX: "7"}}}),
         (_, _) => {
-            least(object)?;
+            min_count(object)?;
             json!({"spec": {"schedulingPolicy": {"gang": {"minCount": count}}}})
         }
     };
@@ -41,13 +41,13 @@ pub fn tamper(store: &Store, random: &mut Random) -> Option<(Key, Value)> {
 }
 
 /// Draws an edit of `spec.scheduling` or the group size. Admission rejects most of them.
-pub fn edit(lws: &Value, random: &mut Random) -> Value {
-    let size = 2 + i64::try_from(random.below(2)).unwrap_or(0);
+pub fn edit(lws: &Value, rng: &mut Rng) -> Value {
+    let size = 2 + i64::try_from(rng.below(2)).unwrap_or(0);
     let is_counted = number(
         lws,
         "/spec/scheduling/replica/worker/schedulingPolicy/gang/minCount",
     ) > 0;
-    match random.below(4) {
+    match rng.below(4) {
         0 => json!({"scheduling": null}),
         1 => json!({"scheduling": {"schedulingPolicy": {"basic": {}}}}),
         2 => json!({"scheduling": {"replica": {"schedulingPolicy": {"gang": {}}}}}),

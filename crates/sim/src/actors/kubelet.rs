@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{annotation, is_ready, label, restarts};
-use crate::apiserver::{is_terminating, text};
+use crate::apiserver::{is_terminating, str_at};
 
 /// Image whose container never becomes ready.
 pub const BROKEN: &str = "broken";
@@ -11,7 +11,7 @@ pub const BROKEN: &str = "broken";
 pub const MANUAL: &str = "e2e.lws/manual-status";
 
 /// Label of a pod that does not become ready.
-pub const HELD: &str = "held-unready";
+pub const UNREADY_LABEL: &str = "held-unready";
 
 const READY: &str = "Ready";
 /// The condition for container readiness, which ignores readiness gates.
@@ -27,23 +27,23 @@ pub enum Event {
     /// The containers become ready, and so does the pod if its readiness gates are True.
     Ready,
     /// The Ready condition catches up with the readiness gates.
-    Gates,
+    SyncReadinessGates,
     /// The containers exit.
-    End,
+    Exit,
     /// A container is restarted in place.
     Restart,
     /// The pod becomes unready temporarily.
     Flap,
     /// The pod is evicted.
-    Fail,
+    Evict,
 }
 
 /// Returns the next event in the absence of failures.
 pub fn next(pod: &Value) -> Option<Event> {
     if is_terminating(pod) {
-        return (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then_some(Event::End);
+        return (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then_some(Event::Exit);
     }
-    match text(pod, "/status/phase") {
+    match str_at(pod, "/status/phase") {
         Some("Failed" | "Succeeded") => None,
         _ if pod["spec"].get("nodeName").is_none() => {
             let is_gated = pod["spec"]["schedulingGates"]
@@ -52,12 +52,12 @@ pub fn next(pod: &Value) -> Option<Event> {
             (!is_gated).then_some(Event::Bind)
         }
         _ if !annotation(pod, MANUAL).is_empty() => None,
-        Some("Running") if holds(pod, CONTAINERS) => {
-            (is_ready(pod) != are_gates_open(pod)).then_some(Event::Gates)
+        Some("Running") if is_condition_true(pod, CONTAINERS) => {
+            (is_ready(pod) != are_gates_open(pod)).then_some(Event::SyncReadinessGates)
         }
         Some("Running") => {
-            let image = text(pod, "/spec/containers/0/image");
-            (image != Some(BROKEN) && label(pod, HELD).is_empty()).then_some(Event::Ready)
+            let image = str_at(pod, "/spec/containers/0/image");
+            (image != Some(BROKEN) && label(pod, UNREADY_LABEL).is_empty()).then_some(Event::Ready)
         }
         _ => Some(Event::Start),
     }
@@ -69,7 +69,7 @@ fn conditions(pod: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Returns whether a condition is True.
-pub fn holds(pod: &Value, kind: &str) -> bool {
+pub fn is_condition_true(pod: &Value, kind: &str) -> bool {
     conditions(pod).any(|c| c["type"] == kind && c["status"] == "True")
 }
 
@@ -79,7 +79,8 @@ fn gates(pod: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn are_gates_open(pod: &Value) -> bool {
-    gates(pod).all(|gate| holds(pod, gate["conditionType"].as_str().unwrap_or_default()))
+    gates(pod)
+        .all(|gate| is_condition_true(pod, gate["conditionType"].as_str().unwrap_or_default()))
 }
 
 /// Returns the kubelet's conditions followed by the existing readiness gate conditions.
@@ -87,21 +88,21 @@ fn with_conditions(pod: &Value, own: &[(&str, bool)]) -> Vec<Value> {
     let waits_for = |kind: &Value| gates(pod).any(|gate| gate["conditionType"] == *kind);
     let others = conditions(pod).filter(|c| waits_for(&c["type"])).cloned();
     let own = own.iter().map(|(kind, holds)| {
-        let word = if *holds { "True" } else { "False" };
-        json!({"type": kind, "status": word})
+        let formatted = if *holds { "True" } else { "False" };
+        json!({"type": kind, "status": formatted})
     });
     own.chain(others).collect()
 }
 
 /// Returns the failures that are possible in the pod's current state.
 pub fn failures(pod: &Value) -> &'static [Event] {
-    if is_terminating(pod) || text(pod, "/status/phase") != Some("Running") {
+    if is_terminating(pod) || str_at(pod, "/status/phase") != Some("Running") {
         return &[];
     }
     if is_ready(pod) {
-        &[Event::Restart, Event::Flap, Event::Fail]
+        &[Event::Restart, Event::Flap, Event::Evict]
     } else {
-        &[Event::Restart, Event::Fail]
+        &[Event::Restart, Event::Evict]
     }
 }
 
@@ -124,13 +125,13 @@ pub fn patch(pod: &Value, event: Event, node: &str) -> Option<(bool, Value)> {
     match event {
         Event::Bind => Some((false, json!({"spec": {"nodeName": node}}))),
         Event::Start => running(0, false),
-        Event::Ready | Event::Gates => running(restarts(pod), true),
+        Event::Ready | Event::SyncReadinessGates => running(restarts(pod), true),
         Event::Restart => running(restarts(pod) + 1, false),
         Event::Flap => running(restarts(pod), false),
-        Event::Fail => Some((
+        Event::Evict => Some((
             true,
             json!({"status": {"phase": "Failed", "reason": "Evicted", "conditions": with_conditions(pod, &[])}}),
         )),
-        Event::End => None,
+        Event::Exit => None,
     }
 }

@@ -21,13 +21,13 @@ pub enum Write {
 /// Returns every write that could come next.
 pub fn next(store: &Store) -> Vec<Write> {
     let namespaces = store.list(Kind::Namespace);
-    let ending = namespaces.filter(|(_, namespace)| is_terminating(namespace));
-    ending
-        .flat_map(|(key, namespace)| of_namespace(store, key, namespace))
+    let terminating = namespaces.filter(|(_, namespace)| is_terminating(namespace));
+    terminating
+        .flat_map(|(key, namespace)| namespace_writes(store, key, namespace))
         .collect()
 }
 
-fn of_namespace(store: &Store, key: &Key, namespace: &Value) -> Vec<Write> {
+fn namespace_writes(store: &Store, key: &Key, namespace: &Value) -> Vec<Write> {
     let inside = || store.all().filter(|(inner, _)| inner.namespace == key.name);
     if inside().next().is_some() {
         let has_pods = inside().any(|(inner, _)| inner.kind == Kind::Pod);
@@ -69,8 +69,8 @@ mod tests {
             grace: None,
         };
         store.delete("user", &namespace, &deletion).unwrap();
-        let refused = store.create("user", service("b"), json!({}));
-        assert_eq!(refused.unwrap_err().class, ErrorKind::NamespaceTerminating);
+        let rejected = store.create("user", service("b"), json!({}));
+        assert_eq!(rejected.unwrap_err().kind, ErrorKind::NamespaceTerminating);
         assert!(matches!(&next(&store)[..], [Write::Delete(key, _)] if *key == service("a")));
         store.delete("user", &service("a"), &deletion).unwrap();
         let [Write::Release(key, patch)] = &next(&store)[..] else {

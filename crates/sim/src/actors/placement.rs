@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::label;
-use super::scheduler::{is_live, node_of};
+use super::scheduler::{is_live, node_name};
 use crate::apiserver::{Key, Kind, Store};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -20,7 +20,7 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
     let others = || {
         let pods = store.list(Kind::Pod);
         pods.filter(move |(other, pod)| *other != key && is_live(pod))
-            .filter_map(|(_, pod)| Some((&**pod, node_of(pod)?)))
+            .filter_map(|(_, pod)| Some((&**pod, node_name(pod)?)))
     };
     let is_here = |term: &Value, place: &str| {
         let topology = term["topologyKey"].as_str().unwrap_or_default();
@@ -28,14 +28,14 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
         !here.is_empty() && here == domain(place, topology)
     };
     let selector = pod["spec"]["nodeSelector"].as_object();
-    let mut wanted = selector.into_iter().flatten();
-    wanted.all(|(name, value)| domain(node, name) == *value)
+    let mut desired = selector.into_iter().flatten();
+    desired.all(|(name, value)| domain(node, name) == *value)
         && terms(pod, "podAffinity").all(|term| {
             let found = others().filter(|(other, _)| selects(term, other));
-            let places: Vec<&str> = found.map(|(_, place)| place).collect();
+            let placements: Vec<&str> = found.map(|(_, place)| place).collect();
             // The first pod that matches its own affinity term can be placed anywhere.
-            let is_first = places.is_empty() && selects(term, pod);
-            is_first || places.iter().any(|place| is_here(term, place))
+            let is_first = placements.is_empty() && selects(term, pod);
+            is_first || placements.iter().any(|place| is_here(term, place))
         })
         && terms(pod, "podAntiAffinity")
             .all(|term| !others().any(|(other, at)| selects(term, other) && is_here(term, at)))
@@ -98,7 +98,7 @@ mod tests {
         key
     }
 
-    fn places(store: &Store, key: &Key) -> Vec<&'static str> {
+    fn pod_capacity(store: &Store, key: &Key) -> Vec<&'static str> {
         let nodes = ["n0", "n1", "n2"].into_iter();
         nodes.filter(|node| fits(store, key, node)).collect()
     }
@@ -107,9 +107,9 @@ mod tests {
     fn affinity_gives_each_group_its_own_rack() {
         let mut store = cluster();
         let own = pod(&mut store, "a1", "a", json!({}));
-        assert_eq!(places(&store, &own), ["n0", "n1"]);
+        assert_eq!(pod_capacity(&store, &own), ["n0", "n1"]);
         let other = pod(&mut store, "b0", "b", json!({}));
-        assert_eq!(places(&store, &other), ["n2"]);
+        assert_eq!(pod_capacity(&store, &other), ["n2"]);
     }
 
     #[test]
@@ -118,10 +118,10 @@ mod tests {
         let key = Key::new(Kind::Pod, "default", "plain");
         let body = json!({"metadata": {"labels": {"group": "c"}}, "spec": {"nodeSelector": {"rack": "r0"}}});
         store.create("user", key.clone(), body).unwrap();
-        assert_eq!(places(&store, &key), Vec::<&str>::new());
+        assert_eq!(pod_capacity(&store, &key), Vec::<&str>::new());
         let free = Key::new(Kind::Pod, "default", "free");
         let body = json!({"spec": {"nodeSelector": {"rack": "r0"}}});
         store.create("user", free.clone(), body).unwrap();
-        assert_eq!(places(&store, &free), ["n0", "n1"]);
+        assert_eq!(pod_capacity(&store, &free), ["n0", "n1"]);
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::deployment::{Write, own, owner, selects};
 use super::{annotation, controller, is_ready, number, owners, restarts, uid};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The annotation that ranks pods for a scale-down.
 pub(super) const COST: &str = "controller.kubernetes.io/pod-deletion-cost";
@@ -24,12 +24,12 @@ pub fn next(store: &Store, key: &Key) -> Vec<Write> {
     let Some(set) = store.get(key) else {
         return Vec::new();
     };
-    let is_its = |pod: &Value| match controller(pod) {
+    let is_owned = |pod: &Value| match controller(pod) {
         Some(owner) => owner["uid"] == uid(set),
         None => selects(set, pod) && !is_terminating(set),
     };
     let pods = store.list(Kind::Pod).filter(|(pod, object)| {
-        pod.namespace == key.namespace && is_active(object) && is_its(object)
+        pod.namespace == key.namespace && is_active(object) && is_owned(object)
     });
     let sync = Sync {
         key,
@@ -50,7 +50,7 @@ pub fn next(store: &Store, key: &Key) -> Vec<Write> {
 }
 
 fn is_active(pod: &Value) -> bool {
-    !is_terminating(pod) && !matches!(text(pod, "/status/phase"), Some("Failed" | "Succeeded"))
+    !is_terminating(pod) && !matches!(str_at(pod, "/status/phase"), Some("Failed" | "Succeeded"))
 }
 
 impl Sync<'_> {
@@ -69,19 +69,19 @@ impl Sync<'_> {
     }
 
     fn scale(&self, store: &Store) -> Option<Write> {
-        let wanted = usize::try_from(number(self.set, "/spec/replicas")).unwrap_or(0);
-        if self.pods.len() < wanted {
+        let desired = usize::try_from(number(self.set, "/spec/replicas")).unwrap_or(0);
+        if self.pods.len() < desired {
             return Some(self.create());
         }
-        if self.pods.len() == wanted {
+        if self.pods.len() == desired {
             return None;
         }
         let siblings = self.siblings(store);
         let rank = |pod: &Value| {
-            let node = |pod: &Value| text(pod, "/spec/nodeName").map(str::to_owned);
+            let node = |pod: &Value| str_at(pod, "/spec/nodeName").map(str::to_owned);
             let own = node(pod);
             let doubled = siblings.iter().filter(|other| node(other) == own).count();
-            let phase = match text(pod, "/status/phase") {
+            let phase = match str_at(pod, "/status/phase") {
                 Some("Running") => 2,
                 Some("Unknown") => 1,
                 _ => 0,
@@ -94,7 +94,7 @@ impl Sync<'_> {
                 cost,
                 Reverse(doubled),
                 Reverse(restarts(pod)),
-                Reverse(text(pod, "/metadata/creationTimestamp").map(str::to_owned)),
+                Reverse(str_at(pod, "/metadata/creationTimestamp").map(str::to_owned)),
             )
         };
         let (key, pod) = self.pods.iter().min_by_key(|(_, pod)| rank(pod))?;

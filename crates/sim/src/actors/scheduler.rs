@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{label, number, uid};
 use crate::apiserver::gang::PROTECTION;
-use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, part, text};
+use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, str_at, value_at};
 
 const SCHEDULED: &str = "PodGroupInitiallyScheduled";
 
@@ -20,13 +20,13 @@ pub struct Assumed(BTreeMap<String, String>);
 
 /// A step of the scheduler.
 #[derive(Clone, Debug)]
-pub enum Move {
+pub enum Operation {
     /// Reserves nodes. Holds the PodGroup's UID, if any, and each pod's UID and node.
-    Place(Option<String>, Vec<(String, String)>),
+    Reserve(Option<String>, Vec<(String, String)>),
     /// Binds a pod to its reserved node.
     Bind(Key, String),
     /// Updates the status of a PodGroup.
-    Tell(Key, Value),
+    UpdateStatus(Key, Value),
 }
 
 /// A node and its free capacity, in pods.
@@ -38,26 +38,26 @@ struct Node<'a> {
 
 /// Returns whether a pod is in a non-terminal phase and therefore needs capacity.
 pub fn is_live(pod: &Value) -> bool {
-    !matches!(text(pod, "/status/phase"), Some("Failed" | "Succeeded"))
+    !matches!(str_at(pod, "/status/phase"), Some("Failed" | "Succeeded"))
 }
 
 /// Returns the node that a pod is bound to.
-pub fn node_of(pod: &Value) -> Option<&str> {
-    text(pod, "/spec/nodeName")
+pub fn node_name(pod: &Value) -> Option<&str> {
+    str_at(pod, "/spec/nodeName")
 }
 
 /// Returns the name of a pod's PodGroup.
-pub fn group_of(pod: &Value) -> Option<&str> {
-    text(pod, "/spec/schedulingGroup/podGroupName")
+pub fn pod_group_name(pod: &Value) -> Option<&str> {
+    str_at(pod, "/spec/schedulingGroup/podGroupName")
 }
 
 /// Returns a PodGroup's `minCount`, or `None` for the basic policy.
-pub fn least(group: &Value) -> Option<i64> {
-    part(group, "/spec/schedulingPolicy/gang/minCount").and_then(Value::as_i64)
+pub fn min_count(group: &Value) -> Option<i64> {
+    value_at(group, "/spec/schedulingPolicy/gang/minCount").and_then(Value::as_i64)
 }
 
 /// Returns the number of pods that a node can hold.
-pub fn places(node: &Value) -> i64 {
+pub fn pod_capacity(node: &Value) -> i64 {
     number(node, "/status/allocatable/pods")
 }
 
@@ -68,44 +68,44 @@ pub fn members<'a>(
     group: &'a str,
 ) -> impl Iterator<Item = (&'a Key, &'a Arc<Value>)> {
     store.list(Kind::Pod).filter(move |(key, pod)| {
-        *key.namespace == *namespace && group_of(pod) == Some(group) && is_live(pod)
+        *key.namespace == *namespace && pod_group_name(pod) == Some(group) && is_live(pod)
     })
 }
 
 impl Assumed {
     /// Records reservations.
-    pub fn assume(&mut self, places: Vec<(String, String)>) {
-        self.0.extend(places);
+    pub fn assume(&mut self, placements: Vec<(String, String)>) {
+        self.0.extend(placements);
     }
 
     /// Returns the node reserved for a pod.
-    fn of(&self, pod: &Value) -> Option<&str> {
+    fn reserved_node(&self, pod: &Value) -> Option<&str> {
         let place = self.0.get(uid(pod)).filter(|_| !is_terminating(pod));
         place.map(String::as_str)
     }
 
     /// Drops the reservations of bound and deleted pods.
-    pub fn tidy(&mut self, store: &Store) {
+    pub fn prune(&mut self, store: &Store) {
         let waits = |id: &String| {
             let mut pods = store.list(Kind::Pod).map(|(_, pod)| pod);
-            pods.any(|pod| uid(pod) == id && node_of(pod).is_none() && !is_terminating(pod))
+            pods.any(|pod| uid(pod) == id && node_name(pod).is_none() && !is_terminating(pod))
         };
         self.0.retain(|id, _| waits(id));
     }
 }
 
 /// Returns the possible next steps.
-pub fn next(store: &Store, assumed: &Assumed) -> Vec<Move> {
+pub fn next(store: &Store, assumed: &Assumed) -> Vec<Operation> {
     let mut moves = Vec::new();
     for (key, pod) in store.list(Kind::Pod) {
-        let is_free = node_of(pod).is_none() && is_live(pod);
-        match assumed.of(pod).filter(|_| is_free) {
-            Some(node) => moves.push(Move::Bind(key.clone(), node.to_owned())),
-            None if group_of(pod).is_none() && is_candidate(pod, assumed) => {
+        let is_free = node_name(pod).is_none() && is_live(pod);
+        match assumed.reserved_node(pod).filter(|_| is_free) {
+            Some(node) => moves.push(Operation::Bind(key.clone(), node.to_owned())),
+            None if pod_group_name(pod).is_none() && is_candidate(pod, assumed) => {
                 let nodes = nodes(store, assumed);
-                let places = fill(&nodes, &[uid(pod)]);
-                if !places.is_empty() {
-                    moves.push(Move::Place(None, places));
+                let placements = fill(&nodes, &[uid(pod)]);
+                if !placements.is_empty() {
+                    moves.push(Operation::Reserve(None, placements));
                 }
             }
             None => {}
@@ -120,14 +120,14 @@ pub fn next(store: &Store, assumed: &Assumed) -> Vec<Move> {
 fn is_candidate(pod: &Value, assumed: &Assumed) -> bool {
     let gates = pod["spec"]["schedulingGates"].as_array();
     let is_gated = gates.is_some_and(|gates| !gates.is_empty());
-    let is_free = node_of(pod).is_none() && assumed.of(pod).is_none();
+    let is_free = node_name(pod).is_none() && assumed.reserved_node(pod).is_none();
     is_free && is_live(pod) && !is_gated && !is_terminating(pod)
 }
 
 fn nodes<'a>(store: &'a Store, assumed: &Assumed) -> Vec<Node<'a>> {
     let taken = |name: &str| {
         let pods = store.list(Kind::Pod).filter(|(_, pod)| {
-            let place = node_of(pod).or_else(|| assumed.of(pod));
+            let place = node_name(pod).or_else(|| assumed.reserved_node(pod));
             is_live(pod) && place == Some(name)
         });
         i64::try_from(pods.count()).unwrap_or(i64::MAX)
@@ -137,7 +137,7 @@ fn nodes<'a>(store: &'a Store, assumed: &Assumed) -> Vec<Node<'a>> {
         .map(|(key, node)| Node {
             name: &key.name,
             object: node,
-            free: (places(node) - taken(&key.name)).max(0),
+            free: (pod_capacity(node) - taken(&key.name)).max(0),
         })
         .collect()
 }
@@ -145,31 +145,31 @@ fn nodes<'a>(store: &'a Store, assumed: &Assumed) -> Vec<Node<'a>> {
 /// Assigns as many pods as fit, each to the emptiest node.
 fn fill(nodes: &[Node<'_>], pods: &[&str]) -> Vec<(String, String)> {
     let mut free: Vec<(i64, &str)> = nodes.iter().map(|node| (node.free, node.name)).collect();
-    let mut places = Vec::new();
+    let mut placements = Vec::new();
     for pod in pods {
         let emptiest = free.iter_mut().max_by_key(|(free, _)| *free);
         let Some((left, name)) = emptiest.filter(|(free, _)| *free > 0) else {
             break;
         };
         *left -= 1;
-        places.push(((*pod).to_owned(), (*name).to_owned()));
+        placements.push(((*pod).to_owned(), (*name).to_owned()));
     }
-    places
+    placements
 }
 
 /// Runs one scheduling cycle for a PodGroup, or updates its condition.
-fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<Move> {
+fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<Operation> {
     let all: Vec<&Arc<Value>> = members(store, &key.namespace, &key.name)
         .map(|(_, pod)| pod)
         .collect();
-    let least = least(group).unwrap_or(1);
+    let min = min_count(group).unwrap_or(1);
     let count = |pods: usize| i64::try_from(pods).unwrap_or(i64::MAX);
-    if count(all.len()) < least {
+    if count(all.len()) < min {
         return None;
     }
-    let bound = all.iter().filter(|pod| node_of(pod).is_some()).count();
-    if count(bound) >= least && !is_told(group, "True") {
-        return Some(tell(key, "True", "Scheduled"));
+    let bound = all.iter().filter(|pod| node_name(pod).is_some()).count();
+    if count(bound) >= min && !has_condition(group, "True") {
+        return Some(set_condition(key, "True", "Scheduled"));
     }
     let waiting: Vec<&str> = all
         .iter()
@@ -177,11 +177,11 @@ fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<M
         .map(|pod| uid(pod))
         .collect();
     let place = |pod: &Arc<Value>| {
-        let node = node_of(pod).or_else(|| assumed.of(pod));
+        let node = node_name(pod).or_else(|| assumed.reserved_node(pod));
         node.map(str::to_owned)
     };
     let placed: Vec<String> = all.iter().filter_map(|pod| place(pod)).collect();
-    if waiting.is_empty() || count(placed.len() + waiting.len()) < least {
+    if waiting.is_empty() || count(placed.len() + waiting.len()) < min {
         return None;
     }
     let nodes = nodes(store, assumed);
@@ -191,16 +191,16 @@ fn cycle(store: &Store, assumed: &Assumed, key: &Key, group: &Value) -> Option<M
         .map(|nodes| fill(nodes, &waiting))
         .max_by_key(Vec::len)
         .unwrap_or_default();
-    if !best.is_empty() && count(placed.len() + best.len()) >= least {
-        return Some(Move::Place(Some(uid(group).to_owned()), best));
+    if !best.is_empty() && count(placed.len() + best.len()) >= min {
+        return Some(Operation::Reserve(Some(uid(group).to_owned()), best));
     }
-    let is_news = !is_told(group, "True") && !is_told(group, "False");
-    is_news.then(|| tell(key, "False", "Unschedulable"))
+    let is_unreported = !has_condition(group, "True") && !has_condition(group, "False");
+    is_unreported.then(|| set_condition(key, "False", "Unschedulable"))
 }
 
 /// Groups the nodes into the topology domains that a PodGroup can still use.
 fn domains<'a>(group: &Value, nodes: Vec<Node<'a>>, placed: &[String]) -> Vec<Vec<Node<'a>>> {
-    let Some(topology) = text(group, "/spec/schedulingConstraints/topology/0/key") else {
+    let Some(topology) = str_at(group, "/spec/schedulingConstraints/topology/0/key") else {
         return vec![nodes];
     };
     let held = nodes
@@ -217,26 +217,26 @@ fn domains<'a>(group: &Value, nodes: Vec<Node<'a>>, placed: &[String]) -> Vec<Ve
     domains.into_values().collect()
 }
 
-fn is_told(group: &Value, status: &str) -> bool {
-    let conditions = part(group, "/status/conditions").and_then(Value::as_array);
+fn has_condition(group: &Value, status: &str) -> bool {
+    let conditions = value_at(group, "/status/conditions").and_then(Value::as_array);
     let mut conditions = conditions.into_iter().flatten();
     conditions.any(|one| one["type"] == SCHEDULED && one["status"] == status)
 }
 
-fn tell(key: &Key, status: &str, reason: &str) -> Move {
+fn set_condition(key: &Key, status: &str, reason: &str) -> Operation {
     let condition = json!({"type": SCHEDULED, "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
-    Move::Tell(key.clone(), json!({"status": {"conditions": [condition]}}))
+    Operation::UpdateStatus(key.clone(), json!({"status": {"conditions": [condition]}}))
 }
 
 /// Returns patches that remove the protection finalizer from terminating, unused PodGroups.
 pub fn released(store: &Store) -> Vec<(Key, Value)> {
     let groups = store.list(Kind::PodGroup);
-    let ending = groups.filter(|(key, group)| {
+    let terminating = groups.filter(|(key, group)| {
         is_terminating(group)
             && finalizers(group).contains(&PROTECTION)
             && members(store, &key.namespace, &key.name).next().is_none()
     });
-    ending
+    terminating
         .map(|(key, group)| {
             let all = finalizers(group).into_iter();
             let left: Vec<&str> = all.filter(|one| *one != PROTECTION).collect();
@@ -251,12 +251,12 @@ mod tests {
 
     use super::*;
 
-    fn cluster(places: &[i64]) -> Store {
+    fn cluster(placements: &[i64]) -> Store {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
-        for (number, places) in places.iter().enumerate() {
+        for (number, placements) in placements.iter().enumerate() {
             let key = Key::new(Kind::Node, "", &format!("n{number}"));
             let labels = json!({"rack": format!("r{number}")});
-            let body = json!({"metadata": {"labels": labels}, "status": {"allocatable": {"pods": places}}});
+            let body = json!({"metadata": {"labels": labels}, "status": {"allocatable": {"pods": placements}}});
             store.create("admin", key, body).unwrap();
         }
         store
@@ -267,8 +267,8 @@ mod tests {
         store.create("user", key, json!({"spec": spec})).unwrap();
     }
 
-    fn gang(least: i64) -> Value {
-        json!({"schedulingPolicy": {"gang": {"minCount": least}}})
+    fn gang(min: i64) -> Value {
+        json!({"schedulingPolicy": {"gang": {"minCount": min}}})
     }
 
     fn pods(store: &mut Store, group: &str, names: &[&str]) {
@@ -284,20 +284,20 @@ mod tests {
         let mut assumed = Assumed::default();
         while let Some(first) = next(store, &assumed).into_iter().next() {
             match first {
-                Move::Place(_, places) => assumed.assume(places),
-                Move::Bind(key, node) => {
+                Operation::Reserve(_, placements) => assumed.assume(placements),
+                Operation::Bind(key, node) => {
                     let body = json!({"spec": {"nodeName": node}});
                     store.patch("scheduler", &key, false, &body).unwrap();
-                    assumed.tidy(store);
+                    assumed.prune(store);
                 }
-                Move::Tell(key, body) => {
+                Operation::UpdateStatus(key, body) => {
                     store.patch("scheduler", &key, true, &body).unwrap();
                 }
             }
         }
         let bound = store
             .list(Kind::Pod)
-            .filter(|(_, pod)| node_of(pod).is_some());
+            .filter(|(_, pod)| node_name(pod).is_some());
         bound.count()
     }
 
@@ -348,7 +348,7 @@ mod tests {
         assert_eq!(settle(&mut store), 3);
         let elsewhere = store
             .list(Kind::Pod)
-            .find(|(_, pod)| node_of(pod) != Some("n1"));
+            .find(|(_, pod)| node_name(pod) != Some("n1"));
         assert!(elsewhere.is_none());
     }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::claims::Claims;
 use super::deployment::{resolve, selects};
 use super::{controller, is_ready, label, number, owners, uid};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The pod label that holds the StatefulSet revision.
 pub const REVISION: &str = "controller-revision-hash";
@@ -45,7 +45,7 @@ pub fn next(store: &Store, key: &Key, gate: bool) -> Option<Write> {
     let set = store.get(key)?;
     let update = revision_name(key, set);
     let revisions = revisions(store, key, set);
-    let stored = text(set, "/status/currentRevision").unwrap_or_default();
+    let stored = str_at(set, "/status/currentRevision").unwrap_or_default();
     // A terminating StatefulSet keeps `currentRevision` even after that revision is deleted.
     let is_known = revisions.keys().any(|revision| *revision.name == *stored)
         || (is_terminating(set) && !stored.is_empty());
@@ -124,8 +124,8 @@ fn revision_name(key: &Key, set: &Value) -> String {
     format!("{}-{}", key.name, hash(&set["spec"]["template"]))
 }
 
-fn is_over(pod: &Value) -> bool {
-    matches!(text(pod, "/status/phase"), Some("Failed" | "Succeeded"))
+fn is_terminal(pod: &Value) -> bool {
+    matches!(str_at(pod, "/status/phase"), Some("Failed" | "Succeeded"))
 }
 
 fn serves(pod: &Value) -> bool {
@@ -149,7 +149,7 @@ impl Sync<'_> {
         self.set["spec"]["podManagementPolicy"] != "Parallel"
     }
 
-    fn wanted(&self) -> std::ops::Range<i64> {
+    fn desired_replicas(&self) -> std::ops::Range<i64> {
         self.start()..self.start() + self.replicas()
     }
 
@@ -209,14 +209,13 @@ impl Sync<'_> {
         if self.is_ordered() {
             return self.pod_in_order(store, gate);
         }
-        let over =
-            self.pods.iter().rev().find(|(n, pod)| {
-                !is_terminating(pod) && (!self.wanted().contains(n) || is_over(pod))
-            });
+        let over = self.pods.iter().rev().find(|(n, pod)| {
+            !is_terminating(pod) && (!self.desired_replicas().contains(n) || is_terminal(pod))
+        });
         if let Some((_, pod)) = over {
             return Some(self.delete(pod));
         }
-        match self.wanted().find(|n| !self.pods.contains_key(n)) {
+        match self.desired_replicas().find(|n| !self.pods.contains_key(n)) {
             Some(missing) => Some(self.create(store, missing)),
             None => self.update(gate),
         }
@@ -225,17 +224,21 @@ impl Sync<'_> {
     /// Implements `OrderedReady`: each pod waits for its predecessors, and scale-down waits for
     /// all.
     fn pod_in_order(&self, store: &Store, gate: bool) -> Option<Write> {
-        for n in self.wanted() {
+        for n in self.desired_replicas() {
             match self.pods.get(&n) {
                 None => return Some(self.create(store, n)),
-                Some(pod) if is_over(pod) && !is_terminating(pod) => {
+                Some(pod) if is_terminal(pod) && !is_terminating(pod) => {
                     return Some(self.delete(pod));
                 }
                 Some(pod) if !serves(pod) => return None,
                 Some(_) => {}
             }
         }
-        let condemned = || self.pods.iter().filter(|(n, _)| !self.wanted().contains(n));
+        let condemned = || {
+            self.pods
+                .iter()
+                .filter(|(n, _)| !self.desired_replicas().contains(n))
+        };
         let first_bad = condemned().find(|(_, pod)| !serves(pod)).map(|(n, _)| n);
         match condemned().next_back() {
             Some((_, pod)) if is_terminating(pod) => None,
@@ -250,15 +253,15 @@ impl Sync<'_> {
             key: self.key,
             set: self.set,
             pod,
-            is_wanted: self.wanted().contains(&ordinal),
+            is_desired: self.desired_replicas().contains(&ordinal),
         }
     }
 
     /// Updates the owners of claims, which must happen before their pods are deleted.
     fn claim(&self, store: &Store) -> Option<Write> {
         self.pods.iter().find_map(|(ordinal, pod)| {
-            let name = text(pod, "/metadata/name").unwrap_or_default();
-            self.claims(name, *ordinal).to_own(store, pod)
+            let name = str_at(pod, "/metadata/name").unwrap_or_default();
+            self.claims(name, *ordinal).update_owners(store, pod)
         })
     }
 
@@ -312,7 +315,7 @@ impl Sync<'_> {
 
     fn update_one(&self) -> Option<Write> {
         let from = self.start() + self.partition();
-        for n in self.wanted().rev().filter(|n| *n >= from) {
+        for n in self.desired_replicas().rev().filter(|n| *n >= from) {
             let pod = self.pods.get(&n)?;
             if self.is_old(pod) && !is_terminating(pod) {
                 return Some(self.delete(pod));
@@ -328,10 +331,10 @@ impl Sync<'_> {
     /// first and regardless of the budget.
     fn update_many(&self) -> Option<Write> {
         let from = self.start() + self.partition();
-        let mine = || self.wanted().filter_map(|n| self.pods.get(&n));
+        let mine = || self.desired_replicas().filter_map(|n| self.pods.get(&n));
         let missing = mine().filter(|pod| !serves(pod)).count();
         let old = || {
-            let pods = self.wanted().rev().filter(|n| *n >= from);
+            let pods = self.desired_replicas().rev().filter(|n| *n >= from);
             let pods = pods.filter_map(|n| self.pods.get(&n));
             pods.filter(|pod| self.is_old(pod) && !is_terminating(pod))
         };
@@ -351,7 +354,7 @@ impl Sync<'_> {
     }
 
     fn delete(&self, pod: &Value) -> Write {
-        let name = text(pod, "/metadata/name").unwrap_or_default();
+        let name = str_at(pod, "/metadata/name").unwrap_or_default();
         Write::Delete(
             Key::new(Kind::Pod, &self.key.namespace, name),
             uid(pod).to_owned(),
@@ -366,8 +369,8 @@ impl Sync<'_> {
         };
         let ready = all().filter(|pod| is_ready(pod)).count();
         let updated = of(&self.update);
-        let wanted = usize::try_from(self.replicas()).unwrap_or(0);
-        let is_complete = [updated, ready, self.pods.len()] == [wanted; 3];
+        let desired = usize::try_from(self.replicas()).unwrap_or(0);
+        let is_complete = [updated, ready, self.pods.len()] == [desired; 3];
         let (current, number_of_current) = if is_complete {
             (&self.update, updated)
         } else {

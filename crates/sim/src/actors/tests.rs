@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::deployment::{self, Write};
 use super::{is_ready, number, replica_set, uid};
-use crate::apiserver::{Cascade, Deletion, Key, Kind, Store, metadata, text};
+use crate::apiserver::{Cascade, Deletion, Key, Kind, Store, metadata, str_at};
 
 fn key(kind: Kind, name: &str) -> Key {
     Key::new(kind, "ns", name)
@@ -49,18 +49,18 @@ fn next(store: &Store) -> Option<Write> {
 
 /// Runs until convergence. Returns the maximum number of pods and the minimum number of ready pods.
 fn settle(store: &mut Store) -> (usize, usize) {
-    let (mut most, mut fewest) = (0, usize::MAX);
+    let (mut max, mut min_ready) = (0, usize::MAX);
     for _ in 0..2000 {
         let all = pods(store);
-        most = most.max(all.len());
-        fewest = fewest.min(all.iter().filter(|(_, ready)| *ready).count());
+        max = max.max(all.len());
+        min_ready = min_ready.min(all.iter().filter(|(_, ready)| *ready).count());
         if let Some(write) = next(store) {
             perform(store, write);
         } else if let Some((pod, _)) = all.into_iter().find(|(_, ready)| !ready) {
             let status = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
             store.patch("test", &pod, true, &status).unwrap();
         } else {
-            return (most, fewest);
+            return (max, min_ready);
         }
     }
     panic!("the Deployment did not converge");
@@ -93,7 +93,7 @@ fn image(image: &str) -> Value {
 
 #[test]
 fn rollout_respects_max_surge_and_max_unavailable() {
-    for (replicas, unavailable, surge, most, fewest) in [
+    for (replicas, unavailable, surge, max, min_ready) in [
         (4, json!(1), json!(0), 4, 3),
         (4, json!("25%"), json!("25%"), 5, 3),
         (3, json!("25%"), json!("25%"), 4, 3),
@@ -105,10 +105,10 @@ fn rollout_respects_max_surge_and_max_unavailable() {
         edit(&mut store, &image("v2"));
         assert_eq!(
             settle(&mut store),
-            (most, fewest),
+            (max, min_ready),
             "{replicas} {unavailable} {surge}"
         );
-        let new = |pod: &Value| text(pod, "/spec/containers/0/image") == Some("v2");
+        let new = |pod: &Value| str_at(pod, "/spec/containers/0/image") == Some("v2");
         assert!(store.list(Kind::Pod).all(|(_, pod)| new(pod)));
     }
 }

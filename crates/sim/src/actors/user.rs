@@ -4,9 +4,9 @@ use lws_api::names::annotation as names;
 use serde_json::{Value, json};
 
 use super::ds_user::DsEdit;
-use super::kubelet::{Event, HELD};
+use super::kubelet::{Event, UNREADY_LABEL};
 use crate::apiserver::{Cascade, Key, Kind};
-use crate::random::Random;
+use crate::random::Rng;
 
 /// The number of pods that each of the three nodes can hold.
 pub type NodeCapacity = [i64; 3];
@@ -205,7 +205,7 @@ pub fn hold_unready(name: &str) -> [UserAction; 2] {
     [
         UserAction::Patch(
             key(Kind::Pod, name),
-            json!({"metadata": {"labels": {HELD: "yes"}}}),
+            json!({"metadata": {"labels": {UNREADY_LABEL: "yes"}}}),
         ),
         UserAction::Pod(key(Kind::Pod, name), Event::Flap),
     ]
@@ -215,7 +215,7 @@ pub fn hold_unready(name: &str) -> [UserAction; 2] {
 pub fn allow_ready(name: &str) -> UserAction {
     UserAction::Patch(
         key(Kind::Pod, name),
-        json!({"metadata": {"labels": {HELD: null}}}),
+        json!({"metadata": {"labels": {UNREADY_LABEL: null}}}),
     )
 }
 
@@ -226,11 +226,11 @@ pub fn place_exclusively(enabled: bool) -> UserAction {
 }
 
 /// Returns a random edit of a LeaderWorkerSet with Hash identity.
-pub fn random_hash_edit(random: &mut Random) -> UserAction {
-    match random.below(9) {
-        0 | 1 => scale(i64::try_from(random.below(4)).unwrap_or_default()),
-        2 | 3 => image(random.pick(&["v1", "v2", "v3"]).copied().unwrap_or("v1")),
-        4 => UserAction::Edit(json!({"leaderWorkerTemplate": {"size": 1 + random.below(3)}})),
+pub fn random_hash_edit(rng: &mut Rng) -> UserAction {
+    match rng.below(9) {
+        0 | 1 => scale(i64::try_from(rng.below(4)).unwrap_or_default()),
+        2 | 3 => image(rng.pick(&["v1", "v2", "v3"]).copied().unwrap_or("v1")),
+        4 => UserAction::Edit(json!({"leaderWorkerTemplate": {"size": 1 + rng.below(3)}})),
         5 => {
             let pairs = [
                 json!([1, 0]),
@@ -241,19 +241,19 @@ pub fn random_hash_edit(random: &mut Random) -> UserAction {
                 json!([0, "50%"]),
                 json!(["50%", 0]),
             ];
-            let pair = random.pick(&pairs).cloned().unwrap_or_default();
+            let pair = rng.pick(&pairs).cloned().unwrap_or_default();
             UserAction::Edit(json!({"rolloutStrategy": {"rollingUpdateConfiguration":
                 {"maxUnavailable": pair[0], "maxSurge": pair[1]}}}))
         }
         6 => {
             let policies = ["Immediate", "PostTermination"];
-            let policy = random.pick(&policies).copied().unwrap_or_default();
+            let policy = rng.pick(&policies).copied().unwrap_or_default();
             UserAction::Edit(json!({"groupReplacementPolicy": policy}))
         }
         7 => {
             let exclusive = json!({"type": "ExclusiveTopology", "topology": "rack"});
-            UserAction::Edit(json!({"placementPolicy": random.chance(500).then_some(exclusive)}))
+            UserAction::Edit(json!({"placementPolicy": rng.chance(500).then_some(exclusive)}))
         }
-        _ => place_exclusively(random.chance(500)),
+        _ => place_exclusively(rng.chance(500)),
     }
 }

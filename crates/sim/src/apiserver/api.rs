@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lws_core::admission::{disaggregatedset, leader_sts, lws, pod};
-use lws_core::model::Environment;
+use lws_core::model::Capabilities;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::plan::{Propagation, Subresource};
@@ -27,7 +27,7 @@ fn change(store: &mut Store, by: &'static str, request: &Request) -> Response {
     match request {
         Request::Create { body, .. } => create(store, by, key, (**body).clone()),
         Request::DryRun { body, .. } => dry_run(store, &key, (**body).clone()),
-        Request::Read { .. } => store.get(&key).cloned().ok_or_else(|| gone(&key)),
+        Request::Read { .. } => store.get(&key).cloned().ok_or_else(|| not_found(&key)),
         Request::Apply { body, .. } => store.apply(by, &key, body),
         Request::Patch {
             subresource, body, ..
@@ -87,7 +87,7 @@ pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) ->
             lws::default(&mut body);
             validate(&body, None, &store.admission())?;
         }
-        Kind::DisaggregatedSet => validate_roles(&body, None, &store.admission())?,
+        Kind::DisaggregatedSet => validate_ds(&body, None, &store.admission())?,
         Kind::Pod => admit_pod(store, &key.namespace, &mut body)?,
         Kind::StatefulSet
         | Kind::Deployment
@@ -115,7 +115,7 @@ fn dry_run(store: &Store, key: &Key, mut body: Value) -> Response {
 }
 
 fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Failure> {
-    if apiserver::text(pod, "/spec/containers/0/image") == Some("") {
+    if apiserver::str_at(pod, "/spec/containers/0/image") == Some("") {
         return Err(rejected(
             r#"Pod "" is invalid: spec.containers[0].image: Required value"#.to_owned(),
         ));
@@ -156,7 +156,7 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Re
             json_patch::patch(new, &patch).map_err(|error| rejected(error.to_string()))?;
         }
         if key.kind == Kind::DisaggregatedSet {
-            validate_roles(new, Some(old), &environment)?;
+            validate_ds(new, Some(old), &environment)?;
         }
         Ok(())
     })
@@ -175,30 +175,30 @@ pub fn edit(store: &mut Store, key: &Key, spec: &Value) -> Response {
 fn validate(
     new: &Value,
     old: Option<&Arc<Value>>,
-    environment: &Environment,
+    environment: &Capabilities,
 ) -> Result<(), Failure> {
-    let findings = lws::validate(new, old.map(|old| &**old), environment);
-    match findings.iter().next() {
+    let errors = lws::validate(new, old.map(|old| &**old), environment);
+    match errors.iter().next() {
         Some(finding) => Err(rejected(format!("{}: {}", finding.path, finding.detail))),
         None => Ok(()),
     }
 }
 
-fn validate_roles(
+fn validate_ds(
     new: &Value,
     old: Option<&Arc<Value>>,
-    environment: &Environment,
+    environment: &Capabilities,
 ) -> Result<(), Failure> {
-    let findings = disaggregatedset::validate(new, old.map(|old| &**old), environment);
-    match findings.iter().next() {
+    let errors = disaggregatedset::validate(new, old.map(|old| &**old), environment);
+    match errors.iter().next() {
         Some(finding) => Err(rejected(format!("{}: {}", finding.path, finding.detail))),
         None => Ok(()),
     }
 }
 
-fn gone(key: &Key) -> Failure {
+fn not_found(key: &Key) -> Failure {
     Failure {
-        class: ErrorKind::NotFound,
+        kind: ErrorKind::NotFound,
         message: format!("{key} not found"),
         retry_after: None,
     }
@@ -206,7 +206,7 @@ fn gone(key: &Key) -> Failure {
 
 pub fn rejected(message: String) -> Failure {
     Failure {
-        class: ErrorKind::Rejected,
+        kind: ErrorKind::Rejected,
         message,
         retry_after: None,
     }

@@ -11,7 +11,7 @@ use super::metadata;
 const MANAGER: &str = "lws";
 
 /// Records the fields that a create owns.
-pub fn posted(by: &str, body: &Value, object: &mut Value) {
+pub fn record_create(by: &str, body: &Value, object: &mut Value) {
     let operation = json!([{"manager": manager(by), "operation": "Update", "fieldsV1": body}]);
     metadata(object).insert("managedFields".into(), operation);
 }
@@ -36,7 +36,7 @@ pub fn apply(by: &str, body: &Value, object: &mut Value) {
     };
     let posted = of(&entries, "Update").unwrap_or_default();
     if let Some(last) = of(&entries, "Apply") {
-        drop_left_out(object, &last, &body, &posted);
+        remove_omitted(object, &last, &body, &posted);
     }
     merge(object, &body);
     entries.retain(|e| !(e["manager"] == manager && e["operation"] == "Apply"));
@@ -48,7 +48,7 @@ fn manager(by: &str) -> &str {
     if by.starts_with(MANAGER) { MANAGER } else { by }
 }
 
-fn drop_left_out(live: &mut Value, last: &Value, new: &Value, posted: &Value) {
+fn remove_omitted(live: &mut Value, last: &Value, new: &Value, posted: &Value) {
     match (live, last) {
         (Value::Object(live), Value::Object(last)) => {
             for (name, old) in last {
@@ -57,19 +57,19 @@ fn drop_left_out(live: &mut Value, last: &Value, new: &Value, posted: &Value) {
                     (None, Some(_)) if owned_by_post.is_null() => {
                         live.remove(name);
                     }
-                    (Some(new), Some(live)) => drop_left_out(live, old, new, owned_by_post),
+                    (Some(new), Some(live)) => remove_omitted(live, old, new, owned_by_post),
                     (None, Some(_)) | (None | Some(_), None) => {}
                 }
             }
         }
         (Value::Array(live), Value::Array(last)) if is_keyed(last) => {
             live.retain(|item| {
-                let was_ours = find(last, item).is_some();
+                let was_applied = find(last, item).is_some();
                 let stays = new.as_array().is_some_and(|new| find(new, item).is_some());
                 let posted = posted
                     .as_array()
                     .is_some_and(|posted| find(posted, item).is_some());
-                !was_ours || stays || posted
+                !was_applied || stays || posted
             });
             for item in live {
                 let (old, new) = (
@@ -82,7 +82,7 @@ fn drop_left_out(live: &mut Value, last: &Value, new: &Value, posted: &Value) {
                         .and_then(|posted| find(posted, item))
                         .cloned()
                         .unwrap_or_default();
-                    drop_left_out(item, &old, &new, &posted);
+                    remove_omitted(item, &old, &new, &posted);
                 }
             }
         }
@@ -141,17 +141,17 @@ mod tests {
         let posted_body =
             json!({"metadata": {"labels": {"team": "x", "name": "demo"}}, "spec": {"replicas": 1}});
         let new = json!({"metadata": {"labels": {"name": "demo"}}, "spec": {"replicas": 2}});
-        for claimed in [false, true] {
+        for upgraded in [false, true] {
             let mut object = posted_body.clone();
-            posted("lws", &posted_body, &mut object);
-            if claimed {
+            record_create("lws", &posted_body, &mut object);
+            if upgraded {
                 object["metadata"]["managedFields"][0]["operation"] = json!("Apply");
             }
             apply("lws", &new, &mut object);
             assert_eq!(
                 object["metadata"]["labels"].get("team").is_none(),
-                claimed,
-                "claimed {claimed}"
+                upgraded,
+                "claimed {upgraded}"
             );
             assert_eq!(object["spec"]["replicas"], 2);
         }

@@ -7,7 +7,7 @@ use super::{finalizers, metadata};
 /// The finalizer that keeps a PodGroup while a non-terminal pod references it.
 pub const PROTECTION: &str = "scheduling.k8s.io/podgroup-protection";
 
-const TOO_MANY: usize = 8;
+const MAX_TEMPLATES: usize = 8;
 
 /// Defaults `disruptionMode`. Workload templates have no such default.
 pub(super) fn fill_pod_group(object: &mut Value) {
@@ -18,9 +18,9 @@ pub(super) fn fill_pod_group(object: &mut Value) {
 }
 
 /// Clears the status of a new PodGroup and adds the protection finalizer.
-pub(super) fn begin_pod_group(object: &mut Value) {
-    if let Some(members) = object.as_object_mut() {
-        members.remove("status");
+pub(super) fn init_pod_group(object: &mut Value) {
+    if let Some(fields) = object.as_object_mut() {
+        fields.remove("status");
     }
     let mut all: Vec<String> = finalizers(object).into_iter().map(str::to_owned).collect();
     if !all.iter().any(|one| one == PROTECTION) {
@@ -35,7 +35,7 @@ pub(super) fn check_workload(old: Option<&Value>, new: &Value) -> Option<&'stati
     if new["spec"].get("compositePodGroupTemplates").is_some() {
         return Some("spec.compositePodGroupTemplates: the feature CompositePodGroup is off");
     }
-    if templates.is_empty() || templates.len() > TOO_MANY {
+    if templates.is_empty() || templates.len() > MAX_TEMPLATES {
         return Some("spec.podGroupTemplates: must have 1 to 8 items");
     }
     let mut names: Vec<&str> = templates.iter().filter_map(name).collect();
@@ -100,20 +100,20 @@ fn name(template: &Value) -> Option<&str> {
     template["name"].as_str().filter(|name| !name.is_empty())
 }
 
-fn is_policy_valid(terms: &Value) -> bool {
-    let policy = terms["schedulingPolicy"].as_object();
-    let members = policy.map_or(0, Map::len);
-    let count = terms["schedulingPolicy"]["gang"]["minCount"].as_i64();
-    let is_basic = terms["schedulingPolicy"].get("basic").is_some();
-    members == 1 && (is_basic || count.is_some_and(|count| count >= 1))
+fn is_policy_valid(spec: &Value) -> bool {
+    let policy = spec["schedulingPolicy"].as_object();
+    let fields = policy.map_or(0, Map::len);
+    let count = spec["schedulingPolicy"]["gang"]["minCount"].as_i64();
+    let is_basic = spec["schedulingPolicy"].get("basic").is_some();
+    fields == 1 && (is_basic || count.is_some_and(|count| count >= 1))
 }
 
-fn without_count(mut terms: Value) -> Value {
-    let gang = terms.pointer_mut("/schedulingPolicy/gang");
+fn without_count(mut spec: Value) -> Value {
+    let gang = spec.pointer_mut("/schedulingPolicy/gang");
     if let Some(gang) = gang.and_then(Value::as_object_mut) {
         gang.remove("minCount");
     }
-    terms
+    spec
 }
 
 #[cfg(test)]
@@ -138,8 +138,8 @@ mod tests {
     fn workload_is_immutable_except_for_min_count() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let key = Key::new(Kind::Workload, "default", "w");
-        let refused = store.create("user", key.clone(), workload(&[0]));
-        assert_eq!(refused.unwrap_err().class, ErrorKind::Rejected);
+        let rejected = store.create("user", key.clone(), workload(&[0]));
+        assert_eq!(rejected.unwrap_err().kind, ErrorKind::Rejected);
         store
             .create("user", key.clone(), workload(&[2, 3]))
             .unwrap();
@@ -162,9 +162,9 @@ mod tests {
         let key = Key::new(Kind::PodGroup, "default", "g");
         let mut body = pod_group();
         body["status"] = json!({"conditions": []});
-        let made = store.create("user", key.clone(), body).unwrap();
-        assert_eq!(made["spec"]["disruptionMode"], json!({"single": {}}));
-        assert_eq!(made.get("status"), None);
+        let created = store.create("user", key.clone(), body).unwrap();
+        assert_eq!(created["spec"]["disruptionMode"], json!({"single": {}}));
+        assert_eq!(created.get("status"), None);
         let mut patch = |spec: Value| {
             let body = json!({"spec": spec});
             store.patch("user", &key, false, &body).is_ok()

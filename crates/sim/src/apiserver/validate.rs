@@ -3,10 +3,10 @@
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
-use super::{Kind, fail, finalizers, gang, is_terminating, text};
+use super::{Kind, fail, finalizers, gang, is_terminating, str_at};
 
 /// The mutable fields of a StatefulSet's spec.
-const CHANGEABLE: [&str; 7] = [
+const MUTABLE_FIELDS: [&str; 7] = [
     "replicas",
     "ordinals",
     "template",
@@ -52,9 +52,9 @@ fn workload(new: &Value) -> Option<&'static str> {
     {
         return Some("spec.replicas: must be greater than or equal to 0");
     }
-    let wanted = spec["selector"]["matchLabels"].as_object();
+    let desired = spec["selector"]["matchLabels"].as_object();
     let labels = &spec["template"]["metadata"]["labels"];
-    if wanted.is_none_or(|wanted| wanted.iter().any(|(name, value)| labels[name] != *value)) {
+    if desired.is_none_or(|desired| desired.iter().any(|(name, value)| labels[name] != *value)) {
         return Some("spec.template.metadata.labels: `selector` does not match template `labels`");
     }
     None
@@ -80,14 +80,14 @@ fn stateful_set(old: Option<&Value>, new: &Value) -> Option<&'static str> {
         return Some(reason);
     }
     let (old, spec) = (&old?["spec"], &new["spec"]);
-    let members = |spec: &Value| -> Vec<String> {
-        let members = spec.as_object().into_iter().flat_map(|spec| spec.keys());
-        members.cloned().collect()
+    let fields = |spec: &Value| -> Vec<String> {
+        let fields = spec.as_object().into_iter().flat_map(|spec| spec.keys());
+        fields.cloned().collect()
     };
-    members(old)
+    fields(old)
         .iter()
-        .chain(&members(spec))
-        .any(|name| old[name] != spec[name] && !CHANGEABLE.contains(&name.as_str()))
+        .chain(&fields(spec))
+        .any(|name| old[name] != spec[name] && !MUTABLE_FIELDS.contains(&name.as_str()))
         .then_some("spec: updates to this field are forbidden")
 }
 
@@ -124,11 +124,11 @@ fn new_finalizer(old: &Value, new: &Value) -> Option<&'static str> {
 
 /// Validates `metadata.name`.
 pub fn check_name(kind: Kind, object: &Value) -> Result<(), Failure> {
-    let name = text(object, "/metadata/name").unwrap_or_default();
-    let longest = if kind == Kind::Service { 63 } else { 253 };
+    let name = str_at(object, "/metadata/name").unwrap_or_default();
+    let max_length = if kind == Kind::Service { 63 } else { 253 };
     let is_edge = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let dots = kind != Kind::Service;
-    let is_valid = (1..=longest).contains(&name.len())
+    let is_valid = (1..=max_length).contains(&name.len())
         && name
             .bytes()
             .all(|byte| is_edge(byte) || byte == b'-' || (dots && byte == b'.'))

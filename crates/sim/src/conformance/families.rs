@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::{Fence, Named, Operation};
+use super::{ObjectName, Operation, Precondition};
 use crate::actors::kubelet::MANUAL;
 use crate::apiserver::{Cascade, Kind};
-use crate::random::Random;
+use crate::random::Rng;
 
 /// A name, whether the manager runs, and a generator.
-type Family = (&'static str, bool, fn(&mut Random) -> Vec<Operation>);
+type Family = (&'static str, bool, fn(&mut Rng) -> Vec<Operation>);
 
 /// All families.
 pub const ALL: [Family; 6] = [
@@ -23,25 +23,25 @@ pub const ALL: [Family; 6] = [
 /// Number of requests in a trace of standalone objects.
 const LENGTH: usize = 12;
 
-fn named(kind: Kind, name: &str) -> Named {
-    Named {
+fn named(kind: Kind, name: &str) -> ObjectName {
+    ObjectName {
         kind,
         name: name.to_owned(),
     }
 }
 
-fn fence(random: &mut Random) -> Fence {
-    random.choose(&[
-        Fence::Absent,
-        Fence::Absent,
-        Fence::Right,
-        Fence::Right,
-        Fence::Wrong,
+fn precondition(rng: &mut Rng) -> Precondition {
+    rng.choose(&[
+        Precondition::Absent,
+        Precondition::Absent,
+        Precondition::Matching,
+        Precondition::Matching,
+        Precondition::Mismatched,
     ])
 }
 
-fn cascade(random: &mut Random) -> Option<Cascade> {
-    random.choose(&[
+fn cascade(rng: &mut Rng) -> Option<Cascade> {
+    rng.choose(&[
         None,
         Some(Cascade::Background),
         Some(Cascade::Foreground),
@@ -49,90 +49,94 @@ fn cascade(random: &mut Random) -> Option<Cascade> {
     ])
 }
 
-fn many(random: &mut Random, make: impl Fn(&mut Random) -> Operation) -> Vec<Operation> {
-    (0..LENGTH).map(|_| make(random)).collect()
+fn many(rng: &mut Rng, make: impl Fn(&mut Rng) -> Operation) -> Vec<Operation> {
+    (0..LENGTH).map(|_| make(rng)).collect()
 }
 
 /// Exercises names, preconditions, finalizers and apply on standalone objects.
-fn objects(random: &mut Random) -> Vec<Operation> {
-    many(random, |random| {
+fn objects(rng: &mut Rng) -> Vec<Operation> {
+    many(rng, |rng| {
         let target = named(
-            random.choose(&[Kind::Service, Kind::ControllerRevision, Kind::Pod]),
-            random.choose(&["a", "a", "b"]),
+            rng.choose(&[Kind::Service, Kind::ControllerRevision, Kind::Pod]),
+            rng.choose(&["a", "a", "b"]),
         );
-        match random.below(12) {
-            0..4 => Operation::Create(target.clone(), plain(random, target.kind)),
-            4 => Operation::Generate(named(target.kind, "g-"), plain(random, target.kind)),
+        match rng.below(12) {
+            0..4 => Operation::Create(target.clone(), plain(rng, target.kind)),
+            4 => Operation::Generate(named(target.kind, "g-"), plain(rng, target.kind)),
             5 | 6 => Operation::Apply(
                 target.clone(),
-                apply_fence(random),
-                applied(random, target.kind),
+                apply_precondition(rng),
+                applied(rng, target.kind),
             ),
             7 | 8 => {
-                let body = json!({"metadata": metadata_patch(random)});
-                Operation::Patch(target, fence(random), fence(random), body)
+                let body = json!({"metadata": metadata_patch(rng)});
+                Operation::Patch(target, precondition(rng), precondition(rng), body)
             }
             9 => {
                 let body = match target.kind {
-                    Kind::ControllerRevision => json!({"revision": random.below(3)}),
+                    Kind::ControllerRevision => json!({"revision": rng.below(3)}),
                     Kind::Pod => json!({"spec": {"hostname": "x"}}),
-                    _ => json!({"spec": {"publishNotReadyAddresses": random.chance(500)}}),
+                    _ => json!({"spec": {"publishNotReadyAddresses": rng.chance(500)}}),
                 };
-                Operation::Patch(target, fence(random), fence(random), body)
+                Operation::Patch(target, precondition(rng), precondition(rng), body)
             }
             _ => Operation::Delete(
                 target,
-                fence(random),
-                fence(random),
-                cascade(random),
-                random.choose(&[None, None, Some(0)]),
+                precondition(rng),
+                precondition(rng),
+                cascade(rng),
+                rng.choose(&[None, None, Some(0)]),
             ),
         }
     })
 }
 
-fn apply_fence(random: &mut Random) -> Fence {
+fn apply_precondition(rng: &mut Rng) -> Precondition {
     // The manager always sends a UID, because an apply without one could create the object.
-    random.choose(&[Fence::Right, Fence::Right, Fence::Wrong])
+    rng.choose(&[
+        Precondition::Matching,
+        Precondition::Matching,
+        Precondition::Mismatched,
+    ])
 }
 
-fn image(random: &mut Random) -> &'static str {
-    random.choose(&["example.com/a:1", "example.com/a:2", "example.com/a:3"])
+fn image(rng: &mut Rng) -> &'static str {
+    rng.choose(&["example.com/a:1", "example.com/a:2", "example.com/a:3"])
 }
 
-fn labels(random: &mut Random) -> Value {
+fn labels(rng: &mut Rng) -> Value {
     let mut labels = json!({"app": "x"});
     for name in ["one", "two"] {
-        if random.chance(400) {
-            labels[name] = json!(random.choose(&["1", "2"]));
+        if rng.chance(400) {
+            labels[name] = json!(rng.choose(&["1", "2"]));
         }
     }
     labels
 }
 
-fn metadata_patch(random: &mut Random) -> Value {
-    match random.below(6) {
+fn metadata_patch(rng: &mut Rng) -> Value {
+    match rng.below(6) {
         0 => json!({"finalizers": ["example.com/hold"]}),
         1 | 2 => json!({"finalizers": null}),
         3 => json!({"labels": {"one": null}}),
-        _ => json!({"labels": labels(random), "annotations": {"note": random.choose(&["1", "2"])}}),
+        _ => json!({"labels": labels(rng), "annotations": {"note": rng.choose(&["1", "2"])}}),
     }
 }
 
-fn plain(random: &mut Random, kind: Kind) -> Value {
-    let mut metadata = json!({"labels": labels(random)});
-    if random.chance(300) {
+fn plain(rng: &mut Rng, kind: Kind) -> Value {
+    let mut metadata = json!({"labels": labels(rng)});
+    if rng.chance(300) {
         metadata["finalizers"] = json!(["example.com/hold"]);
     }
     match kind {
         Kind::ControllerRevision => {
-            json!({"metadata": metadata, "data": {"a": 1}, "revision": random.below(2)})
+            json!({"metadata": metadata, "data": {"a": 1}, "revision": rng.below(2)})
         }
         Kind::Pod => {
-            if random.chance(300) {
+            if rng.chance(300) {
                 metadata["annotations"] = json!({MANUAL: "true"});
             }
-            json!({"metadata": metadata, "spec": {"containers": [{"name": "c", "image": image(random)}]}})
+            json!({"metadata": metadata, "spec": {"containers": [{"name": "c", "image": image(rng)}]}})
         }
         _ => json!({"metadata": metadata, "spec": headless()}),
     }
@@ -142,8 +146,8 @@ fn headless() -> Value {
     json!({"clusterIP": "None", "selector": {"app": "x"}, "publishNotReadyAddresses": true})
 }
 
-fn applied(random: &mut Random, kind: Kind) -> Value {
-    let metadata = json!({"labels": labels(random)});
+fn applied(rng: &mut Rng, kind: Kind) -> Value {
+    let metadata = json!({"labels": labels(rng)});
     match kind {
         Kind::Service => json!({"metadata": metadata, "spec": headless()}),
         _ => json!({"metadata": metadata}),
@@ -151,72 +155,78 @@ fn applied(random: &mut Random, kind: Kind) -> Value {
 }
 
 /// Exercises garbage collection with Services that own each other.
-fn owners(random: &mut Random) -> Vec<Operation> {
+fn owners(rng: &mut Rng) -> Vec<Operation> {
     // With finalizers, the deletion of non-blocking dependents is a race, so all of them block.
-    let is_held = random.chance(400);
+    let is_held = rng.chance(400);
     let mut operations: Vec<Operation> = Vec::new();
     for (index, name) in ["a", "b", "c", "d"].into_iter().enumerate() {
         let mut references = Vec::new();
         for owner in ["a", "b", "c"].into_iter().take(index) {
-            if random.chance(600) {
+            if rng.chance(600) {
                 references.push(json!({"apiVersion": "v1", "kind": "Service", "name": owner,
-                    "blockOwnerDeletion": is_held || random.chance(600), "controller": references.is_empty()}));
+                    "blockOwnerDeletion": is_held || rng.chance(600), "controller": references.is_empty()}));
             }
         }
         let mut body = json!({"metadata": {"ownerReferences": references}, "spec": headless()});
-        if is_held && random.chance(500) {
+        if is_held && rng.chance(500) {
             body["metadata"]["finalizers"] = json!(["example.com/hold"]);
         }
         operations.push(Operation::Create(named(Kind::Service, name), body));
     }
     operations.extend((0..5).map(|_| {
-        let target = named(Kind::Service, random.choose(&["a", "a", "b", "c", "d"]));
-        match random.below(5) {
+        let target = named(Kind::Service, rng.choose(&["a", "a", "b", "c", "d"]));
+        match rng.below(5) {
             0 => Operation::Patch(
                 target,
-                Fence::Absent,
-                Fence::Absent,
+                Precondition::Absent,
+                Precondition::Absent,
                 json!({"metadata": {"finalizers": null}}),
             ),
             1 => Operation::Patch(
                 target,
-                Fence::Absent,
-                Fence::Absent,
+                Precondition::Absent,
+                Precondition::Absent,
                 json!({"metadata": {"ownerReferences": null}}),
             ),
-            _ => Operation::Delete(target, Fence::Right, Fence::Absent, cascade(random), None),
+            _ => Operation::Delete(
+                target,
+                Precondition::Matching,
+                Precondition::Absent,
+                cascade(rng),
+                None,
+            ),
         }
     }));
     operations
 }
 
-fn stateful_set(random: &mut Random) -> Value {
+fn stateful_set(rng: &mut Rng) -> Value {
     let mut spec = json!({
-        "replicas": 1 + random.below(3),
+        "replicas": 1 + rng.below(3),
         "serviceName": "x",
-        "podManagementPolicy": random.choose(&["Parallel", "Parallel", "OrderedReady"]),
+        "podManagementPolicy": rng.choose(&["Parallel", "Parallel", "OrderedReady"]),
         "selector": {"matchLabels": {"app": "x"}},
         "template": {
             "metadata": {"labels": {"app": "x"}},
             "spec": {"containers": [{"name": "c", "image": "example.com/a:1"}]},
         },
     });
-    if random.chance(400) {
+    if rng.chance(400) {
         spec["ordinals"] = json!({"start": 1});
     }
-    if random.chance(500) {
-        let rolling = json!({"partition": random.below(3), "maxUnavailable": budget(random)});
+    if rng.chance(500) {
+        let rolling = json!({"partition": rng.below(3), "maxUnavailable": budget(rng)});
         spec["updateStrategy"] = json!({"type": "RollingUpdate", "rollingUpdate": rolling});
     }
     let mut metadata = json!({"labels": {"app": "x"}});
-    if random.chance(300) {
+    if rng.chance(300) {
         metadata["annotations"] = json!({"note": "1"});
     }
     json!({"metadata": metadata, "spec": spec})
 }
 
-fn budget(random: &mut Random) -> Value {
-    random.choose(&[json!(1), json!(2), json!("50%")])
+fn budget(rng: &mut Rng) -> Value {
+    rng.choose(&[json!(1), json!(2), json!("50%")])
 }
 
 fn template(image: &str) -> Value {
@@ -224,24 +234,31 @@ fn template(image: &str) -> Value {
 }
 
 /// Draws an edit of the StatefulSet, which may be invalid.
-fn edit(random: &mut Random) -> Operation {
+fn edit(rng: &mut Rng) -> Operation {
     let set = named(Kind::StatefulSet, "s");
-    let patch = |body| Operation::Patch(set.clone(), Fence::Absent, Fence::Absent, body);
-    match random.below(12) {
-        0..4 => patch(template(image(random))),
-        4 => patch(json!({"spec": {"replicas": random.below(5)}})),
-        5 => Operation::Scale(set, i64::try_from(random.below(5)).unwrap_or(0)),
+    let patch = |body| {
+        Operation::Patch(
+            set.clone(),
+            Precondition::Absent,
+            Precondition::Absent,
+            body,
+        )
+    };
+    match rng.below(12) {
+        0..4 => patch(template(image(rng))),
+        4 => patch(json!({"spec": {"replicas": rng.below(5)}})),
+        5 => Operation::Scale(set, i64::try_from(rng.below(5)).unwrap_or(0)),
         6 | 7 => patch(
-            json!({"spec": {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": random.below(4)}}}}),
+            json!({"spec": {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": rng.below(4)}}}}),
         ),
         8 => patch(
-            json!({"spec": {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": budget(random)}}}}),
+            json!({"spec": {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": budget(rng)}}}}),
         ),
-        9 => patch(json!({"spec": {"ordinals": {"start": random.below(3)}}})),
+        9 => patch(json!({"spec": {"ordinals": {"start": rng.below(3)}}})),
         10 => patch(
-            json!({"metadata": {"annotations": {"note": random.choose(&["1", "2"])}, "labels": {"one": "1"}}}),
+            json!({"metadata": {"annotations": {"note": rng.choose(&["1", "2"])}, "labels": {"one": "1"}}}),
         ),
-        _ => patch(random.choose(&[
+        _ => patch(rng.choose(&[
             json!({"spec": {"serviceName": "y"}}),
             json!({"spec": {"podManagementPolicy": "Parallel"}}),
             json!({"spec": {"selector": {"matchLabels": {"app": "y"}}}}),
@@ -252,51 +269,55 @@ fn edit(random: &mut Random) -> Operation {
 }
 
 /// Edits a StatefulSet repeatedly.
-fn sets(random: &mut Random) -> Vec<Operation> {
+fn sets(rng: &mut Rng) -> Vec<Operation> {
     let mut operations = vec![Operation::Create(
         named(Kind::StatefulSet, "s"),
-        stateful_set(random),
+        stateful_set(rng),
     )];
-    operations.extend((0..8).map(|_| edit(random)));
+    operations.extend((0..8).map(|_| edit(rng)));
     operations
 }
 
 /// Deletes, fails and relabels the pods of a StatefulSet, and changes their readiness.
-fn pods_of_sets(random: &mut Random) -> Vec<Operation> {
-    let mut set = stateful_set(random);
-    let by_hand = random.chance(500);
+fn pods_of_sets(rng: &mut Rng) -> Vec<Operation> {
+    let mut set = stateful_set(rng);
+    let by_hand = rng.chance(500);
     if by_hand {
         set["spec"]["template"]["metadata"]["annotations"] = json!({MANUAL: "true"});
     }
     let mut operations = vec![Operation::Create(named(Kind::StatefulSet, "s"), set)];
     operations.extend((0..9).map(|_| {
-        let pod = named(
-            Kind::Pod,
-            random.choose(&["s-0", "s-1", "s-1", "s-2", "s-3"]),
-        );
-        match random.below(10) {
-            0..3 => edit(random),
-            3 | 4 => Operation::PatchStatus(pod, fence(random), Fence::Absent, ready(true)),
+        let pod = named(Kind::Pod, rng.choose(&["s-0", "s-1", "s-1", "s-2", "s-3"]));
+        match rng.below(10) {
+            0..3 => edit(rng),
+            3 | 4 => {
+                Operation::PatchStatus(pod, precondition(rng), Precondition::Absent, ready(true))
+            }
             // A kubelet would restore readiness but KWOK does not, so this needs a manual status.
-            5 if by_hand => Operation::PatchStatus(pod, Fence::Absent, Fence::Absent, ready(false)),
+            5 if by_hand => Operation::PatchStatus(
+                pod,
+                Precondition::Absent,
+                Precondition::Absent,
+                ready(false),
+            ),
             6 => Operation::PatchStatus(
                 pod,
-                Fence::Absent,
-                Fence::Absent,
+                Precondition::Absent,
+                Precondition::Absent,
                 json!({"status": {"phase": "Failed"}}),
             ),
             7 => Operation::Patch(
                 pod,
-                Fence::Absent,
-                Fence::Absent,
+                Precondition::Absent,
+                Precondition::Absent,
                 json!({"metadata": {"labels": {"one": "1"}}}),
             ),
             _ => Operation::Delete(
                 pod,
-                fence(random),
-                Fence::Absent,
+                precondition(rng),
+                Precondition::Absent,
                 None,
-                random.choose(&[None, Some(0)]),
+                rng.choose(&[None, Some(0)]),
             ),
         }
     }));
@@ -304,106 +325,122 @@ fn pods_of_sets(random: &mut Random) -> Vec<Operation> {
 }
 
 fn ready(is_ready: bool) -> Value {
-    let word = if is_ready { "True" } else { "False" };
-    json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": word}]}})
+    let formatted = if is_ready { "True" } else { "False" };
+    json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": formatted}]}})
 }
 
 /// Deletes and recreates a StatefulSet, which then finds its predecessor's pods and revisions.
-fn deletion_of_sets(random: &mut Random) -> Vec<Operation> {
+fn deletion_of_sets(rng: &mut Rng) -> Vec<Operation> {
     let set = named(Kind::StatefulSet, "s");
-    let mut operations = vec![Operation::Create(set.clone(), stateful_set(random))];
-    if random.chance(500) {
-        operations.push(edit(random));
+    let mut operations = vec![Operation::Create(set.clone(), stateful_set(rng))];
+    if rng.chance(500) {
+        operations.push(edit(rng));
     }
     for _ in 0..2 {
         // Edits of a terminating StatefulSet race with the garbage collector, so the finalizer is
         // removed before the next edit.
-        let is_held = random.chance(300);
-        let pod = named(Kind::Pod, random.choose(&["s-0", "s-1"]));
+        let is_held = rng.chance(300);
+        let pod = named(Kind::Pod, rng.choose(&["s-0", "s-1"]));
         if is_held {
             let hold = json!({"metadata": {"finalizers": ["example.com/hold"]}});
             let pod = pod.clone();
-            operations.push(Operation::Patch(pod, Fence::Absent, Fence::Absent, hold));
+            operations.push(Operation::Patch(
+                pod,
+                Precondition::Absent,
+                Precondition::Absent,
+                hold,
+            ));
         }
         operations.push(Operation::Delete(
             set.clone(),
-            fence(random),
-            Fence::Absent,
-            cascade(random),
+            precondition(rng),
+            Precondition::Absent,
+            cascade(rng),
             None,
         ));
-        if is_held || random.chance(500) {
+        if is_held || rng.chance(500) {
             let release = json!({"metadata": {"finalizers": null}});
-            operations.push(Operation::Patch(pod, Fence::Absent, Fence::Absent, release));
+            operations.push(Operation::Patch(
+                pod,
+                Precondition::Absent,
+                Precondition::Absent,
+                release,
+            ));
         } else {
             operations.push(Operation::Delete(
                 pod,
-                Fence::Absent,
-                Fence::Absent,
+                Precondition::Absent,
+                Precondition::Absent,
                 None,
                 None,
             ));
         }
-        operations.push(Operation::Create(set.clone(), stateful_set(random)));
-        operations.push(edit(random));
+        operations.push(Operation::Create(set.clone(), stateful_set(rng)));
+        operations.push(edit(rng));
     }
     operations
 }
 
 /// Edits a LeaderWorkerSet and deletes its children while the manager runs.
-fn groups(random: &mut Random) -> Vec<Operation> {
+fn groups(rng: &mut Rng) -> Vec<Operation> {
     let set = named(Kind::LeaderWorkerSet, "demo");
-    let mut operations = vec![Operation::Create(set.clone(), groups_wanted(random))];
+    let mut operations = vec![Operation::Create(set.clone(), lws_manifest(rng))];
     operations.extend((0..5).map(|_| {
-        let patch = |body| Operation::Patch(set.clone(), Fence::Absent, Fence::Absent, json!({"spec": body}));
-        match random.below(10) {
-            0 | 1 => patch(json!({"leaderWorkerTemplate": {"workerTemplate": group_pod(random)}})),
-            2 => patch(json!({"leaderWorkerTemplate": {"size": 1 + random.below(3)}})),
-            3 => Operation::Scale(set.clone(), i64::try_from(random.below(4)).unwrap_or(0)),
-            4 => patch(json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": random.below(3)}}})),
-            5 => patch(json!({"networkConfig": {"subdomainPolicy": random.choose(&["Shared", "UniquePerReplica"])}})),
-            6 => delete(random, Kind::StatefulSet, &["demo", "demo-0", "demo-1"]),
-            7 => delete(random, Kind::Service, &["demo", "demo-0"]),
-            _ => delete(random, Kind::Pod, &["demo-0", "demo-1", "demo-0-1", "demo-1-1", "demo-1-2"]),
+        let patch = |body| Operation::Patch(set.clone(), Precondition::Absent, Precondition::Absent, json!({"spec": body}));
+        match rng.below(10) {
+            0 | 1 => patch(json!({"leaderWorkerTemplate": {"workerTemplate": group_pod(rng)}})),
+            2 => patch(json!({"leaderWorkerTemplate": {"size": 1 + rng.below(3)}})),
+            3 => Operation::Scale(set.clone(), i64::try_from(rng.below(4)).unwrap_or(0)),
+            4 => patch(json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": rng.below(3)}}})),
+            5 => patch(json!({"networkConfig": {"subdomainPolicy": rng.choose(&["Shared", "UniquePerReplica"])}})),
+            6 => delete(rng, Kind::StatefulSet, &["demo", "demo-0", "demo-1"]),
+            7 => delete(rng, Kind::Service, &["demo", "demo-0"]),
+            _ => delete(rng, Kind::Pod, &["demo-0", "demo-1", "demo-0-1", "demo-1-1", "demo-1-2"]),
         }
     }));
-    if random.chance(500) {
+    if rng.chance(500) {
         operations.push(Operation::Delete(
             set,
-            Fence::Right,
-            Fence::Absent,
-            cascade(random),
+            Precondition::Matching,
+            Precondition::Absent,
+            cascade(rng),
             None,
         ));
     }
     operations
 }
 
-fn delete(random: &mut Random, kind: Kind, names: &[&str]) -> Operation {
-    let target = named(kind, random.choose(names));
-    Operation::Delete(target, Fence::Right, Fence::Absent, None, None)
+fn delete(rng: &mut Rng, kind: Kind, names: &[&str]) -> Operation {
+    let target = named(kind, rng.choose(names));
+    Operation::Delete(
+        target,
+        Precondition::Matching,
+        Precondition::Absent,
+        None,
+        None,
+    )
 }
 
-fn group_pod(random: &mut Random) -> Value {
-    json!({"spec": {"containers": [{"name": "c", "image": image(random)}]}})
+fn group_pod(rng: &mut Rng) -> Value {
+    json!({"spec": {"containers": [{"name": "c", "image": image(rng)}]}})
 }
 
-fn groups_wanted(random: &mut Random) -> Value {
+fn lws_manifest(rng: &mut Rng) -> Value {
     let mut group = json!({
-        "size": 1 + random.below(3),
-        "restartPolicy": random.choose(&["RecreateGroupOnPodRestart", "None"]),
-        "workerTemplate": group_pod(random),
+        "size": 1 + rng.below(3),
+        "restartPolicy": rng.choose(&["RecreateGroupOnPodRestart", "None"]),
+        "workerTemplate": group_pod(rng),
     });
-    if random.chance(300) {
-        group["leaderTemplate"] = group_pod(random);
+    if rng.chance(300) {
+        group["leaderTemplate"] = group_pod(rng);
     }
-    let (surge, partition) = (random.below(2), random.below(2));
+    let (surge, partition) = (rng.below(2), rng.below(2));
     // With a partition, a brief initial surge depends on which group becomes ready first.
     let surge = if partition == 0 { surge } else { 0 };
     let rolling = json!({"maxUnavailable": 1, "maxSurge": surge, "partition": partition});
     json!({"spec": {
-        "replicas": 1 + random.below(3),
-        "startupPolicy": random.choose(&["LeaderCreated", "LeaderReady"]),
+        "replicas": 1 + rng.below(3),
+        "startupPolicy": rng.choose(&["LeaderCreated", "LeaderReady"]),
         "leaderWorkerTemplate": group,
         "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": rolling},
     }})

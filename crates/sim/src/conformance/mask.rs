@@ -6,37 +6,42 @@ use crate::apiserver::Kind;
 
 /// The treatment of a field.
 #[derive(Clone, Copy)]
-enum How {
+enum Treatment {
     /// Ignores the field.
-    Out,
+    Ignore,
     /// Ignores the field if it has this JSON value.
-    OutIf(&'static str),
+    IgnoreIf(&'static str),
     /// Compares only the field's presence.
     Present,
 }
 
-use How::{Out, OutIf, Present};
+use Treatment::{Ignore, IgnoreIf, Present};
 
 struct Rule {
     /// The kind, or `None` for all kinds.
     kind: Option<Kind>,
     /// A slash-separated path in which `*` matches every list item.
     path: &'static str,
-    how: How,
+    treatment: Treatment,
     #[expect(dead_code, reason = "documents the rule")]
-    why: &'static str,
+    reason: &'static str,
 }
 
-const fn rule(kind: Option<Kind>, path: &'static str, how: How, why: &'static str) -> Rule {
+const fn rule(
+    kind: Option<Kind>,
+    path: &'static str,
+    treatment: Treatment,
+    reason: &'static str,
+) -> Rule {
     Rule {
         kind,
         path,
-        how,
-        why,
+        treatment,
+        reason,
     }
 }
 
-const CHANCE: &str = "differs between clusters";
+const NONDETERMINISTIC: &str = "differs between clusters";
 const ELSEWHERE: &str = "compared in another form";
 const DEFAULT: &str = "a default that no simulated component reads";
 const PLACED: &str = "which node or address is up to the scheduler";
@@ -49,151 +54,176 @@ const RULES: [Rule; 49] = [
     rule(
         None,
         "apiVersion",
-        Out,
+        Ignore,
         "the same for all of a kind; the store does not keep it",
     ),
     rule(
         None,
         "kind",
-        Out,
+        Ignore,
         "the same for all of a kind; the store does not keep it",
     ),
-    rule(None, "metadata/name", Out, ELSEWHERE),
-    rule(None, "metadata/namespace", Out, CHANCE),
-    rule(None, "metadata/resourceVersion", Out, CHANCE),
+    rule(None, "metadata/name", Ignore, ELSEWHERE),
+    rule(None, "metadata/namespace", Ignore, NONDETERMINISTIC),
+    rule(None, "metadata/resourceVersion", Ignore, NONDETERMINISTIC),
     rule(
         None,
         "metadata/managedFields",
-        Out,
+        Ignore,
         "stored in a different format; its effects are compared",
     ),
-    rule(None, "metadata/creationTimestamp", Present, CHANCE),
-    rule(None, "metadata/deletionTimestamp", Present, CHANCE),
-    rule(None, "metadata/selfLink", Out, DEFAULT),
+    rule(
+        None,
+        "metadata/creationTimestamp",
+        Present,
+        NONDETERMINISTIC,
+    ),
+    rule(
+        None,
+        "metadata/deletionTimestamp",
+        Present,
+        NONDETERMINISTIC,
+    ),
+    rule(None, "metadata/selfLink", Ignore, DEFAULT),
     rule(
         Some(Kind::Service),
         "spec/publishNotReadyAddresses",
-        OutIf("false"),
+        IgnoreIf("false"),
         DEFAULT,
     ),
     rule(
         POD,
         "metadata/labels/topology.kubernetes.io~1zone",
-        Out,
+        Ignore,
         PLACED,
     ),
     rule(
         POD,
         "metadata/labels/topology.kubernetes.io~1region",
-        Out,
+        Ignore,
         PLACED,
     ),
     rule(
         POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids",
-        Out,
-        CHANCE,
+        Ignore,
+        NONDETERMINISTIC,
     ),
     rule(
         POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1worker-uids-leader",
-        Out,
-        CHANCE,
+        Ignore,
+        NONDETERMINISTIC,
     ),
     rule(
         POD,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-recreate-pending",
         Present,
-        CHANCE,
+        NONDETERMINISTIC,
     ),
     rule(
         None,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-restart-charged-leaders",
         Present,
-        CHANCE,
+        NONDETERMINISTIC,
     ),
     rule(POD, "spec/nodeName", Present, PLACED),
-    rule(POD, "spec/volumes", Out, TOKEN),
-    rule(POD, "spec/containers/*/volumeMounts", Out, TOKEN),
-    rule(POD, "spec/initContainers/*/volumeMounts", Out, TOKEN),
-    rule(POD, "spec/serviceAccount", Out, TOKEN),
-    rule(POD, "spec/serviceAccountName", Out, TOKEN),
+    rule(POD, "spec/volumes", Ignore, TOKEN),
+    rule(POD, "spec/containers/*/volumeMounts", Ignore, TOKEN),
+    rule(POD, "spec/initContainers/*/volumeMounts", Ignore, TOKEN),
+    rule(POD, "spec/serviceAccount", Ignore, TOKEN),
+    rule(POD, "spec/serviceAccountName", Ignore, TOKEN),
     rule(
         POD,
         "spec/tolerations",
-        Out,
+        Ignore,
         "admission of tolerations is not simulated",
     ),
-    rule(POD, "spec/priority", OutIf("0"), DEFAULT),
-    rule(POD, "spec/preemptionPolicy", Out, DEFAULT),
-    rule(POD, "spec/enableServiceLinks", Out, DEFAULT),
-    rule(POD, "status/conditions/*/lastProbeTime", Out, CHANCE),
-    rule(POD, "status/conditions/*/lastTransitionTime", Out, CHANCE),
-    rule(POD, "status/conditions/*/observedGeneration", Out, REPORTED),
-    rule(POD, "status/conditions/*/reason", Out, REPORTED),
-    rule(POD, "status/conditions/*/message", Out, REPORTED),
-    rule(POD, "status/containerStatuses", Out, REPORTED),
-    rule(POD, "status/initContainerStatuses", Out, REPORTED),
-    rule(POD, "status/startTime", Out, CHANCE),
-    rule(POD, "status/hostIP", Out, PLACED),
-    rule(POD, "status/hostIPs", Out, PLACED),
-    rule(POD, "status/podIP", Out, PLACED),
-    rule(POD, "status/podIPs", Out, PLACED),
-    rule(POD, "status/qosClass", Out, DEFAULT),
-    rule(POD, "status/observedGeneration", Out, REPORTED),
+    rule(POD, "spec/priority", IgnoreIf("0"), DEFAULT),
+    rule(POD, "spec/preemptionPolicy", Ignore, DEFAULT),
+    rule(POD, "spec/enableServiceLinks", Ignore, DEFAULT),
+    rule(
+        POD,
+        "status/conditions/*/lastProbeTime",
+        Ignore,
+        NONDETERMINISTIC,
+    ),
+    rule(
+        POD,
+        "status/conditions/*/lastTransitionTime",
+        Ignore,
+        NONDETERMINISTIC,
+    ),
+    rule(
+        POD,
+        "status/conditions/*/observedGeneration",
+        Ignore,
+        REPORTED,
+    ),
+    rule(POD, "status/conditions/*/reason", Ignore, REPORTED),
+    rule(POD, "status/conditions/*/message", Ignore, REPORTED),
+    rule(POD, "status/containerStatuses", Ignore, REPORTED),
+    rule(POD, "status/initContainerStatuses", Ignore, REPORTED),
+    rule(POD, "status/startTime", Ignore, NONDETERMINISTIC),
+    rule(POD, "status/hostIP", Ignore, PLACED),
+    rule(POD, "status/hostIPs", Ignore, PLACED),
+    rule(POD, "status/podIP", Ignore, PLACED),
+    rule(POD, "status/podIPs", Ignore, PLACED),
+    rule(POD, "status/qosClass", Ignore, DEFAULT),
+    rule(POD, "status/observedGeneration", Ignore, REPORTED),
     rule(
         Some(Kind::StatefulSet),
         "spec/revisionHistoryLimit",
-        OutIf("10"),
+        IgnoreIf("10"),
         DEFAULT,
     ),
     rule(
         Some(Kind::StatefulSet),
         "status/collisionCount",
-        OutIf("0"),
+        IgnoreIf("0"),
         "the hash of the simulated cluster does not collide",
     ),
     rule(
         Some(Kind::ControllerRevision),
         "metadata/labels/controller.kubernetes.io~1hash",
         Present,
-        CHANCE,
+        NONDETERMINISTIC,
     ),
     rule(
         Some(Kind::ControllerRevision),
         "data/spec/template/$patch",
-        Out,
+        Ignore,
         "the simulator stores the template instead of a patch",
     ),
     rule(
         Some(Kind::Service),
         "spec/internalTrafficPolicy",
-        OutIf("\"Cluster\""),
+        IgnoreIf("\"Cluster\""),
         DEFAULT,
     ),
     rule(
         Some(Kind::Service),
         "spec/ipFamilyPolicy",
-        OutIf("\"SingleStack\""),
+        IgnoreIf("\"SingleStack\""),
         DEFAULT,
     ),
     rule(
         Some(Kind::Service),
         "spec/ipFamilies",
-        OutIf("[\"IPv4\"]"),
+        IgnoreIf("[\"IPv4\"]"),
         DEFAULT,
     ),
     rule(
         Some(Kind::Service),
         "spec/clusterIPs",
-        Out,
+        Ignore,
         "duplicates spec.clusterIP",
     ),
     rule(
         Some(Kind::LeaderWorkerSet),
         "status/conditions/*/lastTransitionTime",
-        Out,
-        CHANCE,
+        Ignore,
+        NONDETERMINISTIC,
     ),
 ];
 
@@ -235,12 +265,12 @@ const CONDITIONS: [&str; 1] = ["Ready"];
 pub fn apply(kind: Kind, object: &mut Value) {
     for rule in RULES {
         if rule.kind.is_none_or(|of| of == kind) {
-            mask(object, rule.path, rule.how);
+            mask(object, rule.path, rule.treatment);
         }
     }
     for (_, spec) in POD_SPECS.iter().filter(|(of, _)| *of == kind) {
         for (path, value) in POD_DEFAULTS {
-            mask(object, &format!("{spec}/{path}"), OutIf(value));
+            mask(object, &format!("{spec}/{path}"), IgnoreIf(value));
         }
     }
     if kind == Kind::Pod {
@@ -261,7 +291,7 @@ fn keep_conditions(pod: &mut Value) {
     }
 }
 
-fn mask(value: &mut Value, path: &str, how: How) {
+fn mask(value: &mut Value, path: &str, treatment: Treatment) {
     let (first, rest) = match path.split_once('/') {
         Some((first, rest)) => (first, Some(rest)),
         None => (path, None),
@@ -272,24 +302,24 @@ fn mask(value: &mut Value, path: &str, how: How) {
         return items
             .into_iter()
             .flatten()
-            .for_each(|item| mask(item, rest, how));
+            .for_each(|item| mask(item, rest, treatment));
     }
     let name = first.replace("~1", "/");
-    let Some(members) = value.as_object_mut() else {
+    let Some(fields) = value.as_object_mut() else {
         return;
     };
-    match (rest, members.get_mut(&name)) {
+    match (rest, fields.get_mut(&name)) {
         (_, None) => {}
-        (Some(rest), Some(member)) => mask(member, rest, how),
-        (None, Some(member)) => match how {
-            Present => *member = json!("some"),
-            Out => {
-                members.remove(&name);
+        (Some(rest), Some(field)) => mask(field, rest, treatment),
+        (None, Some(field)) => match treatment {
+            Present => *field = json!("some"),
+            Ignore => {
+                fields.remove(&name);
             }
-            OutIf(text) => {
+            IgnoreIf(text) => {
                 let value: Result<Value, _> = serde_json::from_str(text);
-                if value.is_ok_and(|value| value == *member) {
-                    members.remove(&name);
+                if value.is_ok_and(|value| value == *field) {
+                    fields.remove(&name);
                 }
             }
         },
@@ -299,19 +329,19 @@ fn mask(value: &mut Value, path: &str, how: How) {
 /// Removes null, zero and empty fields, which are equivalent to absent ones.
 fn prune(value: &mut Value) {
     match value {
-        Value::Object(members) => {
-            members.values_mut().for_each(prune);
-            members.retain(|_, member| !is_nothing(member));
+        Value::Object(fields) => {
+            fields.values_mut().for_each(prune);
+            fields.retain(|_, field| !is_empty_value(field));
         }
         Value::Array(items) => items.iter_mut().for_each(prune),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
-fn is_nothing(value: &Value) -> bool {
+fn is_empty_value(value: &Value) -> bool {
     match value {
         Value::Null => true,
-        Value::Object(members) => members.is_empty(),
+        Value::Object(fields) => fields.is_empty(),
         Value::Array(items) => items.is_empty(),
         Value::String(text) => text.is_empty(),
         Value::Number(number) => number.as_i64() == Some(0),

@@ -3,15 +3,15 @@
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
-use super::trace::{NO_VERSION, NOBODY};
-use super::{Named, Names, Operation, View};
+use super::trace::{UNKNOWN_UID, UNKNOWN_VERSION};
+use super::{Aliases, ObjectName, Operation, View};
 use crate::apiserver;
-use crate::apiserver::{Cascade, Deletion, Key, Response, api, text};
+use crate::apiserver::{Cascade, Deletion, Key, Response, api, str_at};
 use crate::world::{Setup, World};
 
 /// A deliberate API server bug, which shows that the traces detect differences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Break {
+pub enum ApiServerBug {
     /// Ignores UID and resourceVersion preconditions.
     Preconditions,
     /// Always uses background propagation.
@@ -20,7 +20,7 @@ pub enum Break {
     Ownership,
 }
 
-impl Break {
+impl ApiServerBug {
     /// All variants.
     pub const ALL: [Self; 3] = [Self::Preconditions, Self::Propagation, Self::Ownership];
 }
@@ -29,63 +29,63 @@ impl Break {
 pub struct Simulated {
     world: World,
     namespace: String,
-    names: Names,
-    broken: Option<Break>,
+    names: Aliases,
+    with_bug: Option<ApiServerBug>,
 }
 
 impl Simulated {
     /// Creates an empty cluster, with or without a manager, that sends requests to `namespace`.
-    pub fn new(seed: u64, namespace: &str, ours: bool) -> Self {
+    pub fn new(seed: u64, namespace: &str, with_manager: bool) -> Self {
         let setup = Setup {
             seed,
-            processes: usize::from(ours),
+            processes: usize::from(with_manager),
             ..Setup::default()
         };
         Self {
             world: World::new(setup),
             namespace: namespace.to_owned(),
-            names: Names::default(),
-            broken: None,
+            names: Aliases::default(),
+            with_bug: None,
         }
     }
 
     /// Injects an API server bug.
-    pub fn broken(self, rule: Break) -> Self {
+    pub fn with_bug(self, rule: ApiServerBug) -> Self {
         Self {
-            broken: Some(rule),
+            with_bug: Some(rule),
             ..self
         }
     }
 
-    fn breaks(&self, rule: Break) -> bool {
-        self.broken == Some(rule)
+    fn breaks(&self, rule: ApiServerBug) -> bool {
+        self.with_bug == Some(rule)
     }
 
-    fn key(&self, named: &Named) -> Key {
+    fn key(&self, named: &ObjectName) -> Key {
         Key::new(named.kind, &self.namespace, &named.name)
     }
 
     /// Sends a request. Returns the status code and reason, or whether the object changed.
-    pub fn make(&mut self, operation: &Operation) -> String {
+    pub fn execute(&mut self, operation: &Operation) -> String {
         let key = self.key(operation.target());
         let live = self.world.store.get(&key).cloned();
-        let owner = |named: &Named| {
+        let owner = |named: &ObjectName| {
             let owner = self.world.store.get(&self.key(named))?;
-            text(owner, "/metadata/uid").map(str::to_owned)
+            str_at(owner, "/metadata/uid").map(str::to_owned)
         };
         let mut body = operation.body(live.as_deref(), owner);
         let is_patch = !matches!(operation, Operation::Apply(..));
         if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut)
-            && self.breaks(Break::Preconditions)
+            && self.breaks(ApiServerBug::Preconditions)
             && is_patch
         {
             metadata.remove("uid");
             metadata.remove("resourceVersion");
         }
-        let answer = self.send(operation, key.clone(), live.as_deref(), body);
+        let response = self.send(operation, key.clone(), live.as_deref(), body);
         let after = self.world.store.get(&key).map(|object| &**object);
         let is_changed = operation.is_changed(live.as_deref(), after);
-        match answer {
+        match response {
             Ok(_) => format!("OK{}", if is_changed { "" } else { ", unchanged" }),
             Err(failure) => reason(&failure),
         }
@@ -98,9 +98,9 @@ impl Simulated {
         live: Option<&Value>,
         body: Value,
     ) -> Response {
-        let fenced = !self.breaks(Break::Preconditions);
-        let by_policy = !self.breaks(Break::Propagation);
-        let merges = self.breaks(Break::Ownership);
+        let fenced = !self.breaks(ApiServerBug::Preconditions);
+        let by_policy = !self.breaks(ApiServerBug::Propagation);
+        let merges = self.breaks(ApiServerBug::Ownership);
         let store = &mut self.world.store;
         match operation {
             Operation::Apply(..) if merges => store.patch("applier", &key, false, &body),
@@ -111,10 +111,10 @@ impl Simulated {
             Operation::Scale(_, replicas) => api::scale(store, "user", &key, *replicas),
             Operation::PatchStatus(..) => store.patch("user", &key, true, &body),
             Operation::Delete(_, by_uid, by_version, cascade, grace) => {
-                let of = |pointer| live.and_then(|object| text(object, pointer));
-                let uid = by_uid.value(of("/metadata/uid"), NOBODY);
-                let version = by_version.value(of("/metadata/resourceVersion"), NO_VERSION);
-                let cascade = cascade.unwrap_or_else(|| as_before(live));
+                let of = |pointer| live.and_then(|object| str_at(object, pointer));
+                let uid = by_uid.value(of("/metadata/uid"), UNKNOWN_UID);
+                let version = by_version.value(of("/metadata/resourceVersion"), UNKNOWN_VERSION);
+                let cascade = cascade.unwrap_or_else(|| previous_cascade(live));
                 let deletion = Deletion {
                     uid: uid.filter(|_| fenced),
                     version: version.filter(|_| fenced),
@@ -134,26 +134,26 @@ impl Simulated {
     ///
     /// # Errors
     /// If an invariant is violated.
-    pub fn rest(&mut self) -> Result<View, String> {
+    pub fn converge(&mut self) -> Result<View, String> {
         let outcome = self.world.run();
         outcome.map_err(|violation| format!("the simulated cluster: {violation:?}"))?;
         let objects = self.world.store.all();
         let here = objects.filter(|(key, _)| *key.namespace == *self.namespace);
-        let objects: Vec<(Named, Value)> = here
+        let objects: Vec<(ObjectName, Value)> = here
             .map(|(key, object)| {
-                let named = Named {
+                let named = ObjectName {
                     kind: key.kind,
                     name: key.name.to_string(),
                 };
                 (named, (**object).clone())
             })
             .collect();
-        Ok(View::of(&objects, &mut self.names))
+        Ok(View::new(&objects, &mut self.names))
     }
 }
 
 /// Returns the policy of an earlier deletion, which a request without a policy keeps.
-fn as_before(live: Option<&Value>) -> Cascade {
+fn previous_cascade(live: Option<&Value>) -> Cascade {
     let held = live.map(apiserver::finalizers).unwrap_or_default();
     if held.contains(&apiserver::ORPHAN) {
         Cascade::Orphan
@@ -166,7 +166,7 @@ fn as_before(live: Option<&Value>) -> Cascade {
 
 /// Returns the HTTP status code and reason of an error.
 fn reason(failure: &Failure) -> String {
-    let reason = match failure.class {
+    let reason = match failure.kind {
         ErrorKind::NotFound => "404 NotFound",
         ErrorKind::Conflict => "409 Conflict",
         ErrorKind::AlreadyExists => "409 AlreadyExists",

@@ -7,12 +7,12 @@ use strum::IntoEnumIterator;
 
 use super::{families, mask};
 use crate::apiserver::{Cascade, Kind};
-use crate::random::Random;
+use crate::random::Rng;
 
 /// A UID that no object has.
-pub const NOBODY: &str = "00000000-0000-0000-0000-000000000000";
+pub const UNKNOWN_UID: &str = "00000000-0000-0000-0000-000000000000";
 /// A version that no object has.
-pub const NO_VERSION: &str = "9223372036854775807";
+pub const UNKNOWN_VERSION: &str = "9223372036854775807";
 
 /// A sequence of requests generated from a seed.
 #[derive(Clone, Debug)]
@@ -22,36 +22,36 @@ pub struct Trace {
     /// The name of the generator.
     pub family: &'static str,
     /// True if the manager must run.
-    pub is_ours: bool,
+    pub needs_manager: bool,
     /// The requests, in order.
     pub operations: Vec<Operation>,
 }
 
 impl Trace {
     /// Generates a trace. Consecutive seeds cycle through all generators.
-    pub fn of(seed: u64) -> Self {
-        let mut random = Random::new(seed);
+    pub fn generate(seed: u64) -> Self {
+        let mut rng = Rng::new(seed);
         let turn = usize::try_from(seed).unwrap_or(0) % families::ALL.len();
-        let (family, is_ours, make) = families::ALL[turn];
+        let (family, is_leader_sts, make) = families::ALL[turn];
         Self {
             seed,
             family,
-            is_ours,
-            operations: make(&mut random),
+            needs_manager: is_leader_sts,
+            operations: make(&mut rng),
         }
     }
 }
 
 /// The kind and name of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Named {
+pub struct ObjectName {
     /// Kind.
     pub kind: Kind,
     /// Name.
     pub name: String,
 }
 
-impl fmt::Display for Named {
+impl fmt::Display for ObjectName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind.name(), self.name)
     }
@@ -59,22 +59,22 @@ impl fmt::Display for Named {
 
 /// A precondition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fence {
+pub enum Precondition {
     /// No precondition.
     Absent,
     /// The object's current value, if it exists.
-    Right,
+    Matching,
     /// A value that does not match.
-    Wrong,
+    Mismatched,
 }
 
-impl Fence {
+impl Precondition {
     /// Returns the value to send, given the object's current value.
     pub fn value(self, live: Option<&str>, wrong: &str) -> Option<String> {
         match self {
             Self::Absent => None,
-            Self::Right => Some(live.unwrap_or(wrong).to_owned()),
-            Self::Wrong => Some(wrong.to_owned()),
+            Self::Matching => Some(live.unwrap_or(wrong).to_owned()),
+            Self::Mismatched => Some(wrong.to_owned()),
         }
     }
 }
@@ -83,24 +83,30 @@ impl Fence {
 #[derive(Clone, Debug)]
 pub enum Operation {
     /// POST.
-    Create(Named, Value),
+    Create(ObjectName, Value),
     /// POST with the name as `generateName`.
-    Generate(Named, Value),
+    Generate(ObjectName, Value),
     /// Forced server-side apply with a UID, as the manager sends it.
-    Apply(Named, Fence, Value),
+    Apply(ObjectName, Precondition, Value),
     /// Merge patch of the object with UID and version.
-    Patch(Named, Fence, Fence, Value),
+    Patch(ObjectName, Precondition, Precondition, Value),
     /// Merge patch of its status.
-    PatchStatus(Named, Fence, Fence, Value),
+    PatchStatus(ObjectName, Precondition, Precondition, Value),
     /// Merge patch of its scale subresource.
-    Scale(Named, i64),
+    Scale(ObjectName, i64),
     /// DELETE with UID, version, propagation policy and grace period.
-    Delete(Named, Fence, Fence, Option<Cascade>, Option<i64>),
+    Delete(
+        ObjectName,
+        Precondition,
+        Precondition,
+        Option<Cascade>,
+        Option<i64>,
+    ),
 }
 
 impl Operation {
     /// Returns the target object.
-    pub fn target(&self) -> &Named {
+    pub fn target(&self) -> &ObjectName {
         match self {
             Self::Create(named, ..)
             | Self::Generate(named, ..)
@@ -125,7 +131,11 @@ impl Operation {
     }
 
     /// Builds the request body, resolving preconditions and the UIDs of owners.
-    pub fn body(&self, live: Option<&Value>, owner: impl Fn(&Named) -> Option<String>) -> Value {
+    pub fn body(
+        &self,
+        live: Option<&Value>,
+        owner: impl Fn(&ObjectName) -> Option<String>,
+    ) -> Value {
         let text = |pointer: &str| {
             live.and_then(|o| o.pointer(pointer))
                 .and_then(Value::as_str)
@@ -140,22 +150,22 @@ impl Operation {
             Self::Scale(_, replicas) => json!({"spec": {"replicas": replicas}}),
             Self::Delete(..) => json!({}),
         };
-        let (wanted_uid, wanted_version) = match self {
-            Self::Apply(_, fence, _) => (fence.value(uid, NOBODY), None),
+        let (required_uid, required_version) = match self {
+            Self::Apply(_, fence, _) => (fence.value(uid, UNKNOWN_UID), None),
             Self::Patch(_, by_uid, by_version, _) | Self::PatchStatus(_, by_uid, by_version, _) => {
                 (
-                    by_uid.value(uid, NOBODY),
-                    by_version.value(version, NO_VERSION),
+                    by_uid.value(uid, UNKNOWN_UID),
+                    by_version.value(version, UNKNOWN_VERSION),
                 )
             }
             Self::Create(..) | Self::Generate(..) | Self::Scale(..) | Self::Delete(..) => {
                 (None, None)
             }
         };
-        if let Some(uid) = wanted_uid {
+        if let Some(uid) = required_uid {
             body["metadata"]["uid"] = json!(uid);
         }
-        if let Some(version) = wanted_version {
+        if let Some(version) = required_version {
             body["metadata"]["resourceVersion"] = json!(version);
         }
         name_owners(&mut body, owner);
@@ -164,7 +174,7 @@ impl Operation {
 }
 
 /// Fills in the current UID of each owner reference.
-fn name_owners(body: &mut Value, owner: impl Fn(&Named) -> Option<String>) {
+fn name_owners(body: &mut Value, owner: impl Fn(&ObjectName) -> Option<String>) {
     let references = body.pointer_mut("/metadata/ownerReferences");
     for reference in references
         .and_then(Value::as_array_mut)
@@ -173,7 +183,7 @@ fn name_owners(body: &mut Value, owner: impl Fn(&Named) -> Option<String>) {
     {
         let kind = Kind::iter().find(|kind| reference["kind"] == kind.name());
         let name = reference["name"].as_str().unwrap_or_default().to_owned();
-        let uid = kind.and_then(|kind| owner(&Named { kind, name }));
-        reference["uid"] = json!(uid.as_deref().unwrap_or(NOBODY));
+        let uid = kind.and_then(|kind| owner(&ObjectName { kind, name }));
+        reference["uid"] = json!(uid.as_deref().unwrap_or(UNKNOWN_UID));
     }
 }

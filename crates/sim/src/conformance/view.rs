@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{Named, mask};
-use crate::apiserver::{Kind, text};
+use super::{ObjectName, mask};
+use crate::apiserver::{Kind, str_at};
 
 /// Stable aliases for the UIDs, revision names and generated names observed in a cluster.
 #[derive(Clone, Debug, Default)]
-pub struct Names {
-    uids: BTreeMap<Named, Vec<String>>,
+pub struct Aliases {
+    uids: BTreeMap<ObjectName, Vec<String>>,
     revisions: BTreeMap<String, String>,
     generated: BTreeMap<String, String>,
 }
@@ -21,17 +21,20 @@ pub struct View(BTreeMap<String, Value>);
 
 impl View {
     /// Masks and normalizes objects.
-    pub fn of(objects: &[(Named, Value)], names: &mut Names) -> Self {
-        let (live, ending) = (uids(objects, |_| true), uids(objects, is_ending));
+    pub fn new(objects: &[(ObjectName, Value)], names: &mut Aliases) -> Self {
+        let (live, terminating) = (
+            uids(objects, |_| true),
+            uids(objects, is_in_foreground_deletion),
+        );
         let objects: Vec<_> = objects
             .iter()
-            .filter(|(named, object)| !is_contested(named, object, &ending))
+            .filter(|(named, object)| !is_racy(named, object, &terminating))
             .collect();
-        names.learn(&objects);
+        names.record(&objects);
         let masked = objects.iter().map(|(named, object)| {
             let mut object = object.clone();
             if named.kind == Kind::StatefulSet {
-                leave_chance_out(&mut object);
+                remove_timing_dependent_fields(&mut object);
             }
             mask::apply(named.kind, &mut object);
             names.replace(named, &mut object, &live);
@@ -42,15 +45,15 @@ impl View {
     }
 }
 
-fn uids(objects: &[(Named, Value)], belongs: impl Fn(&Value) -> bool) -> BTreeSet<&str> {
+fn uids(objects: &[(ObjectName, Value)], belongs: impl Fn(&Value) -> bool) -> BTreeSet<&str> {
     let objects = objects.iter().filter(|(_, object)| belongs(object));
     objects
-        .filter_map(|(_, object)| text(object, "/metadata/uid"))
+        .filter_map(|(_, object)| str_at(object, "/metadata/uid"))
         .collect()
 }
 
 /// Returns whether an object is in foreground deletion.
-fn is_ending(object: &Value) -> bool {
+fn is_in_foreground_deletion(object: &Value) -> bool {
     let finalizers = object.pointer("/metadata/finalizers");
     let mut finalizers = finalizers.and_then(Value::as_array).into_iter().flatten();
     object.pointer("/metadata/deletionTimestamp").is_some()
@@ -59,41 +62,44 @@ fn is_ending(object: &Value) -> bool {
 
 /// Returns whether an object's existence is a race. During foreground deletion of a StatefulSet,
 /// the garbage collector deletes its revisions while the StatefulSet controller recreates them.
-fn is_contested(named: &Named, object: &Value, ending: &BTreeSet<&str>) -> bool {
+fn is_racy(named: &ObjectName, object: &Value, terminating: &BTreeSet<&str>) -> bool {
     named.kind == Kind::ControllerRevision
-        && text(object, "/metadata/ownerReferences/0/uid").is_some_and(|uid| ending.contains(uid))
+        && str_at(object, "/metadata/ownerReferences/0/uid")
+            .is_some_and(|uid| terminating.contains(uid))
 }
 
 /// Removes timing-dependent fields: the revisions of a terminating StatefulSet, and the generation
 /// of a leader StatefulSet, which depends on how many groups become ready between reconciles.
-fn leave_chance_out(set: &mut Value) {
-    let is_ending = is_ending(set);
-    let is_ours =
-        text(set, "/metadata/ownerReferences/0/kind") == Some(Kind::LeaderWorkerSet.name());
-    let mut leave = |parent: &str, members: &[&str]| {
+fn remove_timing_dependent_fields(set: &mut Value) {
+    let is_ending = is_in_foreground_deletion(set);
+    let is_leader_sts =
+        str_at(set, "/metadata/ownerReferences/0/kind") == Some(Kind::LeaderWorkerSet.name());
+    let mut leave = |parent: &str, fields: &[&str]| {
         if let Some(parent) = set.get_mut(parent).and_then(Value::as_object_mut) {
-            parent.retain(|name, _| !members.contains(&name.as_str()));
+            parent.retain(|name, _| !fields.contains(&name.as_str()));
         }
     };
     if is_ending {
         leave("status", &["currentRevision", "updateRevision"]);
     }
-    if is_ours {
+    if is_leader_sts {
         leave("metadata", &["generation"]);
         leave("status", &["observedGeneration"]);
     }
 }
 
-impl Names {
-    fn learn(&mut self, objects: &[&(Named, Value)]) {
+impl Aliases {
+    fn record(&mut self, objects: &[&(ObjectName, Value)]) {
         for (named, object) in objects {
-            let uid = text(object, "/metadata/uid").unwrap_or_default().to_owned();
+            let uid = str_at(object, "/metadata/uid")
+                .unwrap_or_default()
+                .to_owned();
             let uids = self.uids.entry(named.clone()).or_default();
             if !uids.contains(&uid) {
                 uids.push(uid);
             }
             // The API server appends 5 characters, whereas a StatefulSet appends an ordinal.
-            if let Some(prefix) = text(object, "/metadata/generateName")
+            if let Some(prefix) = str_at(object, "/metadata/generateName")
                 && named.name.len() == prefix.len() + 5
             {
                 let number = self.generated.len() + 1;
@@ -106,9 +112,9 @@ impl Names {
             .iter()
             .filter(|(named, _)| named.kind == Kind::ControllerRevision)
             .filter_map(|(named, object)| {
-                let set = text(object, "/metadata/ownerReferences/0/name")?;
+                let set = str_at(object, "/metadata/ownerReferences/0/name")?;
                 let is_of_stateful_set =
-                    text(object, "/metadata/ownerReferences/0/kind") == Some("StatefulSet");
+                    str_at(object, "/metadata/ownerReferences/0/kind") == Some("StatefulSet");
                 let number = object["revision"].as_i64().unwrap_or_default();
                 is_of_stateful_set.then_some((number, named.name.as_str(), set))
             })
@@ -130,8 +136,8 @@ impl Names {
         known.map_or_else(|| name.to_owned(), Clone::clone)
     }
 
-    fn replace(&self, named: &Named, object: &mut Value, live: &BTreeSet<&str>) {
-        let uid = text(object, "/metadata/uid").unwrap_or_default();
+    fn replace(&self, named: &ObjectName, object: &mut Value, live: &BTreeSet<&str>) {
+        let uid = str_at(object, "/metadata/uid").unwrap_or_default();
         let uids = self.uids.get(named);
         let instance = uids.and_then(|uids| uids.iter().position(|known| known == uid));
         object["metadata"]["uid"] = json!(format!("of instance {}", instance.unwrap_or(0) + 1));
@@ -157,7 +163,7 @@ impl Names {
         match value {
             Value::String(text) => *text = self.name(text),
             Value::Array(items) => items.iter_mut().for_each(|item| self.rename(item)),
-            Value::Object(members) => members.values_mut().for_each(|value| self.rename(value)),
+            Value::Object(fields) => fields.values_mut().for_each(|value| self.rename(value)),
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
     }
@@ -196,11 +202,12 @@ fn compare(path: &str, simulated: Option<&Value>, real: Option<&Value>, lines: &
             }
         }
         (simulated, real) => {
-            let word = |value: Option<&Value>| value.map_or("nothing".to_owned(), Value::to_string);
+            let formatted =
+                |value: Option<&Value>| value.map_or("nothing".to_owned(), Value::to_string);
             lines.push(format!(
                 "  {path}\n    simulated  {}\n    real       {}",
-                word(simulated),
-                word(real)
+                formatted(simulated),
+                formatted(real)
             ));
         }
     }
@@ -210,14 +217,14 @@ fn compare(path: &str, simulated: Option<&Value>, real: Option<&Value>, lines: &
 mod tests {
     use super::*;
 
-    fn objects(finalizer: &str) -> [(Named, Value); 2] {
+    fn objects(finalizer: &str) -> [(ObjectName, Value); 2] {
         let set = json!({"metadata": {
             "uid": "1", "deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [finalizer],
         }, "status": {"currentRevision": "s-1"}});
         let revision = json!({"metadata": {
             "uid": "2", "ownerReferences": [{"kind": "StatefulSet", "name": "s", "uid": "1"}],
         }});
-        let named = |kind, name: &str| Named {
+        let named = |kind, name: &str| ObjectName {
             kind,
             name: name.to_owned(),
         };
@@ -229,11 +236,11 @@ mod tests {
 
     #[test]
     fn revisions_are_ignored_during_foreground_deletion() {
-        let seen = |finalizer| View::of(&objects(finalizer), &mut Names::default()).0;
-        let ending = seen("foregroundDeletion");
-        assert_eq!(ending.keys().collect::<Vec<_>>(), ["StatefulSet s"]);
+        let seen = |finalizer| View::new(&objects(finalizer), &mut Aliases::default()).0;
+        let terminating = seen("foregroundDeletion");
+        assert_eq!(terminating.keys().collect::<Vec<_>>(), ["StatefulSet s"]);
         assert_eq!(
-            ending["StatefulSet s"].pointer("/status/currentRevision"),
+            terminating["StatefulSet s"].pointer("/status/currentRevision"),
             None
         );
         let held = seen("example.com/hold");
@@ -248,11 +255,11 @@ mod tests {
                 "metadata": {"generation": generation, "ownerReferences": [{"kind": owner}]},
                 "status": {"observedGeneration": generation},
             });
-            let named = Named {
+            let named = ObjectName {
                 kind: Kind::StatefulSet,
                 name: "s".into(),
             };
-            View::of(&[(named, set)], &mut Names::default())
+            View::new(&[(named, set)], &mut Aliases::default())
         };
         assert_eq!(set(5, "LeaderWorkerSet"), set(7, "LeaderWorkerSet"));
         assert_ne!(set(5, "Pod"), set(7, "Pod"));

@@ -4,28 +4,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::names::{BUDGET_FINALIZER, annotation as names, env as variables, label as labels};
-use lws_core::plan::Why;
+use lws_core::plan::Reason;
 use serde_json::Value;
 
 use super::updated::{awaits_restart, is_restarted};
-use super::{History, Invariant, Known, Violation, claims, placement, violated};
-use crate::actors::kubelet::{CONTAINERS, holds};
+use super::{History, Invariant, ObjectRecord, Violation, claims, placement, violated};
+use crate::actors::kubelet::{CONTAINERS, is_condition_true};
 use crate::actors::{annotation, controller, is_ready, label, number, restarts, uid};
-use crate::apiserver::{Change, Commit, Kind, Store, is_terminating, text};
+use crate::apiserver::{Change, Commit, Kind, Store, is_terminating, str_at};
 
 /// The manager's state behind a write. It is empty for writes by other actors.
 #[derive(Clone, Debug, Default)]
 pub struct WriteContext {
     /// The reason of the step.
-    pub why: Option<Why>,
+    pub reason: Option<Reason>,
     /// The UID that a deletion was planned for.
-    pub decided: Option<String>,
+    pub planned_uid: Option<String>,
     /// The revision of the leader StatefulSet in the snapshot.
-    pub seen_revision: Option<String>,
+    pub observed_revision: Option<String>,
     /// The version of the pod watch when the snapshot was taken.
-    pub pods_seen: u64,
+    pub pod_watch_version: u64,
     /// The snapshot, if a DisaggregatedSet was reconciled.
-    pub seen_roles: Option<Arc<lws_core::controllers::disaggregatedset::Snapshot>>,
+    pub ds_snapshot: Option<Arc<lws_core::controllers::disaggregatedset::Snapshot>>,
 }
 
 /// Records a write in the history and checks it.
@@ -37,11 +37,11 @@ pub fn check_commit(
 ) -> Result<(), Violation> {
     // Check before recording, or a write that takes ownership would justify itself.
     ownership(history, commit, context)?;
-    learn(history, commit);
+    record(history, commit);
     match commit.key.kind {
         Kind::LeaderWorkerSet => set(history, commit, context)?,
         Kind::StatefulSet => {
-            learn_blind_set(store, history, commit, context);
+            record_stale_plan(store, history, commit, context);
             stateful_set(store, history, commit, context)?;
         }
         Kind::Deployment => deployment(commit, context)?,
@@ -53,13 +53,13 @@ pub fn check_commit(
     Ok(())
 }
 
-fn learn(history: &mut History, commit: &Commit) {
+fn record(history: &mut History, commit: &Commit) {
     let object = &commit.object;
     let owner = controller(object).and_then(|o| o["uid"].as_str());
     let known = history
         .known
         .entry(uid(object).to_owned())
-        .or_insert_with(|| Known {
+        .or_insert_with(|| ObjectRecord {
             kind: commit.key.kind,
             name: commit.key.name.to_string(),
             controller: None,
@@ -75,16 +75,16 @@ fn learn(history: &mut History, commit: &Commit) {
         history.user_partition = history.user_partition.max(partition);
     }
     if commit.key.kind == Kind::Pod {
-        learn_pod(history, commit);
+        record_pod(history, commit);
     }
 }
 
 /// Records deletions and restarts of a pod as failures of its group.
-fn learn_pod(history: &mut History, commit: &Commit) {
+fn record_pod(history: &mut History, commit: &Commit) {
     let pod = &commit.object;
     // A Hash leader's Ready condition includes its workers, so use container readiness.
     let is_hash = annotation(pod, names::GROUP_IDENTITY) == "Hash";
-    let is_ready = is_ready(pod) || (is_hash && holds(pod, CONTAINERS));
+    let is_ready = is_ready(pod) || (is_hash && is_condition_true(pod, CONTAINERS));
     if is_ready && label(pod, labels::WORKER_INDEX) == "0" {
         history.ready_leaders.insert(uid(pod).to_owned());
     }
@@ -93,12 +93,13 @@ fn learn_pod(history: &mut History, commit: &Commit) {
     let leader = history.leader_of(pod);
     if restarts(pod) > 0 && leader != history.leader_of(before) {
         history
-            .incidents
+            .failures
             .entry(leader.unwrap_or_default())
             .or_default();
     }
-    let ends = !is_terminating(before) && (is_terminating(pod) || commit.change == Change::Deleted);
-    if ends {
+    let terminates =
+        !is_terminating(before) && (is_terminating(pod) || commit.change == Change::Deleted);
+    if terminates {
         *history
             .pod_deletions
             .entry(commit.key.name.to_string())
@@ -106,24 +107,31 @@ fn learn_pod(history: &mut History, commit: &Commit) {
         // After a relist, the manager may see the deletion without having seen the orphaning.
         let former = history.former_leader_of(before);
         if let Some(leader) = former.filter(|_| controller(before).is_none()) {
-            history.incidents.entry(leader).or_default();
+            history.failures.entry(leader).or_default();
         }
     }
-    let fails = ends || restarts(pod) > restarts(before);
-    let is_ours = commit.by.starts_with("lws");
-    if let Some(leader) = history.leader_of(before).filter(|_| fails && !is_ours) {
-        *history.incidents.entry(leader).or_default() += 1;
+    let fails = terminates || restarts(pod) > restarts(before);
+    let by_manager = commit.by.starts_with("lws");
+    if let Some(leader) = history.leader_of(before).filter(|_| fails && !by_manager) {
+        *history.failures.entry(leader).or_default() += 1;
     }
 }
 
 /// Exempts a worker StatefulSet from the name conflict check if the pod cache was stale.
-fn learn_blind_set(store: &Store, history: &mut History, commit: &Commit, context: &WriteContext) {
+fn record_stale_plan(
+    store: &Store,
+    history: &mut History,
+    commit: &Commit,
+    context: &WriteContext,
+) {
     let names = format!("{}-", commit.key.name);
-    let is_news =
+    let is_unobserved =
         |other: &Commit| other.key.kind == Kind::Pod && other.key.name.starts_with(&names);
-    let is_ours = context.why == Some(Why::WorkerSetMissing) && commit.before.is_none();
-    if is_ours && store.since(context.pods_seen).any(is_news) {
-        history.blind_sets.insert(uid(&commit.object).to_owned());
+    let by_manager = context.reason == Some(Reason::WorkerStsMissing) && commit.before.is_none();
+    if by_manager && store.since(context.pod_watch_version).any(is_unobserved) {
+        history
+            .planned_from_stale_cache
+            .insert(uid(&commit.object).to_owned());
     }
 }
 
@@ -140,11 +148,11 @@ fn ownership(
     let Some(before) = &commit.before else {
         return Ok(());
     };
-    if let Some(decided) = context.decided.as_deref().filter(|d| *d != uid(before)) {
+    if let Some(planned_uid) = context.planned_uid.as_deref().filter(|d| *d != uid(before)) {
         return Err(violated(
             Invariant::Preconditions,
             format!(
-                "{} was deleted as {decided}, but is {}",
+                "{} was deleted as {planned_uid}, but is {}",
                 commit.key,
                 uid(before)
             ),
@@ -154,7 +162,7 @@ fn ownership(
     let set = label(before, labels::NAME);
     let is_named_after_set = !set.is_empty() && commit.key.name.contains(set);
     let is_orphan = (runs_leaders || is_named_after_set) && controller(before).is_none();
-    if !is_orphan && !history.is_ours(uid(before)) {
+    if !is_orphan && !history.is_managed(uid(before)) {
         return Err(violated(
             Invariant::Ownership,
             format!("{} is not owned by the controller", commit.key),
@@ -167,14 +175,14 @@ fn set(history: &mut History, commit: &Commit, _: &WriteContext) -> Result<(), V
     let (Some(before), new) = (&commit.before, &commit.object) else {
         return Ok(());
     };
-    let ours = commit.by.starts_with("lws");
-    if ours && before["spec"] != new["spec"] {
+    let by_manager = commit.by.starts_with("lws");
+    if by_manager && before["spec"] != new["spec"] {
         return Err(violated(
             Invariant::SpecUnchanged,
             "the manager changed the spec",
         ));
     }
-    if ours {
+    if by_manager {
         let strip = |object: &Value| {
             let mut all = object["metadata"]["annotations"].clone();
             if let Some(all) = all.as_object_mut() {
@@ -199,11 +207,11 @@ fn set(history: &mut History, commit: &Commit, _: &WriteContext) -> Result<(), V
     }
     if annotation(before, names::GROUP_RESTART_COUNTS)
         != annotation(new, names::GROUP_RESTART_COUNTS)
-        && !ours
+        && !by_manager
     {
         history.recreations.clear();
     }
-    if ours {
+    if by_manager {
         counts(history, before, new)?;
     }
     status(before, new)
@@ -232,8 +240,8 @@ fn counts(history: &mut History, before: &Value, new: &Value) -> Result<(), Viol
                 history.inherit(&key, heir);
             }
             Some(now) if *now < count => {
-                let text = format!("the count of {key} fell from {count} to {now}");
-                return Err(violated(Invariant::RestartBudget, text));
+                let message = format!("the count of {key} fell from {count} to {now}");
+                return Err(violated(Invariant::RestartBudget, message));
             }
             Some(_) => {}
             None => history
@@ -299,8 +307,10 @@ fn stateful_set(
         return Ok(());
     }
     match &commit.before {
-        None if context.why == Some(Why::WorkerSetMissing) => worker_set(store, history, commit),
-        Some(before) if context.why == Some(Why::LeaderSetDiffers) => {
+        None if context.reason == Some(Reason::WorkerStsMissing) => {
+            worker_sts(store, history, commit)
+        }
+        Some(before) if context.reason == Some(Reason::LeaderWorkloadDiffers) => {
             same_template(before, &commit.object)?;
             partition(history, before, &commit.object, context)
         }
@@ -309,7 +319,7 @@ fn stateful_set(
 }
 
 /// Checks the owner, revision, timing and placement of a new worker StatefulSet.
-fn worker_set(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
+fn worker_sts(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let set = &commit.object;
     let Some(owner) = controller(set).and_then(|o| o["uid"].as_str()) else {
         return Err(violated(
@@ -354,7 +364,7 @@ fn worker_set(store: &Store, history: &History, commit: &Commit) -> Result<(), V
     let lws = store
         .list(Kind::LeaderWorkerSet)
         .find(|(key, _)| *key.name == *label(set, labels::NAME));
-    let waits = lws.is_some_and(|(_, l)| text(l, "/spec/startupPolicy") == Some("LeaderReady"));
+    let waits = lws.is_some_and(|(_, l)| str_at(l, "/spec/startupPolicy") == Some("LeaderReady"));
     if waits && !history.ready_leaders.contains(owner) {
         return Err(violated(
             Invariant::WorkerStartup,
@@ -366,7 +376,7 @@ fn worker_set(store: &Store, history: &History, commit: &Commit) -> Result<(), V
 
 fn deployment(commit: &Commit, context: &WriteContext) -> Result<(), Violation> {
     match &commit.before {
-        Some(before) if context.why == Some(Why::LeaderSetDiffers) => {
+        Some(before) if context.reason == Some(Reason::LeaderWorkloadDiffers) => {
             same_template(before, &commit.object)
         }
         None | Some(_) => Ok(()),
@@ -397,7 +407,7 @@ fn partition(
     let of = |o: &Value| number(o, "/spec/updateStrategy/rollingUpdate/partition");
     let revision = label(new, labels::REVISION);
     let same = label(before, labels::REVISION) == revision
-        && context.seen_revision.as_deref() == Some(revision);
+        && context.observed_revision.as_deref() == Some(revision);
     // `OnDelete` has no partition, and a restart is a new rollout under the same revision.
     let may_rise = before["spec"]["updateStrategy"]["type"] == "OnDelete"
         || is_restarted(&new["spec"]["template"]);
@@ -421,31 +431,37 @@ fn pod(
         contract(store, history, pod)?;
         return group_shape(store, history, commit);
     }
-    if !commit.by.starts_with("lws") || context.decided.is_none() {
+    if !commit.by.starts_with("lws") || context.planned_uid.is_none() {
         return Ok(());
     }
-    if matches!(context.why, Some(Why::GroupFailed | Why::BudgetExhausted)) {
+    if matches!(
+        context.reason,
+        Some(Reason::GroupFailed | Reason::BudgetExhausted)
+    ) {
         return recreation(store, history, pod, commit, context);
     }
     // The manager never scales down by deleting pods. Kubernetes selects those.
-    let is_over = matches!(text(pod, "/status/phase"), Some("Failed" | "Succeeded"));
-    match context.why {
-        Some(Why::LeaderOver) if is_over => Ok(()),
-        Some(Why::OrphanObsolete)
+    let is_terminal = matches!(str_at(pod, "/status/phase"), Some("Failed" | "Succeeded"));
+    match context.reason {
+        Some(Reason::LeaderTerminated) if is_terminal => Ok(()),
+        Some(Reason::OrphanObsolete)
             if controller(pod).is_none() && label(pod, labels::WORKER_INDEX) != "0" =>
         {
             Ok(())
         }
-        Some(Why::GroupSplit) => Ok(()),
-        Some(Why::GroupInTheWay)
-            if context.seen_revision.as_deref() != Some(label(pod, labels::REVISION))
+        Some(Reason::GroupSplit) => Ok(()),
+        Some(Reason::GroupBlocksRollout)
+            if context.observed_revision.as_deref() != Some(label(pod, labels::REVISION))
                 || awaits_restart(store, pod) =>
         {
             Ok(())
         }
-        why => Err(violated(
+        reason => Err(violated(
             Invariant::JustifiedPodDeletion,
-            format!("{} was deleted without justification: {why:?}", commit.key),
+            format!(
+                "{} was deleted without justification: {reason:?}",
+                commit.key
+            ),
         )),
     }
 }
@@ -464,7 +480,7 @@ fn contract(store: &Store, history: &History, pod: &Value) -> Result<(), Violati
     .into_iter()
     .find(|name| label(pod, name).is_empty());
     let broken = |what: &str| {
-        let name = text(pod, "/metadata/name").unwrap_or_default();
+        let name = str_at(pod, "/metadata/name").unwrap_or_default();
         Err(violated(
             Invariant::PodContract,
             format!("pod {name} has {what}"),
@@ -538,7 +554,7 @@ fn recreation(
             format!("{} was deleted twice", commit.key),
         ));
     }
-    if !history.incidents.contains_key(&id) {
+    if !history.failures.contains_key(&id) {
         return Err(violated(
             Invariant::RecreateOnlyAfterFailure,
             format!(
@@ -547,12 +563,15 @@ fn recreation(
             ),
         ));
     }
-    if fresh && context.why == Some(Why::BudgetExhausted) && !history.may_repeat && !is_kept(leader)
+    if fresh
+        && context.reason == Some(Reason::BudgetExhausted)
+        && !history.may_repeat
+        && !is_retained(leader)
     {
-        let text = format!("{} is exhausted but not retained", commit.key);
-        return Err(violated(Invariant::RestartBudget, text));
+        let message = format!("{} is exhausted but not retained", commit.key);
+        return Err(violated(Invariant::RestartBudget, message));
     }
-    if !fresh || context.why != Some(Why::GroupFailed) {
+    if !fresh || context.reason != Some(Reason::GroupFailed) {
         return Ok(());
     }
     let set = label(leader, labels::NAME);
@@ -588,7 +607,7 @@ fn recreation(
 
 /// Returns whether a leader is marked as exhausted and has the finalizer that blocks its
 /// recreation.
-fn is_kept(leader: &Value) -> bool {
+fn is_retained(leader: &Value) -> bool {
     let finalizers = leader["metadata"]["finalizers"].as_array();
     let is_held = finalizers.is_some_and(|all| all.iter().any(|one| one == BUDGET_FINALIZER));
     is_held && annotation(leader, names::RESTART_BUDGET_EXHAUSTED) == "true"
@@ -606,17 +625,17 @@ fn backoff(
     }
     let base = backoff["baseSeconds"].as_i64().unwrap_or(10);
     let cap = backoff["capSeconds"].as_i64().unwrap_or(300);
-    let least = (base << before.min(20)).min(cap);
-    let created: jiff::Timestamp = text(leader, "/metadata/creationTimestamp")
+    let min = (base << before.min(20)).min(cap);
+    let created: jiff::Timestamp = str_at(leader, "/metadata/creationTimestamp")
         .unwrap_or_default()
         .parse()
         .unwrap_or_default();
     let lived = commit.at.duration_since(created).as_secs();
-    if lived < least {
+    if lived < min {
         return Err(violated(
             Invariant::RestartBackoff,
             format!(
-                "{} was recreated after {lived} s instead of {least} s",
+                "{} was recreated after {lived} s instead of {min} s",
                 commit.key
             ),
         ));
@@ -626,8 +645,10 @@ fn backoff(
 
 /// Checks that the manager modifies ControllerRevisions only to adopt them.
 fn revision(commit: &Commit, context: &WriteContext) -> Result<(), Violation> {
-    let is_edit = context.why.is_some_and(|why| why != Why::OrphanAdopted);
-    if commit.change == Change::Modified && is_edit && context.decided.is_none() {
+    let is_edit = context
+        .reason
+        .is_some_and(|reason| reason != Reason::OrphanAdopted);
+    if commit.change == Change::Modified && is_edit && context.planned_uid.is_none() {
         return Err(violated(
             Invariant::RevisionConsistency,
             format!("{} was modified", commit.key),

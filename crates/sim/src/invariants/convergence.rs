@@ -12,7 +12,7 @@ use super::{History, Invariant, Violation, violated};
 use crate::actors::kubelet::BROKEN;
 use crate::actors::scheduler::members;
 use crate::actors::{annotation, controller, is_ready, label, number, uid};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// Checks a converged cluster. `leading` holds the indexes of the active managers.
 pub fn check_converged(
@@ -47,8 +47,8 @@ fn nothing_left_behind(store: &Store, sets: &[(&Key, &Arc<Value>)]) -> Result<()
         key.kind != Kind::LeaderWorkerSet
             && !set.is_empty()
             && !alive.contains(set)
-            && !is_of_an_orphan(store, object)
-            && !is_named(store, key)
+            && !descends_from_orphan(store, object)
+            && !is_referenced_pod_group(store, key)
     });
     match left {
         Some((key, _)) => Err(violated(
@@ -60,29 +60,29 @@ fn nothing_left_behind(store: &Store, sets: &[(&Key, &Arc<Value>)]) -> Result<()
 }
 
 /// Returns whether an object or one of its controllers is orphaned, and so is never collected.
-fn is_of_an_orphan(store: &Store, object: &Value) -> bool {
+fn descends_from_orphan(store: &Store, object: &Value) -> bool {
     let Some(owner) = controller(object) else {
         return true;
     };
     let owner = store.all().find(|(_, other)| owner["uid"] == uid(other));
-    owner.is_some_and(|(_, owner)| is_of_an_orphan(store, owner))
+    owner.is_some_and(|(_, owner)| descends_from_orphan(store, owner))
 }
 
 /// Returns whether an object is a PodGroup that a pod's reference still protects.
-fn is_named(store: &Store, key: &Key) -> bool {
+fn is_referenced_pod_group(store: &Store, key: &Key) -> bool {
     key.kind == Kind::PodGroup && members(store, &key.namespace, &key.name).next().is_some()
 }
 
 /// Checks that every group whose failure an active manager could observe was recreated.
 fn recreated(store: &Store, history: &History, leading: &BTreeSet<usize>) -> Result<(), Violation> {
-    let is_owed = |pod: &Value| {
-        let knew = history.owed.get(uid(pod));
-        knew.is_some_and(|knew| !knew.is_disjoint(leading))
+    let must_recreate = |pod: &Value| {
+        let observers = history.required_recreations.get(uid(pod));
+        observers.is_some_and(|observers| !observers.is_disjoint(leading))
     };
     // Orphans are exempt: a ReplicaSet adopts neither terminal pods nor those of another template.
     let kept = store
         .list(Kind::Pod)
-        .find(|(_, pod)| is_owed(pod) && !is_terminating(pod) && controller(pod).is_some());
+        .find(|(_, pod)| must_recreate(pod) && !is_terminating(pod) && controller(pod).is_some());
     match kept {
         Some((key, pod)) => Err(violated(
             Invariant::FailedGroupRecreated,
@@ -106,12 +106,12 @@ struct Converged<'a> {
 }
 
 impl Converged<'_> {
-    fn wants(&self, pointer: &str) -> i64 {
+    fn int_at(&self, pointer: &str) -> i64 {
         number(self.lws, pointer)
     }
 
     fn rollout(&self, name: &str) -> i64 {
-        self.wants(&format!(
+        self.int_at(&format!(
             "/spec/rolloutStrategy/rollingUpdateConfiguration/{name}"
         ))
     }
@@ -126,19 +126,19 @@ impl Converged<'_> {
         if self.lws["spec"]["groupIdentity"] == "Hash" {
             return self.check_hash();
         }
-        let replicas = self.wants("/spec/replicas");
-        let Some(leader_set) = self.store.get(&self.named(Kind::StatefulSet, "")) else {
+        let replicas = self.int_at("/spec/replicas");
+        let Some(leader_sts) = self.store.get(&self.named(Kind::StatefulSet, "")) else {
             return Err(violated(
                 Invariant::Converges,
                 "the leader StatefulSet is missing",
             ));
         };
-        let runs = number(leader_set, "/spec/replicas");
-        let partition = number(leader_set, "/spec/updateStrategy/rollingUpdate/partition");
+        let current_replicas = number(leader_sts, "/spec/replicas");
+        let partition = number(leader_sts, "/spec/updateStrategy/rollingUpdate/partition");
         let is_stuck = self.is_broken() || self.has_exhausted();
         if is_stuck {
-            self.children(runs)?;
-            if is_terminating(leader_set) {
+            self.children(current_replicas)?;
+            if is_terminating(leader_sts) {
                 return Err(violated(
                     Invariant::DeletionCompletes,
                     "the leader StatefulSet is still terminating",
@@ -147,10 +147,10 @@ impl Converged<'_> {
             return self.services();
         }
         let user_partition = self.rollout("partition");
-        if runs != replicas && user_partition == 0 {
+        if current_replicas != replicas && user_partition == 0 {
             return Err(violated(
                 Invariant::Converges,
-                format!("{runs} groups of {replicas}"),
+                format!("{current_replicas} groups of {replicas}"),
             ));
         }
         if partition != user_partition {
@@ -162,11 +162,11 @@ impl Converged<'_> {
         for index in 0..replicas {
             self.group(
                 index,
-                label(leader_set, labels::REVISION),
+                label(leader_sts, labels::REVISION),
                 index >= partition,
             )?;
         }
-        self.children(runs)?;
+        self.children(current_replicas)?;
         self.services()?;
         self.revisions(user_partition)?;
         self.status(replicas)
@@ -196,7 +196,7 @@ impl Converged<'_> {
     }
 
     fn is_broken(&self) -> bool {
-        let is_broken = |pod: &Value| text(pod, "/spec/containers/0/image") == Some(BROKEN);
+        let is_broken = |pod: &Value| str_at(pod, "/spec/containers/0/image") == Some(BROKEN);
         self.pods().any(|pod| is_broken(pod))
     }
 
@@ -224,7 +224,7 @@ impl Converged<'_> {
         }
         if rolls
             && (pods.iter().any(|pod| label(pod, labels::REVISION) != key)
-                || size != self.wants("/spec/leaderWorkerTemplate/size"))
+                || size != self.int_at("/spec/leaderWorkerTemplate/size"))
         {
             return Err(violated(
                 Invariant::RolloutCompletes,
@@ -232,8 +232,8 @@ impl Converged<'_> {
             ));
         }
         let set = self.store.get(&self.named(Kind::StatefulSet, &name));
-        let is_ours = set.is_some_and(|s| controller(s).is_some_and(|c| c["uid"] == uid(leader)));
-        if is_ours == (size == 1) {
+        let is_owned = set.is_some_and(|s| controller(s).is_some_and(|c| c["uid"] == uid(leader)));
+        if is_owned == (size == 1) {
             return Err(violated(
                 Invariant::Converges,
                 format!("missing or surplus StatefulSet in group {index}"),
@@ -243,7 +243,7 @@ impl Converged<'_> {
     }
 
     /// Checks that there are no surplus leaders or worker StatefulSets.
-    fn children(&self, runs: i64) -> Result<(), Violation> {
+    fn children(&self, current_replicas: i64) -> Result<(), Violation> {
         let sets = self
             .store
             .list(Kind::StatefulSet)
@@ -252,10 +252,10 @@ impl Converged<'_> {
         let leaders = self.pods().filter(is_leader).count();
         // An orphaned, terminating leader still owns its worker StatefulSet.
         let owners = self.labelled().filter(is_leader).count();
-        if sets > owners + 1 || i64::try_from(leaders).unwrap_or(0) > runs {
+        if sets > owners + 1 || i64::try_from(leaders).unwrap_or(0) > current_replicas {
             return Err(violated(
                 Invariant::NoExtraObjects,
-                format!("{sets} StatefulSets, {leaders} leaders of {runs}"),
+                format!("{sets} StatefulSets, {leaders} leaders of {current_replicas}"),
             ));
         }
         Ok(())
@@ -263,34 +263,34 @@ impl Converged<'_> {
 
     fn services(&self) -> Result<(), Violation> {
         let unique =
-            text(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
+            str_at(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
         let services = self.store.list(Kind::Service).count();
         let leaders = self.pods().filter(is_leader);
         // The Service of a retained leader may already have been collected.
-        let (ending, live): (Vec<_>, Vec<_>) = leaders.partition(|pod| is_terminating(pod));
-        let (least, most) = if unique {
-            (live.len(), live.len() + ending.len() + 1)
+        let (terminating, live): (Vec<_>, Vec<_>) = leaders.partition(|pod| is_terminating(pod));
+        let (min, max) = if unique {
+            (live.len(), live.len() + terminating.len() + 1)
         } else {
             (1, 1)
         };
-        if services < least || services > most {
+        if services < min || services > max {
             return Err(violated(
                 Invariant::Converges,
-                format!("{services} Services instead of {least}"),
+                format!("{services} Services instead of {min}"),
             ));
         }
         Ok(())
     }
 
     fn revisions(&self, partition: i64) -> Result<(), Violation> {
-        let ours: Vec<_> = self
+        let owned: Vec<_> = self
             .store
             .list(Kind::ControllerRevision)
             .filter(|(_, r)| controller(r).is_some_and(|c| c["uid"] == uid(self.lws)))
             .map(|(_, r)| label(r, labels::REVISION))
             .collect();
         // One revision remains. A stale cache may have caused one duplicate of it.
-        let (all, keys) = (ours.len(), ours.iter().collect::<BTreeSet<_>>().len());
+        let (all, keys) = (owned.len(), owned.iter().collect::<BTreeSet<_>>().len());
         if keys == 0 || (partition == 0 && (keys > 1 || all > 2)) {
             return Err(violated(
                 Invariant::NoExtraObjects,
@@ -310,8 +310,8 @@ impl Converged<'_> {
                 })
         };
         let current =
-            self.wants("/status/observedGeneration") == self.wants("/metadata/generation");
-        let ready = self.wants("/status/readyReplicas") >= replicas;
+            self.int_at("/status/observedGeneration") == self.int_at("/metadata/generation");
+        let ready = self.int_at("/status/readyReplicas") >= replicas;
         if !current || !ready || !holds("Available") || holds("Degraded") {
             return Err(violated(
                 Invariant::Converges,

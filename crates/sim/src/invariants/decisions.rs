@@ -6,37 +6,37 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::leaderworkerset::Snapshot;
-use lws_core::controllers::leaderworkerset::rollout::Budget;
+use lws_core::controllers::leaderworkerset::rollout::RolloutLimits;
 use lws_core::model::{Phase, Pod, StatefulSet};
-use lws_core::plan::{Intent, Step, Why};
+use lws_core::plan::{Intent, Reason, Step};
 use serde_json::Value;
 
 use super::{Invariant, Violation, violated};
 use crate::actors::{controller, number};
-use crate::apiserver::text;
+use crate::apiserver::str_at;
 use crate::replica::Decision;
 
 /// Checks a plan.
 pub fn check_decision(decision: &Decision<'_>) -> Result<(), Violation> {
     match decision {
         // The `ds` module checks these.
-        Decision::Roles(..) => Ok(()),
-        Decision::Set(snapshot, steps) => {
-            let dying = snapshot.lws.meta.is_terminating();
-            no_birth_in_the_dying(steps, snapshot.lws.meta.uid.as_str(), dying)?;
+        Decision::Ds(..) => Ok(()),
+        Decision::Lws(snapshot, steps) => {
+            let is_terminating = snapshot.lws.meta.is_terminating();
+            no_create_while_terminating(steps, snapshot.lws.meta.uid.as_str(), is_terminating)?;
             if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
                 return hash::set(snapshot, steps);
             }
-            let bodies = steps.iter().filter_map(leader_set);
+            let bodies = steps.iter().filter_map(leader_sts);
             for body in bodies {
                 surge(snapshot, body)?;
                 availability(snapshot, body)?;
             }
             Ok(())
         }
-        Decision::Report(snapshot, steps) => steps
+        Decision::LwsStatus(snapshot, steps) => steps
             .iter()
-            .filter(|step| step.why == Why::StatusDiffers && is_available(step))
+            .filter(|step| step.reason == Reason::StatusDiffers && is_available(step))
             .try_for_each(|_| match snapshot.lws.spec.group_identity() {
                 GroupIdentity::Ordinal => available(snapshot),
                 GroupIdentity::Hash => hash::available(snapshot),
@@ -47,7 +47,7 @@ pub fn check_decision(decision: &Decision<'_>) -> Result<(), Violation> {
             };
             not_while_pending(snapshot, leader, steps)?;
             hash::group(snapshot, leader, steps)?;
-            no_birth_in_the_dying(
+            no_create_while_terminating(
                 steps,
                 leader.meta.uid.as_str(),
                 leader.meta.is_terminating(),
@@ -63,19 +63,20 @@ fn not_while_pending(
     leader: &Pod,
     steps: &[Step],
 ) -> Result<(), Violation> {
-    let ends =
-        |step: &Step| step.why == Why::GroupFailed && matches!(step.intent, Intent::Delete { .. });
+    let terminates = |step: &Step| {
+        step.reason == Reason::GroupFailed && matches!(step.intent, Intent::Delete { .. })
+    };
     let policy = snapshot
         .revision
         .as_ref()
-        .and_then(|r| text(&r.data, "/spec/leaderWorkerTemplate/restartPolicy"));
+        .and_then(|r| str_at(&r.data, "/spec/leaderWorkerTemplate/restartPolicy"));
     let is_decided = leader.is_recreate_pending()
         || leader
             .meta
             .annotation(annotation::WORKER_UIDS)
             .ends_with(":started");
     let workers = snapshot
-        .worker_set
+        .worker_sts
         .as_ref()
         .filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
     let is_member = |pod: &Pod| {
@@ -92,7 +93,7 @@ fn not_while_pending(
         && is_pending
         && steps
             .iter()
-            .any(|step| ends(step) || step.why == Why::WorkersRecorded)
+            .any(|step| terminates(step) || step.reason == Reason::WorkersRecorded)
     {
         return Err(violated(
             Invariant::PendingGroupKept,
@@ -105,8 +106,12 @@ fn not_while_pending(
     Ok(())
 }
 
-fn no_birth_in_the_dying(steps: &[Step], owner: &str, dying: bool) -> Result<(), Violation> {
-    let births = steps.iter().filter_map(|step| match &step.intent {
+fn no_create_while_terminating(
+    steps: &[Step],
+    owner: &str,
+    is_terminating: bool,
+) -> Result<(), Violation> {
+    let creates = steps.iter().filter_map(|step| match &step.intent {
         Intent::Create { body, .. } => Some(body),
         Intent::Apply { .. }
         | Intent::Patch { .. }
@@ -114,8 +119,8 @@ fn no_birth_in_the_dying(steps: &[Step], owner: &str, dying: bool) -> Result<(),
         | Intent::SetCondition { .. }
         | Intent::Delete { .. } => None,
     });
-    for body in births {
-        if dying && controller(body).is_some_and(|c| c["uid"] == owner) {
+    for body in creates {
+        if is_terminating && controller(body).is_some_and(|c| c["uid"] == owner) {
             return Err(violated(
                 Invariant::NoCreateWhileTerminating,
                 format!("a child for {owner}, which is terminating"),
@@ -125,24 +130,24 @@ fn no_birth_in_the_dying(steps: &[Step], owner: &str, dying: bool) -> Result<(),
     Ok(())
 }
 
-fn leader_set(step: &Step) -> Option<&Value> {
-    match (&step.intent, step.why) {
-        (Intent::Apply { body, .. }, Why::LeaderSetDiffers) => Some(body),
-        (Intent::Create { body, .. }, Why::LeaderSetMissing) => Some(body),
+fn leader_sts(step: &Step) -> Option<&Value> {
+    match (&step.intent, step.reason) {
+        (Intent::Apply { body, .. }, Reason::LeaderWorkloadDiffers) => Some(body),
+        (Intent::Create { body, .. }, Reason::LeaderWorkloadMissing) => Some(body),
         _ => None,
     }
 }
 
-struct Seen {
+struct GroupState {
     ready: bool,
     /// The group is terminating, although it may still be ready.
-    ends: bool,
+    terminates: bool,
     updated: bool,
 }
 
-impl Seen {
-    fn serves_on(&self) -> bool {
-        self.ready && !self.ends
+impl GroupState {
+    fn keeps_serving(&self) -> bool {
+        self.ready && !self.terminates
     }
 }
 
@@ -151,16 +156,17 @@ fn workers<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> 
     set.meta.is_controlled_by(&leader.meta.uid).then_some(set)
 }
 
-fn seen(snapshot: &Snapshot, index: i64, key: &str) -> Option<Seen> {
+fn group_state(snapshot: &Snapshot, index: i64, key: &str) -> Option<GroupState> {
     let of_index =
         |pod: &&std::sync::Arc<Pod>| pod.meta.label(label::GROUP_INDEX) == index.to_string();
     let leader = snapshot.leaders.iter().find(of_index)?;
     let alone = leader.meta.annotation(annotation::SIZE) == "1";
     let set = workers(snapshot, leader);
     let serves = set.is_some_and(|s| s.replicas == s.status.available);
-    Some(Seen {
+    Some(GroupState {
         ready: leader.is_running_and_ready() && (alone || serves),
-        ends: leader.meta.is_terminating() || set.is_some_and(|set| set.meta.is_terminating()),
+        terminates: leader.meta.is_terminating()
+            || set.is_some_and(|set| set.meta.is_terminating()),
         updated: leader.meta.label(label::REVISION) == key
             && (alone || set.is_some_and(|s| s.meta.label(label::REVISION) == key)),
     })
@@ -168,39 +174,39 @@ fn seen(snapshot: &Snapshot, index: i64, key: &str) -> Option<Seen> {
 
 /// Checks that replicas stay within `maxSurge` and that surge groups are not removed early.
 fn surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
-    let Ok(budget) = Budget::of(&snapshot.lws.spec) else {
+    let Ok(budget) = RolloutLimits::from_spec(&snapshot.lws.spec) else {
         return Ok(());
     };
-    let wanted = i64::from(budget.desired_replicas);
+    let desired = i64::from(budget.desired_replicas);
     let replicas = number(body, "/spec/replicas");
-    if replicas > wanted + i64::from(budget.max_surge) {
+    if replicas > desired + i64::from(budget.max_surge) {
         return Err(violated(
             Invariant::MaxSurge,
-            format!("{replicas} groups of {wanted}"),
+            format!("{replicas} groups of {desired}"),
         ));
     }
-    if replicas < wanted {
+    if replicas < desired {
         return Err(violated(
             Invariant::MaxSurge,
-            format!("only {replicas} groups of {wanted}"),
+            format!("only {replicas} groups of {desired}"),
         ));
     }
-    let Some(have) = &snapshot.leader_set else {
+    let Some(current) = &snapshot.leader_sts else {
         return Ok(());
     };
     let key = body["metadata"]["labels"][label::REVISION]
         .as_str()
         .unwrap_or_default();
-    let is_new = have.meta.label(label::REVISION) != key;
-    let scales = have.meta.annotation(annotation::REPLICAS) != wanted.to_string();
-    if is_new || scales || i64::from(have.replicas) <= replicas {
+    let is_new = current.meta.label(label::REVISION) != key;
+    let scales = current.meta.annotation(annotation::REPLICAS) != desired.to_string();
+    if is_new || scales || i64::from(current.replicas) <= replicas {
         return Ok(());
     }
-    let undone = (0..wanted)
-        .filter(|i| !seen(snapshot, *i, key).is_some_and(|s| s.serves_on() && s.updated))
+    let undone = (0..desired)
+        .filter(|i| !group_state(snapshot, *i, key).is_some_and(|s| s.keeps_serving() && s.updated))
         .count();
     let missing = i64::try_from(undone).unwrap_or(i64::MAX) - i64::from(budget.max_unavailable);
-    if replicas - wanted < missing.min(i64::from(budget.max_surge)) {
+    if replicas - desired < missing.min(i64::from(budget.max_surge)) {
         return Err(violated(
             Invariant::MaxSurge,
             format!("surge is removed with {undone} groups pending"),
@@ -211,33 +217,36 @@ fn surge(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
 
 /// Checks that a write releases no serving group that the budget needs.
 fn availability(snapshot: &Snapshot, body: &Value) -> Result<(), Violation> {
-    let (Ok(budget), Some(have)) = (Budget::of(&snapshot.lws.spec), &snapshot.leader_set) else {
+    let (Ok(budget), Some(current)) = (
+        RolloutLimits::from_spec(&snapshot.lws.spec),
+        &snapshot.leader_sts,
+    ) else {
         return Ok(());
     };
     let key = crate::actors::label(body, label::REVISION);
     let serving = |replicas: i64, partition: i64| {
         let stays = |index: &i64| {
-            seen(snapshot, *index, key)
-                .is_some_and(|group| group.serves_on() && (group.updated || *index < partition))
+            group_state(snapshot, *index, key)
+                .is_some_and(|group| group.keeps_serving() && (group.updated || *index < partition))
         };
-        let groups = 0..replicas.min(have.replicas.into());
+        let groups = 0..replicas.min(current.replicas.into());
         u32::try_from(groups.filter(stays).count()).unwrap_or(u32::MAX)
     };
-    let releases_none = have.on_delete || have.meta.label(label::REVISION) != key;
+    let releases_none = current.on_delete || current.meta.label(label::REVISION) != key;
     let old = if releases_none {
-        have.replicas
+        current.replicas
     } else {
-        have.partition
+        current.partition
     };
     let new = body["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_i64();
     let before = serving(budget.burst_replicas().into(), old.into());
     let after = serving(number(body, "/spec/replicas"), new.unwrap_or(i64::MAX));
-    let recorded = |name| have.meta.annotation(name).parse().ok();
+    let recorded = |name| current.meta.annotation(name).parse().ok();
     let floor =
         budget.floor(recorded(annotation::ROLLOUT_BASELINE).or(recorded(annotation::REPLICAS)));
     if after < before.min(floor) {
-        let text = format!("partition {old} → {new:?} leaves {after} of {floor} needed groups");
-        return Err(violated(Invariant::MaxUnavailable, text));
+        let message = format!("partition {old} → {new:?} leaves {after} of {floor} needed groups");
+        return Err(violated(Invariant::MaxUnavailable, message));
     }
     Ok(())
 }
@@ -256,14 +265,14 @@ fn is_available(step: &Step) -> bool {
 
 /// Checks that all groups are ready in the snapshot.
 fn available(snapshot: &Snapshot) -> Result<(), Violation> {
-    let wanted = i64::from(snapshot.lws.spec.replicas());
-    let ready = (0..wanted)
-        .filter(|i| seen(snapshot, *i, "").is_some_and(|s| s.ready))
+    let desired = i64::from(snapshot.lws.spec.replicas());
+    let ready = (0..desired)
+        .filter(|i| group_state(snapshot, *i, "").is_some_and(|s| s.ready))
         .count();
-    if i64::try_from(ready) != Ok(wanted) {
+    if i64::try_from(ready) != Ok(desired) {
         return Err(violated(
             Invariant::AccurateStatus,
-            format!("Available with {ready} ready groups of {wanted}"),
+            format!("Available with {ready} ready groups of {desired}"),
         ));
     }
     Ok(())

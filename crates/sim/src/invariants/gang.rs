@@ -15,11 +15,11 @@ pub struct History {
     /// UIDs of the PodGroups that were scheduled as a gang.
     pub placed: BTreeSet<String>,
     /// Names of the PodGroups that another actor deleted, by UID.
-    pub ended_by_others: BTreeMap<String, String>,
+    pub deleted_externally: BTreeMap<String, String>,
     /// Names of all PodGroups ever created.
     pub names: BTreeSet<String>,
     /// The store version at each pod's creation, by UID.
-    pub born: BTreeMap<String, u64>,
+    pub created_at: BTreeMap<String, u64>,
     /// The UID of each PodGroup's leader, by PodGroup name.
     pub leaders: BTreeMap<String, String>,
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{Invariant, Violation, violated};
 use crate::actors::label;
-use crate::actors::scheduler::node_of;
+use crate::actors::scheduler::node_name;
 use crate::apiserver::{Key, Kind, Store};
 
 /// Checks that the leader is bound and that the workers select its topology domain.
@@ -15,13 +15,13 @@ pub(super) fn follows(store: &Store, set: &Value, leader: &Value) -> Result<(), 
     else {
         return Ok(());
     };
-    let node = node_of(leader).and_then(|node| store.get(&Key::new(Kind::Node, "", node)));
+    let node = node_name(leader).and_then(|node| store.get(&Key::new(Kind::Node, "", node)));
     let domain = node.map(|node| label(node, topology));
     let sent = template["spec"]["nodeSelector"][topology].as_str();
     if domain.is_some() && sent == domain {
         Ok(())
     } else {
-        let text = format!("workers select {sent:?}, their leader is in {domain:?}");
-        Err(violated(Invariant::WorkerStartup, text))
+        let message = format!("workers select {sent:?}, their leader is in {domain:?}");
+        Err(violated(Invariant::WorkerStartup, message))
     }
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{Invariant, Violation, violated};
 use crate::actors::user::key;
 use crate::actors::{annotation, is_ready, label, number};
-use crate::apiserver::{Kind, Store, is_terminating, text};
+use crate::apiserver::{Kind, Store, is_terminating, str_at};
 
 pub(crate) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 pub(crate) const IMAGE: &str = "/spec/containers/0/image";
@@ -23,8 +23,9 @@ pub(crate) fn check_updated(store: &Store, lws: &Value) -> Result<(), Violation>
     let is_current =
         number(lws, "/status/observedGeneration") == number(lws, "/metadata/generation");
     if is_current && usize::try_from(updated).is_ok_and(|updated| updated > matching) {
-        let text = format!("{updated} groups are reported as updated, {matching} match the spec");
-        return Err(violated(Invariant::UpdatedReplicas, text));
+        let message =
+            format!("{updated} groups are reported as updated, {matching} match the spec");
+        return Err(violated(Invariant::UpdatedReplicas, message));
     }
     Ok(())
 }
@@ -48,7 +49,7 @@ pub(crate) fn matches_spec(pod: &Value, lws: &Value) -> bool {
     let own = group
         .get("leaderTemplate")
         .filter(|_| label(pod, labels::WORKER_INDEX) == "0");
-    text(pod, IMAGE) == text(own.unwrap_or(&group["workerTemplate"]), IMAGE)
+    str_at(pod, IMAGE) == str_at(own.unwrap_or(&group["workerTemplate"]), IMAGE)
         && annotation(pod, names::SIZE).parse() == Ok(number(group, "/size"))
 }
 

@@ -8,43 +8,43 @@ use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::runtime::leader_election::{Decision, Elector, Failed, Fence, Record, Timings};
 use serde_json::{Value, json};
 
-use crate::apiserver::{Change, Commit, Key, Kind, Store, text};
+use crate::apiserver::{Change, Commit, Key, Kind, Store, str_at};
 use crate::mutants::{Mutant, Mutation};
 
 #[derive(Clone, Debug)]
-enum Ask {
+enum LeaseRequest {
     Read,
     Write(Record),
 }
 
 #[derive(Clone, Debug)]
-enum Flight {
+enum RequestState {
     Idle,
-    Sent(Ask, Duration),
-    Committed(Ask, Duration, Result<Option<Record>, Failed>),
+    Sent(LeaseRequest, Duration),
+    Committed(LeaseRequest, Duration, Result<Option<Record>, Failed>),
 }
 
 /// The progress of releasing the Lease during a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Leave {
+enum ReleaseState {
     /// No shutdown has started.
-    Stays,
+    NotStarted,
     /// The Lease must be read first, because a cancelled renewal may have been committed.
-    Reads,
+    Reading,
     /// The release must be sent.
-    GivesBack,
+    Releasing,
     /// The release was attempted.
-    Gone,
+    Done,
 }
 
 /// A replica's leader election state.
 #[derive(Clone, Debug)]
 pub struct Candidate {
     /// The replica's holder identity.
-    pub me: String,
+    pub identity: String,
     elector: Elector,
-    flight: Flight,
-    leave: Leave,
+    request_state: RequestState,
+    release_state: ReleaseState,
     /// Number of Lease writes that the watch has delivered, or `None` without a watch.
     watched: Option<u64>,
     mutation: Mutation,
@@ -57,19 +57,19 @@ pub fn key() -> Key {
 
 /// Returns the holder of the Lease.
 pub fn holder(store: &Store) -> Option<&str> {
-    text(store.get(&key())?, "/spec/holderIdentity")
+    str_at(store.get(&key())?, "/spec/holderIdentity")
 }
 
 impl Candidate {
     /// Creates a candidate with the default timings.
-    pub fn new(me: String, mutation: Mutation) -> Self {
+    pub fn new(identity: String, mutation: Mutation) -> Self {
         let [lease, renew, retry] = [15, 10, 2].map(Duration::from_secs);
         let timings = Timings::new(lease, renew, retry).expect("the default timings are valid");
         Self {
-            elector: Elector::new(&me, timings),
-            me,
-            flight: Flight::Idle,
-            leave: Leave::Stays,
+            elector: Elector::new(&identity, timings),
+            identity,
+            request_state: RequestState::Idle,
+            release_state: ReleaseState::NotStarted,
             watched: None,
             mutation,
         }
@@ -77,10 +77,10 @@ impl Candidate {
 
     fn decide(&self, now: Duration) -> Decision {
         let is_candidate = !self.elector.is_leader();
-        let hasty = Duration::from_secs(if is_candidate { 3600 } else { 0 });
+        let clock_skew = Duration::from_secs(if is_candidate { 3600 } else { 0 });
         match self.elector.decide(now) {
             Decision::Wait(_) if self.mutation.is(Mutant::StealsLease) => {
-                self.elector.decide(now + hasty)
+                self.elector.decide(now + clock_skew)
             }
             decision => decision,
         }
@@ -88,16 +88,16 @@ impl Candidate {
 
     /// Returns whether the candidate can take a step.
     pub fn is_due(&self, now: Duration) -> bool {
-        match self.flight {
-            Flight::Idle if self.leave != Leave::Stays => true,
-            Flight::Idle => !matches!(self.decide(now), Decision::Wait(_)),
-            Flight::Sent(..) | Flight::Committed(..) => true,
+        match self.request_state {
+            RequestState::Idle if self.release_state != ReleaseState::NotStarted => true,
+            RequestState::Idle => !matches!(self.decide(now), Decision::Wait(_)),
+            RequestState::Sent(..) | RequestState::Committed(..) => true,
         }
     }
 
     /// Returns whether a request is waiting for the API server.
     pub fn needs_server(&self) -> bool {
-        matches!(self.flight, Flight::Sent(..))
+        matches!(self.request_state, RequestState::Sent(..))
     }
 
     /// Returns the time of the next step.
@@ -110,46 +110,47 @@ impl Candidate {
 
     /// Returns whether leadership was lost, after which the process must exit.
     pub fn has_lost(&self, now: Duration) -> bool {
-        let stays = matches!(self.flight, Flight::Idle) && self.leave == Leave::Stays;
+        let stays = matches!(self.request_state, RequestState::Idle)
+            && self.release_state == ReleaseState::NotStarted;
         stays && self.decide(now) == Decision::Lost
     }
 
     /// Starts releasing the Lease and cancels any renewal in flight.
-    pub fn begin_to_leave(&mut self) {
-        self.flight = Flight::Idle;
-        self.leave = Leave::Reads;
+    pub fn start_release(&mut self) {
+        self.request_state = RequestState::Idle;
+        self.release_state = ReleaseState::Reading;
     }
 
     /// Returns whether the release has started.
-    pub fn is_leaving(&self) -> bool {
-        self.leave != Leave::Stays
+    pub fn is_releasing(&self) -> bool {
+        self.release_state != ReleaseState::NotStarted
     }
 
     /// Returns whether the release has succeeded or failed.
-    pub fn has_left(&self) -> bool {
-        self.leave == Leave::Gone && matches!(self.flight, Flight::Idle)
+    pub fn has_released(&self) -> bool {
+        self.release_state == ReleaseState::Done && matches!(self.request_state, RequestState::Idle)
     }
 
     /// Returns whether the Lease watch must start or has an undelivered event.
-    pub fn has_news(&self, store: &Store) -> bool {
+    pub fn has_pending_event(&self, store: &Store) -> bool {
         self.watched
-            .is_none_or(|told| told < store.writes(Kind::Lease))
+            .is_none_or(|delivered| delivered < store.writes(Kind::Lease))
     }
 
     /// Delivers the current Lease to a new watch, or otherwise the next event.
-    pub fn see(&mut self, store: &Store, now: Duration) {
-        let (told, record) = match self.watched {
+    pub fn deliver_event(&mut self, store: &Store, now: Duration) {
+        let (delivered, record) = match self.watched {
             None => (store.writes(Kind::Lease), store.get(&key()).cloned()),
-            Some(told) => (told + 1, lease_at(store, told + 1)),
+            Some(delivered) => (delivered + 1, lease_at(store, delivered + 1)),
         };
-        self.watched = Some(told);
+        self.watched = Some(delivered);
         self.elector
             .observe(record.map(|lease| read(&lease)), now, 0.5);
         self.elector.watching(true, now, 0.5);
     }
 
     /// Disconnects the watch.
-    pub fn lose_sight(&mut self, now: Duration) {
+    pub fn disconnect_watch(&mut self, now: Duration) {
         self.watched = None;
         self.elector.watching(false, now, 0.5);
     }
@@ -161,7 +162,7 @@ impl Candidate {
 
     /// Returns the deadlines for writes, or `None` if it must not write.
     pub fn fence(&self) -> Option<Fence> {
-        if self.is_leaving() {
+        if self.is_releasing() {
             None
         } else {
             self.elector.fence()
@@ -174,97 +175,106 @@ impl Candidate {
         store: &mut Store,
         by: &'static str,
         (now, wall): (Duration, Timestamp),
-        failure: Option<Fate>,
+        failure: Option<RequestFault>,
     ) {
-        let flight = std::mem::replace(&mut self.flight, Flight::Idle);
-        match flight {
-            Flight::Idle if self.is_leaving() => self.go(now, wall),
-            Flight::Idle => match self.decide(now) {
-                Decision::Read => self.flight = Flight::Sent(Ask::Read, now),
+        let request_state = std::mem::replace(&mut self.request_state, RequestState::Idle);
+        match request_state {
+            RequestState::Idle if self.is_releasing() => self.advance_release(now, wall),
+            RequestState::Idle => match self.decide(now) {
+                Decision::Read => self.request_state = RequestState::Sent(LeaseRequest::Read, now),
                 Decision::Acquire | Decision::Renew => {
-                    self.flight = Flight::Sent(Ask::Write(self.elector.claim(wall)), now);
+                    self.request_state =
+                        RequestState::Sent(LeaseRequest::Write(self.elector.claim(wall)), now);
                 }
                 Decision::Wait(_) | Decision::Lost => {}
             },
-            Flight::Sent(ask, sent) => {
-                let done = if failure == Some(Fate::NotTaken) {
-                    Err(Failed::Otherwise)
+            RequestState::Sent(request, sent) => {
+                let done = if failure == Some(RequestFault::NotCommitted) {
+                    Err(Failed::Other)
                 } else {
-                    perform(store, by, &ask)
+                    perform(store, by, &request)
                 };
-                let answer = if failure == Some(Fate::NotAnswered) {
-                    Err(Failed::Otherwise)
+                let response = if failure == Some(RequestFault::ResponseLost) {
+                    Err(Failed::Other)
                 } else {
                     done
                 };
-                self.flight = Flight::Committed(ask, sent, answer);
+                self.request_state = RequestState::Committed(request, sent, response);
             }
-            Flight::Committed(ask, sent, answer) => self.answered(&ask, sent, answer, now),
+            RequestState::Committed(request, sent, response) => {
+                self.handle_response(&request, sent, response, now)
+            }
         }
     }
 
-    fn go(&mut self, now: Duration, wall: Timestamp) {
+    fn advance_release(&mut self, now: Duration, wall: Timestamp) {
         let release = self.elector.release(wall);
-        match (self.leave, release) {
-            (Leave::Reads, Some(_)) => {
-                self.leave = Leave::GivesBack;
-                self.flight = Flight::Sent(Ask::Read, now);
+        match (self.release_state, release) {
+            (ReleaseState::Reading, Some(_)) => {
+                self.release_state = ReleaseState::Releasing;
+                self.request_state = RequestState::Sent(LeaseRequest::Read, now);
             }
-            (Leave::GivesBack, Some(record)) => {
-                self.leave = Leave::Gone;
-                self.flight = Flight::Sent(Ask::Write(record), now);
+            (ReleaseState::Releasing, Some(record)) => {
+                self.release_state = ReleaseState::Done;
+                self.request_state = RequestState::Sent(LeaseRequest::Write(record), now);
             }
-            (_, None) | (Leave::Stays | Leave::Gone, _) => self.leave = Leave::Gone,
+            (_, None) | (ReleaseState::NotStarted | ReleaseState::Done, _) => {
+                self.release_state = ReleaseState::Done
+            }
         }
     }
 
-    fn answered(
+    fn handle_response(
         &mut self,
-        ask: &Ask,
+        request: &LeaseRequest,
         sent: Duration,
-        answer: Result<Option<Record>, Failed>,
+        response: Result<Option<Record>, Failed>,
         now: Duration,
     ) {
-        match (ask, answer) {
-            (Ask::Read, Ok(record)) => self.elector.read(record, now, 0.5),
-            (Ask::Read, Err(_)) => self.elector.read_failed(sent),
-            (Ask::Write(_), Ok(Some(record))) => self.elector.succeeded(record, sent),
-            (Ask::Write(_), Ok(None)) => self.elector.failed(Failed::Otherwise, sent),
-            (Ask::Write(_), Err(failed)) => self.elector.failed(failed, sent),
+        match (request, response) {
+            (LeaseRequest::Read, Ok(record)) => self.elector.read(record, now, 0.5),
+            (LeaseRequest::Read, Err(_)) => self.elector.read_failed(sent),
+            (LeaseRequest::Write(_), Ok(Some(record))) => self.elector.succeeded(record, sent),
+            (LeaseRequest::Write(_), Ok(None)) => self.elector.failed(Failed::Other, sent),
+            (LeaseRequest::Write(_), Err(failed)) => self.elector.failed(failed, sent),
         }
     }
 }
 
 /// An injected failure of a Lease request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum RequestFault {
     /// The request fails before it is committed.
-    NotTaken,
+    NotCommitted,
     /// The request is committed, but the response is lost.
-    NotAnswered,
+    ResponseLost,
 }
 
-fn perform(store: &mut Store, by: &'static str, ask: &Ask) -> Result<Option<Record>, Failed> {
+fn perform(
+    store: &mut Store,
+    by: &'static str,
+    request: &LeaseRequest,
+) -> Result<Option<Record>, Failed> {
     let key = key();
-    let Ask::Write(record) = ask else {
+    let LeaseRequest::Write(record) = request else {
         return Ok(store.get(&key).map(|lease| read(lease)));
     };
     let spec = json!({"holderIdentity": &*record.holder, "leaseDurationSeconds": record.duration_seconds,
         "acquireTime": record.acquired.map(|time| time.to_string()), "renewTime": record.renewed.map(|time| time.to_string()),
         "leaseTransitions": record.transitions});
-    let answer = if record.version.is_empty() {
+    let response = if record.version.is_empty() {
         store.create(by, key, json!({"spec": spec}))
     } else {
         let body = json!({"metadata": {"resourceVersion": &*record.version}, "spec": spec});
         store.patch(by, &key, false, &body)
     };
-    match answer {
+    match response {
         Ok(lease) => Ok(Some(read(&lease))),
         Err(Failure {
-            class: ErrorKind::Conflict | ErrorKind::AlreadyExists | ErrorKind::NotFound,
+            kind: ErrorKind::Conflict | ErrorKind::AlreadyExists | ErrorKind::NotFound,
             ..
         }) => Err(Failed::Conflict),
-        Err(_) => Err(Failed::Otherwise),
+        Err(_) => Err(Failed::Other),
     }
 }
 
@@ -272,23 +282,23 @@ fn perform(store: &mut Store, by: &'static str, ask: &Ask) -> Result<Option<Reco
 fn lease_at(store: &Store, number: u64) -> Option<Arc<Value>> {
     let number = number.to_string();
     let of_lease = |commit: &&Commit| {
-        commit.key == key() && text(&commit.object, "/metadata/resourceVersion") == Some(&number)
+        commit.key == key() && str_at(&commit.object, "/metadata/resourceVersion") == Some(&number)
     };
     let commit = store.log().iter().rev().find(of_lease)?;
     (commit.change != Change::Deleted).then(|| commit.object.clone())
 }
 
 fn read(lease: &Value) -> Record {
-    let time = |path| text(lease, path).and_then(|time| time.parse().ok());
+    let time = |path| str_at(lease, path).and_then(|time| time.parse().ok());
     let number = |path| {
         let number = lease.pointer(path).and_then(Value::as_i64);
         number.and_then(|number| i32::try_from(number).ok())
     };
     Record {
-        version: text(lease, "/metadata/resourceVersion")
+        version: str_at(lease, "/metadata/resourceVersion")
             .unwrap_or_default()
             .into(),
-        holder: text(lease, "/spec/holderIdentity")
+        holder: str_at(lease, "/spec/holderIdentity")
             .unwrap_or_default()
             .into(),
         duration_seconds: number("/spec/leaseDurationSeconds"),
@@ -336,9 +346,9 @@ mod tests {
         let mut first = Candidate::new("a".to_owned(), Mutation::default());
         assert!(until(&mut first, &mut store, 0, 1).is_some());
         let mut second = Candidate::new("b".to_owned(), Mutation::default());
-        second.see(&store, Duration::from_secs(1));
-        first.begin_to_leave();
-        while !first.has_left() {
+        second.deliver_event(&store, Duration::from_secs(1));
+        first.start_release();
+        while !first.has_released() {
             assert!(first.is_due(Duration::from_secs(2)));
             first.step(
                 &mut store,
@@ -349,8 +359,8 @@ mod tests {
         }
         assert_eq!(first.fence(), None);
         assert_eq!(holder(&store), Some(""));
-        while second.has_news(&store) {
-            second.see(&store, Duration::from_secs(2));
+        while second.has_pending_event(&store) {
+            second.deliver_event(&store, Duration::from_secs(2));
         }
         assert!(until(&mut second, &mut store, 2, 5).is_some());
     }
@@ -359,13 +369,13 @@ mod tests {
     fn reconnected_watch_starts_from_the_current_lease() {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let mut candidate = Candidate::new("a".to_owned(), Mutation::default());
-        candidate.see(&store, Duration::ZERO);
-        assert!(!candidate.has_news(&store));
+        candidate.deliver_event(&store, Duration::ZERO);
+        assert!(!candidate.has_pending_event(&store));
         assert!(until(&mut candidate, &mut store, 0, 1).is_some());
-        assert!(candidate.has_news(&store));
-        candidate.lose_sight(Duration::from_secs(1));
-        candidate.see(&store, Duration::from_secs(1));
-        assert!(!candidate.has_news(&store));
+        assert!(candidate.has_pending_event(&store));
+        candidate.disconnect_watch(Duration::from_secs(1));
+        candidate.deliver_event(&store, Duration::from_secs(1));
+        assert!(!candidate.has_pending_event(&store));
         assert!(candidate.is_leader());
     }
 }

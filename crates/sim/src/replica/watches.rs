@@ -10,7 +10,7 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
-use lws_core::cache::{Cache, Change, Wakes};
+use lws_core::cache::{Cache, Change, Triggers};
 use lws_core::model::{Meta, Node, VolcanoGroup, VolumeClaim, wire};
 use serde::Deserialize;
 use serde_json::Value;
@@ -34,7 +34,7 @@ pub(super) fn is_selected(kind: Kind, object: &Value) -> bool {
     }
 }
 
-pub(super) fn written(kind: Kind) -> Option<lws_core::model::Kind> {
+pub(super) fn writable_kind(kind: Kind) -> Option<lws_core::model::Kind> {
     use lws_core::model::Kind as Core;
     match kind {
         Kind::LeaderWorkerSet => Some(Core::LeaderWorkerSet),
@@ -66,66 +66,71 @@ fn claim(object: &Value) -> VolumeClaim {
 }
 
 fn namespace(object: &Value) -> Meta {
-    Meta::ours(&typed::<ObjectMeta>(&object["metadata"]))
+    Meta::filtered(&typed::<ObjectMeta>(&object["metadata"]))
 }
 
 fn volcano_group(object: &Value) -> VolcanoGroup {
     VolcanoGroup::new(&typed::<ObjectMeta>(&object["metadata"]))
 }
 
-fn change<T>(object: T, gone: bool) -> Change<T> {
-    if gone {
+fn change<T>(object: T, is_deleted: bool) -> Change<T> {
+    if is_deleted {
         Change::Deleted(object)
     } else {
         Change::Applied(object)
     }
 }
 
-pub fn apply(cache: &mut Cache, kind: Kind, object: &Value, gone: bool) -> Wakes {
+pub fn apply(cache: &mut Cache, kind: Kind, object: &Value, is_deleted: bool) -> Triggers {
     match kind {
-        Kind::LeaderWorkerSet => {
-            cache.apply_sets(change(typed::<LeaderWorkerSet>(object).into(), gone))
-        }
-        Kind::StatefulSet => {
-            cache.apply_stateful_sets(change(typed::<wire::StatefulSet>(object).into(), gone))
-        }
+        Kind::LeaderWorkerSet => cache
+            .apply_leader_worker_sets(change(typed::<LeaderWorkerSet>(object).into(), is_deleted)),
+        Kind::StatefulSet => cache.apply_stateful_sets(change(
+            typed::<wire::StatefulSet>(object).into(),
+            is_deleted,
+        )),
         Kind::Deployment => {
-            cache.apply_deployments(change(typed::<wire::Deployment>(object).into(), gone))
+            cache.apply_deployments(change(typed::<wire::Deployment>(object).into(), is_deleted))
         }
         Kind::ReplicaSet => {
-            cache.apply_replica_sets(change(typed::<wire::ReplicaSet>(object).into(), gone))
+            cache.apply_replica_sets(change(typed::<wire::ReplicaSet>(object).into(), is_deleted))
         }
         Kind::ControllerRevision => cache.apply_revisions(change(
             typed::<apps::ControllerRevision>(object).into(),
-            gone,
+            is_deleted,
         )),
-        Kind::Service => cache.apply_services(change(typed::<core::Service>(object).into(), gone)),
-        Kind::Pod => cache.apply_pods(change(typed::<wire::Pod>(object).into(), gone)),
-        Kind::DisaggregatedSet => {
-            cache.apply_disaggregated_sets(change(typed::<DisaggregatedSet>(object).into(), gone))
+        Kind::Service => {
+            cache.apply_services(change(typed::<core::Service>(object).into(), is_deleted))
         }
+        Kind::Pod => cache.apply_pods(change(typed::<wire::Pod>(object).into(), is_deleted)),
+        Kind::DisaggregatedSet => cache
+            .apply_disaggregated_sets(change(typed::<DisaggregatedSet>(object).into(), is_deleted)),
         Kind::RoleScaler => cache.apply_scalers(change(
             typed::<DisaggregatedSetRoleScaler>(object).into(),
-            gone,
+            is_deleted,
         )),
-        Kind::Workload => {
-            cache.apply_workloads(change(typed::<scheduling::Workload>(object).into(), gone))
+        Kind::Workload => cache.apply_workloads(change(
+            typed::<scheduling::Workload>(object).into(),
+            is_deleted,
+        )),
+        Kind::PodGroup => cache.apply_pod_groups(change(
+            typed::<scheduling::PodGroup>(object).into(),
+            is_deleted,
+        )),
+        Kind::VolcanoPodGroup => {
+            cache.apply_volcano_groups(change(volcano_group(object), is_deleted))
         }
-        Kind::PodGroup => {
-            cache.apply_pod_groups(change(typed::<scheduling::PodGroup>(object).into(), gone))
-        }
-        Kind::VolcanoPodGroup => cache.apply_volcano_groups(change(volcano_group(object), gone)),
-        Kind::Node => cache.apply_nodes(change(node(object), gone)),
-        Kind::PersistentVolumeClaim => cache.apply_claims(change(claim(object), gone)),
-        Kind::Namespace => cache.apply_namespaces(change(namespace(object), gone)),
-        Kind::Lease => Wakes::default(),
+        Kind::Node => cache.apply_nodes(change(node(object), is_deleted)),
+        Kind::PersistentVolumeClaim => cache.apply_claims(change(claim(object), is_deleted)),
+        Kind::Namespace => cache.apply_namespaces(change(namespace(object), is_deleted)),
+        Kind::Lease => Triggers::default(),
     }
 }
 
-pub(super) fn relist(cache: &mut Cache, kind: Kind, objects: &[Arc<Value>]) -> Wakes {
+pub(super) fn relist(cache: &mut Cache, kind: Kind, objects: &[Arc<Value>]) -> Triggers {
     let all = || objects.iter();
     match kind {
-        Kind::LeaderWorkerSet => cache.apply_sets(Change::relisted(
+        Kind::LeaderWorkerSet => cache.apply_leader_worker_sets(Change::relisted(
             all().map(|o| typed::<LeaderWorkerSet>(o).into()).collect(),
         )),
         Kind::StatefulSet => cache.apply_stateful_sets(Change::relisted(
@@ -178,6 +183,6 @@ pub(super) fn relist(cache: &mut Cache, kind: Kind, objects: &[Arc<Value>]) -> W
         Kind::Namespace => {
             cache.apply_namespaces(Change::relisted(all().map(|o| namespace(o)).collect()))
         }
-        Kind::Lease => Wakes::default(),
+        Kind::Lease => Triggers::default(),
     }
 }

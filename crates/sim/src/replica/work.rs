@@ -17,7 +17,7 @@ use crate::mutants::Mutation;
 
 /// The state of a reconcile's current request.
 #[derive(Clone, Debug)]
-pub enum Flight {
+pub enum RequestState {
     /// The next request is to be sent.
     Idle,
     /// The request has not reached the API server yet.
@@ -44,17 +44,17 @@ pub(super) fn plan(mut snapshot: Snapshot, mutation: Mutation, at: Timestamp) ->
 
 /// A running reconcile.
 #[derive(Clone, Debug)]
-pub struct Work {
+pub struct RunningReconcile {
     /// The controller.
     pub controller: Controller,
     /// Its key.
     pub key: ObjectKey,
     /// The request.
-    pub flight: Flight,
+    pub request_state: RequestState,
     /// The position of the request in the simulation, starting at 1.
     pub request: u64,
     /// The version of the pod watch when the snapshot was taken.
-    pub pods_seen: u64,
+    pub pod_watch_version: u64,
     /// The end of the injected latency.
     pub slow_until: Duration,
     /// The unmutated snapshot, against which invariants are checked.
@@ -62,17 +62,17 @@ pub struct Work {
     pub(super) reconcile: Reconcile,
 }
 
-impl Work {
+impl RunningReconcile {
     /// Returns the current step.
     pub fn step(&self) -> Option<&Step> {
         self.reconcile.executor.step()
     }
 
     /// Returns the revision of the leader StatefulSet in the snapshot.
-    pub fn seen_revision(&self) -> Option<&str> {
+    pub fn observed_revision(&self) -> Option<&str> {
         match &self.snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => snapshot
-                .leader_set
+                .leader_sts
                 .as_ref()
                 .map(|set| set.meta.label(label::REVISION)),
             Snapshot::Group(_) | Snapshot::DisaggregatedSet(..) => None,
@@ -80,7 +80,7 @@ impl Work {
     }
 
     /// Returns the snapshot, if this reconciles a DisaggregatedSet.
-    pub fn seen_roles(&self) -> Option<&Arc<disaggregatedset::Snapshot>> {
+    pub fn ds_snapshot(&self) -> Option<&Arc<disaggregatedset::Snapshot>> {
         match &self.snapshot {
             Snapshot::DisaggregatedSet(snapshot) => Some(snapshot),
             Snapshot::LeaderWorkerSet(_) | Snapshot::Group(_) => None,
@@ -101,10 +101,10 @@ impl Work {
             _ => mutation.mutate_plan(&planned),
         };
         check(match (&self.snapshot, phase) {
-            (Snapshot::LeaderWorkerSet(lws), Phase::Plan) => Decision::Set(lws, &steps),
-            (Snapshot::LeaderWorkerSet(lws), Phase::Status) => Decision::Report(lws, &steps),
+            (Snapshot::LeaderWorkerSet(lws), Phase::Plan) => Decision::Lws(lws, &steps),
+            (Snapshot::LeaderWorkerSet(lws), Phase::Status) => Decision::LwsStatus(lws, &steps),
             (Snapshot::Group(group), _) => Decision::Group(group, &steps),
-            (Snapshot::DisaggregatedSet(ds), _) => Decision::Roles(ds, &steps, at),
+            (Snapshot::DisaggregatedSet(ds), _) => Decision::Ds(ds, &steps, at),
         });
         self.reconcile.executor = Executor::new(steps);
     }
@@ -113,11 +113,11 @@ impl Work {
 /// Planned steps and their snapshot, for checking invariants.
 pub enum Decision<'a> {
     /// A plan for a LeaderWorkerSet.
-    Set(&'a leaderworkerset::Snapshot, &'a [Step]),
+    Lws(&'a leaderworkerset::Snapshot, &'a [Step]),
     /// The status writes of a LeaderWorkerSet.
-    Report(&'a leaderworkerset::Snapshot, &'a [Step]),
+    LwsStatus(&'a leaderworkerset::Snapshot, &'a [Step]),
     /// A plan for a group.
     Group(&'a group::GroupSnapshot, &'a [Step]),
     /// A plan or the status writes of a DisaggregatedSet.
-    Roles(&'a disaggregatedset::Snapshot, &'a [Step], Timestamp),
+    Ds(&'a disaggregatedset::Snapshot, &'a [Step], Timestamp),
 }

@@ -18,7 +18,7 @@ struct Pool {
 }
 
 impl Pool {
-    fn draw(rng: &mut Random, sizes: &[i64]) -> Self {
+    fn draw(rng: &mut Rng, sizes: &[i64]) -> Self {
         let (surge, unavailable) = rng.choose(&BUDGETS);
         Self {
             replicas: rng.choose(sizes),
@@ -39,7 +39,7 @@ struct Rollout {
 }
 
 impl Rollout {
-    fn leader_worker_set(rng: &mut Random) -> Self {
+    fn leader_worker_set(rng: &mut Rng) -> Self {
         let pool = Pool::draw(rng, &[1, 2, 3]);
         let size = rng.choose(&[1, 2, 3]);
         let spec = LwsSpec::new(pool.replicas, size).budget(pool.surge, pool.unavailable);
@@ -54,11 +54,11 @@ impl Rollout {
     }
 
     /// Builds a set with the roles `a` and `b`. Some run the real controllers below the children.
-    fn disaggregated_set(rng: &mut Random, pools: [Pool; 2]) -> Self {
+    fn disaggregated_set(rng: &mut Rng, pools: [Pool; 2]) -> Self {
         let roles = ["a", "b"].into_iter().zip(pools);
         let roles =
             roles.map(|(name, of)| Role::new(name, of.replicas, (of.surge, of.unavailable)));
-        let mut manifest = DsSpec::of(roles.collect::<Vec<_>>()).manifest();
+        let mut manifest = DsSpec::new(roles.collect::<Vec<_>>()).manifest();
         let (children, size, identity) = match rng.below(6) {
             0 => (ChildMode::Real, 2, "Ordinal"),
             1 => (ChildMode::Real, 2, "Hash"),
@@ -79,13 +79,13 @@ impl Rollout {
         }
     }
 
-    fn random_roles(rng: &mut Random) -> Self {
+    fn random_roles(rng: &mut Rng) -> Self {
         let pools = [Pool::draw(rng, &[1, 2, 4]), Pool::draw(rng, &[2, 3, 4])];
         Self::disaggregated_set(rng, pools)
     }
 
     /// Limits the nodes or the quota to exactly replicas plus maxSurge.
-    fn on_full_cluster(mut self, rng: &mut Random) -> Self {
+    fn on_full_cluster(mut self, rng: &mut Rng) -> Self {
         let groups: i64 = self.pools.iter().map(|of| of.replicas + of.surge).sum();
         let pods = usize::try_from(groups * self.size).unwrap();
         self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
@@ -113,7 +113,7 @@ impl Rollout {
         self
     }
 
-    fn with_broken_group(self, rng: &mut Random) -> Self {
+    fn with_broken_group(self, rng: &mut Rng) -> Self {
         let groups: i64 = self.pools.iter().map(|pool| pool.replicas).sum();
         let mut index = |count: i64| usize::try_from(rng.below(count.unsigned_abs())).unwrap();
         let broken = Group(index(groups), index(self.size), PodFault::StayUnready);
@@ -121,7 +121,7 @@ impl Rollout {
     }
 
     fn with_faults(mut self) -> Self {
-        self.case.setup.faults = Faults::view();
+        self.case.setup.faults = Faults::control_plane();
         self.case.setup.fault_steps = 1_500;
         self
     }
@@ -195,7 +195,7 @@ impl Rollout {
     }
 }
 
-fn scenario(name: &str, seeds: u64, draw: fn(&mut Random) -> Rollout) -> Scenario {
+fn scenario(name: &str, seeds: u64, draw: fn(&mut Rng) -> Rollout) -> Scenario {
     Scenario::random(name, [seeds, seeds * 20], move |rng| {
         let rollout = draw(rng);
         rollout

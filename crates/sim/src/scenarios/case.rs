@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::actors::user::{LwsSpec, UserAction, delete, delete_pod};
 use crate::actors::{ds_user, namespace};
 use crate::apiserver::{Key, Kind};
-use crate::random::Random;
+use crate::random::Rng;
 use crate::world::{DsConfig, Faults, GangConfig, Setup, World};
 
 /// A named test that generates one case per seed.
@@ -40,11 +40,11 @@ impl Scenario {
     pub fn random(
         name: &str,
         seeds: [u64; 2],
-        generate: impl Fn(&mut Random) -> Case + Sync + 'static,
+        generate: impl Fn(&mut Rng) -> Case + Sync + 'static,
     ) -> Self {
         // The multiplier keeps these draws independent of the run's own random numbers.
         Self::seeded(name, seeds, move |seed| {
-            generate(&mut Random::new(seed.wrapping_mul(7919))).seed(seed)
+            generate(&mut Rng::new(seed.wrapping_mul(7919))).seed(seed)
         })
     }
 
@@ -173,7 +173,7 @@ impl Case {
             };
             let faults = Faults {
                 lag,
-                cut,
+                disconnect: cut,
                 coalesce: 300,
                 slow: true,
                 ..Faults::default()

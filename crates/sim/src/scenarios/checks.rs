@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::case::Check;
 use crate::actors::{label, number, uid};
-use crate::apiserver::{Change, Commit, Kind, text};
+use crate::apiserver::{Change, Commit, Kind, str_at};
 use crate::invariants::updated::{IMAGE, serves};
 use crate::world::World;
 
@@ -85,7 +85,7 @@ pub fn serving_pods(expected: usize) -> impl Check {
 
 /// Checks that every pod has the image `v2`.
 pub fn all_updated(world: &World) -> Result<(), String> {
-    objects(world, Kind::Pod).try_for_each(|pod| equal(uid(pod), text(pod, IMAGE), Some("v2")))
+    objects(world, Kind::Pod).try_for_each(|pod| equal(uid(pod), str_at(pod, IMAGE), Some("v2")))
 }
 
 pub fn only_nodes_remain(world: &World) -> Result<(), String> {

@@ -57,7 +57,7 @@ pub fn more_scenarios() -> Vec<Scenario> {
         everywhere(
             "hash_eviction",
             small().hash(),
-            [Group(1, 0, PodFault::Event(Event::Fail))],
+            [Group(1, 0, PodFault::Event(Event::Evict))],
         ),
         everywhere("hash_rollout", small().hash(), [v2()]),
         everywhere("hash_surge", small().hash().budget(1, 0), [v2()]),

@@ -235,7 +235,7 @@ fn revision(set: &DsSpec) -> String {
     let mut object = set.manifest();
     object["metadata"] = json!({"name": ds_user::NAME, "namespace": "default", "uid": "none"});
     let read = lws_api::disaggregatedset::DisaggregatedSet::deserialize(&object);
-    read.map(|set| Target::of(&Ds::from(set), &Children::default()).revision)
+    read.map(|set| Target::resolve(&Ds::from(set), &Children::default()).revision)
         .unwrap_or_default()
 }
 

@@ -2,7 +2,7 @@
 
 use lws_core::controllers::disaggregatedset::planner;
 use lws_core::controllers::disaggregatedset::planner::Rollout;
-use lws_core::preview::slice::rehearse;
+use lws_core::preview::slice::simulate;
 
 use super::ds::{first_child, steps};
 use super::prelude::*;
@@ -162,7 +162,7 @@ fn interrupted(policy: &'static str, step: usize, edit: DsEdit) -> Case {
 }
 
 /// Compares a random rollout with its preview. Sometimes a user first scales an old role to zero.
-fn matches_preview(rng: &mut Random) -> Case {
+fn matches_preview(rng: &mut Rng) -> Case {
     let names: &[&str] = &["a", "b", "d"][..rng.choose(&[1, 2, 3])];
     let (mut roles, mut planned, mut sizes) = (Vec::new(), Vec::new(), Vec::new());
     for name in names {
@@ -170,8 +170,8 @@ fn matches_preview(rng: &mut Random) -> Case {
         let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0)]);
         planned.push(planner::Role {
             desired,
-            surge,
-            unavailable,
+            max_surge: surge,
+            max_unavailable: unavailable,
             ..Default::default()
         });
         roles.push(Role::new(
@@ -181,9 +181,9 @@ fn matches_preview(rng: &mut Random) -> Case {
         ));
         sizes.push(desired);
     }
-    let spec = DsSpec::of(roles);
+    let spec = DsSpec::new(roles);
     let mut case = lockstep(&spec);
-    let mut rollout = Rollout::from_rest(&sizes, planned);
+    let mut rollout = Rollout::from_steady_state(&sizes, planned);
     if names.len() > 1 && rng.chance(300) {
         case = case.then([Patch(first_child(&spec), json!({"spec": {"replicas": 0}}))]);
         rollout.old[0][0].groups = Default::default();
@@ -196,8 +196,8 @@ fn matches_preview(rng: &mut Random) -> Case {
     };
     let mut expected = vec![format(&sizes, &vec![0; sizes.len()])];
     expected.extend(
-        rehearse(rollout)
-            .scenes
+        simulate(rollout)
+            .steps
             .iter()
             .map(|step| format(&step.old[0], &step.target)),
     );

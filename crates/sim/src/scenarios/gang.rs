@@ -2,16 +2,16 @@
 
 use super::generators;
 use super::prelude::*;
-use crate::actors::scheduler::{group_of, least, node_of};
+use crate::actors::scheduler::{min_count, node_name, pod_group_name};
 
 pub fn scenarios() -> Vec<Scenario> {
-    let random = Scenario::random("random", [100, 10_000], generators::gang);
+    let rng = Scenario::random("random", [100, 10_000], generators::gang);
     [
         capacity(),
         changes(),
         external_edits(),
         deletion(),
-        vec![random],
+        vec![rng],
     ]
     .into_iter()
     .flatten()
@@ -160,7 +160,7 @@ fn deletion() -> Vec<Scenario> {
             .check(serving_pods(6))
             .check(|world| {
                 let old = objects(world, Kind::Pod)
-                    .filter_map(group_of)
+                    .filter_map(pod_group_name)
                     .filter(|name| name.starts_with(&*workload().name));
                 equal("pods in old PodGroups", old.count(), 0)
             })
@@ -194,7 +194,9 @@ fn workload() -> Key {
 
 fn min_counts(expected: &'static [i64]) -> impl Check {
     move |world: &World| {
-        let counts: Vec<_> = objects(world, Kind::PodGroup).filter_map(least).collect();
+        let counts: Vec<_> = objects(world, Kind::PodGroup)
+            .filter_map(min_count)
+            .collect();
         equal("minCount of each PodGroup", counts, expected)
     }
 }
@@ -204,8 +206,8 @@ fn bound_before_capacity_change(expected: usize) -> impl Check {
         let change = commits(world, Kind::Node).last().ok_or("no node exists")?;
         let bindings = commits(world, Kind::Pod).filter(|commit| {
             commit.version < change.version
-                && commit.before.as_deref().and_then(node_of).is_none()
-                && node_of(&commit.object).is_some()
+                && commit.before.as_deref().and_then(node_name).is_none()
+                && node_name(&commit.object).is_some()
         });
         equal("pods bound initially", bindings.count(), expected)
     }

@@ -3,7 +3,7 @@
 use super::prelude::*;
 
 /// Adds faults, and draws their duration and the cluster configuration.
-fn under(faults: Faults, case: Case, rng: &mut Random) -> Case {
+fn under(faults: Faults, case: Case, rng: &mut Rng) -> Case {
     let is_ds = case.setup.ds.is_some();
     let min_steps = if is_ds { 500 } else { 300 };
     case.faults(faults, min_steps + rng.below(1200))
@@ -15,7 +15,7 @@ fn under(faults: Faults, case: Case, rng: &mut Random) -> Case {
 }
 
 /// Deletes an object after a random delay, and creates it again in half of the cases.
-fn delete_and_recreate(key: Key, manifest: Value, rng: &mut Random) -> Vec<UserAction> {
+fn delete_and_recreate(key: Key, manifest: Value, rng: &mut Rng) -> Vec<UserAction> {
     let cascade = rng.choose(&[Cascade::Background, Cascade::Foreground]);
     let mut actions = vec![Wait(rng.below(20)), Delete(key.clone(), cascade, None)];
     if rng.chance(500) {
@@ -25,7 +25,7 @@ fn delete_and_recreate(key: Key, manifest: Value, rng: &mut Random) -> Vec<UserA
 }
 
 /// Draws a LeaderWorkerSet with at most one non-default feature.
-pub fn lws_spec(hash: bool, rng: &mut Random) -> LwsSpec {
+pub fn lws_spec(hash: bool, rng: &mut Rng) -> LwsSpec {
     let base = LwsSpec::default();
     let spec = match rng.below(12) {
         0 => base,
@@ -48,9 +48,9 @@ pub fn lws_spec(hash: bool, rng: &mut Random) -> LwsSpec {
 }
 
 /// Draws a LeaderWorkerSet and a subset of all faults, including random edits and deletions.
-pub fn lws(hash: bool, rng: &mut Random) -> Case {
+pub fn lws(hash: bool, rng: &mut Rng) -> Case {
     let spec = lws_spec(hash, rng);
-    let mut faults = Faults::some(rng);
+    let mut faults = Faults::random_subset(rng);
     let has = |field| spec.0["leaderWorkerTemplate"].get(field).is_some();
     if hash && (has("maxGroupRestarts") || has("restartBackoff")) {
         // Restart counts are handed over only if groups fail repeatedly.
@@ -60,20 +60,20 @@ pub fn lws(hash: bool, rng: &mut Random) -> Case {
 }
 
 /// Adds an autoscaler with a changing load, and node outages, to [`lws`].
-pub fn autoscaled(hash: bool, rng: &mut Random) -> Case {
+pub fn autoscaled(hash: bool, rng: &mut Rng) -> Case {
     lws(hash, rng)
         .then([SetLoad(3)])
         .with(|setup| setup.faults.node_outage = 3)
 }
 
 /// Rolls out a new image after `delay` seconds, without pod failures or further edits.
-pub fn rollout(spec: LwsSpec, delay: u64, rng: &mut Random) -> Case {
+pub fn rollout(spec: LwsSpec, delay: u64, rng: &mut Rng) -> Case {
     let case = Case::lws(spec).then([Wait(delay), image("v2")]);
-    under(Faults::view(), case, rng)
+    under(Faults::control_plane(), case, rng)
 }
 
 /// Draws a gang-scheduled LeaderWorkerSet on nodes with limited capacity.
-pub fn gang(rng: &mut Random) -> Case {
+pub fn gang(rng: &mut Rng) -> Case {
     let family = rng.choose(&[
         "group", "role", "set", "basic", "rack", "alone", "crowded", "deleted", "rollout", "budget",
     ]);
@@ -104,7 +104,7 @@ pub fn gang(rng: &mut Random) -> Case {
         let policy = rng.choose(&["None", "RecreateGroupAfterStart"]);
         spec = spec.template(json!({"restartPolicy": policy}));
     }
-    let mut faults = Faults::some(rng);
+    let mut faults = Faults::random_subset(rng);
     let mut case = Case::lws(spec.clone());
     match family {
         "crowded" => faults.edit = 0,
@@ -138,7 +138,7 @@ pub fn gang(rng: &mut Random) -> Case {
 }
 
 /// Draws `spec.scheduling` for groups of `size` pods.
-fn scheduling(family: &str, size: i64, rng: &mut Random) -> Value {
+fn scheduling(family: &str, size: i64, rng: &mut Rng) -> Value {
     let gang = json!({"schedulingPolicy": {"gang": {}}});
     let groups = [
         json!({}),
@@ -194,7 +194,7 @@ fn allows_leader_ready(scheduling: &Value) -> bool {
 }
 
 /// Distributes capacity for `pods` pods over the nodes.
-fn spread(pods: i64, rng: &mut Random) -> NodeCapacity {
+fn spread(pods: i64, rng: &mut Rng) -> NodeCapacity {
     let mut capacity = [0; 3];
     for _ in 0..pods {
         capacity[rng.choose(&[0, 1, 2])] += 1;
@@ -202,7 +202,7 @@ fn spread(pods: i64, rng: &mut Random) -> NodeCapacity {
     capacity
 }
 
-fn role(name: &'static str, max_replicas: i64, rng: &mut Random) -> Role {
+fn role(name: &'static str, max_replicas: i64, rng: &mut Rng) -> Role {
     Role {
         budget: ds_user::budget(rng),
         ..Role::new(name, rng.between(1, max_replicas), (0, 1))
@@ -210,7 +210,7 @@ fn role(name: &'static str, max_replicas: i64, rng: &mut Random) -> Role {
 }
 
 /// Draws a DisaggregatedSet, a rollout, further edits and a subset of all faults.
-pub fn ds(rng: &mut Random) -> Case {
+pub fn ds(rng: &mut Rng) -> Case {
     let family = rng.choose(&[
         "pair",
         "three",
@@ -221,7 +221,7 @@ pub fn ds(rng: &mut Random) -> Case {
         "crowded",
         "deleted",
     ]);
-    let mut spec = DsSpec::of([role("a", 4, rng), role("b", 4, rng)]);
+    let mut spec = DsSpec::new([role("a", 4, rng), role("b", 4, rng)]);
     match family {
         "three" => spec.roles.push(role("d", 3, rng)),
         "slices" => spec.slices = 2,
@@ -236,14 +236,14 @@ pub fn ds(rng: &mut Random) -> Case {
         }
         _ => {}
     }
-    let mut faults = Faults::some(rng);
+    let mut faults = Faults::random_subset(rng);
     let mut case = Case::ds(spec.manifest()).then([Wait(2), images("v2")]);
     match family {
         "crowded" => {
             let groups: i64 = spec.roles.iter().map(|role| role.replicas).sum();
             case.setup.capacity = Capacity::Nodes((groups + rng.between(0, 1)) as usize);
             case = case.with_ds(|ds| ds.may_stall = true);
-            (faults.monkey, faults.edit) = (0, 0);
+            (faults.tampering, faults.edit) = (0, 0);
         }
         "deleted" => case = case.then(delete_and_recreate(ds_user::key(), spec.manifest(), rng)),
         _ => {
@@ -256,15 +256,15 @@ pub fn ds(rng: &mut Random) -> Case {
 }
 
 /// Draws a DisaggregatedSet rollout in which only the controller removes groups.
-pub fn ds_rollout(rng: &mut Random) -> Case {
-    let mut spec = DsSpec::of([role("a", 4, rng), role("b", 4, rng)]);
+pub fn ds_rollout(rng: &mut Rng) -> Case {
+    let mut spec = DsSpec::new([role("a", 4, rng), role("b", 4, rng)]);
     if rng.chance(300) {
         spec.roles.push(role("d", 3, rng));
     }
     spec.slices = 1 + i64::from(rng.chance(200));
     let faults = Faults {
-        refuse_pods: 0,
-        ..Faults::view()
+        reject_pods: 0,
+        ..Faults::control_plane()
     };
     let case = Case::ds(spec.manifest())
         .with_ds(|ds| ds.strict_budgets = true)
@@ -273,15 +273,15 @@ pub fn ds_rollout(rng: &mut Random) -> Case {
 }
 
 /// Draws a DisaggregatedSet rollout whose children are run by the real controllers.
-pub fn ds_full_stack(rng: &mut Random) -> Case {
-    let mut manifest = DsSpec::of([role("a", 2, rng), Role::new("b", 1, (1, 0))]).manifest();
+pub fn ds_full_stack(rng: &mut Rng) -> Case {
+    let mut manifest = DsSpec::new([role("a", 2, rng), Role::new("b", 1, (1, 0))]).manifest();
     manifest["spec"]["roles"][1]["spec"]["leaderWorkerTemplate"]["size"] = json!(rng.between(1, 2));
     let faults = Faults {
-        monkey: 0,
+        tampering: 0,
         pod_failure: 0,
         edit: 0,
-        refuse_pods: 0,
-        ..Faults::some(rng)
+        reject_pods: 0,
+        ..Faults::random_subset(rng)
     };
     let case = Case::ds(manifest)
         .with_ds(|ds| ds.children = ChildMode::Real)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::generators;
 use super::prelude::*;
 use crate::actors::deployment::resolve;
-use crate::actors::scheduler::node_of;
+use crate::actors::scheduler::node_name;
 use crate::invariants::updated::{IMAGE, RESTARTED_AT};
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -120,7 +120,9 @@ fn rollouts() -> Vec<Scenario> {
             .check(|world| {
                 let served: BTreeSet<_> = commits(world, Kind::Pod)
                     .map(|commit| &*commit.object)
-                    .filter(|pod| is_leader(pod) && is_ready(pod) && text(pod, IMAGE) == Some("v1"))
+                    .filter(|pod| {
+                        is_leader(pod) && is_ready(pod) && str_at(pod, IMAGE) == Some("v1")
+                    })
                     .map(uid)
                     .collect();
                 equal("old groups that served", served.len(), 4)
@@ -145,7 +147,7 @@ fn rollouts() -> Vec<Scenario> {
 }
 
 fn failures() -> Vec<Scenario> {
-    let evict = |group| Group(group, 0, PodFault::Event(Event::Fail));
+    let evict = |group| Group(group, 0, PodFault::Event(Event::Evict));
     let lose_worker = || Group(0, 1, PodFault::Delete);
     let fail =
         |times| Case::running(spec(1, 3).max_restarts(1)).repeat(times, &[lose_worker(), Settle]);
@@ -243,7 +245,7 @@ fn max_scheduled_groups(max: usize) -> impl Check {
             let pod = &commit.object;
             if commit.change == Change::Deleted {
                 bound.remove(uid(pod));
-            } else if node_of(pod).is_some() {
+            } else if node_name(pod).is_some() {
                 bound.insert(uid(pod), label(pod, labels::GROUP_INDEX));
             }
             at_most(

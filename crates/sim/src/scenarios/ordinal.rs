@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::generators;
 use super::prelude::*;
-use crate::actors::scheduler::node_of;
+use crate::actors::scheduler::node_name;
 
 pub fn scenarios() -> Vec<Scenario> {
     [lifecycle(), rollouts(), failures(), random()]
@@ -267,7 +267,7 @@ fn one_group_per_node(groups: usize) -> impl Check {
         let mut nodes: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for pod in objects(world, Kind::Pod) {
             nodes
-                .entry(node_of(pod))
+                .entry(node_name(pod))
                 .or_default()
                 .insert(label(pod, labels::GROUP_INDEX));
         }
@@ -284,7 +284,7 @@ fn leader_never_runs_with_old_workers(world: &World) -> Result<(), String> {
         let pod = &commit.object;
         match (&*commit.key.name, commit.change) {
             ("demo-0", Change::Added) => older.clone_from(&workers),
-            ("demo-0", _) if node_of(pod).is_some() && !older.is_disjoint(&workers) => {
+            ("demo-0", _) if node_name(pod).is_some() && !older.is_disjoint(&workers) => {
                 return Err(format!("{} runs with one of {older:?}", uid(pod)));
             }
             ("demo-0", _) => {}

@@ -69,7 +69,7 @@ fn retention(when_deleted: &str, when_scaled: &str) -> [Scenario; 3] {
             .named(&name("scale_down")),
         Scenario::random(&name("takeover"), SEEDS, move |_| takeover.clone()),
         Scenario::random(&name("faults"), SEEDS, move |rng| {
-            running.clone().faults(Faults::some(rng), 800)
+            running.clone().faults(Faults::random_subset(rng), 800)
         }),
     ]
 }
@@ -239,14 +239,14 @@ fn converged(world: &World, image: &str) -> Result<(), String> {
 }
 
 /// Returns the actions that recreate the objects of `backup`, in a random order of kinds.
-fn restore(backup: &World, random: &mut Random) -> Vec<UserAction> {
+fn restore(backup: &World, rng: &mut Rng) -> Vec<UserAction> {
     let namespaced = backup
         .store
         .all()
         .filter(|(key, _)| &*key.namespace == "default");
     let mut kinds = Vec::from_iter(namespaced.map(|(key, _)| key.kind).collect::<BTreeSet<_>>());
-    kinds.sort_by_cached_key(|_| random.draw());
-    let keeps_nodes = backup.setup().gangs.is_none() && random.chance(500);
+    kinds.sort_by_cached_key(|_| rng.draw());
+    let keeps_nodes = backup.setup().gangs.is_none() && rng.chance(500);
     let mut user_actions = Vec::new();
     for kind in kinds {
         for (key, object) in backup.store.list(kind) {
@@ -258,7 +258,7 @@ fn restore(backup: &World, random: &mut Random) -> Vec<UserAction> {
             }
             user_actions.push(Create(key.clone(), object));
         }
-        user_actions.push(Wait(random.below(3)));
+        user_actions.push(Wait(rng.below(3)));
     }
     user_actions
 }

@@ -46,7 +46,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn random_spec(rng: &mut Random) -> LwsSpec {
+fn random_spec(rng: &mut Rng) -> LwsSpec {
     let spec = LwsSpec::new(rng.between(1, 4), 2);
     if rng.chance(300) { spec.hash() } else { spec }
 }
@@ -58,7 +58,7 @@ fn max_unavailable(spec: &LwsSpec) -> i64 {
     )
 }
 
-fn start(spec: LwsSpec, rng: &mut Random) -> Case {
+fn start(spec: LwsSpec, rng: &mut Rng) -> Case {
     let min_available = number(&spec.0, "/replicas") - max_unavailable(&spec);
     Case::lws(spec)
         .with(|setup| setup.max_unavailable_gate = rng.chance(500))
@@ -69,7 +69,7 @@ fn start(spec: LwsSpec, rng: &mut Random) -> Case {
 }
 
 /// Draws a budget and a broken group. In half of the runs, requests fail and the manager crashes.
-fn scenario(name: &str, edit: fn(Case, LwsSpec, &mut Random) -> Case) -> Scenario {
+fn scenario(name: &str, edit: fn(Case, LwsSpec, &mut Rng) -> Case) -> Scenario {
     Scenario::random(name, SEEDS, move |rng| {
         let (surge, unavailable) = rng.choose(&[(0, 1), (1, 0), (1, 1), (0, 2), (2, 0), (2, 1)]);
         let mut spec = random_spec(rng).budget(surge, unavailable);
@@ -137,7 +137,7 @@ fn kept_budget(store: &Store, min_available: i64) -> Result<(), String> {
         };
         if commit.key.kind == Kind::LeaderWorkerSet {
             let template = &commit.object["spec"]["leaderWorkerTemplate"]["workerTemplate"];
-            is_invalid = text(template, IMAGE) == Some("");
+            is_invalid = str_at(template, IMAGE) == Some("");
         }
         if is_invalid && commit.key.kind == Kind::Pod && is_terminating(&commit.object) {
             return Err(format!(

@@ -9,28 +9,28 @@ use crate::actors::user::UserAction;
 use crate::actors::{deployment, garbage, namespace, stateful_set};
 use crate::apiserver::{Key, Kind};
 use crate::invariants::{Violation, WriteContext};
-use crate::replica::{Flight, ManagerState, Watch, Work};
+use crate::replica::{ManagerState, RequestState, RunningReconcile, Watch};
 
 use super::leaders::{DEPLOYMENTS, REPLICA_SETS};
 use super::{Action, World, at};
 
 impl World {
     pub(super) fn enabled(&mut self) -> Vec<(Arc<Action>, u64)> {
-        if self.cluster.0 != self.store.version() {
-            let all = self.enabled_of_cluster().into_iter();
+        if self.cached_actions.0 != self.store.version() {
+            let all = self.cluster_actions().into_iter();
             let all = all.map(|(action, actor)| (Arc::new(action), actor));
-            self.cluster = (self.store.version(), all.collect());
+            self.cached_actions = (self.store.version(), all.collect());
         }
-        let mut ours = Vec::new();
-        self.enabled_of_ours(&mut ours);
-        let ours = ours.into_iter().filter(|(_, weight)| *weight > 0);
-        let mut actions: Vec<_> = ours
+        let mut of_managers = Vec::new();
+        self.manager_actions(&mut of_managers);
+        let of_managers = of_managers.into_iter().filter(|(_, weight)| *weight > 0);
+        let mut actions: Vec<_> = of_managers
             .map(|(action, weight)| (Arc::new(action), weight))
             .collect();
         if self.is_server_down() {
             return actions;
         }
-        for (action, actor) in &self.cluster.1 {
+        for (action, actor) in &self.cached_actions.1 {
             if !self.is_waiting(action) && !self.is_paused(*actor) {
                 actions.push((action.clone(), self.weight(*actor, weight_of(*actor))));
             }
@@ -42,7 +42,7 @@ impl World {
             Some(UserAction::UntilRolloutStep(rows)) if self.ds_history.steps.len() < *rows => {}
             Some(_) => actions.push((Arc::new(Action::UserAction), 1)),
         }
-        self.be_patient(&mut actions);
+        self.enforce_lockstep(&mut actions);
         actions
     }
 
@@ -60,25 +60,25 @@ impl World {
         }
     }
 
-    fn enabled_of_ours(&self, actions: &mut Vec<(Action, u64)>) {
+    fn manager_actions(&self, actions: &mut Vec<(Action, u64)>) {
         for (index, process) in self.processes.iter().enumerate() {
-            let Some(memory) = process else {
+            let Some(manager) = process else {
                 actions.push((Action::Start(index), self.weight(0, 1)));
                 continue;
             };
             let is_stopped = self.is_stopped(index);
-            for (position, work) in memory.works.iter().enumerate() {
-                if self.goes_on(memory, work, is_stopped) {
-                    actions.push((Action::Work(index, position), self.weight(2, 6)));
+            for (position, work) in manager.reconciles.iter().enumerate() {
+                if self.can_advance(manager, work, is_stopped) {
+                    actions.push((Action::Reconcile(index, position), self.weight(2, 6)));
                 }
             }
             if is_stopped {
                 continue;
             }
-            self.enabled_of_election(index, memory, actions);
-            for (kind, watch) in &memory.watches {
+            self.election_actions(index, manager, actions);
+            for (kind, watch) in &manager.watches {
                 match watch {
-                    _ if self.is_held(memory, *kind) => {}
+                    _ if self.is_stalled(manager, *kind) => {}
                     Watch::Unlisted | Watch::Listing(_) => {
                         actions.push((Action::List(index, *kind), self.weight(1, 4)));
                     }
@@ -88,39 +88,39 @@ impl World {
                     Watch::At(_) => {}
                 }
             }
-            let somebody_leads = self.processes.iter().flatten().any(|m| m.leads);
-            let is_free = memory.candidate.is_none() && !somebody_leads;
-            if !memory.leads && is_free && memory.is_synced() {
+            let has_active_manager = self.processes.iter().flatten().any(|m| m.is_active);
+            let is_free = manager.candidate.is_none() && !has_active_manager;
+            if !manager.is_active && is_free && manager.is_synced() {
                 actions.push((Action::Lead(index), self.weight(0, 2)));
             }
             for controller in self.setup.controllers().controllers.iter().copied() {
-                if memory.is_synced() && memory.has_work(controller, self.now) {
-                    actions.push((Action::Take(index, controller), self.weight(2, 4)));
+                if manager.is_synced() && manager.has_work(controller, self.now) {
+                    actions.push((Action::Dequeue(index, controller), self.weight(2, 4)));
                 }
             }
         }
     }
 
-    fn enabled_of_election(
+    fn election_actions(
         &self,
         index: usize,
-        memory: &ManagerState,
+        manager: &ManagerState,
         actions: &mut Vec<(Action, u64)>,
     ) {
-        let Some(candidate) = &memory.candidate else {
+        let Some(candidate) = &manager.candidate else {
             return;
         };
         let is_cut_off = candidate.needs_server() && self.is_server_down();
-        if (candidate.is_due(self.now) || memory.can_leave()) && !is_cut_off {
+        if (candidate.is_due(self.now) || manager.can_release()) && !is_cut_off {
             actions.push((Action::Elect(index), self.weight(2, 6)));
         }
-        if candidate.has_news(&self.store) && !self.is_held(memory, Kind::Lease) {
-            actions.push((Action::SeeLease(index), self.weight(1, 4)));
+        if candidate.has_pending_event(&self.store) && !self.is_stalled(manager, Kind::Lease) {
+            actions.push((Action::DeliverLease(index), self.weight(1, 4)));
         }
     }
 
-    fn is_held(&self, memory: &ManagerState, kind: Kind) -> bool {
-        let held = memory.held.get(&kind);
+    fn is_stalled(&self, manager: &ManagerState, kind: Kind) -> bool {
+        let held = manager.stalled.get(&kind);
         self.is_server_down() || held.is_some_and(|until| *until > self.now)
     }
 
@@ -132,32 +132,37 @@ impl World {
 
     /// Returns whether a reconcile can advance. A sent request reaches the API server even if its
     /// process is frozen, but no request is sent after the Lease's write deadline.
-    fn goes_on(&self, memory: &ManagerState, work: &Work, is_stopped: bool) -> bool {
-        let is_sent = matches!(work.flight, Flight::Sent(_));
-        let is_idle = matches!(work.flight, Flight::Idle);
+    fn can_advance(
+        &self,
+        manager: &ManagerState,
+        work: &RunningReconcile,
+        is_stopped: bool,
+    ) -> bool {
+        let is_sent = matches!(work.request_state, RequestState::Sent(_));
+        let is_idle = matches!(work.request_state, RequestState::Idle);
         let waits = work.slow_until > self.now
             || (is_sent && self.is_server_down())
             || (is_stopped && !is_sent);
-        !waits && (!is_idle || memory.may_write(self.now))
+        !waits && (!is_idle || manager.may_write(self.now))
     }
 
     /// Returns the possible actions of Kubernetes, each with the index of its actor.
-    fn enabled_of_cluster(&self) -> Vec<(Action, u64)> {
+    fn cluster_actions(&self) -> Vec<(Action, u64)> {
         if let Some(ds) = self.ds() {
             return self.enabled_with_ds(&ds);
         }
-        let mut actions = self.moves_of_stateful_sets();
+        let mut actions = self.stateful_set_actions();
         if self.setup.hash {
-            actions.extend(self.moves_of_leaders());
+            actions.extend(self.deployment_actions());
         }
-        actions.extend(self.moves_of_collector());
-        actions.extend(self.moves_of_scheduler());
-        actions.extend(self.moves_of_autoscaler());
-        actions.extend(self.moves_of_nodes());
+        actions.extend(self.garbage_collector_actions());
+        actions.extend(self.scheduler_actions());
+        actions.extend(self.autoscaler_actions());
+        actions.extend(self.node_actions());
         actions.extend(
             namespace::next(&self.store)
                 .into_iter()
-                .map(|write| (Action::Empty(write), 4)),
+                .map(|write| (Action::Namespace(write), 4)),
         );
         for (key, pod) in self.store.list(Kind::Pod) {
             let binds = |event: &Event| *event == Event::Bind && self.setup.gangs.is_some();
@@ -168,16 +173,16 @@ impl World {
         actions
     }
 
-    pub(super) fn moves_of_stateful_sets(&self) -> Vec<(Action, u64)> {
+    pub(super) fn stateful_set_actions(&self) -> Vec<(Action, u64)> {
         let sets = self.store.list(Kind::StatefulSet);
         sets.filter_map(|(key, _)| {
             stateful_set::next(&self.store, key, self.setup.max_unavailable_gate)
         })
-        .map(|write| (Action::Sets(write), 3))
+        .map(|write| (Action::StatefulSet(write), 3))
         .collect()
     }
 
-    pub(super) fn moves_of_collector(&self) -> Vec<(Action, u64)> {
+    pub(super) fn garbage_collector_actions(&self) -> Vec<(Action, u64)> {
         let alive = garbage::by_uid(&self.store);
         let all = self.store.all();
         all.filter_map(|(key, object)| garbage::next(&self.store, &alive, key, object))
@@ -188,19 +193,19 @@ impl World {
     /// Returns whether an action is delayed by backoff, termination time, capacity or a node
     /// outage.
     fn is_waiting(&self, action: &Action) -> bool {
-        if self.is_out_of_reach(action) || self.lacks_capacity(action) {
+        if self.waits_for_node(action) || self.lacks_capacity(action) {
             return true;
         }
-        if let Action::Kubelet(key, Event::End) = action {
-            return self.end_of_pod(key).is_some_and(|end| end > self.now);
+        if let Action::Kubelet(key, Event::Exit) = action {
+            return self.exit_time(key).is_some_and(|end| end > self.now);
         }
-        if let Action::Child(_, child_lws::Move::Raise(_)) = action {
-            return self.active_faults.pods_refused > self.now;
+        if let Action::Child(_, child_lws::Operation::CreateLeader(_)) = action {
+            return self.active_faults.pods_rejected > self.now;
         }
-        if let Action::Leaders(deployment::Write::Generate(_, body)) = action {
-            return self.is_held_up(body);
+        if let Action::Deployment(deployment::Write::Generate(_, body)) = action {
+            return self.is_backing_off(body);
         }
-        let Action::Sets(stateful_set::Write::Create(key, body)) = action else {
+        let Action::StatefulSet(stateful_set::Write::Create(key, body)) = action else {
             return false;
         };
         // Backoff delays only pods. An updated StatefulSet gets its new revision immediately.
@@ -220,16 +225,18 @@ impl World {
             .list(Kind::DisaggregatedSet)
             .chain(self.store.list(Kind::LeaderWorkerSet));
         sets.next()
-            .is_some_and(|(_, set)| kubelet::holds(set, "Available"))
+            .is_some_and(|(_, set)| kubelet::is_condition_true(set, "Available"))
     }
 
     fn lacks_capacity(&self, action: &Action) -> bool {
         let capacity = self.setup.capacity;
         match action {
             Action::Kubelet(_, Event::Bind) => !capacity.binds(&self.store),
-            Action::Child(_, child_lws::Move::Raise(_)) => !capacity.admits(&self.store),
-            Action::Sets(stateful_set::Write::Create(key, _))
-            | Action::Leaders(deployment::Write::Generate(key, _)) => {
+            Action::Child(_, child_lws::Operation::CreateLeader(_)) => {
+                !capacity.admits(&self.store)
+            }
+            Action::StatefulSet(stateful_set::Write::Create(key, _))
+            | Action::Deployment(deployment::Write::Generate(key, _)) => {
                 key.kind == Kind::Pod && !capacity.admits(&self.store)
             }
             _ => false,
@@ -240,12 +247,11 @@ impl World {
         match action {
             Action::Deliver(index, kind) => self.deliver(index, kind),
             Action::List(index, kind) => self.list(index, kind),
-            Action::Take(index, controller) => return self.take(index, controller),
-            Action::Work(index, work) => return self.work(index, work),
+            Action::Dequeue(index, controller) => return self.dequeue(index, controller),
+            Action::Reconcile(index, work) => return self.work(index, work),
             Action::Start(index) => {
-                let behind = if self.is_faulty() && self.random.chance(self.setup.faults.old_lists)
-                {
-                    self.random.below(50)
+                let behind = if self.is_faulty() && self.rng.chance(self.setup.faults.stale_lists) {
+                    self.rng.below(50)
                 } else {
                     0
                 };
@@ -253,17 +259,17 @@ impl World {
                 self.start(index);
             }
             Action::Elect(index) => return self.elect(index),
-            Action::SeeLease(index) => self.see_lease(index),
+            Action::DeliverLease(index) => self.deliver_lease(index),
             Action::Lead(index) => {
                 let now = self.now;
-                if let Some(memory) = self.process(index) {
-                    memory.lead(now);
+                if let Some(manager) = self.process(index) {
+                    manager.lead(now);
                 }
             }
-            Action::Sets(write) => self.stateful_set(write),
-            Action::Leaders(write) => self.leaders(write),
+            Action::StatefulSet(write) => self.stateful_set(write),
+            Action::Deployment(write) => self.leaders(write),
             Action::Collect(write) => self.collect(write),
-            Action::Empty(write) => self.empty(write),
+            Action::Namespace(write) => self.write_namespace(write),
             Action::Kubelet(key, event) => self.kubelet(&key, event),
             Action::Child(key, step) => {
                 let is_bound = self.setup.capacity == Capacity::Unlimited;
@@ -272,7 +278,7 @@ impl World {
             Action::Schedule(step) => self.schedule(step),
             Action::Release(key, patch) => self.release(&key, &patch),
             Action::Scale(key, replicas) => self.scale(&key, replicas),
-            Action::GiveUp(key) => self.give_up(&key),
+            Action::Evict(key) => self.evict(&key),
             Action::UserAction => {
                 if let Some(user_action) = self.user_actions.pop_front() {
                     self.user_action(user_action);

@@ -17,8 +17,8 @@ use crate::replica::ManagerState;
 impl World {
     /// Checks all writes since the previous call.
     pub(super) fn check_commits(&mut self, context: &WriteContext) -> Result<(), Violation> {
-        while let Some(commit) = self.store.log().get(self.judged).cloned() {
-            self.judged += 1;
+        while let Some(commit) = self.store.log().get(self.checked_commits).cloned() {
+            self.checked_commits += 1;
             if commit.key.kind != Kind::Lease {
                 self.last_write = self.now;
             }
@@ -30,20 +30,20 @@ impl World {
                 continue;
             }
             let before = match commit.key.kind {
-                Kind::Pod => self.history.incidents.clone(),
+                Kind::Pod => self.history.failures.clone(),
                 _ => BTreeMap::new(),
             };
             check_commit(&self.store, &mut self.history, &commit, context)?;
             self.check_gang_commit(&commit, context)?;
-            let ends = commit.change == Change::Deleted || is_terminating(&commit.object);
-            if commit.key.kind == Kind::StatefulSet && ends {
+            let deletions = commit.change == Change::Deleted || is_terminating(&commit.object);
+            if commit.key.kind == Kind::StatefulSet && deletions {
                 let leader = crate::actors::controller(&commit.object);
                 self.history
-                    .owed
+                    .required_recreations
                     .remove(leader.and_then(|o| o["uid"].as_str()).unwrap_or_default());
             }
-            if commit.key.kind == Kind::Pod && self.history.incidents != before {
-                self.owe(&commit, &before);
+            if commit.key.kind == Kind::Pod && self.history.failures != before {
+                self.require_recreation(&commit, &before);
             }
         }
         match self
@@ -76,7 +76,8 @@ impl World {
             return ds::check_converged(&self.store, &self.ds_history, ds.may_stall);
         }
         let processes = self.processes.iter().enumerate();
-        let leading = processes.filter(|(_, memory)| memory.as_ref().is_some_and(|m| m.leads));
+        let leading =
+            processes.filter(|(_, manager)| manager.as_ref().is_some_and(|m| m.is_active));
         let leading = leading.map(|(index, _)| index).collect();
         if self.setup.gangs.is_some() {
             return gang::check_converged(&self.store, &self.gang_history, &self.history, &leading);
@@ -86,21 +87,25 @@ impl World {
 
     /// Records that a group must be recreated, if its restart policy requires that and a synced
     /// manager had the failed pod in its cache.
-    fn owe(&mut self, commit: &crate::apiserver::Commit, before: &BTreeMap<String, u32>) {
+    fn require_recreation(
+        &mut self,
+        commit: &crate::apiserver::Commit,
+        before: &BTreeMap<String, u32>,
+    ) {
         let pod = ObjectKey::new(&commit.key.namespace, &commit.key.name);
         // A pod can be traced to its leader only while its StatefulSet exists.
         let owner = crate::actors::controller(&commit.object).and_then(|o| o["uid"].as_str());
-        let knows = |memory: &ManagerState| {
-            let known = memory.runtime.cache().pod(&pod);
-            memory.is_synced()
+        let knows = |manager: &ManagerState| {
+            let known = manager.runtime.cache().pod(&pod);
+            manager.is_synced()
                 && known.is_some_and(|known| {
                     known.meta.uid.as_str() == uid(&commit.object)
                         && owner.is_some_and(|owner| known.meta.is_controlled_by(&owner.into()))
                 })
         };
         let processes = self.processes.iter().enumerate();
-        let knew = processes.filter(|(_, memory)| memory.as_ref().is_some_and(knows));
-        let knew: BTreeSet<usize> = knew.map(|(index, _)| index).collect();
+        let observers = processes.filter(|(_, manager)| manager.as_ref().is_some_and(knows));
+        let observers: BTreeSet<usize> = observers.map(|(index, _)| index).collect();
         let set = label(&commit.object, lws_api::names::label::NAME);
         let lws = self
             .store
@@ -114,12 +119,12 @@ impl World {
             .all()
             .filter(|(key, _)| matches!(key.kind, Kind::StatefulSet | Kind::ReplicaSet));
         let has_set = sets.any(|(_, set)| Some(uid(set)) == owner && !is_terminating(set));
-        if knew.is_empty() || !recreates || !has_set || commit.by == "garbage-collector" {
+        if observers.is_empty() || !recreates || !has_set || commit.by == "garbage-collector" {
             return;
         }
         let new = self
             .history
-            .incidents
+            .failures
             .iter()
             .filter(|(leader, count)| before.get(*leader) != Some(count))
             .map(|(leader, _)| leader.clone());
@@ -132,7 +137,11 @@ impl World {
         };
         let new: Vec<String> = new.filter(is_same).collect();
         for leader in new {
-            self.history.owed.entry(leader).or_default().extend(&knew);
+            self.history
+                .required_recreations
+                .entry(leader)
+                .or_default()
+                .extend(&observers);
         }
     }
 
@@ -151,8 +160,9 @@ impl World {
             return self.deleted_leaders().len().try_into().unwrap_or(u64::MAX);
         }
         let is_leader = |name: &str| name.matches('-').count() == 1;
-        let ends = self.history.pod_deletions.iter();
-        ends.filter(|(name, _)| is_leader(name))
+        let deletions = self.history.pod_deletions.iter();
+        deletions
+            .filter(|(name, _)| is_leader(name))
             .map(|(_, n)| u64::from(*n))
             .sum()
     }
@@ -160,10 +170,10 @@ impl World {
     /// Formats the most recent writes, except Lease renewals.
     pub fn last_commits(&self, number: usize) -> String {
         let renews = |c: &&Commit| c.key.kind == Kind::Lease && c.change == Change::Modified;
-        let told: Vec<_> = self.store.log().iter().filter(|c| !renews(c)).collect();
-        let lines = told
+        let reported: Vec<_> = self.store.log().iter().filter(|c| !renews(c)).collect();
+        let lines = reported
             .iter()
-            .skip(told.len().saturating_sub(number))
+            .skip(reported.len().saturating_sub(number))
             .map(|c| {
                 let what = match c.change {
                     Change::Added => "+",
@@ -171,9 +181,9 @@ impl World {
                     Change::Modified => "~",
                     Change::Deleted => "-",
                 };
-                let why = self.whys.get(&c.version).map_or("", String::as_str);
+                let reason = self.reasons.get(&c.version).map_or("", String::as_str);
                 format!(
-                    "{:>6} {:>10.3}s {what} {:<24} {:<40} {} {why}\n",
+                    "{:>6} {:>10.3}s {what} {:<24} {:<40} {} {reason}\n",
                     c.version,
                     c.at.duration_since(at(Duration::ZERO)).as_secs_f64(),
                     c.by,

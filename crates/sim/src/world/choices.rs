@@ -6,7 +6,7 @@ use super::{Action, World};
 use crate::actors::user::UserAction;
 use crate::fingerprint::Fingerprint;
 use crate::invariants::Violation;
-use crate::random::Random;
+use crate::random::Rng;
 use crate::replica::Watch;
 
 impl World {
@@ -18,9 +18,9 @@ impl World {
     }
 
     /// Returns to choosing steps at random.
-    pub fn resume_randomly(&mut self, random: Random) {
+    pub fn resume_randomly(&mut self, rng: Rng) {
         self.exploring = false;
-        self.random = random;
+        self.rng = rng;
         self.steps = 0;
     }
 
@@ -65,7 +65,7 @@ impl World {
     /// Takes a step and returns its description and result.
     pub fn choose(&mut self, number: usize) -> (String, Result<(), Violation>) {
         // Reset the generator so that equal states have equal successors.
-        self.random = Random::new(0);
+        self.rng = Rng::new(0);
         match self.distinct_actions().into_iter().nth(number) {
             Some((action, _)) => {
                 let name = format!("{action:?}");
@@ -73,7 +73,7 @@ impl World {
                 (name, result.and_then(|()| self.finish_startup()))
             }
             None => {
-                let rest = self.idle().and_then(|goes_on| match goes_on {
+                let rest = self.idle().and_then(|can_advance| match can_advance {
                     true => Ok(()),
                     false => self.check_converged(),
                 });
@@ -84,31 +84,38 @@ impl World {
 
     /// Returns whether a manager is active.
     pub fn is_running(&self) -> bool {
-        self.processes.iter().flatten().any(|memory| memory.leads)
+        self.processes
+            .iter()
+            .flatten()
+            .any(|manager| manager.is_active)
     }
 
     /// Hashes the state that affects future behavior.
     pub fn fingerprint(&self, into: &mut Fingerprint) {
-        into.take(&self.now);
+        into.hash_debug(&self.now);
         for (key, object) in self.store.all() {
             into.hash(key);
             into.hash(&**object);
         }
-        for memory in &self.processes {
-            match memory {
-                Some(memory) => memory.fingerprint(&self.store, into),
-                None => into.take(&"down"),
+        for manager in &self.processes {
+            match manager {
+                Some(manager) => manager.fingerprint(&self.store, into),
+                None => into.hash_debug(&"down"),
             }
         }
-        into.take(&self.user_actions.len());
-        into.take(&(&self.failed_creates, self.wait_until, self.last_write));
+        into.hash_debug(&self.user_actions.len());
+        into.hash_debug(&(&self.failed_creates, self.wait_until, self.last_write));
         let history = &self.history;
-        into.take(&(&history.incidents, &history.owed, &history.deleted_leaders));
-        into.take(&(
+        into.hash_debug(&(
+            &history.failures,
+            &history.required_recreations,
+            &history.deleted_leaders,
+        ));
+        into.hash_debug(&(
             &history.recreations,
             &history.pod_deletions,
             history.may_repeat,
         ));
-        into.take(&history.ready_leaders);
+        into.hash_debug(&history.ready_leaders);
     }
 }

@@ -13,7 +13,7 @@ use crate::actors::user::UserAction;
 use crate::actors::{
     autoscaler, controller, garbage, kubelet, label, namespace, number, stateful_set, uid, user,
 };
-use crate::apiserver::{Cascade, Deletion, Key, Kind, api, text};
+use crate::apiserver::{Cascade, Deletion, Key, Kind, api, str_at};
 
 impl World {
     pub(super) fn stateful_set(&mut self, write: stateful_set::Write) {
@@ -24,21 +24,21 @@ impl World {
                     .and_then(|o| o["name"].as_str())
                     .unwrap_or_default();
                 let set = Key::new(Kind::StatefulSet, &key.namespace, owner);
-                let is_refused =
-                    key.kind == Kind::Pod && self.active_faults.pods_refused > self.now;
-                let made = if is_refused {
-                    Err(refused())
+                let is_rejected =
+                    key.kind == Kind::Pod && self.active_faults.pods_rejected > self.now;
+                let created = if is_rejected {
+                    Err(quota_error())
                 } else {
                     let body = self.gated(body);
                     api::create(&mut self.store, by, key.clone(), body)
                 };
-                match made {
+                match created {
                     Ok(_) => {
                         self.failed_creates.remove(&set);
                     }
                     Err(_) => {
                         let of_group = self.store.get(&set).is_some_and(|set| {
-                            let is_blind = self.history.blind_sets.contains(uid(set));
+                            let is_blind = self.history.planned_from_stale_cache.contains(uid(set));
                             let owner = controller(set);
                             !is_blind && owner.is_some_and(|o| o["kind"] == "Pod")
                         });
@@ -51,7 +51,7 @@ impl World {
                         // The manager does not wait for orphans, so conflicts with them are exempt.
                         let holder = self.store.get(&key);
                         let is_owned = holder.is_some_and(|pod| controller(pod).is_some());
-                        if !of_group || is_refused || !is_owned {
+                        if !of_group || is_rejected || !is_owned {
                             return;
                         }
                         let at = self.now.as_secs();
@@ -89,9 +89,9 @@ impl World {
     }
 
     /// Returns the time at which a terminating pod's containers exit.
-    pub(super) fn end_of_pod(&self, key: &Key) -> Option<Duration> {
+    pub(super) fn exit_time(&self, key: &Key) -> Option<Duration> {
         let pod = self.store.get(key)?;
-        let removed: Timestamp = text(pod, "/metadata/deletionTimestamp")?.parse().ok()?;
+        let removed: Timestamp = str_at(pod, "/metadata/deletionTimestamp")?.parse().ok()?;
         let grace = number(pod, "/metadata/deletionGracePeriodSeconds");
         let deleted = removed - SignedDuration::from_secs(grace);
         let since_start = Duration::try_from(deleted.duration_since(at(Duration::ZERO))).ok()?;
@@ -99,12 +99,12 @@ impl World {
     }
 
     /// Returns the exit times of all terminating pods.
-    pub(super) fn ends_of_pods(&self) -> Vec<Duration> {
+    pub(super) fn exit_times(&self) -> Vec<Duration> {
         if self.setup.termination_seconds == 0 {
             return Vec::new();
         }
         let pods = self.store.list(Kind::Pod);
-        pods.filter_map(|(key, _)| self.end_of_pod(key)).collect()
+        pods.filter_map(|(key, _)| self.exit_time(key)).collect()
     }
 
     pub(super) fn collect(&mut self, write: garbage::Write) {
@@ -119,7 +119,7 @@ impl World {
         }
     }
 
-    pub(super) fn empty(&mut self, write: namespace::Write) {
+    pub(super) fn write_namespace(&mut self, write: namespace::Write) {
         let by = "namespace-controller";
         match write {
             namespace::Write::Delete(key, uid) => {
@@ -130,7 +130,7 @@ impl World {
     }
 
     pub(super) fn kubelet(&mut self, key: &Key, event: Event) {
-        let node = *self.random.pick(&NODES).unwrap_or(&"node-a");
+        let node = *self.rng.pick(&NODES).unwrap_or(&"node-a");
         let node = self.place(key, node).unwrap_or(node);
         let patch = self
             .store
@@ -138,12 +138,12 @@ impl World {
             .and_then(|pod| kubelet::patch(pod, event, node));
         match patch {
             Some((status, patch)) => self.patch("kubelet", key, status, &patch),
-            None => self.store.end("kubelet", key),
+            None => self.store.finish_termination("kubelet", key),
         }
     }
 
-    pub(super) fn moves_of_autoscaler(&self) -> Vec<(Action, u64)> {
-        let Some(work) = self.work else {
+    pub(super) fn autoscaler_actions(&self) -> Vec<(Action, u64)> {
+        let Some(work) = self.load else {
             return Vec::new();
         };
         let sets = self.store.list(Kind::LeaderWorkerSet);
@@ -157,23 +157,23 @@ impl World {
         let _ = api::scale(&mut self.store, "autoscaler", key, replicas);
     }
 
-    pub(super) fn bring_work(&mut self, groups: i64) {
-        self.work = Some(groups);
+    pub(super) fn set_load(&mut self, groups: i64) {
+        self.load = Some(groups);
         // Invalidate the cached actions, which changed without a write.
-        self.cluster.0 = 0;
+        self.cached_actions.0 = 0;
     }
 
     pub(super) fn user_action(&mut self, user_action: UserAction) {
         let demo = user::key(Kind::LeaderWorkerSet, "demo");
         // Random edits are often invalid, so rejections are ignored.
         let _ = match user_action {
-            UserAction::Apply(wanted) => {
-                let made = api::create(&mut self.store, "user", demo, wanted.manifest());
+            UserAction::Apply(desired) => {
+                let created = api::create(&mut self.store, "user", demo, desired.manifest());
                 assert!(
-                    made.is_ok(),
-                    "the scenario's manifest was rejected: {made:?}"
+                    created.is_ok(),
+                    "the scenario's manifest was rejected: {created:?}"
                 );
-                made
+                created
             }
             UserAction::Edit(spec) => api::edit(&mut self.store, &demo, &spec),
             UserAction::Patch(key, patch) => self.store.patch("user", &key, false, &patch),
@@ -190,8 +190,8 @@ impl World {
             }
             UserAction::StallWatch(kind, seconds) => {
                 let until = self.now + Duration::from_secs(seconds);
-                for memory in self.processes.iter_mut().flatten() {
-                    memory.held.insert(kind, until);
+                for manager in self.processes.iter_mut().flatten() {
+                    manager.stalled.insert(kind, until);
                 }
                 return;
             }
@@ -200,16 +200,16 @@ impl World {
             UserAction::CrashManager => return self.kill_leader(),
             UserAction::StopManager => return self.stop_leader(),
             UserAction::RejectPods(seconds) => {
-                self.active_faults.pods_refused = self.now + Duration::from_secs(seconds);
+                self.active_faults.pods_rejected = self.now + Duration::from_secs(seconds);
                 return;
             }
             UserAction::FailRequests(seconds) => {
-                self.active_faults.we_fail = self.now + Duration::from_secs(seconds);
+                self.active_faults.requests_fail = self.now + Duration::from_secs(seconds);
                 return;
             }
-            UserAction::SetLoad(groups) => return self.bring_work(groups),
-            UserAction::SetCapacity(places) => {
-                return super::gangs::set_capacity(&mut self.store, &places);
+            UserAction::SetLoad(groups) => return self.set_load(groups),
+            UserAction::SetCapacity(capacity) => {
+                return super::gangs::set_capacity(&mut self.store, &capacity);
             }
             UserAction::EditDs(change) => return self.change(&change),
             UserAction::Settle | UserAction::UntilAvailable | UserAction::UntilRolloutStep(_) => {
@@ -245,9 +245,9 @@ impl World {
     }
 }
 
-pub(super) fn refused() -> Failure {
+pub(super) fn quota_error() -> Failure {
     Failure {
-        class: ErrorKind::Rejected,
+        kind: ErrorKind::Rejected,
         message: "exceeded quota".to_owned(),
         retry_after: None,
     }

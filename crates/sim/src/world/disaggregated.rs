@@ -21,7 +21,7 @@ impl World {
         match ds.children {
             ChildMode::Modeled => {
                 for (key, child) in self.store.list(Kind::LeaderWorkerSet) {
-                    let moves = child_lws::moves(&self.store, key, child);
+                    let moves = child_lws::next_operations(&self.store, key, child);
                     actions.extend(
                         moves
                             .into_iter()
@@ -30,8 +30,8 @@ impl World {
                 }
             }
             ChildMode::Real => {
-                actions.extend(self.moves_of_stateful_sets());
-                actions.extend(self.moves_of_leaders());
+                actions.extend(self.stateful_set_actions());
+                actions.extend(self.deployment_actions());
             }
         }
         let has_room = self.setup.capacity.binds(&self.store);
@@ -42,16 +42,16 @@ impl World {
                 Err(step) => actions.push((Action::Child(key.clone(), step), 3)),
             }
         }
-        actions.extend(self.moves_of_collector());
+        actions.extend(self.garbage_collector_actions());
         actions
     }
 
     /// In lockstep mode, defers reconciles until no other action is enabled.
-    pub(super) fn be_patient(&self, actions: &mut Vec<(Arc<Action>, u64)>) {
-        let is_look = |action: &Action| matches!(action, Action::Take(..));
-        let is_patient = self.setup.ds.is_some_and(|ds| ds.lockstep);
-        if is_patient && actions.iter().any(|(action, _)| !is_look(action)) {
-            actions.retain(|(action, _)| !is_look(action));
+    pub(super) fn enforce_lockstep(&self, actions: &mut Vec<(Arc<Action>, u64)>) {
+        let is_dequeue = |action: &Action| matches!(action, Action::Dequeue(..));
+        let is_lockstep = self.setup.ds.is_some_and(|ds| ds.lockstep);
+        if is_lockstep && actions.iter().any(|(action, _)| !is_dequeue(action)) {
+            actions.retain(|(action, _)| !is_dequeue(action));
         }
     }
 
@@ -60,10 +60,10 @@ impl World {
         history: &mut ds::History,
         decision: &Decision<'_>,
     ) -> Result<(), Violation> {
-        let Decision::Roles(seen, steps, at) = decision else {
+        let Decision::Ds(seen, steps, at) = decision else {
             return Ok(());
         };
-        history.look(seen);
+        history.record_snapshot(seen);
         ds::check_decision(seen, steps, *at)
     }
 
@@ -94,8 +94,8 @@ impl World {
 
     /// Edits or deletes a random descendant of the DisaggregatedSet.
     pub(super) fn disturb_ds_children(&mut self) {
-        if self.random.chance(300) {
-            if let Some((key, patch)) = ds_user::tamper(&self.store, &mut self.random) {
+        if self.rng.chance(300) {
+            if let Some((key, patch)) = ds_user::tamper(&self.store, &mut self.rng) {
                 // The child may have been deleted or replaced.
                 let _ = self.store.patch("chaos", &key, false, &patch);
             }
@@ -111,14 +111,14 @@ impl World {
                     Kind::Pod,
                     Kind::RoleScaler,
                 ];
-                kinds.contains(&key.kind) && child_lws::is_below(object)
+                kinds.contains(&key.kind) && child_lws::is_descendant(object)
             })
             .map(|(key, _)| key.clone())
             .collect();
-        let Some(key) = self.random.pick(&targets).cloned() else {
+        let Some(key) = self.rng.pick(&targets).cloned() else {
             return;
         };
-        let cascade = match (key.kind, self.random.below(4)) {
+        let cascade = match (key.kind, self.rng.below(4)) {
             (Kind::LeaderWorkerSet, 0) => Cascade::Orphan,
             (_, 1) => Cascade::Foreground,
             (_, _) => Cascade::Background,

@@ -8,11 +8,11 @@ pub struct Faults {
     /// A watch stalls for up to a minute.
     pub lag: u64,
     /// A new manager's initial LISTs are stale.
-    pub old_lists: u64,
+    pub stale_lists: u64,
     /// Only the last of several events for an object is delivered.
     pub coalesce: u64,
     /// A watch disconnects and relists.
-    pub cut: u64,
+    pub disconnect: u64,
     /// A watch stalls for 5 minutes.
     pub hang: u64,
     /// A patch with a resourceVersion gets a spurious conflict.
@@ -28,13 +28,13 @@ pub struct Faults {
     /// A pod restarts, becomes unready or is evicted.
     pub pod_failure: u64,
     /// A user deletes or edits a child object.
-    pub monkey: u64,
+    pub tampering: u64,
     /// A user edits the spec.
     pub edit: u64,
     /// The API server restarts.
     pub server_restart: u64,
     /// Pod creations are rejected for up to 2 minutes.
-    pub refuse_pods: u64,
+    pub reject_pods: u64,
     /// The manager's clock jumps by up to an hour.
     pub clock: u64,
     /// An actor pauses for up to 10 minutes.
@@ -47,13 +47,13 @@ pub struct Faults {
 
 impl Faults {
     /// Enables all faults except node outages.
-    pub fn rough() -> Self {
+    pub fn all() -> Self {
         Self {
             crash: 3,
             lag: 10,
-            old_lists: 300,
+            stale_lists: 300,
             coalesce: 300,
-            cut: 5,
+            disconnect: 5,
             hang: 1,
             conflict: 20,
             error: 20,
@@ -61,10 +61,10 @@ impl Faults {
             two_leaders: 2,
             slow: true,
             pod_failure: 12,
-            monkey: 12,
+            tampering: 12,
             edit: 10,
             server_restart: 2,
-            refuse_pods: 3,
+            reject_pods: 3,
             clock: 3,
             pause: 3,
             latency: 20,
@@ -73,25 +73,25 @@ impl Faults {
     }
 
     /// Enables the control plane faults, without pod failures, deletions or edits.
-    pub fn view() -> Self {
+    pub fn control_plane() -> Self {
         Self {
             pod_failure: 0,
-            monkey: 0,
+            tampering: 0,
             edit: 0,
-            ..Self::rough()
+            ..Self::all()
         }
     }
 
-    /// Enables each fault of [`Faults::rough`] with a probability of 50%.
-    pub fn some(random: &mut crate::random::Random) -> Self {
-        let all = Self::rough();
-        let mut keep = |rate: u64| if random.chance(500) { rate } else { 0 };
+    /// Enables each fault of [`Faults::all`] with a probability of 50%.
+    pub fn random_subset(rng: &mut crate::random::Rng) -> Self {
+        let all = Self::all();
+        let mut keep = |rate: u64| if rng.chance(500) { rate } else { 0 };
         Self {
             crash: keep(all.crash),
             lag: keep(all.lag),
-            old_lists: keep(all.old_lists),
+            stale_lists: keep(all.stale_lists),
             coalesce: keep(all.coalesce),
-            cut: keep(all.cut),
+            disconnect: keep(all.disconnect),
             hang: keep(all.hang),
             conflict: keep(all.conflict),
             error: keep(all.error),
@@ -99,10 +99,10 @@ impl Faults {
             two_leaders: keep(all.two_leaders),
             slow: keep(1) == 1,
             pod_failure: keep(all.pod_failure),
-            monkey: keep(all.monkey),
+            tampering: keep(all.tampering),
             edit: keep(all.edit),
             server_restart: keep(all.server_restart),
-            refuse_pods: keep(all.refuse_pods),
+            reject_pods: keep(all.reject_pods),
             clock: keep(all.clock),
             pause: keep(all.pause),
             latency: keep(all.latency),

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Action, NODES, World};
 use crate::actors::external_edits;
-use crate::actors::scheduler::{self, Move};
+use crate::actors::scheduler::{self, Operation};
 use crate::actors::user::{self, NodeCapacity, UserAction};
 use crate::apiserver::{Commit, Key, Kind, Store};
 use crate::invariants::gang;
@@ -12,17 +12,17 @@ use crate::invariants::{Violation, WriteContext};
 use crate::world::Faults;
 
 /// Sets the number of pods that each node can hold.
-pub(super) fn set_capacity(store: &mut Store, places: &NodeCapacity) {
-    for (name, places) in NODES.iter().zip(places) {
+pub(super) fn set_capacity(store: &mut Store, capacity: &NodeCapacity) {
+    for (name, capacity) in NODES.iter().zip(capacity) {
         let key = Key::new(Kind::Node, "", name);
-        let status = json!({"status": {"allocatable": {"pods": places}}});
+        let status = json!({"status": {"allocatable": {"pods": capacity}}});
         // Nodes are never deleted.
         let _ = store.patch("kubelet", &key, true, &status);
     }
 }
 
 impl World {
-    pub(super) fn moves_of_scheduler(&self) -> Vec<(Action, u64)> {
+    pub(super) fn scheduler_actions(&self) -> Vec<(Action, u64)> {
         if self.setup.gangs.is_none() {
             return Vec::new();
         }
@@ -39,24 +39,24 @@ impl World {
             .collect()
     }
 
-    pub(super) fn schedule(&mut self, step: Move) {
+    pub(super) fn schedule(&mut self, step: Operation) {
         let by = "scheduler";
         // The scheduler retries after a conflict in a later step.
         let _ = match step {
-            Move::Place(group, places) => {
+            Operation::Reserve(group, capacity) => {
                 self.gang_history.placed.extend(group);
-                self.assumed.assume(places);
+                self.assumed.assume(capacity);
                 // Invalidate the cached actions, which changed without a write.
-                self.cluster.0 = 0;
+                self.cached_actions.0 = 0;
                 return;
             }
-            Move::Bind(key, node) => {
+            Operation::Bind(key, node) => {
                 let bound = json!({"spec": {"nodeName": node}});
-                let answer = self.store.patch(by, &key, false, &bound);
-                self.assumed.tidy(&self.store);
-                answer
+                let response = self.store.patch(by, &key, false, &bound);
+                self.assumed.prune(&self.store);
+                response
             }
-            Move::Tell(key, status) => self.store.patch(by, &key, true, &status),
+            Operation::UpdateStatus(key, status) => self.store.patch(by, &key, true, &status),
         };
     }
 
@@ -65,24 +65,24 @@ impl World {
         let _ = self.store.patch("podgroup-protection", key, false, patch);
     }
 
-    pub(super) fn end_changes_of_places(&mut self) {
-        if let Some(places) = self.setup.gangs.and_then(|field| field.final_capacity) {
-            set_capacity(&mut self.store, &places);
+    pub(super) fn apply_final_capacity(&mut self) {
+        if let Some(capacity) = self.setup.gangs.and_then(|config| config.final_capacity) {
+            set_capacity(&mut self.store, &capacity);
         }
     }
 
     /// Changes node capacity and edits scheduling objects at random.
     pub(super) fn disturb_gangs(&mut self, faults: &Faults) {
-        let Some(field) = self.setup.gangs else {
+        let Some(config) = self.setup.gangs else {
             return;
         };
-        if field.capacity_changes && self.random.chance(8) {
-            let places = [(); 3].map(|()| i64::try_from(self.random.below(7)).unwrap_or(0));
-            set_capacity(&mut self.store, &places);
+        if config.capacity_changes && self.rng.chance(8) {
+            let capacity = [(); 3].map(|()| i64::try_from(self.rng.below(7)).unwrap_or(0));
+            set_capacity(&mut self.store, &capacity);
         }
-        if field.external_edits
-            && self.random.chance(faults.monkey / 2)
-            && let Some((key, patch)) = external_edits::tamper(&self.store, &mut self.random)
+        if config.external_edits
+            && self.rng.chance(faults.tampering / 2)
+            && let Some((key, patch)) = external_edits::tamper(&self.store, &mut self.rng)
         {
             // Random edits are often invalid, so rejections are ignored.
             let _ = self.store.patch("chaos", &key, false, &patch);
@@ -91,14 +91,14 @@ impl World {
 
     /// Replaces a quarter of the random edits with scheduling edits. Returns whether it did.
     pub(super) fn edit_gangs(&mut self) -> bool {
-        if self.setup.gangs.is_none() || !self.random.chance(250) {
+        if self.setup.gangs.is_none() || !self.rng.chance(250) {
             return false;
         }
         let demo = user::key(Kind::LeaderWorkerSet, "demo");
         let Some(lws) = self.store.get(&demo).cloned() else {
             return false;
         };
-        let spec = external_edits::edit(&lws, &mut self.random);
+        let spec = external_edits::edit(&lws, &mut self.rng);
         self.user_action(UserAction::Edit(spec));
         true
     }

@@ -6,14 +6,14 @@ use jiff::Timestamp;
 use lws_api::names::{annotation as names, label as labels};
 use serde_json::json;
 
-use super::cluster::refused;
+use super::cluster::quota_error;
 use super::{Action, World};
 use crate::actors::deployment::{self, Write};
-use crate::actors::kubelet::{Event, HELD};
+use crate::actors::kubelet::{Event, UNREADY_LABEL};
 use crate::actors::user::PodFault;
 use crate::actors::{controller, label, replica_set, uid};
 use crate::apiserver::api;
-use crate::apiserver::{Cascade, Key, Kind, is_terminating, text};
+use crate::apiserver::{Cascade, Key, Kind, is_terminating, str_at};
 
 /// The actor index of the Deployment controller.
 pub(super) const DEPLOYMENTS: u64 = 6;
@@ -21,21 +21,21 @@ pub(super) const DEPLOYMENTS: u64 = 6;
 pub(super) const REPLICA_SETS: u64 = 7;
 
 impl World {
-    pub(super) fn moves_of_leaders(&self) -> Vec<(Action, u64)> {
+    pub(super) fn deployment_actions(&self) -> Vec<(Action, u64)> {
         let deployments = self.store.list(Kind::Deployment);
         let of_deployments = deployments
             .filter_map(|(key, _)| deployment::next(&self.store, key))
-            .map(|write| (Action::Leaders(write), DEPLOYMENTS));
+            .map(|write| (Action::Deployment(write), DEPLOYMENTS));
         let sets = self.store.list(Kind::ReplicaSet);
         let of_sets = sets
             .flat_map(|(key, _)| replica_set::next(&self.store, key))
-            .map(|write| (Action::Leaders(write), REPLICA_SETS));
+            .map(|write| (Action::Deployment(write), REPLICA_SETS));
         of_deployments.chain(of_sets).collect()
     }
 
     /// Returns whether a pod's ReplicaSet is backing off after a failed create.
-    pub(super) fn is_held_up(&self, pod: &serde_json::Value) -> bool {
-        let until = maker(pod).and_then(|maker| self.failed_creates.get(&maker));
+    pub(super) fn is_backing_off(&self, pod: &serde_json::Value) -> bool {
+        let until = owning_replica_set(pod).and_then(|maker| self.failed_creates.get(&maker));
         until.is_some_and(|(_, until)| *until > self.now)
     }
 
@@ -65,14 +65,14 @@ impl World {
     }
 
     fn generate(&mut self, by: &'static str, key: &Key, body: serde_json::Value) {
-        let maker = maker(&body);
-        let made = if self.active_faults.pods_refused > self.now {
-            Err(refused())
+        let maker = owning_replica_set(&body);
+        let created = if self.active_faults.pods_rejected > self.now {
+            Err(quota_error())
         } else {
             api::generate(&mut self.store, by, key, body)
         };
         let Some(maker) = maker else { return };
-        if made.is_ok() {
+        if created.is_ok() {
             self.failed_creates.remove(&maker);
             return;
         }
@@ -92,9 +92,9 @@ impl World {
             PodFault::Delete => self.delete("user", &key, None, Cascade::Background, None),
             PodFault::ForceDelete => self.delete("user", &key, None, Cascade::Background, Some(0)),
             PodFault::Event(event) => self.kubelet(&key, event),
-            PodFault::NodeOutage(seconds) => self.lose_node_of(&key, seconds),
+            PodFault::NodeOutage(seconds) => self.start_node_outage(&key, seconds),
             PodFault::StayUnready => {
-                let held = json!({"metadata": {"labels": {HELD: "yes"}}});
+                let held = json!({"metadata": {"labels": {UNREADY_LABEL: "yes"}}});
                 self.patch("user", &key, false, &held);
                 self.kubelet(&key, Event::Flap);
             }
@@ -110,7 +110,7 @@ impl World {
             .collect();
         // Timestamps with fractions of different lengths do not sort correctly as strings.
         let created = |pod| {
-            text(pod, "/metadata/creationTimestamp")?
+            str_at(pod, "/metadata/creationTimestamp")?
                 .parse::<Timestamp>()
                 .ok()
         };
@@ -130,22 +130,22 @@ impl World {
 
     /// Returns the UIDs of the deleted leaders, in order.
     pub fn deleted_leaders(&self) -> Vec<&str> {
-        let ends = self.store.log().iter().filter(|commit| {
+        let deletions = self.store.log().iter().filter(|commit| {
             let before = commit.before.as_ref();
             let was_live = before.is_some_and(|before| !is_terminating(before));
-            let ends = is_terminating(&commit.object)
+            let deletions = is_terminating(&commit.object)
                 || commit.change == crate::apiserver::Change::Deleted;
             commit.key.kind == Kind::Pod
                 && label(&commit.object, labels::WORKER_INDEX) == "0"
                 && was_live
-                && ends
+                && deletions
         });
-        ends.map(|commit| uid(&commit.object)).collect()
+        deletions.map(|commit| uid(&commit.object)).collect()
     }
 }
 
 /// Returns the key of a pod's ReplicaSet.
-fn maker(pod: &serde_json::Value) -> Option<Key> {
+fn owning_replica_set(pod: &serde_json::Value) -> Option<Key> {
     let owner = controller(pod)?;
     let name = owner["name"].as_str()?;
     Some(Key::new(Kind::ReplicaSet, "default", name))

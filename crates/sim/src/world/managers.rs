@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
-use lws_core::plan::{Intent, Why};
+use lws_core::plan::{Intent, Reason};
 use lws_core::runtime::COOLDOWN;
 
 use super::{CrashPoint, NAMES, World};
 use crate::apiserver::{Cascade, Deletion, Key, Kind, api};
 use crate::invariants::{Invariant, Violation, WriteContext, check_decision, violated};
 use crate::mutants::Mutant;
-use crate::replica::candidate::{Candidate, Fate};
-use crate::replica::{Controller, Flight, ManagerState, Watch, candidate};
+use crate::replica::candidate::{Candidate, RequestFault};
+use crate::replica::{Controller, ManagerState, RequestState, Watch, candidate};
 
 impl World {
     /// Starts a manager, with a new holder identity if leader election is enabled.
@@ -24,57 +24,57 @@ impl World {
         } else {
             Duration::ZERO
         };
-        let mut memory = ManagerState::new(mutation, self.setup.controllers(), cooldown);
-        memory
+        let mut manager = ManagerState::new(mutation, self.setup.controllers(), cooldown);
+        manager
             .runtime
             .cache_mut()
-            .set_environment(self.store.admission());
+            .set_capabilities(self.store.admission());
         if self.setup.election {
             self.started += 1;
             let name = NAMES.get(index).copied().unwrap_or("lws");
-            memory.candidate = Some(Candidate::new(format!("{name}-{}", self.started), mutation));
+            manager.candidate = Some(Candidate::new(format!("{name}-{}", self.started), mutation));
         }
-        self.set_process(index, Some(memory));
+        self.set_process(index, Some(manager));
     }
 
     /// Advances leader election by one step.
     pub(super) fn elect(&mut self, index: usize) -> Result<(), Violation> {
-        let fate = self.fate();
-        let (now, wall) = (self.now, self.our_clock());
+        let lease_fault = self.lease_fault();
+        let (now, wall) = (self.now, self.manager_clock());
         let by = NAMES.get(index).copied().unwrap_or("lws");
-        let Some(Some(memory)) = self.processes.get_mut(index) else {
+        let Some(Some(manager)) = self.processes.get_mut(index) else {
             return Ok(());
         };
-        let (can_leave, is_done) = (memory.can_leave(), memory.works.is_empty());
-        let Some(candidate) = &mut memory.candidate else {
+        let (can_leave, is_done) = (manager.can_release(), manager.reconciles.is_empty());
+        let Some(candidate) = &mut manager.candidate else {
             return Ok(());
         };
         if candidate.has_lost(now) {
             self.crash(index);
             return Ok(());
         }
-        if candidate.has_left() && is_done {
-            self.end_process(index);
+        if candidate.has_released() && is_done {
+            self.stop_process(index);
             return Ok(());
         }
         if can_leave {
-            candidate.begin_to_leave();
+            candidate.start_release();
         }
-        candidate.step(&mut self.store, by, (now, wall), fate);
-        if candidate.is_leader() && !memory.leads {
-            memory.lead(now);
+        candidate.step(&mut self.store, by, (now, wall), lease_fault);
+        if candidate.is_leader() && !manager.is_active {
+            manager.lead(now);
         }
         self.check_commits(&WriteContext::default())
     }
 
     /// Starts the Lease watch or delivers its next event.
-    pub(super) fn see_lease(&mut self, index: usize) {
+    pub(super) fn deliver_lease(&mut self, index: usize) {
         let now = self.now;
-        let Some(Some(memory)) = self.processes.get_mut(index) else {
+        let Some(Some(manager)) = self.processes.get_mut(index) else {
             return;
         };
-        if let Some(candidate) = &mut memory.candidate {
-            candidate.see(&self.store, now);
+        if let Some(candidate) = &mut manager.candidate {
+            candidate.deliver_event(&self.store, now);
         }
     }
 
@@ -84,31 +84,34 @@ impl World {
             .processes
             .iter_mut()
             .flatten()
-            .find(|memory| memory.leads);
-        if let Some(memory) = leader {
-            memory.ends = true;
+            .find(|manager| manager.is_active);
+        if let Some(manager) = leader {
+            manager.is_shutting_down = true;
         }
     }
 
-    fn fate(&mut self) -> Option<Fate> {
+    fn lease_fault(&mut self) -> Option<RequestFault> {
         if !self.is_faulty() {
             None
-        } else if self.random.chance(self.setup.faults.error) {
-            Some(Fate::NotTaken)
+        } else if self.rng.chance(self.setup.faults.error) {
+            Some(RequestFault::NotCommitted)
         } else {
-            let is_lost = self.random.chance(self.setup.faults.lost_response);
-            is_lost.then_some(Fate::NotAnswered)
+            let is_lost = self.rng.chance(self.setup.faults.lost_response);
+            is_lost.then_some(RequestFault::ResponseLost)
         }
     }
 
     fn only_the_holder_writes(&self, index: usize) -> Result<(), Violation> {
-        let memory = self.processes.get(index).and_then(Option::as_ref);
-        let writer = memory.and_then(|memory| memory.candidate.as_ref());
+        let manager = self.processes.get(index).and_then(Option::as_ref);
+        let writer = manager.and_then(|manager| manager.candidate.as_ref());
         let holder = candidate::holder(&self.store);
         match writer {
-            Some(writer) if holder != Some(&writer.me) => Err(violated(
+            Some(writer) if holder != Some(&writer.identity) => Err(violated(
                 Invariant::SingleWriter,
-                format!("{} writes while {holder:?} holds the Lease", writer.me),
+                format!(
+                    "{} writes while {holder:?} holds the Lease",
+                    writer.identity
+                ),
             )),
             Some(_) | None => Ok(()),
         }
@@ -117,8 +120,9 @@ impl World {
     /// Crashes the active manager.
     pub fn kill_leader(&mut self) {
         let mut processes = self.processes.iter();
-        let leads =
-            |memory: &Option<ManagerState>| memory.as_ref().is_some_and(|memory| memory.leads);
+        let leads = |manager: &Option<ManagerState>| {
+            manager.as_ref().is_some_and(|manager| manager.is_active)
+        };
         if let Some(index) = processes.position(leads) {
             self.crash(index);
         }
@@ -128,21 +132,21 @@ impl World {
         self.processes.get_mut(index).and_then(Option::as_mut)
     }
 
-    pub(super) fn set_process(&mut self, index: usize, memory: Option<ManagerState>) {
+    pub(super) fn set_process(&mut self, index: usize, manager: Option<ManagerState>) {
         if let Some(process) = self.processes.get_mut(index) {
-            *process = memory;
+            *process = manager;
         }
     }
 
     pub(super) fn deliver(&mut self, index: usize, kind: Kind) {
         let (now, coalesce) = (
             self.now,
-            self.is_faulty() && self.random.chance(self.setup.faults.coalesce),
+            self.is_faulty() && self.rng.chance(self.setup.faults.coalesce),
         );
         let burst = match (self.exploring, coalesce) {
             (true, _) => 1,
-            (false, true) => 1 + self.random.below(12),
-            (false, false) => 1 + self.random.below(3),
+            (false, true) => 1 + self.rng.below(12),
+            (false, false) => 1 + self.rng.below(3),
         };
         let Some(Watch::At(version)) = self
             .processes
@@ -163,8 +167,8 @@ impl World {
             of_kind += u64::from(is_of_kind);
             commits.push(commit.clone());
         }
-        if let Some(memory) = self.process(index) {
-            memory.deliver(kind, &commits, coalesce, now);
+        if let Some(manager) = self.process(index) {
+            manager.deliver(kind, &commits, coalesce, now);
         }
     }
 
@@ -172,24 +176,24 @@ impl World {
         let now = self.now;
         let newest = self.store.version();
         let behind = self.first_lists_behind;
-        let Some(Some(memory)) = self.processes.get_mut(index) else {
+        let Some(Some(manager)) = self.processes.get_mut(index) else {
             return;
         };
-        match memory.watches.get(&kind) {
+        match manager.watches.get(&kind) {
             Some(Watch::Unlisted) => {
                 // Only an initial LIST can be stale. A relist never moves the cache backwards.
-                let is_new = !memory.listed.contains(&kind);
+                let is_new = !manager.listed.contains(&kind);
                 let version = if is_new {
                     newest.saturating_sub(behind).max(1)
                 } else {
                     newest
                 };
-                memory.begin_list(kind, version, now);
+                manager.begin_list(kind, version, now);
             }
             Some(Watch::Listing(version)) => {
                 let version = *version;
-                memory.end_list(&self.store, kind, version, now);
-                if memory.is_synced() {
+                manager.end_list(&self.store, kind, version, now);
+                if manager.is_synced() {
                     self.first_lists_behind = 0;
                 }
             }
@@ -197,38 +201,42 @@ impl World {
         }
     }
 
-    pub(super) fn take(&mut self, index: usize, controller: Controller) -> Result<(), Violation> {
-        let (now, at) = (self.now, self.our_clock());
-        let mut verdict = Ok(());
-        if let Some(Some(memory)) = self.processes.get_mut(index) {
-            memory.take(controller, now, at, &mut |decision| {
+    pub(super) fn dequeue(
+        &mut self,
+        index: usize,
+        controller: Controller,
+    ) -> Result<(), Violation> {
+        let (now, at) = (self.now, self.manager_clock());
+        let mut result = Ok(());
+        if let Some(Some(manager)) = self.processes.get_mut(index) {
+            manager.dequeue(controller, now, at, &mut |decision| {
                 if !self.setup.standalone {
-                    verdict = check_decision(&decision)
+                    result = check_decision(&decision)
                         .and_then(|()| Self::check_ds_decision(&mut self.ds_history, &decision));
                 }
             });
         }
-        verdict
+        result
     }
 
     /// Advances a reconcile's current request by one stage.
     pub(super) fn work(&mut self, index: usize, work: usize) -> Result<(), Violation> {
-        let (now, time) = (self.now, self.our_clock());
-        let Some(Some(memory)) = self.processes.get_mut(index) else {
+        let (now, time) = (self.now, self.manager_clock());
+        let Some(Some(manager)) = self.processes.get_mut(index) else {
             return Ok(());
         };
         let Some((flight, mut request)) =
-            (memory.works.get(work)).map(|w| (w.flight.clone(), w.request))
+            (manager.reconciles.get(work)).map(|w| (w.request_state.clone(), w.request))
         else {
             return Ok(());
         };
-        let mut verdict = Ok(());
+        let mut result = Ok(());
         let mut point = None;
         match flight {
-            Flight::Idle => {
-                let is_sent = memory.send(work, now, time, &mut |decision| {
+            RequestState::Idle => {
+                let is_sent = manager.send(work, now, time, &mut |decision| {
                     if !self.setup.standalone {
-                        verdict = check_decision(&decision).and_then(|()| {
+                        result = check_decision(&decision).and_then(|()| {
                             Self::check_ds_decision(&mut self.ds_history, &decision)
                         });
                     }
@@ -245,53 +253,54 @@ impl World {
                     }
                 }
             }
-            Flight::Sent(_) if memory.is_past_fence(now) => {
-                if let Some(work) = memory.works.get_mut(work) {
-                    work.flight = Flight::Committed(Err(failure(ErrorKind::Unknown, None)));
+            RequestState::Sent(_) if manager.is_past_fence(now) => {
+                if let Some(work) = manager.reconciles.get_mut(work) {
+                    work.request_state =
+                        RequestState::Committed(Err(failure(ErrorKind::Unknown, None)));
                 }
             }
-            Flight::Sent(sent) => {
+            RequestState::Sent(sent) => {
                 self.commit(index, work, &sent)?;
                 point = Some(CrashPoint::Committed);
             }
-            Flight::Committed(answer) => {
-                memory.answered(work, answer);
+            RequestState::Committed(response) => {
+                manager.handle_response(work, response);
                 point = Some(CrashPoint::Answered);
             }
         }
         if point.is_some_and(|point| self.is_crash(point, request)) {
             self.crash(index);
         }
-        verdict
+        result
     }
 
     /// Adds latency to a request at random.
     fn slow_down(&mut self, index: usize, work: usize) {
-        if !self.is_faulty() || !self.random.chance(self.setup.faults.latency) {
+        if !self.is_faulty() || !self.rng.chance(self.setup.faults.latency) {
             return;
         }
-        let until = self.now + Duration::from_millis(1000 + self.random.below(4000));
+        let until = self.now + Duration::from_millis(1000 + self.rng.below(4000));
         let Some(work) = self
             .process(index)
-            .and_then(|memory| memory.works.get_mut(work))
+            .and_then(|manager| manager.reconciles.get_mut(work))
         else {
             return;
         };
         work.slow_until = until;
-        let why = work.step().map(|step| step.why);
-        self.meet("slow", why);
+        let reason = work.step().map(|step| step.reason);
+        self.record_fault("slow", reason);
     }
 
     /// Counts a fault that hit a request.
-    pub(super) fn meet(&mut self, fault: &'static str, why: Option<Why>) {
-        if let Some(why) = why {
-            *self.coverage.entry((fault, why.as_str())).or_default() += 1;
+    pub(super) fn record_fault(&mut self, fault: &'static str, reason: Option<Reason>) {
+        if let Some(reason) = reason {
+            *self.coverage.entry((fault, reason.as_str())).or_default() += 1;
         }
     }
 
     fn number(&mut self, index: usize, work: usize, request: u64) {
-        let memory = self.process(index);
-        if let Some(work) = memory.and_then(|memory| memory.works.get_mut(work)) {
+        let manager = self.process(index);
+        if let Some(work) = manager.and_then(|manager| manager.reconciles.get_mut(work)) {
             work.request = request;
         }
     }
@@ -309,32 +318,34 @@ impl World {
     }
 
     pub(super) fn crash(&mut self, index: usize) {
-        self.meet_all("crash", Some(index));
-        self.end_process(index);
+        self.record_fault_for_all("crash", Some(index));
+        self.stop_process(index);
     }
 
     /// Stops a manager. Failures that only it could observe no longer require a recreation.
-    pub(super) fn end_process(&mut self, index: usize) {
+    pub(super) fn stop_process(&mut self, index: usize) {
         self.set_process(index, None);
         self.history.may_repeat = true;
-        self.history.owed.retain(|_, knew| {
-            knew.remove(&index);
-            !knew.is_empty()
+        self.history.required_recreations.retain(|_, observers| {
+            observers.remove(&index);
+            !observers.is_empty()
         });
     }
 
     fn commit(&mut self, index: usize, work: usize, request: &Request) -> Result<(), Violation> {
         let by = NAMES.get(index).copied().unwrap_or("lws");
-        let underway = self
+        let in_flight = self
             .processes
             .get(index)
             .and_then(Option::as_ref)
-            .and_then(|m| m.works.get(work));
-        let seen_revision = underway.and_then(|w| w.seen_revision()).map(str::to_owned);
-        let pods_seen = underway.map_or(0, |work| work.pods_seen);
-        let seen_roles = underway.and_then(|w| w.seen_roles()).cloned();
-        let step = underway.and_then(|w| w.step());
-        let why = step.map(|step| step.why);
+            .and_then(|m| m.reconciles.get(work));
+        let observed_revision = in_flight
+            .and_then(|w| w.observed_revision())
+            .map(str::to_owned);
+        let pod_watch_version = in_flight.map_or(0, |work| work.pod_watch_version);
+        let ds_snapshot = in_flight.and_then(|w| w.ds_snapshot()).cloned();
+        let step = in_flight.and_then(|w| w.step());
+        let reason = step.map(|step| step.reason);
         let cause = step.and_then(|step| step.cause.as_ref().map(ToString::to_string));
         let decided = match step.map(|step| &step.intent) {
             Some(Intent::Delete { uid, .. }) => Some(uid.as_str().to_owned()),
@@ -343,75 +354,75 @@ impl World {
         let fault = self.fault_of(request);
         if let Some(fault) = fault {
             self.history.may_repeat |= fault == "lost response";
-            self.meet(fault, why);
+            self.record_fault(fault, reason);
         }
-        let answer = match fault {
+        let response = match fault {
             Some("conflict") => Err(failure(ErrorKind::Conflict, None)),
             Some("error") => Err(failure(ErrorKind::Unknown, None)),
             Some("throttled") => Err(failure(ErrorKind::Throttled, Some(Duration::from_secs(2)))),
             Some(_) => {
-                let answer = self.send_to_store(by, request);
-                answer.and_then(|_| Err(failure(ErrorKind::Unknown, None)))
+                let response = self.send_to_store(by, request);
+                response.and_then(|_| Err(failure(ErrorKind::Unknown, None)))
             }
             None => self.send_to_store(by, request),
         };
-        if self.store.log().len() > self.judged {
+        if self.store.log().len() > self.checked_commits {
             self.only_the_holder_writes(index)?;
             let text = format!(
                 "{}{}",
-                why.map_or("", Why::as_str),
+                reason.map_or("", Reason::as_str),
                 cause.map_or(String::new(), |c| format!(": {c}"))
             );
-            self.whys.insert(self.store.version(), text);
+            self.reasons.insert(self.store.version(), text);
         }
-        if let Some(memory) = self.process(index)
-            && let Some(work) = memory.works.get_mut(work)
+        if let Some(manager) = self.process(index)
+            && let Some(work) = manager.reconciles.get_mut(work)
         {
-            work.flight = Flight::Committed(answer);
+            work.request_state = RequestState::Committed(response);
         }
         self.check_commits(&WriteContext {
-            why,
-            decided,
-            seen_revision,
-            pods_seen,
-            seen_roles,
+            reason,
+            planned_uid: decided,
+            observed_revision,
+            pod_watch_version,
+            ds_snapshot,
         })
     }
 
     /// Counts a fault for every request in flight, of one manager or of all.
-    pub(super) fn meet_all(&mut self, fault: &'static str, only: Option<usize>) {
+    pub(super) fn record_fault_for_all(&mut self, fault: &'static str, only: Option<usize>) {
         let processes = self.processes.iter().enumerate();
         let hit = processes.filter(|(index, _)| only.is_none_or(|only| only == *index));
         let works = hit
-            .flat_map(|(_, memory)| memory)
-            .flat_map(|memory| &memory.works);
-        let whys: Vec<Option<Why>> = works
-            .filter(|work| !matches!(work.flight, Flight::Idle))
-            .map(|work| work.step().map(|step| step.why))
+            .flat_map(|(_, manager)| manager)
+            .flat_map(|manager| &manager.reconciles);
+        let reasons: Vec<Option<Reason>> = works
+            .filter(|work| !matches!(work.request_state, RequestState::Idle))
+            .map(|work| work.step().map(|step| step.reason))
             .collect();
-        for why in whys {
-            self.meet(fault, why);
+        for reason in reasons {
+            self.record_fault(fault, reason);
         }
     }
 
     /// Drops all connections. Requests in flight fail, whether or not they were committed.
     pub(super) fn restart_server(&mut self) -> Result<(), Violation> {
-        self.meet_all("server restart", None);
+        self.record_fault_for_all("server restart", None);
         self.history.may_repeat = true;
         self.active_faults.server_down =
-            self.now + Duration::from_millis(1000 + self.random.below(19_000));
+            self.now + Duration::from_millis(1000 + self.rng.below(19_000));
         let now = self.now;
         for index in 0..self.processes.len() {
-            let Some(memory) = self.process(index) else {
+            let Some(manager) = self.process(index) else {
                 continue;
             };
-            if memory.is_synced() {
-                memory.relist_all();
+            if manager.is_synced() {
+                manager.relist_all();
             }
-            if let Some(candidate) = &mut memory.candidate {
-                candidate.lose_sight(now);
+            if let Some(candidate) = &mut manager.candidate {
+                candidate.disconnect_watch(now);
             }
-            for work in 0..memory.works.len() {
+            for work in 0..manager.reconciles.len() {
                 self.cut_off(index, work)?;
             }
         }
@@ -419,22 +430,22 @@ impl World {
     }
 
     fn cut_off(&mut self, index: usize, work: usize) -> Result<(), Violation> {
-        let memory = self.processes.get(index).and_then(Option::as_ref);
-        let flight = memory
-            .and_then(|memory| memory.works.get(work))
-            .map(|work| work.flight.clone());
+        let manager = self.processes.get(index).and_then(Option::as_ref);
+        let flight = manager
+            .and_then(|manager| manager.reconciles.get(work))
+            .map(|work| work.request_state.clone());
         match flight {
-            Some(Flight::Sent(request)) if self.random.chance(500) => {
+            Some(RequestState::Sent(request)) if self.rng.chance(500) => {
                 self.commit(index, work, &request)?;
             }
-            Some(Flight::Sent(_) | Flight::Committed(_)) => {}
-            Some(Flight::Idle) | None => return Ok(()),
+            Some(RequestState::Sent(_) | RequestState::Committed(_)) => {}
+            Some(RequestState::Idle) | None => return Ok(()),
         }
         if let Some(work) = self
             .process(index)
-            .and_then(|memory| memory.works.get_mut(work))
+            .and_then(|manager| manager.reconciles.get_mut(work))
         {
-            work.flight = Flight::Committed(Err(failure(ErrorKind::Unknown, None)));
+            work.request_state = RequestState::Committed(Err(failure(ErrorKind::Unknown, None)));
         }
         Ok(())
     }
@@ -461,7 +472,7 @@ impl World {
     }
 
     fn fault_of(&mut self, request: &Request) -> Option<&'static str> {
-        if self.active_faults.we_fail > self.now {
+        if self.active_faults.requests_fail > self.now {
             return Some("error");
         }
         if !self.is_faulty() {
@@ -469,23 +480,23 @@ impl World {
         }
         let is_fenced = matches!(request, Request::Patch { body, .. } if body["metadata"].get("resourceVersion").is_some());
         let faults = self.setup.faults.clone();
-        if is_fenced && self.random.chance(faults.conflict) {
+        if is_fenced && self.rng.chance(faults.conflict) {
             return Some("conflict");
         }
-        if self.random.chance(faults.error) {
-            return Some(if self.random.chance(500) {
+        if self.rng.chance(faults.error) {
+            return Some(if self.rng.chance(500) {
                 "error"
             } else {
                 "throttled"
             });
         }
-        (request.is_write() && self.random.chance(faults.lost_response)).then_some("lost response")
+        (request.is_write() && self.rng.chance(faults.lost_response)).then_some("lost response")
     }
 }
 
 fn failure(class: ErrorKind, retry_after: Option<Duration>) -> Failure {
     Failure {
-        class,
+        kind: class,
         message: "injected".to_owned(),
         retry_after,
     }

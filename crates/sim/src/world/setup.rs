@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lws_core::model::{Environment, SchedulerProvider, ServedKinds};
+use lws_core::model::{Capabilities, SchedulerProvider, ServedKinds};
 
 use super::Faults;
 use crate::actors::capacity::Capacity;
@@ -147,11 +147,11 @@ impl Setup {
                     Workload,
                     PodGroup,
                 ],
-                ..EnabledControllers::SETS
+                ..EnabledControllers::ORDINAL
             },
-            None if self.hash => EnabledControllers::HASH_SETS,
-            None if self.claims => EnabledControllers::SETS_WITH_CLAIMS,
-            None => EnabledControllers::SETS,
+            None if self.hash => EnabledControllers::HASH,
+            None if self.claims => EnabledControllers::ORDINAL_WITH_CLAIMS,
+            None => EnabledControllers::ORDINAL,
         }
     }
 
@@ -161,7 +161,7 @@ impl Setup {
     }
 
     /// Returns the time without writes after which the cluster counts as converged.
-    pub(super) fn quiet(&self) -> Duration {
+    pub(super) fn convergence_period(&self) -> Duration {
         // A blocked DisaggregatedSet rollout is requeued every second, so waiting is expensive.
         Duration::from_secs(if self.ds.is_some() { 150 } else { 1500 })
     }
@@ -243,8 +243,8 @@ impl GangConfig {
     pub const AMPLE: NodeCapacity = [24; 3];
 
     /// Returns the manager configuration that enables native gang scheduling.
-    pub fn environment() -> Environment {
-        Environment {
+    pub fn environment() -> Capabilities {
+        Capabilities {
             workload_aware_scheduling: true,
             scheduler_provider: Some(SchedulerProvider::Kubernetes),
             served: ServedKinds {

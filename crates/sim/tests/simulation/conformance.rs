@@ -1,6 +1,6 @@
 //! Checks that conformance traces are independent of timing and detect API server bugs.
 
-use lws_sim::conformance::{Break, Simulated, Trace, differences};
+use lws_sim::conformance::{ApiServerBug, Simulated, Trace, differences};
 
 /// Number of traces that are compared with a real cluster in CI.
 const CI: u64 = 50;
@@ -13,8 +13,8 @@ fn difference(trace: &Trace, mut clusters: [Simulated; 2]) -> Option<String> {
         .enumerate()
         .find_map(|(number, operation)| {
             let [first, second] = clusters.each_mut().map(|cluster| {
-                let answer = cluster.make(operation);
-                (answer, cluster.rest())
+                let response = cluster.execute(operation);
+                (response, cluster.converge())
             });
             let lines = match (&first.1, &second.1) {
                 (Ok(one), Ok(other)) => differences(one, other).join("\n"),
@@ -27,13 +27,13 @@ fn difference(trace: &Trace, mut clusters: [Simulated; 2]) -> Option<String> {
 }
 
 fn cluster(seed: u64, trace: &Trace) -> Simulated {
-    Simulated::new(seed, "ns", trace.is_ours)
+    Simulated::new(seed, "ns", trace.needs_manager)
 }
 
 #[test]
 fn traces_are_independent_of_interleaving() {
     let stride = lws_sim::level::stride();
-    for trace in (0..120).step_by(stride).map(Trace::of) {
+    for trace in (0..120).step_by(stride).map(Trace::generate) {
         let clusters = [1, 2].map(|seed| cluster(seed, &trace));
         let found = difference(&trace, clusters);
         assert!(found.is_none(), "{}", found.unwrap_or_default());
@@ -42,11 +42,11 @@ fn traces_are_independent_of_interleaving() {
 
 #[test]
 fn traces_detect_every_api_server_bug() {
-    for rule in Break::ALL {
-        let found = (0..CI).map(Trace::of).find_map(|trace| {
+    for rule in ApiServerBug::ALL {
+        let found = (0..CI).map(Trace::generate).find_map(|trace| {
             difference(
                 &trace,
-                [cluster(1, &trace), cluster(1, &trace).broken(rule)],
+                [cluster(1, &trace), cluster(1, &trace).with_bug(rule)],
             )
         });
         println!("{rule:?}: {}", found.as_deref().unwrap_or("not noticed"));

@@ -20,7 +20,7 @@ fn check(running: Option<LwsSpec>, actions: &[UserAction], crashes: u8, [standar
     };
     match explore(&setup, actions, Bound { depth, crashes }) {
         Ok(explored) => println!("depth {depth}, {crashes} crashes: {explored}"),
-        Err(found) => panic!("{:?} after {:#?}", found.violation, found.way),
+        Err(found) => panic!("{:?} after {:#?}", found.violation, found.path),
     }
 }
 

@@ -207,14 +207,14 @@ fn ds_fields_have_limits_and_defaults() {
             "{path}"
         );
     }
-    for (path, least, most) in [
+    for (path, min, max) in [
         ("spec.roles", json!(1), json!(10)),
         ("spec.roles[].subRoles", json!(1), json!(32)),
     ] {
         let list = field(&schema, path);
         assert_eq!(
             (&list["minItems"], &list["maxItems"]),
-            (&least, &most),
+            (&min, &max),
             "{path}"
         );
         assert_eq!(

@@ -42,7 +42,7 @@ impl<'a> RoleView<'a> {
 
     /// Returns whether one scaler sets the replicas of the whole role.
     pub fn is_external(&self) -> bool {
-        !self.role.is_partitioned() && self.role.scaling_mode() == ScalingMode::External
+        !self.role.has_sub_roles() && self.role.scaling_mode() == ScalingMode::External
     }
 
     /// Returns `spec.replicas`, or the sum over the sub-roles if there are any.

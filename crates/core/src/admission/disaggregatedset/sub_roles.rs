@@ -5,7 +5,7 @@ use crate::admission::lws::{MAX_PODS, MAX_REPLICAS};
 use crate::model::ErrorList;
 
 pub(super) fn check(view: &RoleView<'_>, errors: &mut ErrorList) {
-    if view.role.is_partitioned() && view.role.scaling.is_some() {
+    if view.role.has_sub_roles() && view.role.scaling.is_some() {
         errors.forbidden(
             view.field_path("scaling"),
             "must not be set together with subRoles",

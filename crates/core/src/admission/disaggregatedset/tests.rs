@@ -293,7 +293,7 @@ fn applies_leaderworkerset_rules_to_roles() {
 fn feature_gate_is_required_only_when_a_role_adds_scheduling() {
     let stored = spec(json!({"scheduling": {}}));
     let resized = spec(json!({"scheduling": {}, "leaderWorkerTemplate": {"size": 2}}));
-    let disabled = Environment::default();
+    let disabled = Capabilities::default();
     assert_eq!(
         summaries(&validate(&stored, None, &disabled)),
         ["spec.roles[0].spec.scheduling: Forbidden"]
@@ -427,7 +427,7 @@ fn denies_multiple_slices_with_external_scaling() {
 #[test]
 fn limits_the_length_of_generated_names() {
     let hash = |size: i64| json!({"groupIdentity": "Hash", "leaderWorkerTemplate": {"size": size}});
-    for (set, role, slices, patch, length, allowed) in [
+    for (ds_length, role, slices, patch, length, allowed) in [
         (31, 7, 1, json!({"replicas": 1}), 63, None),
         (31, 8, 1, json!({"replicas": 1}), 64, Some(38)),
         (31, 7, 11, json!({"replicas": 1}), 64, Some(37)),
@@ -444,16 +444,16 @@ fn limits_the_length_of_generated_names() {
         (35, 7, 1, hash(1), 63, None),
         (36, 7, 1, hash(1), 64, Some(42)),
     ] {
-        let object = named(set, role, slices, &json!({"spec": patch}));
+        let object = named(ds_length, role, slices, &json!({"spec": patch}));
         check_names(&object, length, allowed);
     }
 }
 
 /// Builds a DisaggregatedSet whose name and role name have the given lengths.
-fn named(set: usize, role: usize, slices: i64, patch: &Value) -> Value {
+fn named(ds_length: usize, role: usize, slices: i64, patch: &Value) -> Value {
     ds_with(
         json!({
-            "metadata": {"name": "s".repeat(set)},
+            "metadata": {"name": "s".repeat(ds_length)},
             "spec": {"slices": slices, "roles": [role_with(&"r".repeat(role), patch.clone())]},
         }),
         json!({}),

@@ -26,7 +26,7 @@ pub(super) fn check_role(ds: &str, view: &RoleView<'_>, errors: &mut ErrorList) 
              {ds}-{name} sets the number of groups"
         ));
     }
-    if view.role.is_partitioned() && replicas > 1 {
+    if view.role.has_sub_roles() && replicas > 1 {
         errors.warn(format!(
             "role {name}: spec.replicas {replicas} is ignored, the sum of its sub-roles is used"
         ));

@@ -13,7 +13,7 @@ use policy::{Block, Scope};
 
 use super::replicas::SIZE_PATH;
 use super::view::LwsView;
-use crate::model::{Environment, ErrorList, Level, SchedulerProvider};
+use crate::model::{Capabilities, ErrorList, Level, SchedulerProvider};
 
 const PATH: &str = "spec.scheduling";
 
@@ -21,14 +21,14 @@ const PATH: &str = "spec.scheduling";
 pub(super) fn check(
     new: &LwsView<'_>,
     old: Option<&LwsView<'_>>,
-    environment: &Environment,
+    capabilities: &Capabilities,
     errors: &mut ErrorList,
 ) {
     let had_scheduling = old.is_some_and(|old| old.spec.scheduling.is_some());
     if had_scheduling && new.spec.scheduling.is_none() {
         errors.forbidden(PATH, "cannot be removed from an existing LeaderWorkerSet");
     }
-    check_spec(new, old, had_scheduling, environment, errors);
+    check_spec(new, old, had_scheduling, capabilities, errors);
 }
 
 /// Validates `spec.scheduling` if it is set. A DisaggregatedSet role passes no `old`, because a
@@ -37,7 +37,7 @@ pub(super) fn check_spec(
     lws: &LwsView<'_>,
     old: Option<&LwsView<'_>>,
     had_scheduling: bool,
-    environment: &Environment,
+    capabilities: &Capabilities,
     errors: &mut ErrorList,
 ) {
     let Some(scheduling) = &lws.spec.scheduling else {
@@ -45,13 +45,13 @@ pub(super) fn check_spec(
     };
     // Objects that already use gang scheduling stay editable when the installation changes.
     if !had_scheduling {
-        if !environment.workload_aware_scheduling {
+        if !capabilities.workload_aware_scheduling {
             return errors.forbidden(PATH, "requires the feature gate WorkloadAwareScheduling");
         }
-        check_provider(environment, errors);
+        check_provider(capabilities, errors);
     }
-    let level = Level::of(scheduling);
-    if environment.scheduler_provider == Some(SchedulerProvider::Kubernetes) {
+    let level = Level::from_spec(scheduling);
+    if capabilities.scheduler_provider == Some(SchedulerProvider::Kubernetes) {
         delegation::check(lws.metadata, level, errors);
     }
     let Some(level) = level else {
@@ -69,7 +69,7 @@ pub(super) fn check_spec(
     check_counts(lws.spec.size(), level, &blocks, errors);
     check_conflicts(lws, level, &blocks, errors);
     templates::check(lws, &blocks, errors);
-    if environment.scheduler_provider == Some(SchedulerProvider::Volcano) {
+    if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) {
         check_volcano(scheduling, level, errors);
     }
     if let Some(old) = old.filter(|_| had_scheduling) {
@@ -77,11 +77,11 @@ pub(super) fn check_spec(
     }
 }
 
-fn check_provider(environment: &Environment, errors: &mut ErrorList) {
-    match environment.scheduler_provider {
+fn check_provider(capabilities: &Capabilities, errors: &mut ErrorList) {
+    match capabilities.scheduler_provider {
         None => errors.required(PATH, "requires a configured scheduler provider"),
         Some(SchedulerProvider::Kubernetes) => {
-            let served = environment.served;
+            let served = capabilities.served;
             for (kind, is_served) in [
                 ("Workload", served.workload),
                 ("PodGroup", served.pod_group),

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{default, validate};
 use crate::admission::fixture::summaries;
-use crate::model::Environment;
+use crate::model::Capabilities;
 use crate::model::fixture::native;
 
 /// Builds a LeaderWorkerSet, applies a merge patch and then the defaults.
@@ -49,15 +49,15 @@ fn rollout(patch: Value) -> Value {
 
 /// Validates a create and summarizes the errors.
 fn create(object: &Value) -> Vec<String> {
-    summaries(&validate(object, None, &Environment::default()))
+    summaries(&validate(object, None, &Capabilities::default()))
 }
 
 /// Validates a create with the given capabilities and summarizes the errors.
-fn create_in(object: &Value, environment: &Environment) -> Vec<String> {
-    summaries(&validate(object, None, environment))
+fn create_in(object: &Value, capabilities: &Capabilities) -> Vec<String> {
+    summaries(&validate(object, None, capabilities))
 }
 
 /// Validates an update and summarizes the errors.
 fn update(old: &Value, new: &Value) -> Vec<String> {
-    summaries(&validate(new, Some(old), &Environment::default()))
+    summaries(&validate(new, Some(old), &Capabilities::default()))
 }

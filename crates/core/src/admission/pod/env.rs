@@ -126,9 +126,9 @@ fn leader_address(pod: &Pod<'_>) -> Result<String, Denial> {
     if pod.is_hash() {
         return Err(pod.missing("annotation", annotation::LEADER_ADDRESS));
     }
-    let set = pod.label(label::NAME).unwrap_or_default();
+    let lws_name = pod.label(label::NAME).unwrap_or_default();
     let group = pod
         .label(label::GROUP_INDEX)
         .ok_or_else(|| pod.missing("label", label::GROUP_INDEX))?;
-    Ok(format!("{set}-{group}.{subdomain}.{namespace}"))
+    Ok(format!("{lws_name}-{group}.{subdomain}.{namespace}"))
 }

@@ -5,23 +5,25 @@ use serde_json::json;
 
 use super::Denial;
 use super::object::{Pod, Role};
-use crate::model::identity::{is_safe_text, safe_text};
-use crate::model::{Environment, Level, SchedulerProvider};
-use crate::scheduling::{INCARNATION_LENGTH, Part, incarnation, pod_group_name, volcano};
+use crate::model::identity::{is_safe_string, safe_string};
+use crate::model::{Capabilities, Level, SchedulerProvider};
+use crate::scheduling::{
+    INCARNATION_LENGTH, PodGroupScope, pod_group_name, split_incarnation, volcano,
+};
 
 /// References the pod's PodGroup as the configured provider expects.
 pub(super) fn join(
     pod: &mut Pod<'_>,
-    environment: &Environment,
+    capabilities: &Capabilities,
     random: u128,
 ) -> Result<(), Denial> {
     let mode = pod
         .annotation(annotation::WORKLOAD_AWARE_SCHEDULING)
         .filter(|mode| !mode.is_empty());
-    match (environment.scheduler_provider, mode) {
+    match (capabilities.scheduler_provider, mode) {
         (Some(SchedulerProvider::Kubernetes), Some(mode)) => {
-            let level =
-                Level::of_mode(mode).ok_or_else(|| Denial::SchedulingMode(mode.to_owned()))?;
+            let level = Level::from_annotation(mode)
+                .ok_or_else(|| Denial::SchedulingMode(mode.to_owned()))?;
             join_native(pod, level, random);
         }
         (Some(SchedulerProvider::Volcano), _) => join_volcano(pod),
@@ -47,10 +49,10 @@ fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
         start_incarnation(pod, random);
     }
     let part = match (level, pod.role) {
-        (Level::Set, _) => Part::Set,
-        (Level::Replica, _) => Part::Group,
-        (Level::Role, Role::Leader) => Part::Leader,
-        (Level::Role, Role::Worker) => Part::Workers,
+        (Level::Set, _) => PodGroupScope::Lws,
+        (Level::Replica, _) => PodGroupScope::Group,
+        (Level::Role, Role::Leader) => PodGroupScope::Leader,
+        (Level::Role, Role::Worker) => PodGroupScope::Workers,
     };
     let (group, revision) = (
         label_value(pod, label::GROUP_INDEX),
@@ -64,9 +66,9 @@ fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
 /// toward the old PodGroup. The leader stays gated until the new one exists.
 fn start_incarnation(pod: &mut Pod<'_>, random: u128) {
     let name = workload(pod);
-    let (base, random_part) = incarnation(name);
-    if !is_safe_text(random_part, INCARNATION_LENGTH) {
-        let name = format!("{base}.{}", safe_text(random, INCARNATION_LENGTH));
+    let (base, random_part) = split_incarnation(name);
+    if !is_safe_string(random_part, INCARNATION_LENGTH) {
+        let name = format!("{base}.{}", safe_string(random, INCARNATION_LENGTH));
         pod.set_annotation(annotation::WORKLOAD_NAME, name);
     }
 }

@@ -12,7 +12,7 @@ mod tpu;
 use serde_json::{Map, Value, json};
 
 use super::{Denial, Request, mutate};
-use crate::model::Environment;
+use crate::model::Capabilities;
 
 const PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
 
@@ -31,18 +31,18 @@ impl Pod {
     }
 
     fn leader(name: &str, size: u32) -> Self {
-        let set = name.rsplit_once('-').map_or(name, |(set, _)| set);
+        let lws_name = name.rsplit_once('-').map_or(name, |(lws_name, _)| lws_name);
         Self::new(name)
-            .label("name", set)
+            .label("name", lws_name)
             .label("worker-index", "0")
             .annotation("size", &size.to_string())
     }
 
     fn worker(name: &str, size: u32) -> Self {
         let leader = name.rsplit_once('-').map_or(name, |(leader, _)| leader);
-        let (set, index) = leader.rsplit_once('-').unwrap_or((leader, "0"));
+        let (lws_name, index) = leader.rsplit_once('-').unwrap_or((leader, "0"));
         Self::new(name)
-            .label("name", set)
+            .label("name", lws_name)
             .label("group-index", index)
             .annotation("size", &size.to_string())
             .annotation("leader-name", leader)
@@ -84,8 +84,8 @@ impl Pod {
 
     /// Sets a field whose parent exists. Null removes it.
     fn with(mut self, pointer: &str, value: Value) -> Self {
-        let (parent, member) = pointer.rsplit_once('/').unwrap();
-        let member = member.replace("~1", "/");
+        let (parent, field) = pointer.rsplit_once('/').unwrap();
+        let field = field.replace("~1", "/");
         let parent = self
             .value
             .pointer_mut(parent)
@@ -93,24 +93,24 @@ impl Pod {
             .as_object_mut()
             .unwrap();
         if value.is_null() {
-            parent.remove(&member)
+            parent.remove(&field)
         } else {
-            parent.insert(member, value)
+            parent.insert(field, value)
         };
         self
     }
 
     fn admit(self) -> Result<Admitted, Denial> {
-        self.admit_in(&Environment::default())
+        self.admit_in(&Capabilities::default())
     }
 
-    fn admit_in(self, environment: &Environment) -> Result<Admitted, Denial> {
+    fn admit_in(self, capabilities: &Capabilities) -> Result<Admitted, Denial> {
         let request = Request {
             pod: &self.value,
             namespace: "default",
             random: 42,
         };
-        let patch = mutate(&request, environment)?;
+        let patch = mutate(&request, capabilities)?;
         let mut value = self.value.clone();
         if let Some(patch) = &patch {
             json_patch::patch(&mut value, patch).unwrap();
@@ -136,15 +136,15 @@ struct Admitted {
 
 impl Admitted {
     fn label(&self, key: &str) -> &str {
-        self.text(&format!("/metadata/labels/{}", escape(key)))
+        self.str_at(&format!("/metadata/labels/{}", escape(key)))
     }
 
     fn annotation(&self, key: &str) -> &str {
-        self.text(&format!("/metadata/annotations/{}", escape(key)))
+        self.str_at(&format!("/metadata/annotations/{}", escape(key)))
     }
 
     /// Returns the string at a pointer, or `-` if there is none.
-    fn text(&self, pointer: &str) -> &str {
+    fn str_at(&self, pointer: &str) -> &str {
         self.value
             .pointer(pointer)
             .and_then(Value::as_str)
@@ -157,9 +157,9 @@ impl Admitted {
             .value
             .pointer(&format!("/spec/{container}/env"))
             .and_then(Value::as_array);
-        let text = |entry: &Value, member| {
+        let text = |entry: &Value, field| {
             entry
-                .get(member)
+                .get(field)
                 .and_then(Value::as_str)
                 .unwrap_or("-")
                 .to_owned()

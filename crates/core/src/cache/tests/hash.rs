@@ -1,6 +1,6 @@
 //! Triggers and lookups for Hash identity.
 
-use super::triggers::wakes;
+use super::triggers::expected_triggers;
 use super::*;
 use crate::model::{Deployment, ReplicaSet};
 
@@ -35,7 +35,7 @@ fn hash_leader(index: &str, edits: &[Edit<'_>]) -> Pod {
 /// Builds a cache with a normal group `a`, a gated group `g` and a retained group `r`.
 fn three_groups() -> Cache {
     let mut cache = Cache::default();
-    cache.apply_sets(Change::Applied(set(&[])));
+    cache.apply_leader_worker_sets(Change::Applied(lws(&[])));
     cache.apply_deployments(Change::Applied(deployment(&[])));
     cache.apply_replica_sets(Change::Applied(replica_set("rs", "d")));
     cache.apply_pods(Change::relisted(vec![
@@ -48,30 +48,30 @@ fn three_groups() -> Cache {
 
 #[test]
 fn deployment_triggers_its_lws_and_retained_groups() {
-    for (change, expected, what) in [
+    for (change, expected, case) in [
         (
             Change::Applied(deployment(&[version("2")])),
-            wakes(&["x"], &["x-r"]),
+            expected_triggers(&["x"], &["x-r"]),
             "changed",
         ),
         (
             Change::Deleted(deployment(&[])),
-            wakes(&["x"], &["x-r"]),
+            expected_triggers(&["x"], &["x-r"]),
             "gone",
         ),
         (
             Change::relisted(vec![deployment(&[])]),
-            wakes(&[], &[]),
+            expected_triggers(&[], &[]),
             "unchanged in a relist",
         ),
     ] {
-        assert_eq!(three_groups().apply_deployments(change), expected, "{what}");
+        assert_eq!(three_groups().apply_deployments(change), expected, "{case}");
     }
     let mut cache = three_groups();
     cache.apply_deployments(Change::Deleted(deployment(&[])));
     assert_eq!(
         cache.apply_deployments(Change::Applied(deployment(&[]))),
-        wakes(&["x"], &["x-a", "x-g", "x-r"]),
+        expected_triggers(&["x"], &["x-a", "x-g", "x-r"]),
         "the Deployment completes the owner chain"
     );
 }
@@ -82,13 +82,13 @@ fn new_replica_set_triggers_its_leaders() {
     cache.apply_replica_sets(Change::Deleted(replica_set("rs", "d")));
     assert_eq!(
         cache.apply_replica_sets(Change::Applied(replica_set("rs", "d"))),
-        wakes(&["x"], &["x-a", "x-g", "x-r"])
+        expected_triggers(&["x"], &["x-a", "x-g", "x-r"])
     );
     assert_eq!(
         cache.apply_replica_sets(Change::Applied(replica_set("other", "d"))),
-        wakes(&["x"], &[])
+        expected_triggers(&["x"], &[])
     );
-    let found = cache.replica_sets_of(&key("x")).map(|set| &set.meta);
+    let found = cache.replica_sets_of(&key("x")).map(|sts| &sts.meta);
     assert_eq!(names(found), ["other", "rs"]);
 }
 
@@ -98,23 +98,23 @@ fn changes_that_can_ungate_a_leader_trigger_the_lws() {
     cache.apply_pods(Change::Applied(worker("7", "w", "s", &[])));
     assert_eq!(
         cache.apply_pods(Change::Deleted(worker("7", "w", "s", &[]))),
-        wakes(&["x"], &["x-7", "x-g"]),
+        expected_triggers(&["x"], &["x-7", "x-g"]),
         "the last pod of a group"
     );
     assert_eq!(
         cache.apply_pods(Change::Applied(hash_leader("h", &[gated()]))),
-        wakes(&["x"], &["x-g", "x-h", "x-r"]),
+        expected_triggers(&["x"], &["x-g", "x-h", "x-r"]),
         "another gated leader"
     );
     assert_eq!(
         cache.apply_pods(Change::Applied(hash_leader("h", &[version("2")]))),
-        wakes(&["x"], &["x-h", "x-r"]),
+        expected_triggers(&["x"], &["x-h", "x-r"]),
         "gate removed"
     );
     let service = service("x-g", owner("Pod", "x-g", "g"));
     assert_eq!(
         cache.apply_services(Change::Applied(service)),
-        wakes(&["x"], &["x-g"]),
+        expected_triggers(&["x"], &["x-g"]),
         "the Service of a gated group"
     );
 }
@@ -128,9 +128,9 @@ fn pod_lookup_excludes_an_lws_with_a_longer_name() {
         "o",
         &[labelled(label::NAME, "xx")],
     )));
-    let (set, other) = (key("x"), key("xx"));
+    let (sts, other) = (key("x"), key("xx"));
     assert_eq!(
-        names(cache.pods_of(&set).map(|pod| &pod.meta)),
+        names(cache.pods_of(&sts).map(|pod| &pod.meta)),
         ["x-a", "x-a-1", "x-g", "x-r"]
     );
     assert_eq!(names(cache.pods_of(&other).map(|pod| &pod.meta)), ["x-o"]);

@@ -5,7 +5,7 @@ use super::*;
 /// Builds a cache with the leader and worker StatefulSet of group 0.
 fn group() -> Cache {
     let mut cache = Cache::default();
-    cache.apply_stateful_sets(Change::relisted(vec![worker_set("0", "s0", "l0")]));
+    cache.apply_stateful_sets(Change::relisted(vec![worker_sts("0", "s0", "l0")]));
     cache.apply_pods(Change::relisted(vec![leader("0", "l0", &[])]));
     cache
 }
@@ -29,9 +29,9 @@ fn restarted() -> Edit<'static> {
 }
 
 /// Applies a version of the first worker and returns whether its group is triggered.
-fn wakes_group(cache: &mut Cache, edits: &[Edit<'_>]) -> bool {
-    let wakes = cache.apply_pods(Change::Applied(worker("0", "w0", "s0", edits)));
-    wakes.groups.contains(&key("x-0"))
+fn triggers_group(cache: &mut Cache, edits: &[Edit<'_>]) -> bool {
+    let triggers = cache.apply_pods(Change::Applied(worker("0", "w0", "s0", edits)));
+    triggers.groups.contains(&key("x-0"))
 }
 
 #[test]
@@ -41,12 +41,12 @@ fn healthy_worker_startup_triggers_nothing() {
     let edits = [version("2"), ("/spec/replicas", 2.into())];
     let sts = stateful_set("x-0", "s0", owner("Pod", "x-0", "l0"), &edits);
     cache.apply_stateful_sets(Change::Applied(sts));
-    for (edits, what) in [
+    for (edits, case) in [
         (vec![], "created"),
         (vec![version("2"), on("n")], "bound"),
         (vec![version("3"), on("n"), running()], "ready"),
     ] {
-        assert!(!wakes_group(&mut cache, &edits), "{what}");
+        assert!(!triggers_group(&mut cache, &edits), "{case}");
     }
 }
 
@@ -54,7 +54,7 @@ fn healthy_worker_startup_triggers_nothing() {
 fn unhealthy_worker_triggers_its_group() {
     let finalizers = ("/metadata/finalizers", json!([BUDGET_FINALIZER]));
     let nameless = ("/metadata/labels", json!({label::WORKER_INDEX: "1"}));
-    for (edits, what) in [
+    for (edits, case) in [
         (vec![restarted()], "restarted"),
         (vec![terminating()], "terminating"),
         (vec![status(json!({"phase": "Failed"}))], "failed"),
@@ -67,13 +67,16 @@ fn unhealthy_worker_triggers_its_group() {
         ),
     ] {
         let mut cache = group();
-        wakes_group(&mut cache, &[]);
+        triggers_group(&mut cache, &[]);
         let edits: Vec<_> = edits.into_iter().chain([version("2")]).collect();
-        assert!(wakes_group(&mut cache, &edits), "{what}");
-        if what != "annotated" {
+        assert!(triggers_group(&mut cache, &edits), "{case}");
+        if case != "annotated" {
             let again: Vec<_> = edits.into_iter().chain([version("3")]).collect();
-            assert!(wakes_group(&mut cache, &again), "still {what}");
-            assert!(wakes_group(&mut cache, &[version("4")]), "no longer {what}");
+            assert!(triggers_group(&mut cache, &again), "still {case}");
+            assert!(
+                triggers_group(&mut cache, &[version("4")]),
+                "no longer {case}"
+            );
         }
     }
 }
@@ -91,30 +94,30 @@ fn every_worker_update_triggers_an_unhealthy_group() {
         pod.meta.key = key("x-0-2");
         Change::Applied(pod)
     };
-    let wakes =
+    let triggers =
         |cache: &mut Cache, version: &str| !cache.apply_pods(second(version)).groups.is_empty();
     let mut cache = group();
-    wakes_group(&mut cache, &[]);
-    assert!(!wakes(&mut cache, "2"), "healthy");
-    wakes_group(&mut cache, &[version("3"), restarted()]);
-    assert!(wakes(&mut cache, "4"), "a worker restarted");
+    triggers_group(&mut cache, &[]);
+    assert!(!triggers(&mut cache, "2"), "healthy");
+    triggers_group(&mut cache, &[version("3"), restarted()]);
+    assert!(triggers(&mut cache, "4"), "a worker restarted");
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[version("5")])));
-    assert!(wakes(&mut cache, "6"), "a worker was deleted");
-    cache.handled(&key("x-0"), &"w0".into());
-    assert!(!wakes(&mut cache, "7"), "the tombstone was handled");
+    assert!(triggers(&mut cache, "6"), "a worker was deleted");
+    cache.remove_tombstone(&key("x-0"), &"w0".into());
+    assert!(!triggers(&mut cache, "7"), "the tombstone was handled");
     cache.apply_pods(Change::Applied(leader(
         "0",
         "l0",
         &[version("8"), restarted()],
     )));
-    assert!(wakes(&mut cache, "9"), "the leader restarted");
+    assert!(triggers(&mut cache, "9"), "the leader restarted");
     cache.apply_pods(Change::Deleted(leader("0", "l0", &[version("10")])));
-    assert!(wakes(&mut cache, "11"), "the leader is gone");
+    assert!(triggers(&mut cache, "11"), "the leader is gone");
 }
 
 #[test]
 fn worker_sts_status_triggers_only_when_readiness_changes() {
-    let set = |version: &str, replicas: i32, available: i32| {
+    let sts = |version: &str, replicas: i32, available: i32| {
         let edits = [
             ("/metadata/resourceVersion", version.into()),
             ("/spec/replicas", replicas.into()),
@@ -126,23 +129,29 @@ fn worker_sts_status_triggers_only_when_readiness_changes() {
         stateful_set("x-0", "s0", owner("Pod", "x-0", "l0"), &edits)
     };
     let mut cache = Cache::default();
-    let mut is_woken = |set| !cache.apply_stateful_sets(Change::Applied(set)).is_empty();
-    assert!(is_woken(set("1", 2, 0)), "created");
-    assert!(!is_woken(set("2", 2, 1)), "one of two");
-    assert!(is_woken(set("3", 2, 2)), "ready");
-    assert!(is_woken(set("4", 2, 1)), "unready again");
-    let mut ending = set("5", 2, 1);
-    ending.meta.deleted = Some(jiff::Timestamp::UNIX_EPOCH);
-    assert!(is_woken(ending), "terminating");
+    let mut is_triggered = |sts| !cache.apply_stateful_sets(Change::Applied(sts)).is_empty();
+    assert!(is_triggered(sts("1", 2, 0)), "created");
+    assert!(!is_triggered(sts("2", 2, 1)), "one of two");
+    assert!(is_triggered(sts("3", 2, 2)), "ready");
+    assert!(is_triggered(sts("4", 2, 1)), "unready again");
+    let mut terminating_sts = sts("5", 2, 1);
+    terminating_sts.meta.deletion_timestamp = Some(jiff::Timestamp::UNIX_EPOCH);
+    assert!(is_triggered(terminating_sts), "terminating");
 }
 
 #[test]
 fn last_worker_triggers_its_group_when_created_and_when_started() {
     let mut cache = group();
     let size = || annotated(annotation::SIZE, "2");
-    assert!(wakes_group(&mut cache, &[size()]));
-    assert!(!wakes_group(&mut cache, &[size(), version("2"), on("n")]));
-    assert!(wakes_group(&mut cache, &[size(), version("3"), running()]));
+    assert!(triggers_group(&mut cache, &[size()]));
+    assert!(!triggers_group(
+        &mut cache,
+        &[size(), version("2"), on("n")]
+    ));
+    assert!(triggers_group(
+        &mut cache,
+        &[size(), version("3"), running()]
+    ));
 }
 
 #[test]
@@ -154,7 +163,7 @@ fn worker_readiness_is_counted_from_pods_without_a_stateful_set_status() {
         pod.meta.key = key(name);
         let triggers = cache.apply_pods(Change::Applied(pod));
         let sts = cache.with_ready_workers(cache.stateful_set(&key("x-0")).unwrap());
-        (triggers.sets.contains(&key("x")), sts.is_ready())
+        (triggers.lws.contains(&key("x")), sts.is_ready())
     };
     for (name, owner) in [
         ("x-0-9", "s0"),

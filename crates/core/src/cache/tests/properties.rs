@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::cache::Wakes;
-use crate::model::{Pairs, wire};
+use crate::cache::Triggers;
+use crate::model::{CompactMap, wire};
 
 /// The parameters of a pod, with enough variety to move it between all indexes.
 #[derive(Clone, Debug, PartialEq)]
-struct Shape {
+struct PodParams {
     name: usize,
     incarnation: u8,
     version: u8,
@@ -21,14 +21,14 @@ struct Shape {
 
 #[derive(Clone, Debug)]
 enum Event {
-    Apply(Shape),
-    Delete(Shape),
-    Relist(Vec<Shape>),
+    Apply(PodParams),
+    Delete(PodParams),
+    Relist(Vec<PodParams>),
 }
 
 const NAMES: [&str; 6] = ["x-0", "x-0-1", "x-0-2", "x-1", "x-1-1", "stray"];
 
-impl Shape {
+impl PodParams {
     fn pod(&self) -> Pod {
         let name = NAMES[self.name];
         let has = |bit: u8| self.flags & (1 << bit) != 0;
@@ -44,14 +44,14 @@ impl Shape {
                 key: key(name),
                 uid: format!("{name}-{}", self.incarnation).as_str().into(),
                 resource_version: (u32::from(self.version) + 1).to_string().into(),
-                deleted: has(2).then_some(jiff::Timestamp::UNIX_EPOCH),
+                deletion_timestamp: has(2).then_some(jiff::Timestamp::UNIX_EPOCH),
                 labels: pairs(&labels),
                 annotations: pairs(pending.as_slice()),
                 finalizers: has(1)
                     .then(|| owned(BUDGET_FINALIZER))
                     .into_iter()
                     .collect(),
-                ..Meta::ours(&Default::default())
+                ..Meta::filtered(&Default::default())
             },
             gates: has(0)
                 .then(|| owned(REPLACEMENT_GATE))
@@ -64,14 +64,14 @@ impl Shape {
     }
 }
 
-fn pairs(pairs: &[(&str, &str)]) -> Pairs {
+fn pairs(pairs: &[(&str, &str)]) -> CompactMap {
     let map = pairs
         .iter()
         .map(|(key, value)| (key.to_string(), value.to_string()));
-    Pairs::all(Some(&map.collect()))
+    CompactMap::all(Some(&map.collect()))
 }
 
-fn shape() -> impl Strategy<Value = Shape> {
+fn shape() -> impl Strategy<Value = PodParams> {
     (
         0..NAMES.len(),
         0..3u8,
@@ -80,21 +80,23 @@ fn shape() -> impl Strategy<Value = Shape> {
         any::<bool>(),
         0..32u8,
     )
-        .prop_map(|(name, incarnation, version, leads, set, flags)| Shape {
-            name,
-            incarnation,
-            version,
-            leads,
-            set,
-            flags,
-        })
+        .prop_map(
+            |(name, incarnation, version, leads, sts, flags)| PodParams {
+                name,
+                incarnation,
+                version,
+                leads,
+                set: sts,
+                flags,
+            },
+        )
 }
 
 fn event() -> impl Strategy<Value = Event> {
     let list = prop::collection::btree_map(0..NAMES.len(), shape(), 0..NAMES.len());
     let list = list.prop_map(|list| {
         list.into_iter()
-            .map(|(name, shape)| Shape { name, ..shape })
+            .map(|(name, shape)| PodParams { name, ..shape })
             .collect::<Vec<_>>()
     });
     prop_oneof![
@@ -104,19 +106,19 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-fn play(cache: &mut Cache, truth: &mut BTreeMap<ObjectKey, Pod>, event: Event) -> Wakes {
+fn apply_event(cache: &mut Cache, stored: &mut BTreeMap<ObjectKey, Pod>, event: Event) -> Triggers {
     match event {
         Event::Apply(shape) => {
-            truth.insert(shape.pod().key().clone(), shape.pod());
+            stored.insert(shape.pod().key().clone(), shape.pod());
             cache.apply_pods(Change::Applied(shape.pod()))
         }
         Event::Delete(shape) => {
-            let last = truth.remove(shape.pod().key());
+            let last = stored.remove(shape.pod().key());
             cache.apply_pods(Change::Deleted(last.unwrap_or_else(|| shape.pod())))
         }
         Event::Relist(shapes) => {
-            let pods: Vec<_> = shapes.iter().map(Shape::pod).collect();
-            *truth = pods
+            let pods: Vec<_> = shapes.iter().map(PodParams::pod).collect();
+            *stored = pods
                 .iter()
                 .map(|pod| (pod.key().clone(), pod.clone()))
                 .collect();
@@ -128,35 +130,35 @@ fn play(cache: &mut Cache, truth: &mut BTreeMap<ObjectKey, Pod>, event: Event) -
 proptest! {
     #[test]
     fn any_event_sequence_yields_the_same_cache_as_a_list(events in prop::collection::vec(event(), 0..30)) {
-        let (mut cache, mut truth) = (Cache::default(), BTreeMap::new());
+        let (mut cache, mut stored) = (Cache::default(), BTreeMap::new());
         for event in events {
-            play(&mut cache, &mut truth, event);
+            apply_event(&mut cache, &mut stored, event);
         }
-        for group in cache.all().groups {
+        for group in cache.all_keys().groups {
             let uids: Vec<_> = cache.group(&group).into_iter().flat_map(|group| group.tombstones())
                 .map(|tombstone| tombstone.pod.meta.uid.clone()).collect();
             let leader = cache.pod(&group);
             let lives = leader.is_some_and(|leader| leader.is_leader() && !leader.meta.is_terminating());
             prop_assert!(uids.is_empty() || lives, "tombstones without a live leader in {group}");
             for uid in uids {
-                cache.handled(&group, &uid);
+                cache.remove_tombstone(&group, &uid);
             }
         }
         let mut listed = Cache::default();
-        listed.apply_pods(Change::relisted(truth.into_values().collect()));
+        listed.apply_pods(Change::relisted(stored.into_values().collect()));
         // Only the highest observed resourceVersion may depend on the history.
-        listed.newest.clone_from(&cache.newest);
+        listed.latest_versions.clone_from(&cache.latest_versions);
         prop_assert_eq!(cache, listed);
     }
 
     #[test]
     fn every_deleted_worker_of_a_live_leader_leaves_a_tombstone(events in prop::collection::vec(event(), 1..30)) {
-        let (mut cache, mut truth) = (Cache::default(), BTreeMap::new());
+        let (mut cache, mut stored) = (Cache::default(), BTreeMap::new());
         for event in events {
             let before = cache.clone();
-            let wakes = play(&mut cache, &mut truth, event);
+            let triggers = apply_event(&mut cache, &mut stored, event);
             for pod in before.pods.objects.values().filter(|pod| !pod.is_leader()) {
-                let still_there = truth.get(pod.key()).is_some_and(|now| now.meta.uid == pod.meta.uid);
+                let still_there = stored.get(pod.key()).is_some_and(|now| now.meta.uid == pod.meta.uid);
                 let group = before.pods.groups.iter().find(|(_, group)| group.workers(&before).any(|p| p == pod));
                 let (group, _) = group.expect("every worker has a group");
                 let same_leader = |cache: &Cache| cache.pod(group)
@@ -168,7 +170,7 @@ proptest! {
                 }
                 let mut tombstones = cache.group(group).into_iter().flat_map(|group| group.tombstones());
                 prop_assert!(tombstones.any(|t| t.pod.key() == pod.key()), "no tombstone of {}", pod.key());
-                prop_assert!(wakes.groups.contains(group));
+                prop_assert!(triggers.groups.contains(group));
             }
         }
     }

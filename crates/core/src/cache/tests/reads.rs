@@ -23,7 +23,7 @@ fn finds_objects_by_label_name_and_uid() {
         ["x-0", "x-1"]
     );
     assert_eq!(
-        names(cache.stateful_sets_of(&x).map(|set| &set.meta)),
+        names(cache.stateful_sets_of(&x).map(|sts| &sts.meta)),
         ["x", "x-0"]
     );
     assert_eq!(
@@ -43,12 +43,12 @@ fn finds_objects_by_label_name_and_uid() {
         [&key("x-0"), &key("x-1")]
     );
     assert_eq!(
-        cache.stateful_set_by_uid(&"s0".into()).map(|set| set.key()),
+        cache.stateful_set_by_uid(&"s0".into()).map(|sts| sts.key()),
         Some(&key("x-0"))
     );
     assert_eq!(cache.stateful_set_by_uid(&"gone".into()), None);
-    let all = cache.all();
-    assert_eq!(all.sets, [key("x")].into());
+    let all = cache.all_keys();
+    assert_eq!(all.lws, [key("x")].into());
     assert_eq!(all.groups, [key("x-0"), key("x-1"), key("x-9")].into());
 }
 
@@ -77,7 +77,7 @@ fn finds_pods_by_parent_name_and_canonical_ordinal() {
         &[elsewhere],
     )));
     let found: Vec<_> = cache
-        .pods_below(&key("x-0"))
+        .pods_named_after(&key("x-0"))
         .map(|(ordinal, pod)| (ordinal, pod.key().name.to_string()))
         .collect();
     assert_eq!(
@@ -107,16 +107,16 @@ fn label_change_reindexes_the_object() {
         names(cache.pods_with_index(&key("x"), "7").map(|pod| &pod.meta)),
         ["x-0-1"]
     );
-    cache.apply_stateful_sets(Change::Applied(leader_set(&[
+    cache.apply_stateful_sets(Change::Applied(leader_sts(&[
         version("2"),
         labelled(label::NAME, "y"),
     ])));
     assert_eq!(
-        names(cache.stateful_sets_of(&key("x")).map(|set| &set.meta)),
+        names(cache.stateful_sets_of(&key("x")).map(|sts| &sts.meta)),
         ["x-0"]
     );
     assert_eq!(
-        names(cache.stateful_sets_of(&key("y")).map(|set| &set.meta)),
+        names(cache.stateful_sets_of(&key("y")).map(|sts| &sts.meta)),
         ["x"]
     );
 }
@@ -139,7 +139,7 @@ fn group_comes_from_the_leader_annotation_or_pod_name() {
         let mut cache = Cache::default();
         cache.apply_pods(Change::Applied(pod(name, "u", worker_index, "0", &edits)));
         assert_eq!(
-            cache.all().groups,
+            cache.all_keys().groups,
             [key(group)].into(),
             "{name} {worker_index}"
         );
@@ -177,7 +177,7 @@ fn written(uid: &str, expectation: Expectation) -> Written {
 #[test]
 fn write_is_observed_by_resource_version() {
     let version = |version: &str| Expectation::Version(version.into());
-    for (held, expected, seen) in [
+    for (cached, expected, observed) in [
         (Some("99"), "99", true),
         (Some("100"), "99", true),
         (Some("98"), "99", false),
@@ -188,13 +188,17 @@ fn write_is_observed_by_resource_version() {
         (None, "99", false),
     ] {
         let mut cache = Cache::default();
-        if let Some(held) = held {
-            cache.apply_pods(Change::Applied(leader("0", "l0", &[super::version(held)])));
+        if let Some(cached) = cached {
+            cache.apply_pods(Change::Applied(leader(
+                "0",
+                "l0",
+                &[super::version(cached)],
+            )));
         }
         assert_eq!(
-            cache.sees(&written("l0", version(expected))),
-            seen,
-            "{held:?} {expected}"
+            cache.has_observed(&written("l0", version(expected))),
+            observed,
+            "{cached:?} {expected}"
         );
     }
 }
@@ -204,33 +208,33 @@ fn write_to_a_deleted_object_is_observed() {
     let mut cache = Cache::default();
     cache.apply_pods(Change::Applied(leader("0", "l0", &[version("2")])));
     let patched = written("l0", Expectation::Version("5".into()));
-    assert!(!cache.sees(&patched));
+    assert!(!cache.has_observed(&patched));
     cache.apply_pods(Change::Deleted(leader("0", "l0", &[version("6")])));
-    assert!(cache.sees(&patched));
+    assert!(cache.has_observed(&patched));
 }
 
 #[test]
 fn delete_is_observed_when_terminating_absent_or_replaced() {
     let deleted = written("l0", Expectation::Deleted);
     let mut cache = Cache::default();
-    assert!(cache.sees(&deleted));
+    assert!(cache.has_observed(&deleted));
     cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
-    assert!(!cache.sees(&deleted));
+    assert!(!cache.has_observed(&deleted));
     cache.apply_pods(Change::Applied(leader("0", "l0", &[terminating()])));
-    assert!(cache.sees(&deleted));
+    assert!(cache.has_observed(&deleted));
     cache.apply_pods(Change::Applied(leader("0", "l1", &[])));
-    assert!(cache.sees(&deleted));
+    assert!(cache.has_observed(&deleted));
 }
 
 #[test]
 fn conflict_is_resolved_by_any_other_version() {
     let refused = written("l0", Expectation::NotVersion("1".into()));
     let mut cache = Cache::default();
-    assert!(cache.sees(&refused));
+    assert!(cache.has_observed(&refused));
     cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
-    assert!(!cache.sees(&refused));
+    assert!(!cache.has_observed(&refused));
     cache.apply_pods(Change::Applied(leader("0", "l0", &[version("2")])));
-    assert!(cache.sees(&refused));
+    assert!(cache.has_observed(&refused));
 }
 
 #[test]
@@ -249,19 +253,19 @@ fn writes_are_observed_for_each_kind() {
         (Kind::Service, "x"),
         (Kind::Pod, "x-0"),
     ] {
-        let seen = |name: &str, expected: &str| {
+        let observed = |name: &str, expected: &str| {
             let target = Target {
                 kind,
                 key: key(name),
             };
-            cache.sees(&Written {
+            cache.has_observed(&Written {
                 target,
                 uid: uid.clone(),
                 expectation: Expectation::Version(expected.into()),
             })
         };
-        assert!(seen(name, "1"), "{kind:?}");
-        assert!(!seen("absent", "9999"), "{kind:?}");
+        assert!(observed(name, "1"), "{kind:?}");
+        assert!(!observed("absent", "9999"), "{kind:?}");
     }
 }
 

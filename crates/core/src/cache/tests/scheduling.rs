@@ -21,7 +21,7 @@ fn since(cache: &mut Cache, noted: &[i64]) -> Option<i64> {
     let uid = Uid::from("group");
     for second in noted {
         let now = Timestamp::UNIX_EPOCH + SignedDuration::from_secs(*second);
-        cache.note_unneeded(&key("x"), std::slice::from_ref(&uid), now);
+        cache.mark_unneeded(&key("x"), std::slice::from_ref(&uid), now);
     }
     let since = cache.pod_groups().unneeded_since(&key("g"), &uid)?;
     Some(since.as_second())

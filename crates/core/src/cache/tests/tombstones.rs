@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::cache::TOMBSTONE_LIFE;
+use crate::cache::TOMBSTONE_TTL;
 
 /// Returns the pod name, pod UID and leader UID of each tombstone of group 0.
 fn tombstones(cache: &Cache) -> Vec<(String, String, Option<String>)> {
@@ -14,7 +14,7 @@ fn tombstones(cache: &Cache) -> Vec<(String, String, Option<String>)> {
         .map(|tombstone| {
             let meta = &tombstone.pod.meta;
             let chain = tombstone
-                .set_owner
+                .sts_owner
                 .as_ref()
                 .map(|owner| owner.uid.to_string());
             (meta.key.name.to_string(), meta.uid.to_string(), chain)
@@ -31,7 +31,7 @@ fn deleted_worker_leaves_a_tombstone() {
     let gone = worker("0", "w0", "s0", &[version("2"), terminating()]);
     let leader = leader("0", "l0", &[]);
     let successor = worker("0", "w1", "s0", &[]);
-    for (change, what) in [
+    for (change, case) in [
         (Change::Deleted(gone), "delete event"),
         (
             Change::relisted(vec![leader.clone()]),
@@ -44,9 +44,9 @@ fn deleted_worker_leaves_a_tombstone() {
         (Change::Applied(successor), "replaced under its name"),
     ] {
         let mut cache = one_group();
-        let wakes = cache.apply_pods(change);
-        assert_eq!(tombstones(&cache), of_w0(), "{what}");
-        assert!(wakes.groups.contains(&key("x-0")), "{what}");
+        let triggers = cache.apply_pods(change);
+        assert_eq!(tombstones(&cache), of_w0(), "{case}");
+        assert!(triggers.groups.contains(&key("x-0")), "{case}");
     }
 }
 
@@ -112,18 +112,18 @@ fn deleted_leader_leaves_no_tombstone() {
 fn handled_tombstone_is_removed() {
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    cache.handled(&key("x-0"), &"w9".into());
+    cache.remove_tombstone(&key("x-0"), &"w9".into());
     assert_eq!(tombstones(&cache), of_w0(), "another pod was handled");
-    cache.handled(&key("x-1"), &"w0".into());
+    cache.remove_tombstone(&key("x-1"), &"w0".into());
     assert_eq!(tombstones(&cache), of_w0(), "in another group");
-    cache.handled(&key("x-0"), &"w0".into());
+    cache.remove_tombstone(&key("x-0"), &"w0".into());
     assert_eq!(tombstones(&cache), []);
 }
 
 #[test]
 fn tombstones_are_removed_with_the_leader() {
     let same = || worker("0", "w1", "s0", &[]);
-    for (change, what) in [
+    for (change, case) in [
         (Change::Deleted(leader("0", "l0", &[])), "leader gone"),
         (
             Change::Applied(leader("0", "l0", &[terminating()])),
@@ -145,9 +145,9 @@ fn tombstones_are_removed_with_the_leader() {
     ] {
         let mut cache = one_group();
         cache.apply_pods(Change::Applied(same()));
-        assert_eq!(tombstones(&cache), of_w0(), "{what}");
+        assert_eq!(tombstones(&cache), of_w0(), "{case}");
         cache.apply_pods(change);
-        assert_eq!(tombstones(&cache), [], "{what}");
+        assert_eq!(tombstones(&cache), [], "{case}");
     }
 }
 
@@ -181,13 +181,13 @@ fn worker_without_a_live_leader_leaves_no_tombstone() {
 fn tombstone_records_the_owner_at_deletion_time() {
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    cache.apply_stateful_sets(Change::Deleted(worker_set("0", "s0", "l0")));
+    cache.apply_stateful_sets(Change::Deleted(worker_sts("0", "s0", "l0")));
     assert_eq!(tombstones(&cache), of_w0());
 
     let mut cache = one_group();
-    cache.apply_stateful_sets(Change::Deleted(worker_set("0", "s0", "l0")));
+    cache.apply_stateful_sets(Change::Deleted(worker_sts("0", "s0", "l0")));
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    cache.apply_stateful_sets(Change::Applied(worker_set("0", "s1", "l0")));
+    cache.apply_stateful_sets(Change::Applied(worker_sts("0", "s1", "l0")));
     assert_eq!(tombstones(&cache), [("x-0-1".into(), "w0".into(), None)]);
 }
 
@@ -199,9 +199,9 @@ fn late_stateful_set_resolves_the_tombstone_owner() {
         worker("0", "w0", "s0", &[]),
     ]));
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    let wakes = cache.apply_stateful_sets(Change::Applied(worker_set("0", "s0", "l0")));
+    let triggers = cache.apply_stateful_sets(Change::Applied(worker_sts("0", "s0", "l0")));
     assert_eq!(tombstones(&cache), of_w0());
-    assert!(wakes.groups.contains(&key("x-0")));
+    assert!(triggers.groups.contains(&key("x-0")));
     cache.apply_stateful_sets(Change::Applied(stateful_set(
         "x-0",
         "s0",
@@ -218,22 +218,22 @@ fn late_stateful_set_resolves_the_tombstone_owner() {
 /// A replica that takes over while its StatefulSet watch is stalled must not miss the failure.
 #[test]
 fn tombstone_waits_for_the_stateful_set_watch() {
-    let may_judge = |cache: &Cache| {
+    let can_classify = |cache: &Cache| {
         let group = cache.group(&key("x-0")).unwrap();
         let tombstone = group.tombstones().next().unwrap();
-        cache.may_judge(tombstone)
+        cache.can_classify(tombstone)
     };
     let mut cache = Cache::default();
     cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[version("7")])));
-    assert!(!may_judge(&cache), "no StatefulSet was seen");
-    cache.apply_stateful_sets(Change::Applied(leader_set(&[version("6")])));
-    assert!(!may_judge(&cache), "the StatefulSet watch is behind");
+    assert!(!can_classify(&cache), "no StatefulSet was seen");
+    cache.apply_stateful_sets(Change::Applied(leader_sts(&[version("6")])));
+    assert!(!can_classify(&cache), "the StatefulSet watch is behind");
     let mut behind = cache.clone();
-    behind.apply_stateful_sets(Change::Applied(worker_set("0", "s0", "l0")));
-    assert!(may_judge(&behind), "the owner is known");
-    cache.apply_stateful_sets(Change::Applied(leader_set(&[version("7")])));
-    assert!(may_judge(&cache), "its StatefulSet is gone");
+    behind.apply_stateful_sets(Change::Applied(worker_sts("0", "s0", "l0")));
+    assert!(can_classify(&behind), "the owner is known");
+    cache.apply_stateful_sets(Change::Applied(leader_sts(&[version("7")])));
+    assert!(can_classify(&cache), "its StatefulSet is gone");
 }
 
 #[test]
@@ -241,10 +241,10 @@ fn tombstones_expire_after_their_ttl() {
     let start = Duration::from_secs(1000);
     let mut cache = one_group();
     cache.apply_pods(Change::Deleted(worker("0", "w0", "s0", &[])));
-    cache.expire(start);
-    cache.expire(start + TOMBSTONE_LIFE);
+    cache.expire_tombstones(start);
+    cache.expire_tombstones(start + TOMBSTONE_TTL);
     assert_eq!(tombstones(&cache), of_w0());
-    cache.expire(start + TOMBSTONE_LIFE + Duration::from_millis(1));
+    cache.expire_tombstones(start + TOMBSTONE_TTL + Duration::from_millis(1));
     assert_eq!(tombstones(&cache), []);
     assert!(cache.group(&key("x-0")).is_some());
 }

@@ -1,30 +1,30 @@
 //! The keys that each watch event enqueues.
 
 use super::*;
-use crate::cache::Wakes;
+use crate::cache::Triggers;
 
-pub(super) fn wakes(sets: &[&str], groups: &[&str]) -> Wakes {
+pub(super) fn expected_triggers(sets: &[&str], groups: &[&str]) -> Triggers {
     let keys = |names: &[&str]| names.iter().map(|name| key(name)).collect();
-    Wakes {
-        sets: keys(sets),
+    Triggers {
+        lws: keys(sets),
         groups: keys(groups),
-        ..Wakes::default()
+        ..Triggers::default()
     }
 }
 
 /// Applies a LeaderWorkerSet change and returns its triggers, ignoring backoff resets.
-fn woken(cache: &mut Cache, change: Change<Lws>) -> Wakes {
-    Wakes {
-        renewed: Default::default(),
-        ..cache.apply_sets(change)
+fn triggered_keys(cache: &mut Cache, change: Change<Lws>) -> Triggers {
+    Triggers {
+        lws_spec_changed: Default::default(),
+        ..cache.apply_leader_worker_sets(change)
     }
 }
 
 /// Builds group 0 (normal), 1 (gated), 2 (in backoff), 3 (retained worker) and 4 (retained leader).
 fn five_groups() -> Cache {
     let mut cache = Cache::default();
-    cache.apply_sets(Change::Applied(set(&[])));
-    cache.apply_stateful_sets(Change::Applied(leader_set(&[])));
+    cache.apply_leader_worker_sets(Change::Applied(lws(&[])));
+    cache.apply_stateful_sets(Change::Applied(leader_sts(&[])));
     cache.apply_pods(Change::relisted(vec![
         leader("0", "l0", &[]),
         worker("0", "w0", "s0", &[]),
@@ -48,102 +48,110 @@ fn five_groups() -> Cache {
 
 #[test]
 fn lws_change_triggers_itself_and_its_waiting_groups() {
-    let all = wakes(&["x"], &["x-1", "x-2", "x-3", "x-4"]);
-    let only_set = wakes(&["x"], &[]);
+    let all = expected_triggers(&["x"], &["x-1", "x-2", "x-3", "x-4"]);
+    let only_set = expected_triggers(&["x"], &[]);
     let deleted = |version| [super::version(version), terminating()];
-    for (change, expected, what) in [
+    for (change, expected, case) in [
         (
-            Change::Applied(set(&[version("2"), ("/metadata/generation", 2.into())])),
+            Change::Applied(lws(&[version("2"), ("/metadata/generation", 2.into())])),
             &all,
             "generation",
         ),
-        (Change::Applied(set(&deleted("2"))), &all, "deletion begins"),
-        (Change::Deleted(set(&[])), &all, "delete"),
+        (Change::Applied(lws(&deleted("2"))), &all, "deletion begins"),
+        (Change::Deleted(lws(&[])), &all, "delete"),
         (Change::relisted(vec![]), &all, "absent from a relist"),
-        (Change::Applied(set(&[version("2")])), &only_set, "status"),
+        (Change::Applied(lws(&[version("2")])), &only_set, "status"),
         (
-            Change::Applied(set(&[version("2"), labelled("team", "a")])),
+            Change::Applied(lws(&[version("2"), labelled("team", "a")])),
             &only_set,
             "label",
         ),
         (
-            Change::relisted(vec![set(&[])]),
-            &wakes(&[], &[]),
+            Change::relisted(vec![lws(&[])]),
+            &expected_triggers(&[], &[]),
             "unchanged in a relist",
         ),
     ] {
-        assert_eq!(woken(&mut five_groups(), change), *expected, "{what}");
+        assert_eq!(
+            triggered_keys(&mut five_groups(), change),
+            *expected,
+            "{case}"
+        );
     }
 }
 
 #[test]
 fn new_lws_triggers_all_its_groups() {
     let mut cache = five_groups();
-    cache.apply_sets(Change::Deleted(set(&[])));
-    let all = wakes(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
-    assert_eq!(woken(&mut cache, Change::Applied(set(&[]))), all);
-    let successor = set(&[("/metadata/uid", "new".into())]);
-    assert_eq!(woken(&mut cache, Change::Applied(successor)), all);
+    cache.apply_leader_worker_sets(Change::Deleted(lws(&[])));
+    let all = expected_triggers(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
+    assert_eq!(triggered_keys(&mut cache, Change::Applied(lws(&[]))), all);
+    let successor = lws(&[("/metadata/uid", "new".into())]);
+    assert_eq!(triggered_keys(&mut cache, Change::Applied(successor)), all);
 }
 
 #[test]
 fn new_generation_resets_the_backoff() {
     let spec = ("/metadata/generation", json!(2));
     for (change, renewed) in [
-        (Change::Applied(set(&[version("2"), spec])), true),
+        (Change::Applied(lws(&[version("2"), spec])), true),
         (
-            Change::Applied(set(&[("/metadata/uid", "new".into())])),
+            Change::Applied(lws(&[("/metadata/uid", "new".into())])),
             true,
         ),
-        (Change::Deleted(set(&[])), true),
-        (Change::Applied(set(&[version("2")])), false),
-        (Change::relisted(vec![set(&[])]), false),
+        (Change::Deleted(lws(&[])), true),
+        (Change::Applied(lws(&[version("2")])), false),
+        (Change::relisted(vec![lws(&[])]), false),
     ] {
-        let got = five_groups().apply_sets(change.clone());
-        assert_eq!(got.renewed.contains(&key("x")), renewed, "{change:?}");
+        let actual = five_groups().apply_leader_worker_sets(change.clone());
+        assert_eq!(
+            actual.lws_spec_changed.contains(&key("x")),
+            renewed,
+            "{change:?}"
+        );
     }
 }
 
 #[test]
 fn stateful_set_triggers_its_owners_and_waiting_groups() {
-    let of_leaders = wakes(&["x"], &["x-1", "x-3", "x-4"]);
-    let unlabelled = |set: StatefulSet| {
+    let of_leaders = expected_triggers(&["x"], &["x-1", "x-3", "x-4"]);
+    let unlabelled = |sts: StatefulSet| {
         let meta = Meta {
             labels: Default::default(),
-            ..set.meta.clone()
+            ..sts.meta.clone()
         };
-        StatefulSet { meta, ..set }
+        StatefulSet { meta, ..sts }
     };
     let by_label_only = stateful_set("z", "z", owner("Deployment", "z", "z"), &[]);
-    for (change, expected, what) in [
+    for (change, expected, case) in [
         (
-            Change::Applied(leader_set(&[version("2")])),
+            Change::Applied(leader_sts(&[version("2")])),
             of_leaders.clone(),
             "leader StatefulSet",
         ),
         (
-            Change::Deleted(leader_set(&[])),
+            Change::Deleted(leader_sts(&[])),
             of_leaders.clone(),
             "leader StatefulSet deleted",
         ),
         (
-            Change::Applied(worker_set("0", "s0", "l0")),
-            wakes(&["x"], &["x-0"]),
+            Change::Applied(worker_sts("0", "s0", "l0")),
+            expected_triggers(&["x"], &["x-0"]),
             "worker StatefulSet",
         ),
         (
-            Change::Applied(worker_set("7", "s7", "l7")),
-            wakes(&["x"], &["x-7"]),
+            Change::Applied(worker_sts("7", "s7", "l7")),
+            expected_triggers(&["x"], &["x-7"]),
             "leader not cached",
         ),
         (
             Change::Applied(by_label_only),
-            wakes(&["x"], &[]),
+            expected_triggers(&["x"], &[]),
             "label only",
         ),
         (
-            Change::Applied(unlabelled(worker_set("0", "s0", "l0"))),
-            wakes(&[], &[]),
+            Change::Applied(unlabelled(worker_sts("0", "s0", "l0"))),
+            expected_triggers(&[], &[]),
             "no label",
         ),
         (
@@ -153,12 +161,12 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
                 owner("LeaderWorkerSet", "y", "y"),
                 &[],
             )),
-            wakes(&["x", "y"], &["x-9"]),
+            expected_triggers(&["x", "y"], &["x-9"]),
             "controller differs from the name label",
         ),
         (
-            Change::relisted(vec![leader_set(&[])]),
-            wakes(&[], &[]),
+            Change::relisted(vec![leader_sts(&[])]),
+            expected_triggers(&[], &[]),
             "unchanged in a relist",
         ),
         (Change::relisted(vec![]), of_leaders, "absent from a relist"),
@@ -166,7 +174,7 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
         assert_eq!(
             five_groups().apply_stateful_sets(change),
             expected,
-            "{what}"
+            "{case}"
         );
     }
 }
@@ -174,22 +182,22 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
 #[test]
 fn new_or_adopted_leader_sts_triggers_all_groups() {
     let mut cache = five_groups();
-    let all = wakes(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
-    cache.apply_stateful_sets(Change::Deleted(leader_set(&[])));
+    let all = expected_triggers(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
+    cache.apply_stateful_sets(Change::Deleted(leader_sts(&[])));
     assert_eq!(
-        cache.apply_stateful_sets(Change::Applied(leader_set(&[]))),
+        cache.apply_stateful_sets(Change::Applied(leader_sts(&[]))),
         all
     );
-    let orphan = leader_set(&[version("2"), ("/metadata/ownerReferences", json!([]))]);
+    let orphan = leader_sts(&[version("2"), ("/metadata/ownerReferences", json!([]))]);
     cache.apply_stateful_sets(Change::Applied(orphan));
-    let adopted = leader_set(&[version("3")]);
+    let adopted = leader_sts(&[version("3")]);
     assert_eq!(cache.apply_stateful_sets(Change::Applied(adopted)), all);
 }
 
 #[test]
 fn old_and_new_owners_are_both_triggered() {
     let mut cache = Cache::default();
-    cache.apply_stateful_sets(Change::Applied(worker_set("0", "s0", "l0")));
+    cache.apply_stateful_sets(Change::Applied(worker_sts("0", "s0", "l0")));
     let moved = stateful_set(
         "x-0",
         "s0",
@@ -198,13 +206,13 @@ fn old_and_new_owners_are_both_triggered() {
     );
     assert_eq!(
         cache.apply_stateful_sets(Change::Applied(moved)),
-        wakes(&["x", "y"], &["x-0", "y-0"])
+        expected_triggers(&["x", "y"], &["x-0", "y-0"])
     );
     cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
     let moved = leader("0", "l0", &[version("2"), labelled(label::NAME, "y")]);
     assert_eq!(
         cache.apply_pods(Change::Applied(moved)),
-        wakes(&["x", "y"], &["x-0"])
+        expected_triggers(&["x", "y"], &["x-0"])
     );
 }
 
@@ -212,17 +220,20 @@ fn old_and_new_owners_are_both_triggered() {
 fn previous_worker_sts_triggers_the_replacement_leader() {
     let mut cache = one_group();
     cache.apply_pods(Change::Applied(leader("0", "l1", &[])));
-    let gone = cache.apply_stateful_sets(Change::Deleted(worker_set("0", "s0", "l0")));
+    let gone = cache.apply_stateful_sets(Change::Deleted(worker_sts("0", "s0", "l0")));
     assert_eq!(gone.groups, [key("x-0")].into());
 }
 
 #[test]
 fn service_triggers_its_controller() {
     for (owners, expected) in [
-        (owner("LeaderWorkerSet", "x", "x-uid"), wakes(&["x"], &[])),
-        (owner("Pod", "x-0", "l0"), wakes(&[], &["x-0"])),
-        (owner("Deployment", "x", "d"), wakes(&[], &[])),
-        (json!([]), wakes(&[], &[])),
+        (
+            owner("LeaderWorkerSet", "x", "x-uid"),
+            expected_triggers(&["x"], &[]),
+        ),
+        (owner("Pod", "x-0", "l0"), expected_triggers(&[], &["x-0"])),
+        (owner("Deployment", "x", "d"), expected_triggers(&[], &[])),
+        (json!([]), expected_triggers(&[], &[])),
     ] {
         let mut cache = Cache::default();
         assert_eq!(
@@ -239,7 +250,7 @@ fn service_triggers_its_controller() {
 #[test]
 fn owners_are_matched_by_api_group_and_kind() {
     let mut owners = owner("LeaderWorkerSet", "x", "x-uid");
-    for (api_version, woken) in [
+    for (api_version, triggered) in [
         ("leaderworkerset.x-k8s.io/v1", true),
         ("leaderworkerset.x-k8s.io/v2", true),
         ("leaderworkerset.x-k8s.io.example.com/v1", false),
@@ -247,18 +258,18 @@ fn owners_are_matched_by_api_group_and_kind() {
         ("v1", false),
     ] {
         owners[0]["apiVersion"] = api_version.into();
-        let got = Cache::default().apply_services(Change::Applied(service("x", owners.clone())));
-        assert_eq!(!got.is_empty(), woken, "{api_version}");
+        let actual = Cache::default().apply_services(Change::Applied(service("x", owners.clone())));
+        assert_eq!(!actual.is_empty(), triggered, "{api_version}");
     }
 }
 
 #[test]
 fn only_an_orphaned_revision_triggers_its_lws() {
     let mut cache = five_groups();
-    let wakes = cache.apply_revisions(Change::Applied(revision("x-a")));
-    assert_eq!(wakes.sets, [key("x")].into());
+    let triggers = cache.apply_revisions(Change::Applied(revision("x-a")));
+    assert_eq!(triggers.lws, [key("x")].into());
     let mut owned = revision("x-b");
-    owned.meta.owner = leader_set(&[]).meta.owner;
+    owned.meta.controller_ref = leader_sts(&[]).meta.controller_ref;
     assert!(cache.apply_revisions(Change::Applied(owned)).is_empty());
     assert!(cache.apply_revisions(Change::relisted(vec![])).is_empty());
 }
@@ -273,7 +284,7 @@ fn only_relevant_pod_changes_trigger_the_lws() {
     let exhausted = annotated(annotation::RESTART_BUDGET_EXHAUSTED, "true");
     let v2 = || version("2");
     let changed = |edit: Edit<'static>| Change::Applied(leader("0", "l0", &[v2(), edit]));
-    for (change, woken, what) in [
+    for (change, triggered, case) in [
         (
             Change::Applied(leader("7", "l7", &[])),
             true,
@@ -339,8 +350,8 @@ fn only_relevant_pod_changes_trigger_the_lws() {
         ),
     ] {
         let mut cache = one_group();
-        let got = cache.apply_pods(change);
-        assert_eq!(got.sets.contains(&key("x")), woken, "{what}");
+        let actual = cache.apply_pods(change);
+        assert_eq!(actual.lws.contains(&key("x")), triggered, "{case}");
     }
 }
 
@@ -350,7 +361,7 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
     let not_scheduled = json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
     let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
-    for (edit, woken, what) in [
+    for (edit, triggered, case) in [
         (("/status", ready), true, "ready"),
         (("/status/conditions", not_scheduled), true, "unschedulable"),
         (terminating(), true, "terminating"),
@@ -361,8 +372,8 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
         let mut cache = Cache::default();
         cache.apply_pods(Change::Applied(worker("0", "w0", "s0", &[part()])));
         let changed = worker("0", "w0", "s0", &[part(), version("2"), edit]);
-        let got = cache.apply_pods(Change::Applied(changed));
-        assert_eq!(got.disaggregated_sets.contains(&key("pd")), woken, "{what}");
+        let actual = cache.apply_pods(Change::Applied(changed));
+        assert_eq!(actual.ds.contains(&key("pd")), triggered, "{case}");
     }
 }
 
@@ -395,9 +406,9 @@ fn pod_changes_trigger_their_group() {
             vec![],
         ),
     ] {
-        let got = one_group().apply_pods(change.clone());
+        let actual = one_group().apply_pods(change.clone());
         assert_eq!(
-            got.groups,
+            actual.groups,
             expected.into_iter().map(key).collect(),
             "{change:?}"
         );
@@ -406,7 +417,7 @@ fn pod_changes_trigger_their_group() {
 
 #[test]
 fn pod_deletions_trigger_gated_groups() {
-    for (change, expected, what) in [
+    for (change, expected, case) in [
         (
             Change::Deleted(worker("0", "w0", "s0", &[])),
             vec!["x-0", "x-1"],
@@ -451,7 +462,7 @@ fn pod_deletions_trigger_gated_groups() {
         assert_eq!(
             five_groups().apply_pods(change).groups,
             expected.into_iter().map(key).collect(),
-            "{what}"
+            "{case}"
         );
     }
 }
@@ -460,7 +471,7 @@ fn pod_deletions_trigger_gated_groups() {
 fn exclusive(topology: &str) -> Cache {
     let on_n1 = || ("/spec/nodeName", json!("n1"));
     let mut cache = Cache::default();
-    cache.apply_sets(Change::Applied(set(&[annotated(
+    cache.apply_leader_worker_sets(Change::Applied(lws(&[annotated(
         annotation::EXCLUSIVE_TOPOLOGY,
         topology,
     )])));
@@ -473,15 +484,15 @@ fn exclusive(topology: &str) -> Cache {
         worker("5", "w5", "s5", &[on_n1()]),
     ]));
     cache.apply_stateful_sets(Change::relisted(vec![
-        worker_set("1", "s1", "l1"),
-        worker_set("2", "s2", "previous"),
+        worker_sts("1", "s1", "l1"),
+        worker_sts("2", "s2", "previous"),
     ]));
     cache
 }
 
 #[test]
 fn node_labels_trigger_groups_that_wait_for_topology() {
-    let waiting = wakes(&[], &["x-0", "x-2"]);
+    let waiting = expected_triggers(&[], &["x-0", "x-2"]);
     let mut cache = exclusive("rack");
     assert_eq!(
         cache.apply_nodes(Change::Applied(node(json!({}), "1"))),
@@ -490,7 +501,7 @@ fn node_labels_trigger_groups_that_wait_for_topology() {
     );
     assert_eq!(
         cache.apply_nodes(Change::Applied(node(json!({}), "2"))),
-        wakes(&[], &[]),
+        expected_triggers(&[], &[]),
         "nothing new"
     );
     assert_eq!(
@@ -500,12 +511,12 @@ fn node_labels_trigger_groups_that_wait_for_topology() {
     );
     assert_eq!(
         cache.apply_nodes(Change::Deleted(node(json!({"rack": "a"}), "4"))),
-        wakes(&[], &[]),
+        expected_triggers(&[], &[]),
         "node gone"
     );
     assert_eq!(
         exclusive("").apply_nodes(Change::Applied(node(json!({}), "1"))),
-        wakes(&[], &[]),
+        expected_triggers(&[], &[]),
         "not exclusive"
     );
 }
@@ -522,16 +533,16 @@ fn worker_sts_is_found_by_the_leader_hostname() {
             ("/spec/hostname", json!("h")),
         ],
     )));
-    let woken = cache.apply_nodes(Change::Applied(node(json!({}), "1")));
-    assert!(woken.groups.contains(&key("x-1")));
+    let triggered = cache.apply_nodes(Change::Applied(node(json!({}), "1")));
+    assert!(triggered.groups.contains(&key("x-1")));
     cache.apply_stateful_sets(Change::Applied(stateful_set(
         "h",
         "sh",
         owner("Pod", "x-1", "l1"),
         &[],
     )));
-    let woken = cache.apply_nodes(Change::Applied(node(json!({"rack": "a"}), "2")));
-    assert!(!woken.groups.contains(&key("x-1")));
+    let triggered = cache.apply_nodes(Change::Applied(node(json!({"rack": "a"}), "2")));
+    assert!(!triggered.groups.contains(&key("x-1")));
 }
 
 #[test]
@@ -544,15 +555,15 @@ fn foreign_workload_triggers_delegating_lws_in_its_namespace() {
             .into()
     };
     let mut cache = one_group();
-    let woken = cache.apply_workloads(Change::Applied(workload("ns")));
-    assert!(woken.is_empty(), "no LeaderWorkerSet uses it");
+    let triggered = cache.apply_workloads(Change::Applied(workload("ns")));
+    assert!(triggered.is_empty(), "no LeaderWorkerSet uses it");
     let mut cache = one_group();
     let uses = annotated(annotation::GROUP_TEMPLATE_NAME, "t");
-    cache.apply_sets(Change::Applied(set(&[uses])));
-    let woken = cache.apply_workloads(Change::Applied(workload("ns")));
-    assert_eq!((woken.sets.len(), woken.groups.len()), (1, 1));
-    let woken = cache.apply_workloads(Change::Applied(workload("other")));
-    assert!(woken.is_empty());
+    cache.apply_leader_worker_sets(Change::Applied(lws(&[uses])));
+    let triggered = cache.apply_workloads(Change::Applied(workload("ns")));
+    assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
+    let triggered = cache.apply_workloads(Change::Applied(workload("other")));
+    assert!(triggered.is_empty());
 }
 
 #[test]
@@ -562,33 +573,33 @@ fn volcano_pod_group_triggers_its_group_and_lws() {
         let metadata = serde_json::from_value(metadata).unwrap();
         crate::model::VolcanoGroup::new(&metadata)
     };
-    let ours = json!({label::NAME: "x"});
+    let lws_labels = json!({label::NAME: "x"});
     let mut cache = one_group();
-    let of_leader = group(owner("Pod", "x-0", "l0"), ours);
-    let woken = cache.apply_volcano_groups(Change::Applied(of_leader));
-    assert_eq!((woken.sets.len(), woken.groups.len()), (1, 1));
+    let of_leader = group(owner("Pod", "x-0", "l0"), lws_labels);
+    let triggered = cache.apply_volcano_groups(Change::Applied(of_leader));
+    assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
     let foreign = group(
         json!([]),
         json!({label::NAME: "x", label::GROUP_INDEX: "0"}),
     );
-    let woken = cache.apply_volcano_groups(Change::Deleted(foreign));
-    assert_eq!((woken.sets.len(), woken.groups.len()), (1, 1));
+    let triggered = cache.apply_volcano_groups(Change::Deleted(foreign));
+    assert_eq!((triggered.lws.len(), triggered.groups.len()), (1, 1));
 }
 
 #[test]
 fn volcano_member_deletion_triggers_the_lws_only_with_volcano() {
-    let ends = |environment| {
+    let triggered_by_deletion = |capabilities| {
         let mut cache = one_group();
-        cache.set_environment(environment);
+        cache.set_capabilities(capabilities);
         let named = || annotated(annotation::VOLCANO_GROUP_NAME, "g");
         cache.apply_pods(Change::Applied(worker("0", "named", "s0", &[named()])));
         let group = key("g");
-        assert!(cache.volcano_groups().is_named(&group));
+        assert!(cache.volcano_groups().is_referenced(&group));
         let gone = Change::Deleted(worker("0", "named", "s0", &[named()]));
-        let woken = cache.apply_pods(gone);
-        assert!(!cache.volcano_groups().is_named(&group));
-        woken.sets.len()
+        let triggered = cache.apply_pods(gone);
+        assert!(!cache.volcano_groups().is_referenced(&group));
+        triggered.lws.len()
     };
-    assert_eq!(ends(crate::model::fixture::volcano()), 1);
-    assert_eq!(ends(crate::model::fixture::native()), 0);
+    assert_eq!(triggered_by_deletion(crate::model::fixture::volcano()), 1);
+    assert_eq!(triggered_by_deletion(crate::model::fixture::native()), 0);
 }

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use lws_api::names::{ds_annotation, ds_label};
 
 use super::slice;
-use super::slice::Ready;
+use super::slice::Readiness;
 use super::sub_roles::Counts;
 use crate::model::{Lws, Uid};
 use crate::plan::batch::BATCH_SIZE;
 
 /// Annotations that record a child's sub-roles.
-const DIVISION: [&str; 4] = [
+const SUB_ROLE_ANNOTATIONS: [&str; 4] = [
     ds_annotation::SUBROLE_REPLICAS,
     ds_annotation::INITIAL_SUBROLE_REPLICAS,
     ds_annotation::SUBROLE_PLAN,
@@ -32,7 +32,7 @@ pub struct Child {
 
 impl Child {
     /// Wraps `lws`. Returns `None` if it has no valid slice label.
-    pub fn of(lws: &Arc<Lws>) -> Option<Self> {
+    pub fn from_lws(lws: &Arc<Lws>) -> Option<Self> {
         let label = lws.meta.label(ds_label::SLICE);
         let slice = label
             .parse()
@@ -50,18 +50,18 @@ impl Child {
     }
 
     /// Converts the child for slice planning. The caller adds scheduling and sub-role state.
-    pub fn for_executor(&self, ready: Option<Ready>) -> slice::Child {
+    pub fn summary(&self, ready: Option<Readiness>) -> slice::Child {
         slice::Child {
             name: self.name().clone(),
             role: self.role().into(),
             revision: self.revision().into(),
-            created: self.lws.meta.created,
+            created: self.lws.meta.creation_timestamp,
             is_terminating: self.is_terminating(),
-            spec: self.replicas().into(),
+            replicas: self.replicas().into(),
             initial: self.initial_replicas().map(Into::into),
-            ready,
+            readiness: ready,
             has_unschedulable_pod: false,
-            routing: None,
+            sub_role_state: None,
         }
     }
 
@@ -88,17 +88,17 @@ impl Child {
 
     /// Returns the `initial-replicas` annotation, or `None` if it is missing or invalid.
     pub fn initial_replicas(&self) -> Option<u32> {
-        let text = self
+        let value = self
             .lws
             .meta
             .annotations
             .get(ds_annotation::INITIAL_REPLICAS)?;
-        let number: i32 = text.parse().ok()?;
+        let number: i32 = value.parse().ok()?;
         u32::try_from(number).ok()
     }
 
     /// Returns `spec.replicas` per sub-role, or `None` if the annotation is missing or invalid.
-    pub fn issued(&self) -> Option<Counts> {
+    pub fn sub_role_replicas(&self) -> Option<Counts> {
         let annotations = &self.lws.meta.annotations;
         Counts::parse(annotations.get(ds_annotation::SUBROLE_REPLICAS)?).ok()
     }
@@ -110,9 +110,9 @@ impl Child {
     }
 
     /// Checks whether any sub-role annotation is present.
-    pub fn is_divided(&self) -> bool {
+    pub fn has_sub_role_state(&self) -> bool {
         let annotations = &self.lws.meta.annotations;
-        let mut keys = DIVISION.iter();
+        let mut keys = SUB_ROLE_ANNOTATIONS.iter();
         keys.any(|key| annotations.get(key).is_some())
     }
 
@@ -133,10 +133,10 @@ pub struct Children {
 
 impl Children {
     /// Selects the objects whose controller has the UID `owner`.
-    pub fn of<'a>(owner: &Uid, found: impl Iterator<Item = &'a Arc<Lws>>) -> Self {
+    pub fn owned_by<'a>(owner: &Uid, found: impl Iterator<Item = &'a Arc<Lws>>) -> Self {
         let mut children = Self::default();
         for lws in found.filter(|lws| lws.meta.is_controlled_by(owner)) {
-            match Child::of(lws) {
+            match Child::from_lws(lws) {
                 Some(child) => children.list.push(child),
                 None => children.without_slice.push(lws.key().name.clone()),
             }
@@ -178,10 +178,12 @@ pub fn newest_first<'a>(
     let newest = |children: &[&Child]| {
         children
             .iter()
-            .filter_map(|child| child.lws.meta.created)
+            .filter_map(|child| child.lws.meta.creation_timestamp)
             .max()
     };
-    list.sort_by(|(a, of_a), (b, of_b)| (newest(of_b), a).cmp(&(newest(of_a), b)));
+    list.sort_by(|(a, children_a), (b, children_b)| {
+        (newest(children_b), a).cmp(&(newest(children_a), b))
+    });
     list
 }
 
@@ -208,7 +210,7 @@ mod tests {
                 json!({"metadata": {"labels": {ds_label::SLICE: label}}}),
             );
             assert_eq!(
-                Child::of(&object).map(|child| child.slice),
+                Child::from_lws(&object).map(|child| child.slice),
                 slice,
                 "{label}"
             );
@@ -217,7 +219,7 @@ mod tests {
 
     #[test]
     fn initial_replicas_must_be_a_non_negative_int32() {
-        for (text, number) in [
+        for (value, number) in [
             ("0", Some(0)),
             ("7", Some(7)),
             ("-1", None),
@@ -230,15 +232,15 @@ mod tests {
                 0,
                 "r",
                 "a",
-                json!({"metadata": {"annotations": {ds_annotation::INITIAL_REPLICAS: text}}}),
+                json!({"metadata": {"annotations": {ds_annotation::INITIAL_REPLICAS: value}}}),
             );
-            assert_eq!(object.initial_replicas(), number, "{text}");
+            assert_eq!(object.initial_replicas(), number, "{value}");
         }
     }
 
     #[test]
     fn only_controlled_objects_are_children() {
-        let ours = child("pd", 0, "r", "a", json!({}));
+        let owned = child("pd", 0, "r", "a", json!({}));
         let foreign = child(
             "pd",
             0,
@@ -246,24 +248,24 @@ mod tests {
             "b",
             json!({"metadata": {"ownerReferences": null}}),
         );
-        let bare = child(
+        let without_slice = child(
             "pd",
             0,
             "r",
             "c",
             json!({"metadata": {"labels": {ds_label::SLICE: null}}}),
         );
-        let children = Children::of(
+        let children = Children::owned_by(
             &"pd-uid".into(),
-            [&ours.lws, &foreign.lws, &bare.lws].into_iter(),
+            [&owned.lws, &foreign.lws, &without_slice.lws].into_iter(),
         );
-        assert_eq!(children.list, [ours]);
-        assert_eq!(children.without_slice, [bare.name().clone()]);
+        assert_eq!(children.list, [owned]);
+        assert_eq!(children.without_slice, [without_slice.name().clone()]);
     }
 
     #[test]
     fn revisions_are_sorted_newest_first() {
-        let born = |revision: &str, role: &str, at: &str| {
+        let created_at = |revision: &str, role: &str, at: &str| {
             child(
                 "pd",
                 0,
@@ -273,10 +275,10 @@ mod tests {
             )
         };
         let children = [
-            born("a", "x", "2026-01-01T00:00:00Z"),
-            born("b", "x", "2026-01-02T00:00:00Z"),
-            born("c", "x", "2026-01-02T00:00:00Z"),
-            born("a", "y", "2026-01-03T00:00:00Z"),
+            created_at("a", "x", "2026-01-01T00:00:00Z"),
+            created_at("b", "x", "2026-01-02T00:00:00Z"),
+            created_at("c", "x", "2026-01-02T00:00:00Z"),
+            created_at("a", "y", "2026-01-03T00:00:00Z"),
         ];
         let names: Vec<_> = newest_first(&children)
             .into_iter()

@@ -15,7 +15,7 @@ use crate::cache::Cache;
 use crate::controllers::leaderworkerset::claims::{Policy, is_deleted_with};
 use crate::model::{Ds, Kind, VolumeClaim};
 use crate::plan::ownership::check_owner;
-use crate::plan::{IfFailed, Intent, Step, Why};
+use crate::plan::{Intent, OnError, Reason, Step};
 
 /// The observed claims of a DisaggregatedSet.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,10 +29,10 @@ pub struct Claims {
 impl Claims {
     pub(super) fn observe(ds: &Ds, children: &Children, cache: &Cache) -> Self {
         let retained = cache.disaggregated_claims(ds.key()).filter(|claim| {
-            let child = claim.meta.set_key();
+            let child = claim.meta.lws_key();
             !claim.meta.is_terminating()
                 && claim.origin().is_some()
-                && child.is_some_and(|key| cache.set(&key).is_none())
+                && child.is_some_and(|key| cache.lws(&key).is_none())
         });
         let owners = children.list.iter().filter(|child| {
             let mut claims = cache.claims_of(child.lws.key());
@@ -56,9 +56,7 @@ impl Claims {
             .retained
             .iter()
             .filter_map(|claim| reconcile(ds, claim));
-        let mut steps: Vec<Step> = steps
-            .map(|step| step.if_failed(IfFailed::Continue))
-            .collect();
+        let mut steps: Vec<Step> = steps.map(|step| step.on_error(OnError::Continue)).collect();
         if !steps.is_empty() {
             steps.insert(0, check_owner(Kind::DisaggregatedSet, &ds.meta));
         }
@@ -71,13 +69,13 @@ fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
     let policy = Policy::for_role(ds, meta.label(ds_label::ROLE))?;
     let slice: i32 = meta.label(ds_label::SLICE).parse().ok()?;
     let is_owned = meta.is_controlled_by(&ds.meta.uid);
-    if meta.owner.is_some() && !is_owned {
+    if meta.controller_ref.is_some() && !is_owned {
         return None;
     }
     let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == ds.meta.uid.as_str();
     if is_marked && policy.when_scaled && slice >= ds.spec.slices() {
         let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
-        return Some(Step::new(Why::ClaimScaledDown, intent));
+        return Some(Step::new(Reason::ClaimScaledDown, intent));
     }
     let metadata = if is_owned && !policy.when_deleted {
         json!({"ownerReferences": claim.other_owners})
@@ -88,7 +86,7 @@ fn reconcile(ds: &Ds, claim: &VolumeClaim) -> Option<Step> {
     };
     let body = json!({"metadata": metadata});
     let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, body);
-    Some(Step::new(Why::ClaimDiffers, intent))
+    Some(Step::new(Reason::ClaimDiffers, intent))
 }
 
 #[cfg(test)]
@@ -119,11 +117,14 @@ mod tests {
             let claim = VolumeClaim::new(&serde_json::from_value(metadata).unwrap());
             let mut cache = Cache::default();
             cache.apply_disaggregated_sets(Change::Applied(ds.clone()));
-            cache.apply_sets(Change::Applied((*child.lws).clone()));
+            cache.apply_leader_worker_sets(Change::Applied((*child.lws).clone()));
             let triggers = cache.apply_claims(Change::Applied(claim));
-            assert!(triggers.disaggregated_sets.contains(ds.key()));
+            assert!(triggers.ds.contains(ds.key()));
             let plan = plan(&observe(ds.key(), &cache).unwrap(), Timestamp::UNIX_EPOCH).plan;
-            let deletes = plan.steps.iter().any(|step| step.why == Why::SliceRemoved);
+            let deletes = plan
+                .steps
+                .iter()
+                .any(|step| step.reason == Reason::SliceRemoved);
             assert_eq!(deletes, is_deleted, "{kind}");
         }
     }

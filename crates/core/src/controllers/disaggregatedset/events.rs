@@ -5,7 +5,7 @@ use lws_api::names::{ds_annotation, ds_label};
 use super::children::Child;
 use super::targets::LeafKey;
 use crate::model::{Ds, Kind, RoleScaler, Target};
-use crate::plan::events::{Action, Notice, Reference};
+use crate::plan::events::{Action, Event, Reference};
 
 impl From<&RoleScaler> for Reference {
     fn from(scaler: &RoleScaler) -> Self {
@@ -20,158 +20,158 @@ impl From<&RoleScaler> for Reference {
 }
 
 impl From<&Ds> for Reference {
-    fn from(set: &Ds) -> Self {
+    fn from(ds: &Ds) -> Self {
         Self {
             target: Target {
                 kind: Kind::DisaggregatedSet,
-                key: set.key().clone(),
+                key: ds.key().clone(),
             },
-            uid: set.meta.uid.clone(),
+            uid: ds.meta.uid.clone(),
         }
     }
 }
 
-pub(super) fn rollout_started(set: &Ds, slice: u32, revision: &str) -> Notice {
-    let note = format!("Started rolling update of slice {slice} to revision {revision}");
-    Notice::normal(set, "RollingUpdateStarted", Action::Update, note)
+pub(super) fn rollout_started(ds: &Ds, slice: u32, revision: &str) -> Event {
+    let message = format!("Started rolling update of slice {slice} to revision {revision}");
+    Event::normal(ds, "RollingUpdateStarted", Action::Update, message)
 }
 
-pub(super) fn rollout_completed(set: &Ds, slice: u32, revision: &str) -> Notice {
-    let note = format!("Completed rolling update of slice {slice} to revision {revision}");
-    Notice::normal(set, "RollingUpdateCompleted", Action::Update, note)
+pub(super) fn rollout_completed(ds: &Ds, slice: u32, revision: &str) -> Event {
+    let message = format!("Completed rolling update of slice {slice} to revision {revision}");
+    Event::normal(ds, "RollingUpdateCompleted", Action::Update, message)
 }
 
-pub(super) fn scaling(set: &Ds, child: &Child, replicas: u64) -> Notice {
+pub(super) fn scaling(ds: &Ds, child: &Child, replicas: u64) -> Event {
     let from = u64::from(child.replicas());
-    let (reason, word) = if replicas > from {
+    let (reason, direction) = if replicas > from {
         ("ScalingUp", "up")
     } else {
         ("ScalingDown", "down")
     };
-    let note = format!(
-        "Scaling {word} role {} in LeaderWorkerSet {} from {from} to {replicas}",
+    let message = format!(
+        "Scaling {direction} role {} in LeaderWorkerSet {} from {from} to {replicas}",
         child.role(),
         child.name()
     );
-    Notice::normal(set, reason, Action::Update, note)
+    Event::normal(ds, reason, Action::Update, message)
 }
 
-pub(super) fn bootstrap_surge(set: &Ds, slice: u32, roles: &[String]) -> Notice {
-    let note = format!(
+pub(super) fn bootstrap_surge(ds: &Ds, slice: u32, roles: &[String]) -> Event {
+    let message = format!(
         "Slice {slice}: the rollout cannot proceed within maxSurge, so one extra group is created for: {}",
         roles.join(", ")
     );
-    Notice::warning(set, "BootstrapSurge", Action::Bootstrap, note)
+    Event::warning(ds, "BootstrapSurge", Action::Bootstrap, message)
 }
 
 pub(super) fn availability_fallback(
-    set: &Ds,
+    ds: &Ds,
     slice: u32,
     revision: &str,
     roles: &[String],
-) -> Notice {
-    let note = format!(
+) -> Event {
+    let message = format!(
         "Slice {slice}: new pods cannot be scheduled, so revision {revision} is scaled down one group beyond maxUnavailable for: {}",
         roles.join(", ")
     );
-    Notice::warning(set, "AvailabilityFallback", Action::ReleaseCapacity, note)
+    Event::warning(ds, "AvailabilityFallback", Action::ReleaseCapacity, message)
 }
 
-pub(super) fn drain_blocked(set: &Ds, slice: u32, why: &str) -> Notice {
-    let note = format!("Slice {slice}: {why}");
-    Notice::normal(set, "RevisionDrainBlocked", Action::Wait, note)
+pub(super) fn drain_blocked(ds: &Ds, slice: u32, reason: &str) -> Event {
+    let message = format!("Slice {slice}: {reason}");
+    Event::normal(ds, "RevisionDrainBlocked", Action::Wait, message)
 }
 
 /// Reports a repaired `initial-replicas` annotation. `found` is its invalid value, if any.
 pub(super) fn initial_replicas_missing(
-    set: &Ds,
+    ds: &Ds,
     child: &str,
     found: Option<&str>,
     replicas: u64,
-) -> Notice {
+) -> Event {
     let found = found.map_or_else(|| "missing".to_owned(), |found| format!("{found:?}"));
-    let note = format!(
+    let message = format!(
         "Annotation {} of LeaderWorkerSet {child} is {found}; using its current replica count, {replicas}",
         ds_annotation::INITIAL_REPLICAS
     );
-    Notice::warning(set, "InitialReplicasMissing", Action::Recover, note)
+    Event::warning(ds, "InitialReplicasMissing", Action::Recover, message)
 }
 
-pub(super) fn deleted_with_slice(set: &Ds, child: &Child) -> Notice {
-    let note = format!(
+pub(super) fn deleted_with_slice(ds: &Ds, child: &Child) -> Event {
+    let message = format!(
         "Deleted LeaderWorkerSet {} of removed slice {}",
         child.name(),
         child.slice
     );
-    Notice::normal(set, "LWSDeleted", Action::Delete, note)
+    Event::normal(ds, "LWSDeleted", Action::Delete, message)
 }
 
-pub(super) fn deleted_drained(set: &Ds, child: &Child) -> Notice {
-    let note = format!("Deleted drained LeaderWorkerSet {}", child.name());
-    Notice::normal(set, "LWSDeleted", Action::Delete, note)
+pub(super) fn deleted_drained(ds: &Ds, child: &Child) -> Event {
+    let message = format!("Deleted drained LeaderWorkerSet {}", child.name());
+    Event::normal(ds, "LWSDeleted", Action::Delete, message)
 }
 
-pub(super) fn scaler_created(set: &Ds, name: &str, leaf: &LeafKey) -> Notice {
-    let note = format!("Created DisaggregatedSetRoleScaler {name} for role {leaf}");
-    Notice::normal(set, "ScalerCreated", Action::Create, note)
+pub(super) fn scaler_created(ds: &Ds, name: &str, leaf: &LeafKey) -> Event {
+    let message = format!("Created DisaggregatedSetRoleScaler {name} for role {leaf}");
+    Event::normal(ds, "ScalerCreated", Action::Create, message)
 }
 
 /// Reports a failed create. The executor appends the API server's message.
-pub(super) fn scaler_not_created(set: &Ds, name: &str) -> Notice {
-    let note = format!("Failed to create DisaggregatedSetRoleScaler {name}");
-    Notice::warning(set, "ScalerCreateFailed", Action::Create, note)
+pub(super) fn scaler_not_created(ds: &Ds, name: &str) -> Event {
+    let message = format!("Failed to create DisaggregatedSetRoleScaler {name}");
+    Event::warning(ds, "ScalerCreateFailed", Action::Create, message)
 }
 
-pub(super) fn scaler_deleted(set: &Ds, name: &str, leaf: &LeafKey) -> Notice {
-    let note = format!("Deleted DisaggregatedSetRoleScaler {name} of role {leaf}");
-    Notice::normal(set, "ScalerDeleted", Action::Delete, note)
+pub(super) fn scaler_deleted(ds: &Ds, name: &str, leaf: &LeafKey) -> Event {
+    let message = format!("Deleted DisaggregatedSetRoleScaler {name} of role {leaf}");
+    Event::normal(ds, "ScalerDeleted", Action::Delete, message)
 }
 
-pub(super) fn scaler_conflict(set: &Ds, name: &str) -> Notice {
-    Notice::warning(
-        set,
+pub(super) fn scaler_conflict(ds: &Ds, name: &str) -> Event {
+    Event::warning(
+        ds,
         "ScalerConflict",
         Action::Conflict,
-        foreign_scaler(set, name),
+        foreign_scaler(ds, name),
     )
 }
 
-pub(super) fn foreign_scaler(set: &Ds, name: &str) -> String {
+pub(super) fn foreign_scaler(ds: &Ds, name: &str) -> String {
     format!(
         "DisaggregatedSetRoleScaler {name} already exists and does not belong to DisaggregatedSet {}",
-        set.key().name
+        ds.key().name
     )
 }
 
-pub(super) fn child_conflict(set: &Ds, message: String) -> Notice {
-    Notice::warning(set, "LWSConflict", Action::Conflict, message)
+pub(super) fn child_conflict(ds: &Ds, message: String) -> Event {
+    Event::warning(ds, "LWSConflict", Action::Conflict, message)
 }
 
 /// Describes an owned LeaderWorkerSet whose labels no longer match its name.
-pub(super) fn unlabelled_child(name: &str) -> String {
+pub(super) fn mislabeled_child(name: &str) -> String {
     format!(
         "The labels {} of LeaderWorkerSet {name} were changed; restore them or delete the LeaderWorkerSet",
         ds_label::INJECTED.join(", ")
     )
 }
 
-pub(super) fn foreign_child(set: &Ds, name: &str) -> String {
+pub(super) fn foreign_child(ds: &Ds, name: &str) -> String {
     format!(
         "LeaderWorkerSet {name} already exists and is not controlled by DisaggregatedSet {}",
-        set.key().name
+        ds.key().name
     )
 }
 
 /// Reports a failed create. The executor appends the API server's message.
-pub(super) fn child_not_created(set: &Ds, name: &str) -> Notice {
-    let note = format!("Failed to create LeaderWorkerSet {name}");
-    Notice::warning(set, "LWSCreateFailed", Action::Create, note)
+pub(super) fn child_not_created(ds: &Ds, name: &str) -> Event {
+    let message = format!("Failed to create LeaderWorkerSet {name}");
+    Event::warning(ds, "LWSCreateFailed", Action::Create, message)
 }
 
-pub(super) fn children_ignored(set: &Ds, names: &[std::sync::Arc<str>]) -> Notice {
-    let note = format!(
+pub(super) fn children_ignored(ds: &Ds, names: &[std::sync::Arc<str>]) -> Event {
+    let message = format!(
         "Ignoring LeaderWorkerSets without a valid slice label: {}",
         names.join(", ")
     );
-    Notice::warning(set, "LegacyChildIgnored", Action::Ignore, note)
+    Event::warning(ds, "LegacyChildIgnored", Action::Ignore, message)
 }

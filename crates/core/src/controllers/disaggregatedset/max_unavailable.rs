@@ -6,7 +6,7 @@ use lws_api::names::ds_annotation;
 use serde_json::json;
 
 use super::children::{Child, Children};
-use super::targets::{Budget, LeafKey, RoleTarget};
+use super::targets::{LeafKey, RoleTarget, RolloutLimits};
 use crate::model::Ds;
 
 /// The effective `maxUnavailable` by `role` or `role/subRole`.
@@ -15,8 +15,8 @@ pub struct MaxUnavailable(BTreeMap<String, u64>);
 
 impl MaxUnavailable {
     /// Reads the annotation. Malformed JSON and negative values count as absent.
-    pub fn recorded(set: &Ds) -> Self {
-        let text = set.meta.annotation(ds_annotation::MAX_UNAVAILABLE);
+    pub fn recorded(ds: &Ds) -> Self {
+        let text = ds.meta.annotation(ds_annotation::MAX_UNAVAILABLE);
         let entries: BTreeMap<String, i32> = serde_json::from_str(text).unwrap_or_default();
         let entries = entries.into_iter();
         Self(
@@ -27,38 +27,38 @@ impl MaxUnavailable {
     }
 
     /// Collects the values of the current roles.
-    pub fn of(roles: &[RoleTarget]) -> Self {
+    pub fn from_roles(roles: &[RoleTarget]) -> Self {
         let leaves = roles.iter().flat_map(|role| &role.leaves);
         Self(
             leaves
-                .map(|leaf| (leaf.key.to_string(), leaf.budget.unavailable))
+                .map(|leaf| (leaf.key.to_string(), leaf.limits.max_unavailable))
                 .collect(),
         )
     }
 
     /// Returns the rollout limits of a removed role or sub-role.
-    pub fn budget(&self, key: &LeafKey) -> Budget {
+    pub fn limits(&self, key: &LeafKey) -> RolloutLimits {
         let recorded = self.0.get(&key.to_string()).copied();
-        recorded.map_or(Budget::DEFAULT, |unavailable| Budget {
-            surge: 0,
-            unavailable,
+        recorded.map_or(RolloutLimits::DEFAULT, |unavailable| RolloutLimits {
+            max_surge: 0,
+            max_unavailable: unavailable,
         })
     }
 
     /// Returns the annotation's next value, if it differs from the stored one.
-    pub fn update(set: &Ds, roles: &[RoleTarget], children: &Children) -> Option<String> {
-        let Self(mut entries) = Self::recorded(set);
+    pub fn update(ds: &Ds, roles: &[RoleTarget], children: &Children) -> Option<String> {
+        let Self(mut entries) = Self::recorded(ds);
         let kept = children.list.iter().flat_map(keys);
         let mut next: BTreeMap<_, _> = kept.filter_map(|key| entries.remove_entry(&key)).collect();
-        next.extend(Self::of(roles).0);
-        let text = json!(next).to_string();
-        (text != set.meta.annotation(ds_annotation::MAX_UNAVAILABLE)).then_some(text)
+        next.extend(Self::from_roles(roles).0);
+        let value = json!(next).to_string();
+        (value != ds.meta.annotation(ds_annotation::MAX_UNAVAILABLE)).then_some(value)
     }
 }
 
 fn keys(child: &Child) -> Vec<String> {
     let role = child.role();
-    match child.issued() {
+    match child.sub_role_replicas() {
         Some(counts) => counts
             .iter()
             .map(|(name, _)| format!("{role}/{name}"))
@@ -70,7 +70,7 @@ fn keys(child: &Child) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::disaggregatedset::targets::{targets, wanted};
+    use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
     use crate::controllers::disaggregatedset::tests::fixture::{child, ds_with};
 
     #[test]
@@ -97,9 +97,9 @@ mod tests {
         ] {
             let patch =
                 json!({"metadata": {"annotations": {ds_annotation::MAX_UNAVAILABLE: stored}}});
-            let set = ds_with("pd", json!({"roles": [{"name": "c"}]}), patch);
-            let roles = targets(&set.spec, &wanted(&set.spec, |_| None)).unwrap();
-            let next = MaxUnavailable::update(&set, &roles, &children);
+            let ds = ds_with("pd", json!({"roles": [{"name": "c"}]}), patch);
+            let roles = targets(&ds.spec, &desired_roles(&ds.spec, |_| None)).unwrap();
+            let next = MaxUnavailable::update(&ds, &roles, &children);
             assert_eq!(next.as_deref(), expected, "{stored}");
         }
     }

@@ -22,42 +22,42 @@ use super::children::Child;
 use super::max_unavailable::MaxUnavailable;
 use super::scalers::Scalers;
 use super::snapshot::Snapshot;
-use super::targets::{LeafKey, RoleTarget, Wanted};
+use super::targets::{DesiredRole, LeafKey, RoleTarget};
 use super::{events, revision, scalers, targets};
 use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
-use crate::plan::events::Notice;
-use crate::plan::ownership::Expected;
-use crate::plan::{Accept, IfFailed, Intent, Plan, PlanError, Propagation, Step, Why};
+use crate::plan::events::Event;
+use crate::plan::ownership::ExpectedController;
+use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Propagation, Reason, Step};
 use crate::resources;
 
 /// The requeue delay while a rollout or another operation is in progress.
-const UNFINISHED_WAIT: Duration = Duration::from_secs(1);
+const IN_PROGRESS_REQUEUE: Duration = Duration::from_secs(1);
 /// The retry delay while another object has the name of a child.
-const FOREIGN_WAIT: Duration = Duration::from_secs(30);
+const CONFLICT_RETRY: Duration = Duration::from_secs(30);
 
 /// The writes of one reconcile, and the input for the status that follows them.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct SetPlan {
+pub struct DsPlan {
     /// The writes and events.
     pub plan: Plan,
     /// Slices whose rollout has no safe step.
     pub blocked: Vec<u32>,
     /// `None` if this reconcile writes no status.
-    pub(super) basis: Option<Basis>,
-    /// The new value of [`Snapshot::told_of`], if it changed.
-    pub left_alone: Option<Vec<Arc<str>>>,
+    pub(super) status_input: Option<StatusInput>,
+    /// The new value of [`Snapshot::reported_children`], if it changed.
+    pub ignored_children: Option<Vec<Arc<str>>>,
 }
 
 /// Results of planning that the status depends on.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Basis {
+pub(super) struct StatusInput {
     /// Desired replicas of each role.
-    pub wanted: Vec<Wanted>,
+    pub desired: Vec<DesiredRole>,
     /// The scalers of externally scaled roles.
     pub scalers: Scalers,
     /// Index of the step that patches the DisaggregatedSet. The status patch needs the
     /// `resourceVersion` from its response.
-    pub set_step: Option<usize>,
+    pub ds_patch_step: Option<usize>,
     /// Scalers are being created. The status waits for them, unless that fails.
     pub awaits_scalers: bool,
     /// The recorded rejection of the target revision.
@@ -67,68 +67,71 @@ pub(super) struct Basis {
 }
 
 /// Plans one reconcile from a snapshot.
-pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
+pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
     // Recreating children would work against a foreground deletion.
-    if snapshot.set.meta.is_terminating() {
-        return SetPlan::default();
+    if snapshot.ds.meta.is_terminating() {
+        return DsPlan::default();
     }
-    let mut pass = Pass {
+    let mut builder = PlanBuilder {
         snapshot,
         plan: Plan::default(),
-        left_alone: None,
+        ignored_children: None,
         blocked: Vec::new(),
         invalid_children: None,
     };
     let is_decoded = !has_undecodable_spec(snapshot);
-    if is_decoded && pass.adopt_orphans() {
-        return pass.without_status();
+    if is_decoded && builder.adopt_orphans() {
+        return builder.without_status();
     }
-    pass.tell_of_children_without_slice();
-    pass.tell_of_groups_out_of_sight();
-    if is_decoded && snapshot.target.is_adopted {
-        pass.adopt();
-        return pass.without_status();
+    builder.report_ignored_children();
+    builder.report_observation_errors();
+    if is_decoded && snapshot.target.needs_adoption {
+        builder.adopt_revision();
+        return builder.without_status();
     }
-    pass.remove_slices();
-    pass.plan.steps.extend(snapshot.claims.plan(&snapshot.set));
-    let scalers = Scalers::of(&snapshot.set, &snapshot.scalers);
-    let awaits_scalers = !pass.reconcile_scalers(&scalers);
-    let wanted = targets::wanted(&snapshot.set.spec, |leaf| scalers.replicas(leaf));
-    let targets = targets::targets(&snapshot.set.spec, &wanted);
-    let set_step = pass.annotate(targets.as_deref());
+    builder.remove_slices();
+    builder
+        .plan
+        .steps
+        .extend(snapshot.claims.plan(&snapshot.ds));
+    let scalers = Scalers::new(&snapshot.ds, &snapshot.scalers);
+    let awaits_scalers = !builder.reconcile_scalers(&scalers);
+    let desired = targets::desired_roles(&snapshot.ds.spec, |leaf| scalers.replicas(leaf));
+    let targets = targets::targets(&snapshot.ds.spec, &desired);
+    let ds_patch_step = builder.annotate(targets.as_deref());
     match targets {
-        Some(targets) => pass.plan_slices(&targets, now),
+        Some(targets) => builder.plan_slices(&targets, now),
         None if awaits_scalers => {}
         // Roles roll out together, so one unknown replica count blocks all of them.
-        None => pass.plan.wake_after = Some(UNFINISHED_WAIT),
+        None => builder.plan.requeue_after = Some(IN_PROGRESS_REQUEUE),
     }
     if !is_decoded || is_paused(snapshot) {
-        pass.plan = Plan::default();
+        builder.plan = Plan::default();
     }
-    let rejection = pass.check_templates();
-    SetPlan {
-        plan: pass.plan,
-        blocked: pass.blocked,
-        basis: Some(Basis {
-            wanted,
+    let rejection = builder.check_templates();
+    DsPlan {
+        plan: builder.plan,
+        blocked: builder.blocked,
+        status_input: Some(StatusInput {
+            desired,
             scalers,
-            set_step,
+            ds_patch_step,
             awaits_scalers,
             rejection,
-            invalid_children: pass.invalid_children,
+            invalid_children: builder.invalid_children,
         }),
-        left_alone: pass.left_alone,
+        ignored_children: builder.ignored_children,
     }
 }
 
 /// Checks whether decoding dropped a spec field of the DisaggregatedSet, a child or a scaler.
 fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
-    let set = &snapshot.set;
+    let ds = &snapshot.ds;
     let mut scalers = snapshot
         .scalers
         .iter()
-        .filter(|scaler| scaler.meta.is_controlled_by(&set.meta.uid));
-    set.unsupported.is_undecodable()
+        .filter(|scaler| scaler.meta.is_controlled_by(&ds.meta.uid));
+    ds.unsupported.is_undecodable()
         || snapshot
             .children
             .list
@@ -140,38 +143,38 @@ fn has_undecodable_spec(snapshot: &Snapshot) -> bool {
 /// Returns whether only the status may be written, because an unknown value would otherwise be
 /// replaced by its default in a replica count or in a new child.
 fn is_paused(snapshot: &Snapshot) -> bool {
-    let set = &snapshot.set;
+    let ds = &snapshot.ds;
     let has_children = |slice| {
-        set.spec.roles.iter().all(|role| {
+        ds.spec.roles.iter().all(|role| {
             let mut children = snapshot.children.in_slice(slice);
             children.any(|child| {
                 child.role() == role.name && child.revision() == snapshot.target.revision
             })
         })
     };
-    set.unsupported.blocks_scaling()
-        || (set.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children))
+    ds.unsupported.blocks_scaling()
+        || (ds.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children))
 }
 
-struct Pass<'a> {
+struct PlanBuilder<'a> {
     snapshot: &'a Snapshot,
     plan: Plan,
-    left_alone: Option<Vec<Arc<str>>>,
+    ignored_children: Option<Vec<Arc<str>>>,
     blocked: Vec<u32>,
     invalid_children: Option<String>,
 }
 
-impl<'a> Pass<'a> {
-    fn set(&self) -> &'a Ds {
-        &self.snapshot.set
+impl<'a> PlanBuilder<'a> {
+    fn ds(&self) -> &'a Ds {
+        &self.snapshot.ds
     }
 
-    fn without_status(self) -> SetPlan {
-        SetPlan {
+    fn without_status(self) -> DsPlan {
+        DsPlan {
             plan: self.plan,
             blocked: self.blocked,
-            basis: None,
-            left_alone: self.left_alone,
+            status_input: None,
+            ignored_children: self.ignored_children,
         }
     }
 
@@ -180,25 +183,25 @@ impl<'a> Pass<'a> {
     }
 
     /// Emits a warning whenever the list of ignored children changes.
-    fn tell_of_children_without_slice(&mut self) {
+    fn report_ignored_children(&mut self) {
         let names = &self.snapshot.children.without_slice;
-        if *names == self.snapshot.told_of {
+        if *names == self.snapshot.reported_children {
             return;
         }
-        self.left_alone = Some(names.clone());
+        self.ignored_children = Some(names.clone());
         if !names.is_empty() {
             self.plan
-                .notices
-                .push(events::children_ignored(self.set(), names));
+                .events
+                .push(events::children_ignored(self.ds(), names));
         }
     }
 
-    fn tell_of_groups_out_of_sight(&mut self) {
+    fn report_observation_errors(&mut self) {
         let failed = self
             .snapshot
             .observations
             .values()
-            .filter_map(|seen| seen.as_ref().err());
+            .filter_map(|observation| observation.as_ref().err());
         self.plan.errors.extend(failed.map(|message| PlanError {
             message: message.clone(),
             retry_after: None,
@@ -207,7 +210,7 @@ impl<'a> Pass<'a> {
 
     /// Records the spec's hash on the children of an adopted revision. This precedes other writes,
     /// because the revision would no longer match the spec once one of its children is deleted.
-    fn adopt(&mut self) {
+    fn adopt_revision(&mut self) {
         let target = &self.snapshot.target;
         let mut patches = Patches::default();
         for child in self.snapshot.children.list.iter().filter(|child| {
@@ -217,7 +220,7 @@ impl<'a> Pass<'a> {
                 child,
                 ds_annotation::CONTENT_HASH,
                 &target.hash,
-                Why::ChildAdopted,
+                Reason::ChildAdopted,
             );
         }
         self.plan.steps.extend(patches.into_steps());
@@ -237,8 +240,8 @@ impl<'a> Pass<'a> {
             .map(|child| {
                 delete(
                     child,
-                    Why::SliceRemoved,
-                    events::deleted_with_slice(self.set(), child),
+                    Reason::SliceRemoved,
+                    events::deleted_with_slice(self.ds(), child),
                 )
             })
             .collect();
@@ -248,13 +251,13 @@ impl<'a> Pass<'a> {
     /// Updates the DisaggregatedSet's annotations in one patch, and returns that step's index.
     fn annotate(&mut self, roles: Option<&[RoleTarget]>) -> Option<usize> {
         let snapshot = self.snapshot;
-        let set = self.set();
+        let ds = self.ds();
         let mut annotations = serde_json::Map::new();
-        if revision::is_to_be_marked(set, &snapshot.children, &snapshot.target) {
+        if revision::needs_hash_version(ds, &snapshot.children, &snapshot.target) {
             annotations.insert(ds_annotation::REVISION_HASH_VERSION.into(), "v2".into());
         }
         if let Some(value) =
-            roles.and_then(|roles| MaxUnavailable::update(set, roles, &snapshot.children))
+            roles.and_then(|roles| MaxUnavailable::update(ds, roles, &snapshot.children))
         {
             annotations.insert(ds_annotation::MAX_UNAVAILABLE.into(), value.into());
         }
@@ -262,8 +265,8 @@ impl<'a> Pass<'a> {
             return None;
         }
         let body = json!({"metadata": {"annotations": annotations}});
-        let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &set.meta, body);
-        self.push(Step::new(Why::SetUnmarked, intent));
+        let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &ds.meta, body);
+        self.push(Step::new(Reason::HashVersionMissing, intent));
         Some(self.plan.steps.len() - 1)
     }
 
@@ -277,8 +280,8 @@ impl<'a> Pass<'a> {
             self.push(step);
         }
         let mut is_settled = true;
-        for (leaf, name) in scalers.missing(self.set()) {
-            match self.snapshot.named_scalers.get(name.as_str()) {
+        for (leaf, name) in scalers.missing(self.ds()) {
+            match self.snapshot.scalers_by_name.get(name.as_str()) {
                 None => {
                     let step = self.create_scaler(&leaf, &name);
                     self.push(step);
@@ -287,8 +290,8 @@ impl<'a> Pass<'a> {
                 Some(found) if scalers.obsolete().contains(found) => is_settled = false,
                 Some(_) => self
                     .plan
-                    .notices
-                    .push(events::scaler_conflict(self.set(), &name)),
+                    .events
+                    .push(events::scaler_conflict(self.ds(), &name)),
             }
         }
         is_settled
@@ -305,62 +308,63 @@ impl<'a> Pass<'a> {
             resource_version: None,
             propagation: Propagation::Background,
         };
-        let notice = events::scaler_deleted(self.set(), &scaler.key().name, &leaf);
-        Step::new(Why::ScalerObsolete, intent).then(notice)
+        let event = events::scaler_deleted(self.ds(), &scaler.key().name, &leaf);
+        Step::new(Reason::ScalerObsolete, intent).event_on_success(event)
     }
 
     fn create_scaler(&self, leaf: &LeafKey, name: &str) -> Step {
-        let (set, snapshot) = (self.set(), self.snapshot);
-        let seed = scalers::seed(set, &snapshot.children, &snapshot.target.revision, leaf);
+        let (ds, snapshot) = (self.ds(), self.snapshot);
+        let replicas =
+            scalers::initial_replicas(ds, &snapshot.children, &snapshot.target.revision, leaf);
         let body =
-            resources::role_scaler::role_scaler(set, &leaf.role, leaf.sub_role.as_deref(), seed);
+            resources::role_scaler::role_scaler(ds, &leaf.role, leaf.sub_role.as_deref(), replicas);
         let intent = Intent::Create {
             target: Target {
                 kind: Kind::RoleScaler,
-                key: set.key().sibling(name),
+                key: ds.key().sibling(name),
             },
             body: Arc::new(body),
-            accept: Accept::Controlled {
-                by: controller(set),
-                foreign: events::foreign_scaler(set, name),
+            on_already_exists: OnAlreadyExists::AcceptIfControlled {
+                controller: controller(ds),
+                foreign: events::foreign_scaler(ds, name),
             },
-            claim: false,
+            upgrade_managed_fields: false,
         };
-        Step::new(Why::ScalerMissing, intent)
-            .then(events::scaler_created(set, name, leaf))
-            .or_else(events::scaler_not_created(set, name))
-            .if_failed(IfFailed::Report)
+        Step::new(Reason::ScalerMissing, intent)
+            .event_on_success(events::scaler_created(ds, name, leaf))
+            .event_on_failure(events::scaler_not_created(ds, name))
+            .on_error(OnError::SkipToStatus)
     }
 
     /// Reports that `other` has the name of a child that must be created.
-    fn is_blocked_by(&mut self, other: &Lws) {
-        let set = self.set();
-        let message = if other.meta.is_controlled_by(&set.meta.uid) {
-            events::unlabelled_child(&other.key().name)
+    fn report_name_conflict(&mut self, other: &Lws) {
+        let ds = self.ds();
+        let message = if other.meta.is_controlled_by(&ds.meta.uid) {
+            events::mislabeled_child(&other.key().name)
         } else {
-            events::foreign_child(set, &other.key().name)
+            events::foreign_child(ds, &other.key().name)
         };
-        let notice = events::child_conflict(set, message.clone());
-        self.plan.notices.push(notice);
+        let event = events::child_conflict(ds, message.clone());
+        self.plan.events.push(event);
         self.plan.errors.push(PlanError {
             message,
-            retry_after: Some(FOREIGN_WAIT),
+            retry_after: Some(CONFLICT_RETRY),
         });
     }
 }
 
-fn controller(set: &Ds) -> Expected {
-    Expected {
+fn controller(ds: &Ds) -> ExpectedController {
+    ExpectedController {
         kind: Kind::DisaggregatedSet.name(),
-        name: set.key().name.to_string(),
-        uid: set.meta.uid.clone(),
+        name: ds.key().name.to_string(),
+        uid: ds.meta.uid.clone(),
     }
 }
 
 /// Builds the deletion of a child. A drained child must be unchanged, because a stale cache may
 /// show 0 replicas although a rollback has scaled it up again.
-fn delete(child: &Child, why: Why, notice: Notice) -> Step {
-    let is_drained = why == Why::RevisionDrained;
+fn delete(child: &Child, reason: Reason, event: Event) -> Step {
+    let is_drained = reason == Reason::RevisionDrained;
     let intent = Intent::Delete {
         target: Target {
             kind: Kind::LeaderWorkerSet,
@@ -376,5 +380,5 @@ fn delete(child: &Child, why: Why, notice: Notice) -> Step {
             Propagation::Background
         },
     };
-    Step::new(why, intent).then(notice)
+    Step::new(reason, intent).event_on_success(event)
 }

@@ -36,9 +36,9 @@ pub struct Role {
     /// Desired replicas; 0 for a role that was removed from the spec.
     pub desired: u64,
     /// `maxSurge`, in groups.
-    pub surge: u64,
+    pub max_surge: u64,
     /// `maxUnavailable`, in groups.
-    pub unavailable: u64,
+    pub max_unavailable: u64,
     /// A pod of the target has been unschedulable or over quota for at least 60 seconds.
     pub is_unschedulable: bool,
     /// Every pod of the target exists and none is bound, so removing groups discards no work.
@@ -50,7 +50,7 @@ pub struct Role {
 impl Role {
     /// Checks whether `maxUnavailable` covers every group of the role.
     pub(crate) fn allows_outage(self) -> bool {
-        (1..=self.unavailable).contains(&self.desired)
+        (1..=self.max_unavailable).contains(&self.desired)
     }
 }
 
@@ -58,9 +58,9 @@ impl Role {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Groups {
     /// The child's `spec.replicas`.
-    pub spec: u64,
+    pub replicas: u64,
     /// Ready groups, including those that are about to be removed.
-    pub raw: u64,
+    pub ready: u64,
     /// Ready groups that no scale-down or deletion in flight can remove.
     pub committed: u64,
     /// Replicas that are missing, unready or terminating.
@@ -72,28 +72,28 @@ pub struct Groups {
 impl Groups {
     /// Returns how many ready groups a scale-down to `replicas` removes at most.
     fn lost_at(self, replicas: u64) -> u64 {
-        self.spec.saturating_sub(replicas + self.unready_tail)
+        self.replicas.saturating_sub(replicas + self.unready_tail)
     }
 
     /// Checks whether ready groups are uncommitted only because a write is still propagating.
     fn is_settling(self) -> bool {
-        self.committed + self.unready < self.spec
+        self.committed + self.unready < self.replicas
     }
 }
 
 /// One role of an old revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Share {
+pub struct OldRole {
     /// The `initial-replicas` annotation: the desired size when the revision was last the target.
     pub initial: u64,
     /// Current groups.
     pub groups: Groups,
 }
 
-impl Share {
+impl OldRole {
     /// Returns the full size of the role, against which the progress of the drain is measured.
     pub fn baseline(self) -> u64 {
-        self.initial.max(self.groups.spec)
+        self.initial.max(self.groups.replicas)
     }
 }
 
@@ -105,16 +105,16 @@ pub struct Rollout {
     /// The roles of the spec and the removed roles that old revisions still have.
     pub roles: Vec<Role>,
     /// Old revisions, newest first, each indexed like `roles`.
-    pub old: Vec<Vec<Share>>,
+    pub old: Vec<Vec<OldRole>>,
 }
 
 /// Returns the desired replicas of an externally scaled role under the `Deferred` policy.
 ///
 /// The autoscaler counts old and new groups together, so its scale-down does not apply to the
 /// target until the role has no old replicas.
-pub fn wanted_beside_old(desired: u64, target_spec: u64, old_spec: u64) -> u64 {
-    if old_spec > 0 {
-        desired.max(target_spec)
+pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) -> u64 {
+    if old_replicas > 0 {
+        desired.max(target_replicas)
     } else {
         desired
     }
@@ -123,7 +123,7 @@ pub fn wanted_beside_old(desired: u64, target_spec: u64, old_spec: u64) -> u64 {
 /// The kind of a step, which determines the limits that it may exceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "camelCase")]
-pub enum Kind {
+pub enum StepKind {
     /// Stays within `maxSurge`, `maxUnavailable` and the window.
     Ordinary,
     /// Drains one group beyond the window, which avoids a bootstrap.
@@ -140,7 +140,7 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     /// The kind of step.
-    pub kind: Kind,
+    pub kind: StepKind,
     /// Position in [`Rollout::old`] of the one old revision that may change.
     pub active: Option<usize>,
     /// Replicas of the active revision per role. Not meaningful if `active` is `None`.

@@ -30,7 +30,7 @@ pub struct Group {
     pub is_ready: bool,
     /// The group is not terminating, being scaled away or out of restarts, and the status of its
     /// worker StatefulSet is current.
-    pub is_staying: bool,
+    pub is_retained: bool,
 }
 
 impl Group {
@@ -41,11 +41,11 @@ impl Group {
 
     /// Returns whether the leader is neither terminating nor finished.
     pub fn is_active(&self) -> bool {
-        !self.leader.meta.is_terminating() && !self.leader.is_over()
+        !self.leader.meta.is_terminating() && !self.leader.is_terminal()
     }
 
     /// Checks whether all pods have the same sub-role label, or all have none.
-    pub fn is_coherent(&self) -> bool {
+    pub fn has_consistent_labels(&self) -> bool {
         let label = self.leader.meta.label(ds_label::SUBROLE);
         self.pods()
             .all(|pod| pod.meta.label(ds_label::SUBROLE) == label)
@@ -54,7 +54,7 @@ impl Group {
     /// Returns the sub-role label if all pods agree on it.
     pub fn sub_role(&self) -> Option<&str> {
         let label = self.leader.meta.label(ds_label::SUBROLE);
-        (!label.is_empty() && self.is_coherent()).then_some(label)
+        (!label.is_empty() && self.has_consistent_labels()).then_some(label)
     }
 }
 
@@ -68,14 +68,14 @@ pub struct Observation {
     /// The child's `spec.replicas`.
     pub replicas: u32,
     /// The cache shows fewer ready groups than the child's status guarantees.
-    pub is_behind: bool,
+    pub is_stale: bool,
     /// The earliest time at which a pod became unschedulable or was rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
 }
 
 impl Observation {
     /// Counts the ready groups, including terminating ones.
-    pub fn raw(&self) -> u32 {
+    pub fn ready(&self) -> u32 {
         count(self.groups.iter().filter(|group| group.is_ready))
     }
 
@@ -85,16 +85,17 @@ impl Observation {
         if !self.is_acknowledged {
             return 0;
         }
-        let stays = |group: &&Group| group.is_ready && group.is_staying;
+        let stays = |group: &&Group| group.is_ready && group.is_retained;
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
     /// Counts the replicas that do not serve. The child's own surge groups do not compensate.
     pub fn unready(&self) -> u32 {
-        let is_wanted = |group: &Group| group.ordinal.is_none_or(|at| at < self.replicas);
-        let is_ending = |pod: &Arc<Pod>| pod.meta.is_terminating() || pod.is_exhausted();
-        let serves =
-            |group: &&Group| group.is_ready && is_wanted(group) && !group.pods().any(is_ending);
+        let is_desired = |group: &Group| group.ordinal.is_none_or(|at| at < self.replicas);
+        let is_terminating = |pod: &Arc<Pod>| pod.meta.is_terminating() || pod.is_exhausted();
+        let serves = |group: &&Group| {
+            group.is_ready && is_desired(group) && !group.pods().any(is_terminating)
+        };
         let serving = count(self.groups.iter().filter(serves));
         self.replicas.saturating_sub(serving)
     }
@@ -124,8 +125,9 @@ impl Observation {
 
     /// Checks that every pod exists and waits for a node. A missing pod may be bound already.
     pub fn is_unscheduled(&self) -> bool {
-        let waits =
-            |pod: &Arc<Pod>| pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_over();
+        let waits = |pod: &Arc<Pod>| {
+            pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_terminal()
+        };
         count(self.groups.iter()) == self.replicas
             && self.groups.iter().all(|group| {
                 group.leader.group_size() == Some(count(group.pods())) && group.pods().all(waits)
@@ -143,10 +145,10 @@ fn count<T>(items: impl Iterator<Item = T>) -> u32 {
 /// Fails if a leader pod has no valid size annotation.
 pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let replicas = u32::try_from(child.spec.replicas()).unwrap_or_default();
-    let Some(workload) = Workload::of(child, cache) else {
+    let Some(workload) = Workload::find(child, cache) else {
         return Ok(Observation {
             replicas,
-            is_behind: surely_ready(child) > 0,
+            is_stale: min_ready_from_status(child) > 0,
             ..Observation::default()
         });
     };
@@ -159,35 +161,35 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let waiting = groups
         .iter()
         .flat_map(Group::pods)
-        .filter_map(|pod| waits_since(pod));
+        .filter_map(|pod| unschedulable_since(pod));
     let is_acknowledged = !child.meta.is_terminating()
         && child.status.observed_generation >= child.meta.generation
-        && workload.has_taken_up(replicas);
-    let mut seen = Observation {
+        && workload.has_observed_replicas(replicas);
+    let mut observation = Observation {
         is_acknowledged,
         unschedulable_since: waiting.chain(exceeds_quota_since(child)).min(),
         groups,
         replicas,
-        is_behind: false,
+        is_stale: false,
     };
-    seen.is_behind = seen.raw() < surely_ready(child);
-    Ok(seen)
+    observation.is_stale = observation.ready() < min_ready_from_status(child);
+    Ok(observation)
 }
 
 /// Returns the ready groups that the child's status guarantees after any pending scale-down.
 ///
 /// This detects a stalled pod or StatefulSet watch. It would make a healthy revision look unready,
 /// and an unready revision is drained immediately.
-fn surely_ready(child: &Lws) -> u32 {
+fn min_ready_from_status(child: &Lws) -> u32 {
     let status = &child.status;
-    let wanted = child.spec.replicas();
-    let leaving = status.replicas.saturating_sub(wanted).max(0);
-    let ready = status.ready_replicas.saturating_sub(leaving).min(wanted);
+    let desired = child.spec.replicas();
+    let leaving = status.replicas.saturating_sub(desired).max(0);
+    let ready = status.ready_replicas.saturating_sub(leaving).min(desired);
     u32::try_from(ready).unwrap_or_default()
 }
 
-fn has_observed(set: &StatefulSet) -> bool {
-    set.status.observed_generation >= set.meta.generation
+fn has_observed(sts: &StatefulSet) -> bool {
+    sts.status.observed_generation >= sts.meta.generation
 }
 
 fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String> {
@@ -204,39 +206,43 @@ fn group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<Group, String>
     } else {
         leader.hostname.as_ref()
     };
-    let worker_set = cache
+    let worker_sts = cache
         .stateful_set(&key.sibling(name))
-        .filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
+        .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid));
     let workers: Vec<Arc<Pod>> = cache
-        .pods_below(&key.sibling(name))
+        .pods_named_after(&key.sibling(name))
         .filter_map(|(ordinal, pod)| (1..size).contains(&ordinal).then_some(pod))
-        .filter(|pod| worker_set.is_some_and(|set| pod.meta.is_controlled_by(&set.meta.uid)))
+        .filter(|pod| worker_sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid)))
         .cloned()
         .collect();
     let has_workers = size > 1;
-    let set_holds = |holds: &dyn Fn(&StatefulSet) -> bool| {
-        !has_workers || worker_set.is_some_and(|set| holds(set))
+    let sts_satisfies = |predicate: &dyn Fn(&StatefulSet) -> bool| {
+        !has_workers || worker_sts.is_some_and(|sts| predicate(sts))
     };
-    let is_whole = 1 + count(workers.iter()) == size;
-    let all = |holds: &dyn Fn(&Pod) -> bool| holds(leader) && workers.iter().all(|pod| holds(pod));
-    let is_ready = is_whole
-        && set_holds(&|set| u32::try_from(set.replicas) == Ok(size - 1) && set.has_one_revision())
+    let is_complete = 1 + count(workers.iter()) == size;
+    let all = |predicate: &dyn Fn(&Pod) -> bool| {
+        predicate(leader) && workers.iter().all(|pod| predicate(pod))
+    };
+    let is_ready = is_complete
+        && sts_satisfies(&|sts| {
+            u32::try_from(sts.replicas) == Ok(size - 1) && sts.has_one_revision()
+        })
         && all(&Pod::is_running_and_ready);
-    let is_staying = all(&|pod| !pod.meta.is_terminating())
-        && set_holds(&|set| !set.meta.is_terminating() && has_observed(set))
+    let is_retained = all(&|pod| !pod.meta.is_terminating())
+        && sts_satisfies(&|sts| !sts.meta.is_terminating() && has_observed(sts))
         && leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) != "true";
     Ok(Group {
         leader: leader.clone(),
         workers,
         ordinal: ordinal(&key.name, &child.key().name),
         is_ready,
-        is_staying,
+        is_retained,
     })
 }
 
 /// Parses the ordinal from `<lws>-<ordinal>`.
-fn ordinal(pod: &str, set: &str) -> Option<u32> {
-    pod.strip_prefix(set)?.strip_prefix('-')?.parse().ok()
+fn ordinal(pod: &str, lws: &str) -> Option<u32> {
+    pod.strip_prefix(lws)?.strip_prefix('-')?.parse().ok()
 }
 
 /// Returns since when a quota has rejected pods of `child`. Those never become unschedulable.
@@ -246,7 +252,7 @@ fn exceeds_quota_since(child: &Lws) -> Option<Timestamp> {
         .map(|failure| failure.last_transition_time.0)
 }
 
-fn waits_since(pod: &Pod) -> Option<Timestamp> {
+fn unschedulable_since(pod: &Pod) -> Option<Timestamp> {
     pod.unschedulable_since
         .filter(|_| pod.phase == Phase::Pending && !pod.meta.is_terminating())
 }

@@ -22,30 +22,30 @@ pub struct Target {
     /// The hash of the current roles. It differs from `revision` after an adoption.
     pub hash: String,
     /// The revision matches the roles, but some of its children do not record `hash` yet.
-    pub is_adopted: bool,
+    pub needs_adoption: bool,
 }
 
 impl Target {
     /// Picks the revision that records the current hash, else an equivalent one, else a new one.
-    pub fn of(set: &Ds, children: &Children) -> Self {
-        let hash = ds_hash::hash(&set.spec.roles);
-        if let Some(child) = standing_for(&hash, children) {
+    pub fn resolve(ds: &Ds, children: &Children) -> Self {
+        let hash = ds_hash::hash(&ds.spec.roles);
+        if let Some(child) = child_with_hash(&hash, children) {
             return Self {
                 revision: child.revision().to_owned(),
-                is_adopted: is_half_adopted(child, children),
+                needs_adoption: is_partially_adopted(child, children),
                 hash,
             };
         }
-        match adoptable(set, children) {
+        match adoptable(ds, children) {
             Some(revision) => Self {
                 revision: revision.to_owned(),
                 hash,
-                is_adopted: true,
+                needs_adoption: true,
             },
             None => Self {
                 revision: hash.clone(),
                 hash,
-                is_adopted: false,
+                needs_adoption: false,
             },
         }
     }
@@ -53,8 +53,8 @@ impl Target {
 
 /// Checks for a DisaggregatedSet from upstream 0.10 or earlier, whose revisions covered only role
 /// names and `leaderWorkerTemplate`.
-fn is_legacy(set: &Ds) -> bool {
-    set.meta
+fn is_legacy(ds: &Ds) -> bool {
+    ds.meta
         .annotations
         .get(ds_annotation::REVISION_HASH_VERSION)
         .is_none()
@@ -62,22 +62,24 @@ fn is_legacy(set: &Ds) -> bool {
 
 /// Checks whether to add the `revision-hash-version` annotation. A legacy DisaggregatedSet gets it
 /// only once it no longer targets an adopted revision.
-pub(super) fn is_to_be_marked(set: &Ds, children: &Children, target: &Target) -> bool {
-    is_legacy(set) && !target.is_adopted && (children.is_empty() || target.revision == target.hash)
+pub(super) fn needs_hash_version(ds: &Ds, children: &Children, target: &Target) -> bool {
+    is_legacy(ds)
+        && !target.needs_adoption
+        && (children.is_empty() || target.revision == target.hash)
 }
 
 /// Finds the newest child that was created or adopted for `hash`.
-fn standing_for<'a>(hash: &str, children: &'a Children) -> Option<&'a Child> {
-    let stands = |child: &&Child| child.content_hash().unwrap_or(child.revision()) == hash;
+fn child_with_hash<'a>(hash: &str, children: &'a Children) -> Option<&'a Child> {
+    let has_hash = |child: &&Child| child.content_hash().unwrap_or(child.revision()) == hash;
     children
         .list
         .iter()
-        .filter(stands)
-        .max_by_key(|child| (child.lws.meta.created, child.revision()))
+        .filter(has_hash)
+        .max_by_key(|child| (child.lws.meta.creation_timestamp, child.revision()))
 }
 
 /// Checks whether an adoption was interrupted before it annotated the siblings of `child`.
-fn is_half_adopted(child: &Child, children: &Children) -> bool {
+fn is_partially_adopted(child: &Child, children: &Children) -> bool {
     let mut others = children.list.iter();
     child.content_hash().is_some()
         && others.any(|other| {
@@ -86,41 +88,41 @@ fn is_half_adopted(child: &Child, children: &Children) -> bool {
 }
 
 /// Finds the existing revision that matches the roles most closely; of equal ones, the newest.
-fn adoptable<'a>(set: &Ds, children: &'a Children) -> Option<&'a str> {
-    let is_edited = is_edited(set, children);
+fn adoptable<'a>(ds: &Ds, children: &'a Children) -> Option<&'a str> {
+    let is_edited = is_edited(ds, children);
     newest_first(&children.list)
         .into_iter()
-        .filter_map(|(revision, children)| Some((revision, distance(set, &children, is_edited)?)))
+        .filter_map(|(revision, children)| Some((revision, distance(ds, &children, is_edited)?)))
         .min_by_key(|(_, distance)| *distance)
         .map(|(revision, _)| revision)
 }
 
 /// Returns whether the spec may be newer than the last one that upstream created children for.
-fn is_edited(set: &Ds, children: &Children) -> bool {
-    let status = &set.status;
+fn is_edited(ds: &Ds, children: &Children) -> bool {
+    let status = &ds.status;
     let is_taken_over = children
         .list
         .iter()
         .any(|child| child.content_hash().is_some())
         || find_true(&status.conditions, RECONCILING).is_some()
         || find_true(&status.conditions, STALLED).is_some();
-    is_taken_over || (1..set.meta.generation).contains(&status.observed_generation)
+    is_taken_over || (1..ds.meta.generation).contains(&status.observed_generation)
 }
 
 /// Returns the distance of a revision from the roles in its worst slice, or `None` unless each of
 /// its slices has exactly one matching child per role.
-fn distance(set: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
+fn distance(ds: &Ds, children: &[&Child], is_edited: bool) -> Option<usize> {
     let mut slices: BTreeMap<u32, Vec<&Child>> = BTreeMap::new();
     for child in children {
         slices.entry(child.slice).or_default().push(child);
     }
     slices.values().try_fold(0, |worst, children| {
-        if children.len() != set.spec.roles.len() {
+        if children.len() != ds.spec.roles.len() {
             return None;
         }
-        let distances = set.spec.roles.iter().map(|role| {
+        let distances = ds.spec.roles.iter().map(|role| {
             let child = children.iter().find(|child| child.role() == role.name)?;
-            adoption::distance(set, role, child, is_edited)
+            adoption::distance(ds, role, child, is_edited)
         });
         Some(distances.sum::<Option<usize>>()?.max(worst))
     })
@@ -135,7 +137,7 @@ mod tests {
         built_child, ds, nginx, patched, upstream_child,
     };
 
-    const OURS: &str = "907fa611";
+    const HASH: &str = "907fa611";
 
     fn owned(children: Vec<Child>) -> Children {
         Children {
@@ -144,37 +146,37 @@ mod tests {
         }
     }
 
-    fn target(set: &Ds, children: Vec<Child>) -> (String, bool) {
-        let target = Target::of(set, &owned(children));
-        (target.revision, target.is_adopted)
+    fn target(ds: &Ds, children: Vec<Child>) -> (String, bool) {
+        let target = Target::resolve(ds, &owned(children));
+        (target.revision, target.needs_adoption)
     }
 
-    fn set() -> Ds {
+    fn default_ds() -> Ds {
         nginx(json!({}), json!({}))
     }
 
-    fn both(set: &Ds, revision: &str) -> Vec<Child> {
+    fn upstream_children(ds: &Ds, revision: &str) -> Vec<Child> {
         ["prefill", "decode"]
-            .map(|role| upstream_child(set, 0, revision, role))
+            .map(|role| upstream_child(ds, 0, revision, role))
             .to_vec()
     }
 
     #[test]
     fn changed_role_prevents_adoption() {
-        let set = set();
+        let ds = default_ds();
         let changed = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
-        let (revision, is_adopted) = target(&changed, both(&set, "69150551"));
-        assert!(!is_adopted && revision != "69150551" && revision != OURS);
+        let (revision, needs_adoption) = target(&changed, upstream_children(&ds, "69150551"));
+        assert!(!needs_adoption && revision != "69150551" && revision != HASH);
     }
 
     #[test]
     fn upstream_rollout_continues_if_its_target_has_all_roles() {
         let (new, old) = (
-            set(),
+            default_ds(),
             nginx(json!({"startupPolicy": "LeaderReady"}), json!({})),
         );
-        let mut children = both(&old, "aaaaaaaa");
-        children.extend(both(&new, "bbbbbbbb"));
+        let mut children = upstream_children(&old, "aaaaaaaa");
+        children.extend(upstream_children(&new, "bbbbbbbb"));
         assert_eq!(
             target(&new, children.clone()),
             ("bbbbbbbb".to_owned(), true)
@@ -182,27 +184,27 @@ mod tests {
         children.pop();
         assert_eq!(
             target(&new, children),
-            (OURS.to_owned(), false),
+            (HASH.to_owned(), false),
             "the target lacks a role"
         );
     }
 
     #[test]
     fn adoption_requires_all_roles_in_each_populated_slice() {
-        let set = set();
-        let mut children = both(&set, "69150551");
-        children.push(upstream_child(&set, 1, "69150551", "prefill"));
-        assert_eq!(target(&set, children.clone()), (OURS.to_owned(), false));
-        children.push(upstream_child(&set, 1, "69150551", "decode"));
-        assert_eq!(target(&set, children), ("69150551".to_owned(), true));
+        let ds = default_ds();
+        let mut children = upstream_children(&ds, "69150551");
+        children.push(upstream_child(&ds, 1, "69150551", "prefill"));
+        assert_eq!(target(&ds, children.clone()), (HASH.to_owned(), false));
+        children.push(upstream_child(&ds, 1, "69150551", "decode"));
+        assert_eq!(target(&ds, children), ("69150551".to_owned(), true));
     }
 
     #[test]
     fn one_annotated_child_preserves_the_adopted_revision() {
-        let set = set();
-        let mut child = upstream_child(&set, 0, "69150551", "prefill");
-        mark(&mut child, OURS);
-        assert_eq!(target(&set, vec![child]), ("69150551".to_owned(), false));
+        let ds = default_ds();
+        let mut child = upstream_child(&ds, 0, "69150551", "prefill");
+        mark(&mut child, HASH);
+        assert_eq!(target(&ds, vec![child]), ("69150551".to_owned(), false));
     }
 
     fn mark(child: &mut Child, hash: &str) {
@@ -212,24 +214,21 @@ mod tests {
 
     #[test]
     fn children_with_a_content_hash_are_compared_exactly() {
-        let set = set();
-        let ours = ["prefill", "decode"].map(|role| built_child(&set, 0, "cccccccc", role));
-        let mut other = ours.clone();
+        let ds = default_ds();
+        let owned = ["prefill", "decode"].map(|role| built_child(&ds, 0, "cccccccc", role));
+        let mut other = owned.clone();
         for child in &mut other {
             mark(child, "dddddddd");
         }
-        assert_eq!(target(&set, other.to_vec()), ("cccccccc".to_owned(), true));
-        let mut labelled = other.clone();
-        labelled[0] = patched(
-            &labelled[0],
-            json!({"metadata": {"labels": {"queue": "q"}}}),
-        );
-        assert_eq!(target(&set, labelled.to_vec()), (OURS.to_owned(), false));
+        assert_eq!(target(&ds, other.to_vec()), ("cccccccc".to_owned(), true));
+        let mut labeled = other.clone();
+        labeled[0] = patched(&labeled[0], json!({"metadata": {"labels": {"queue": "q"}}}));
+        assert_eq!(target(&ds, labeled.to_vec()), (HASH.to_owned(), false));
     }
 
     #[test]
     fn adoption_ignores_empty_fields_and_added_labels() {
-        let set = set();
+        let set = default_ds();
         let added = json!({
             "metadata": {"labels": {"kueue.x-k8s.io/x": "1"}, "annotations": {"a": "b"}},
             "spec": {"leaderWorkerTemplate": {"workerTemplate": {
@@ -237,14 +236,14 @@ mod tests {
                 "spec": {"hostNetwork": false, "volumes": [], "securityContext": {}},
             }}},
         });
-        let children: Vec<Child> = both(&set, "69150551")
+        let children: Vec<Child> = upstream_children(&set, "69150551")
             .iter()
             .map(|child| patched(child, added.clone()))
             .collect();
         assert_eq!(target(&set, children), ("69150551".to_owned(), true));
-        let labelled = ds("nginx-disagg", json!({"roles": labelled_roles(&set)}));
+        let labeled = ds("nginx-disagg", json!({"roles": labeled_roles(&set)}));
         assert!(
-            !Target::of(&labelled, &owned(both(&set, "69150551"))).is_adopted,
+            !Target::resolve(&labeled, &owned(upstream_children(&set, "69150551"))).needs_adoption,
             "a label that the child lacks"
         );
     }
@@ -257,10 +256,10 @@ mod tests {
             let template = json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": spec}}});
             nginx(template, json!({}))
         };
-        let set = reference(json!({"resource": "limits.memory"}));
+        let ds = reference(json!({"resource": "limits.memory"}));
         let taken_over = |divisor: &str| {
             let stored = reference(json!({"resource": "limits.memory", "divisor": divisor}));
-            Target::of(&set, &owned(both(&stored, "69150551"))).is_adopted
+            Target::resolve(&ds, &owned(upstream_children(&stored, "69150551"))).needs_adoption
         };
         assert!(taken_over("0"));
         assert!(!taken_over("1Mi"));
@@ -287,29 +286,37 @@ mod tests {
                 true,
             ),
         ] {
-            let (plain, explicit) = (set(), with_pods(&json!({"spec": spec})));
-            assert_eq!(target(&explicit, both(&plain, "a")).1, is_same, "{spec}");
-            assert_eq!(target(&plain, both(&explicit, "a")).1, is_same, "{spec}");
+            let (plain, explicit) = (default_ds(), with_pods(&json!({"spec": spec})));
+            assert_eq!(
+                target(&explicit, upstream_children(&plain, "a")).1,
+                is_same,
+                "{spec}"
+            );
+            assert_eq!(
+                target(&plain, upstream_children(&explicit, "a")).1,
+                is_same,
+                "{spec}"
+            );
         }
     }
 
     #[test]
     fn takeover_during_a_rollback_prefers_the_exact_match() {
-        let set = set();
+        let set = default_ds();
         let receipt = json!({"metadata": {"annotations": {"disaggregatedset.x-k8s.io/observation-receipt": "unscaled:1"}}});
         for withdrawn in [
             with_pods(&json!({"metadata": {"annotations": {"note": "x"}}})),
             with_pods(&json!({"metadata": {"labels": {"flag": ""}}})),
-            ds("nginx-disagg", json!({"roles": labelled_roles(&set)})),
+            ds("nginx-disagg", json!({"roles": labeled_roles(&set)})),
             nginx(
                 json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}),
                 json!({}),
             ),
         ] {
             for (exact, other) in [("a", "b"), ("b", "a")] {
-                let mut children = both(&withdrawn, other);
+                let mut children = upstream_children(&withdrawn, other);
                 children.extend(
-                    both(&set, exact)
+                    upstream_children(&set, exact)
                         .iter()
                         .map(|child| patched(child, receipt.clone())),
                 );
@@ -320,16 +327,20 @@ mod tests {
 
     #[test]
     fn pod_annotation_removed_after_upstream_stopped_is_rolled_out() {
-        for (key, observed, is_adopted) in [
+        for (key, observed, needs_adoption) in [
             ("note", 1, false),
             ("note", 2, true),
             ("kueue.x-k8s.io/pod-suspending-parent", 1, true),
         ] {
-            let mut set = set();
-            set.meta.generation = 2;
-            set.status.observed_generation = observed;
+            let mut ds = default_ds();
+            ds.meta.generation = 2;
+            ds.status.observed_generation = observed;
             let running = with_pods(&json!({"metadata": {"annotations": {key: "x"}}}));
-            assert_eq!(target(&set, both(&running, "a")).1, is_adopted, "{key}");
+            assert_eq!(
+                target(&ds, upstream_children(&running, "a")).1,
+                needs_adoption,
+                "{key}"
+            );
         }
     }
 
@@ -349,17 +360,20 @@ mod tests {
 
     #[test]
     fn upstream_children_with_an_exclusive_topology_annotation_are_adopted() {
-        let mut roles = json!(set().spec.roles);
+        let mut roles = json!(default_ds().spec.roles);
         let key = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
         roles[0]["metadata"] = json!({"annotations": {key: "rack"}});
         let set = ds("nginx-disagg", json!({"roles": roles}));
-        assert_eq!(target(&set, both(&set, "69150551")).0, "69150551");
+        assert_eq!(
+            target(&set, upstream_children(&set, "69150551")).0,
+            "69150551"
+        );
     }
 
     #[test]
     fn only_a_change_of_the_effective_placement_starts_a_rollout() {
         let with = |patch: &Value| {
-            let mut roles = json!(set().spec.roles);
+            let mut roles = json!(default_ds().spec.roles);
             json_patch::merge(&mut roles[0], patch);
             ds("nginx-disagg", json!({"roles": roles}))
         };
@@ -387,52 +401,52 @@ mod tests {
         }
     }
 
-    fn labelled_roles(set: &Ds) -> Value {
-        let mut roles = json!(set.spec.roles);
+    fn labeled_roles(ds: &Ds) -> Value {
+        let mut roles = json!(ds.spec.roles);
         roles[0]["metadata"] = json!({"labels": {"queue": "q"}});
         roles
     }
 
     #[test]
     fn adoption_ignores_the_generated_app_label() {
-        let set = set();
+        let ds = default_ds();
         let app = |role: &str| {
             let label = json!({"app": format!("nginx-disagg-0-{role}")});
             let patch = json!({"metadata": {"labels": label},
                 "spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"labels": label}}}}});
-            patched(&upstream_child(&set, 0, "69150551", role), patch)
+            patched(&upstream_child(&ds, 0, "69150551", role), patch)
         };
-        assert!(Target::of(&set, &owned(vec![app("prefill"), app("decode")])).is_adopted);
+        assert!(Target::resolve(&ds, &owned(vec![app("prefill"), app("decode")])).needs_adoption);
     }
 
     #[test]
     fn legacy_adoption_compares_only_the_template() {
-        let mut set = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
-        let children = || both(&nginx(json!({}), json!({})), "69150551");
-        assert!(!Target::of(&set, &owned(children())).is_adopted);
-        set.meta.annotations = Default::default();
-        assert!(Target::of(&set, &owned(children())).is_adopted);
+        let mut ds = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
+        let children = || upstream_children(&nginx(json!({}), json!({})), "69150551");
+        assert!(!Target::resolve(&ds, &owned(children())).needs_adoption);
+        ds.meta.annotations = Default::default();
+        assert!(Target::resolve(&ds, &owned(children())).needs_adoption);
     }
 
     #[test]
     fn hash_version_is_added_unless_the_target_was_adopted() {
-        let mut set = set();
-        let marked = |set: &Ds, children: Vec<Child>| {
+        let mut ds = default_ds();
+        let marked = |ds: &Ds, children: Vec<Child>| {
             let children = owned(children);
-            is_to_be_marked(set, &children, &Target::of(set, &children))
+            needs_hash_version(ds, &children, &Target::resolve(ds, &children))
         };
-        assert!(!marked(&set, vec![]), "already annotated");
-        set.meta.annotations = Default::default();
-        assert!(marked(&set, vec![]));
-        assert!(!marked(&set, both(&set, "69150551")), "adopted");
-        let mut adopted = both(&set, "69150551");
+        assert!(!marked(&ds, vec![]), "already annotated");
+        ds.meta.annotations = Default::default();
+        assert!(marked(&ds, vec![]));
+        assert!(!marked(&ds, upstream_children(&ds, "69150551")), "adopted");
+        let mut adopted = upstream_children(&ds, "69150551");
         for child in &mut adopted {
-            mark(child, OURS);
+            mark(child, HASH);
         }
-        assert!(!marked(&set, adopted), "was adopted before");
+        assert!(!marked(&ds, adopted), "was adopted before");
         let other = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
         assert!(
-            marked(&set, both(&other, "69150551")),
+            marked(&ds, upstream_children(&other, "69150551")),
             "rollout to a new hash"
         );
     }

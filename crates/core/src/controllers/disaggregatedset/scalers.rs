@@ -9,7 +9,7 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::{Role, ScalingMode};
 
 use super::children::{Child, Children};
-use super::sub_roles::{Counts, fit};
+use super::sub_roles::{Counts, distribute};
 use super::targets::{LeafKey, external_leaves};
 use crate::model::{Ds, RoleScaler};
 use crate::resources::role_scaler::name;
@@ -23,13 +23,13 @@ pub struct Scalers {
 
 impl Scalers {
     /// Classifies the scalers in `found`.
-    pub fn of(set: &Ds, found: &[Arc<RoleScaler>]) -> Self {
+    pub fn new(ds: &Ds, found: &[Arc<RoleScaler>]) -> Self {
         let mut scalers = Self::default();
-        let ours = found.iter().filter(|scaler| {
-            scaler.meta.is_controlled_by(&set.meta.uid) && !scaler.meta.is_terminating()
+        let owned = found.iter().filter(|scaler| {
+            scaler.meta.is_controlled_by(&ds.meta.uid) && !scaler.meta.is_terminating()
         });
-        let leaves = external_leaves(&set.spec);
-        for scaler in ours {
+        let leaves = external_leaves(&ds.spec);
+        for scaler in owned {
             let key = leaf_key(scaler);
             if leaves.contains(&key) {
                 scalers.usable.entry(key).or_insert_with(|| scaler.clone());
@@ -56,12 +56,12 @@ impl Scalers {
     }
 
     /// Lists the scalers to create and their names, in spec order.
-    pub fn missing(&self, set: &Ds) -> Vec<(LeafKey, String)> {
-        external_leaves(&set.spec)
+    pub fn missing(&self, ds: &Ds) -> Vec<(LeafKey, String)> {
+        external_leaves(&ds.spec)
             .into_iter()
             .filter(|leaf| !self.usable.contains_key(leaf))
             .map(|leaf| {
-                let name = name(&set.key().name, &leaf.role, leaf.sub_role.as_deref());
+                let name = name(&ds.key().name, &leaf.role, leaf.sub_role.as_deref());
                 (leaf, name)
             })
             .collect()
@@ -72,16 +72,18 @@ impl Scalers {
 ///
 /// A running role keeps its size. A new role starts at 1, because a HorizontalPodAutoscaler does
 /// not scale up from 0.
-pub fn seed(set: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u32 {
-    let of_role: Vec<&Child> = children
+pub fn initial_replicas(ds: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u32 {
+    let role_children: Vec<&Child> = children
         .list
         .iter()
         .filter(|child| child.role() == &*leaf.role)
         .collect();
-    let role = set.spec.roles.iter().find(|role| role.name == *leaf.role);
+    let role = ds.spec.roles.iter().find(|role| role.name == *leaf.role);
     match (role, leaf.sub_role.as_deref()) {
-        (Some(role), Some(sub_role)) => seed_of_part(role, &of_role, revision, sub_role),
-        _ => current_size(&of_role, revision).unwrap_or(1),
+        (Some(role), Some(sub_role)) => {
+            initial_sub_role_replicas(role, &role_children, revision, sub_role)
+        }
+        _ => current_size(&role_children, revision).unwrap_or(1),
     }
 }
 
@@ -89,31 +91,47 @@ pub fn seed(set: &Ds, children: &Children, revision: &str, leaf: &LeafKey) -> u3
 ///
 /// Prefers `initial-replicas` of the target revision, then of the newest one. The sum of
 /// `spec.replicas` is the last resort, because a rollout surges above and drains below the size.
-fn current_size(of_role: &[&Child], revision: &str) -> Option<u32> {
-    let newest = of_role.iter().max_by_key(|child| child.lws.meta.created)?;
+fn current_size(role_children: &[&Child], revision: &str) -> Option<u32> {
+    let newest = role_children
+        .iter()
+        .max_by_key(|child| child.lws.meta.creation_timestamp)?;
     let intended = |revision| {
-        let of_revision = of_role.iter().filter(|child| child.revision() == revision);
+        let of_revision = role_children
+            .iter()
+            .filter(|child| child.revision() == revision);
         let intended: Vec<u32> = of_revision
             .filter_map(|child| child.initial_replicas())
             .collect();
         (!intended.is_empty()).then(|| sum(intended.into_iter()))
     };
-    let current = || sum(of_role.iter().map(|child| child.replicas()));
+    let current = || sum(role_children.iter().map(|child| child.replicas()));
     let intended = intended(revision).or_else(|| intended(newest.revision()));
     Some(intended.unwrap_or_else(current))
 }
 
 /// Returns at least 1, because a HorizontalPodAutoscaler does not scale up from 0.
-fn seed_of_part(role: &Role, of_role: &[&Child], revision: &str, sub_role: &str) -> u32 {
-    let current = of_role.iter().filter(|child| child.revision() == revision);
+fn initial_sub_role_replicas(
+    role: &Role,
+    role_children: &[&Child],
+    revision: &str,
+    sub_role: &str,
+) -> u32 {
+    let current = role_children
+        .iter()
+        .filter(|child| child.revision() == revision);
     let mut recorded: Vec<Counts> = current
         .filter_map(|child| child.sub_role_baseline())
         .collect();
     if recorded.is_empty() {
-        recorded.extend(of_role.iter().filter_map(|child| child.issued()));
+        recorded.extend(
+            role_children
+                .iter()
+                .filter_map(|child| child.sub_role_replicas()),
+        );
     }
     if recorded.is_empty() {
-        return current_size(of_role, revision).map_or(1, |size| first_share(role, size, sub_role));
+        return current_size(role_children, revision)
+            .map_or(1, |size| initial_split(role, size, sub_role));
     }
     let counts = recorded.iter().map(|counts| counts.get(sub_role));
     sum(counts.map(|count| u32::try_from(count).unwrap_or(u32::MAX))).max(1)
@@ -123,25 +141,25 @@ fn seed_of_part(role: &Role, of_role: &[&Child], revision: &str, sub_role: &str)
 ///
 /// Each gets one group. The first by name also gets the rest of the role's `size` groups, so that
 /// the role does not shrink.
-pub(crate) fn first_share(role: &Role, size: u32, sub_role: &str) -> u32 {
+pub(crate) fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
     let (external, fixed): (Vec<_>, Vec<_>) = role
         .sub_roles()
         .iter()
-        .partition(|part| part.scaling_mode() == ScalingMode::External);
+        .partition(|entry| entry.scaling_mode() == ScalingMode::External);
     let fixed = sum(fixed
         .iter()
-        .map(|part| u32::try_from(part.replicas()).unwrap_or_default()));
+        .map(|entry| u32::try_from(entry.replicas()).unwrap_or_default()));
     let one_each: Counts = external
         .iter()
-        .map(|part| (part.name.as_str().into(), 1))
+        .map(|entry| (entry.name.as_str().into(), 1))
         .collect();
-    let share = fit(&one_each, size.saturating_sub(fixed).into()).get(sub_role);
+    let share = distribute(&one_each, size.saturating_sub(fixed).into()).get(sub_role);
     u32::try_from(share).unwrap_or(size).max(1)
 }
 
 /// Returns the role and sub-role in a scaler's labels.
 pub(super) fn leaf_key(scaler: &RoleScaler) -> LeafKey {
-    let (role, sub_role) = scaler.drives();
+    let (role, sub_role) = scaler.target();
     LeafKey {
         role: role.into(),
         sub_role: (!sub_role.is_empty()).then(|| sub_role.into()),
@@ -160,7 +178,7 @@ mod tests {
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{child, ds, patched_scaler, scaler};
 
-    fn set() -> Ds {
+    fn sample_ds() -> Ds {
         ds(
             "pd",
             json!({"roles": [
@@ -184,7 +202,7 @@ mod tests {
 
     #[test]
     fn foreign_and_terminating_scalers_count_as_missing() {
-        let set = set();
+        let ds = sample_ds();
         let foreign = patched_scaler(
             &scaler("pd", "a", "", 5),
             json!({"metadata": {"ownerReferences": null}}),
@@ -194,8 +212,8 @@ mod tests {
             json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
         );
         let good = scaler("pd", "c", "y", 5);
-        let scalers = Scalers::of(&set, &[foreign, leaving, good]);
-        let missing = scalers.missing(&set);
+        let scalers = Scalers::new(&ds, &[foreign, leaving, good]);
+        let missing = scalers.missing(&ds);
         let missing: Vec<_> = missing
             .iter()
             .map(|(leaf, name)| format!("{leaf} {name}"))
@@ -207,10 +225,10 @@ mod tests {
 
     #[test]
     fn scalers_of_static_or_removed_roles_are_obsolete() {
-        let set = set();
+        let ds = sample_ds();
         let of_static = scaler("pd", "b", "", 5);
         let of_nothing = scaler("pd", "gone", "", 5);
-        let scalers = Scalers::of(&set, &[of_static.clone(), of_nothing.clone()]);
+        let scalers = Scalers::new(&ds, &[of_static.clone(), of_nothing.clone()]);
         assert_eq!(scalers.obsolete(), [of_static, of_nothing]);
     }
 
@@ -225,35 +243,35 @@ mod tests {
         )
     }
 
-    fn seeded(children: Vec<Child>, role: &str, sub_role: Option<&str>) -> u32 {
+    fn initial(children: Vec<Child>, role: &str, sub_role: Option<&str>) -> u32 {
         let children = Children {
             list: children,
             without_slice: Vec::new(),
         };
-        seed(&set(), &children, "new", &leaf(role, sub_role))
+        initial_replicas(&sample_ds(), &children, "new", &leaf(role, sub_role))
     }
 
     #[test]
     fn new_scaler_preserves_the_size_of_its_role() {
-        assert_eq!(seeded(vec![], "a", None), 1);
+        assert_eq!(initial(vec![], "a", None), 1);
         assert_eq!(
-            seeded(vec![sized("new", "b", "9", 9)], "a", None),
+            initial(vec![sized("new", "b", "9", 9)], "a", None),
             1,
             "only another role has children"
         );
-        assert_eq!(seeded(vec![sized("new", "a", "5", 5)], "a", None), 5);
+        assert_eq!(initial(vec![sized("new", "a", "5", 5)], "a", None), 5);
         let rolling = vec![sized("old", "a", "5", 4), sized("new", "a", "5", 2)];
         assert_eq!(
-            seeded(rolling, "a", None),
+            initial(rolling, "a", None),
             5,
             "the intended size in a rollout"
         );
         let invalid = vec![sized("old", "a", "5", 4), sized("new", "a", "", 2)];
-        assert_eq!(seeded(invalid, "a", None), 6);
-        assert_eq!(seeded(vec![sized("new", "a", "0", 0)], "a", None), 0);
+        assert_eq!(initial(invalid, "a", None), 6);
+        assert_eq!(initial(vec![sized("new", "a", "0", 0)], "a", None), 0);
         let drained = vec![sized("old", "a", "10", 0)];
         assert_eq!(
-            seeded(drained, "a", None),
+            initial(drained, "a", None),
             10,
             "the role was removed and added again"
         );
@@ -261,25 +279,25 @@ mod tests {
 
     #[test]
     fn new_scalers_preserve_the_sizes_of_sub_roles() {
-        assert_eq!(seeded(vec![], "c", Some("x")), 1);
-        assert_eq!(seeded(vec![], "c", Some("y")), 1);
-        assert_eq!(seeded(vec![sized("new", "c", "2", 2)], "c", Some("x")), 1);
+        assert_eq!(initial(vec![], "c", Some("x")), 1);
+        assert_eq!(initial(vec![], "c", Some("y")), 1);
+        assert_eq!(initial(vec![sized("new", "c", "2", 2)], "c", Some("x")), 1);
         let running = || vec![sized("new", "c", "7", 7)];
         assert_eq!(
-            seeded(running(), "c", Some("x")),
+            initial(running(), "c", Some("x")),
             4,
             "the first External sub-role gets the remainder"
         );
-        assert_eq!(seeded(running(), "c", Some("y")), 1);
-        let issued = json!({"metadata": {"annotations": {ds_annotation::SUBROLE_REPLICAS: r#"{"s":2,"x":3}"#}},
+        assert_eq!(initial(running(), "c", Some("y")), 1);
+        let current_counts = json!({"metadata": {"annotations": {ds_annotation::SUBROLE_REPLICAS: r#"{"s":2,"x":3}"#}},
             "spec": {"replicas": 5}});
         let both = || {
             vec![
-                child("pd", 0, "new", "c", issued.clone()),
-                child("pd", 0, "old", "c", issued.clone()),
+                child("pd", 0, "new", "c", current_counts.clone()),
+                child("pd", 0, "old", "c", current_counts.clone()),
             ]
         };
-        assert_eq!(seeded(both(), "c", Some("x")), 6);
-        assert_eq!(seeded(both(), "c", Some("y")), 1);
+        assert_eq!(initial(both(), "c", Some("x")), 6);
+        assert_eq!(initial(both(), "c", Some("y")), 1);
     }
 }

@@ -1,7 +1,7 @@
 //! Decides which children of one slice to create, scale and delete.
 //!
 //! A *slice* is an independent copy of all roles. This module works on names and counts, so the
-//! preview can use it too. The controller's plan turns each [`Act`] into an API write.
+//! preview can use it too. The controller's plan turns each [`SliceAction`] into an API write.
 
 mod plan_roles;
 mod revisions;
@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::ScaleDownPolicy;
-pub(crate) use rollout::rollout_of;
+pub(crate) use rollout::planner_input;
 
 use super::max_unavailable::MaxUnavailable;
 use super::planner::Violation;
-use super::sub_roles::{CountsError, Move, Routing};
+use super::sub_roles::{CountsError, SubRoleState, SyncStep};
 use super::targets::RoleTarget;
 
 /// The desired and observed state of one slice.
@@ -50,22 +50,22 @@ pub struct Child {
     /// The child has a deletion timestamp.
     pub is_terminating: bool,
     /// `spec.replicas`.
-    pub spec: u64,
+    pub replicas: u64,
     /// Annotation `initial-replicas`; `None` when missing or invalid.
     pub initial: Option<u64>,
     /// Group readiness; `None` while the cache is stale or the groups cannot be read.
-    pub ready: Option<Ready>,
+    pub readiness: Option<Readiness>,
     /// A pod has been unschedulable or over quota for at least 60 seconds.
     pub has_unschedulable_pod: bool,
     /// Sub-role state; `None` if the child neither has nor needs sub-roles.
-    pub routing: Option<Result<Routing, CountsError>>,
+    pub sub_role_state: Option<Result<SubRoleState, CountsError>>,
 }
 
 /// The readiness of a child's groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ready {
+pub struct Readiness {
     /// Ready groups, including those that are about to be removed.
-    pub raw: u64,
+    pub ready: u64,
     /// Ready groups that no scale-down or deletion in flight can remove.
     pub committed: u64,
     /// Replicas that are missing, unready or terminating.
@@ -78,15 +78,15 @@ pub struct Ready {
 
 /// A change to one child.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum SliceAction {
     /// Creates a missing child of the target revision.
     Create {
         /// The role.
         role: Arc<str>,
         /// `spec.replicas` to start with.
-        starting: u64,
+        replicas: u64,
         /// Annotation `initial-replicas`.
-        intended: u64,
+        initial_replicas: u64,
     },
     /// Patches a child. At least one of the optional fields is set.
     Update {
@@ -98,13 +98,13 @@ pub enum Act {
         replicas: Option<Scale>,
     },
     /// Changes the sub-role counts of a child or the labels of its groups.
-    Route {
+    SyncSubRoles {
         /// Name of the child.
         child: Arc<str>,
         /// The changes.
-        step: Move,
+        step: SyncStep,
         /// A change of `spec.replicas` emits `ScalingUp` or `ScalingDown`.
-        is_told: bool,
+        emits_event: bool,
     },
     /// Deletes a drained child.
     Delete {
@@ -121,12 +121,12 @@ pub struct Scale {
     /// New replicas.
     pub to: u64,
     /// The change is a rollout step, which emits `ScalingUp` or `ScalingDown`.
-    pub is_told: bool,
+    pub emits_event: bool,
 }
 
 /// A Kubernetes event about the slice that does not depend on the outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event {
+pub enum SliceEvent {
     /// The first child of the target revision is about to be created.
     Started,
     /// The rollout is complete.
@@ -159,41 +159,42 @@ pub enum Event {
 
 /// The effect of a failed write on the slice's remaining writes. Other slices always continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rest {
+pub enum OnFailure {
     /// Continues, because the writes are independent.
-    GoesOn,
+    Continue,
     /// Skips them, because they belong to one rollout step. The next reconcile plans again.
-    IsLeft,
+    SkipRemaining,
 }
 
 /// The actions and events for one slice in one reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pass {
+pub struct SlicePlan {
     /// The writes, in order.
-    pub acts: Vec<Act>,
+    pub actions: Vec<SliceAction>,
     /// The handling of a failed write.
-    pub on_failure: Rest,
+    pub on_failure: OnFailure,
     /// The events to emit.
-    pub events: Vec<Event>,
+    pub events: Vec<SliceEvent>,
     /// Work remains, so the DisaggregatedSet must be requeued.
-    pub is_unfinished: bool,
+    pub needs_requeue: bool,
     /// Errors that prevented planning.
-    pub faults: Vec<Fault>,
+    pub errors: Vec<SliceError>,
 }
 
-impl Pass {
+impl SlicePlan {
     /// Leaves the creation of children to a later reconcile.
     pub(super) fn defer_creates(&mut self) {
-        let planned = self.acts.len();
-        self.acts.retain(|act| !matches!(act, Act::Create { .. }));
-        self.events.retain(|event| *event != Event::Started);
-        self.is_unfinished |= self.acts.len() < planned;
+        let planned = self.actions.len();
+        self.actions
+            .retain(|action| !matches!(action, SliceAction::Create { .. }));
+        self.events.retain(|event| *event != SliceEvent::Started);
+        self.needs_requeue |= self.actions.len() < planned;
     }
 }
 
 /// An error that prevents planning for a slice or one of its children.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum SliceError {
     /// The planner's step failed validation, which indicates a bug.
     #[error("rejected an unsafe rollout step: {0}")]
     Step(#[from] Violation),
@@ -219,12 +220,12 @@ pub enum Fault {
 }
 
 /// Plans a rollout step while an old child exists, and plain scaling otherwise.
-pub fn pass(slice: &Slice) -> Pass {
+pub fn plan(slice: &Slice) -> SlicePlan {
     let is_old = |child: &&Child| child.revision != slice.revision && !child.is_terminating;
     if slice.children.iter().any(|child| is_old(&child)) {
-        rollout::pass(slice)
+        rollout::plan(slice)
     } else {
-        scaling::pass(slice)
+        scaling::plan(slice)
     }
 }
 

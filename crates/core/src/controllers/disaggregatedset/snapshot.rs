@@ -18,7 +18,7 @@ use crate::resources::{child_lws, role_scaler};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Snapshot {
     /// The DisaggregatedSet.
-    pub set: Arc<Ds>,
+    pub ds: Arc<Ds>,
     /// Its children.
     pub children: Children,
     /// Its PersistentVolumeClaims.
@@ -26,15 +26,15 @@ pub struct Snapshot {
     /// The revision that matches the spec.
     pub target: Target,
     /// LeaderWorkerSets that have the name of a target child but another owner or other labels.
-    pub occupied: BTreeMap<Arc<str>, Arc<Lws>>,
+    pub name_conflicts: BTreeMap<Arc<str>, Arc<Lws>>,
     /// LeaderWorkerSets that have the DisaggregatedSet's name label and no owner.
     pub orphans: Vec<Arc<Lws>>,
     /// Scalers that have the DisaggregatedSet's name label, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
-    pub named_scalers: BTreeMap<Arc<str>, Arc<RoleScaler>>,
+    pub scalers_by_name: BTreeMap<Arc<str>, Arc<RoleScaler>>,
     /// Children without a slice that an event has reported. The runtime fills this in.
-    pub told_of: Vec<Arc<str>>,
+    pub reported_children: Vec<Arc<str>>,
     /// Groups by child name, only for children that are in a rollout or have sub-roles.
     pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,
 }
@@ -49,15 +49,15 @@ impl Snapshot {
     /// the spec; an old revision keeps the sub-roles recorded on it.
     pub(super) fn has_sub_roles(&self, child: &Child) -> bool {
         if child.revision() != self.target.revision {
-            return child.is_divided();
+            return child.has_sub_role_state();
         }
-        let mut roles = self.set.spec.roles.iter();
-        roles.any(|role| role.name == child.role() && role.is_partitioned())
+        let mut roles = self.ds.spec.roles.iter();
+        roles.any(|role| role.name == child.role() && role.has_sub_roles())
     }
 
     /// Returns the desired number of slices.
     pub(super) fn slices(&self) -> u32 {
-        u32::try_from(self.set.spec.slices()).unwrap_or_default()
+        u32::try_from(self.ds.spec.slices()).unwrap_or_default()
     }
 }
 
@@ -71,23 +71,23 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
 /// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
 /// releasing the cache.
 pub(crate) fn resolve_target(snapshot: &mut Snapshot) {
-    snapshot.target = Target::of(&snapshot.set, &snapshot.children);
-    snapshot.occupied = occupied(snapshot);
+    snapshot.target = Target::resolve(&snapshot.ds, &snapshot.children);
+    snapshot.name_conflicts = name_conflicts(snapshot);
 }
 
 /// Reads the cache. Until [`resolve_target`], `target` is empty and `occupied` holds every
 /// LeaderWorkerSet whose name starts like that of a child.
 pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
-    let set = cache.disaggregated_set(key)?.clone();
-    let children = Children::of(&set.meta.uid, cache.children_of(key));
+    let ds = cache.disaggregated_set(key)?.clone();
+    let children = Children::owned_by(&ds.meta.uid, cache.children_of(key));
     let target = Target::default();
-    let observations = looked_at(&set, &children)
+    let observations = children_to_observe(&ds, &children)
         .into_iter()
         .map(|child| (child.name().clone(), readiness::observe(&child.lws, cache)))
         .collect();
     Some(Snapshot {
-        claims: Claims::observe(&set, &children, cache),
-        occupied: cache
+        claims: Claims::observe(&ds, &children, cache),
+        name_conflicts: cache
             .lws_with_prefix(key)
             .map(|lws| (lws.key().name.clone(), lws.clone()))
             .collect(),
@@ -97,18 +97,18 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
             .cloned()
             .collect(),
         scalers: cache.scalers_of(key).cloned().collect(),
-        named_scalers: named_scalers(&set, cache),
-        told_of: Vec::new(),
+        scalers_by_name: scalers_by_name(&ds, cache),
+        reported_children: Vec::new(),
         observations,
         children,
         target,
-        set,
+        ds,
     })
 }
 
 /// Lists the children whose pods must be read: those in a rollout and those with sub-roles. For the
 /// others, the child's status is sufficient.
-fn looked_at<'a>(set: &Ds, children: &'a Children) -> Vec<&'a Child> {
+fn children_to_observe<'a>(ds: &Ds, children: &'a Children) -> Vec<&'a Child> {
     let mut revisions: BTreeMap<u32, BTreeSet<&str>> = BTreeMap::new();
     for child in &children.list {
         revisions
@@ -116,34 +116,34 @@ fn looked_at<'a>(set: &Ds, children: &'a Children) -> Vec<&'a Child> {
             .or_default()
             .insert(child.revision());
     }
-    let is_partitioned = |name: &str| {
-        let role = set.spec.roles.iter().find(|role| role.name == name);
-        role.is_some_and(|role| role.is_partitioned())
+    let has_sub_roles = |name: &str| {
+        let role = ds.spec.roles.iter().find(|role| role.name == name);
+        role.is_some_and(|role| role.has_sub_roles())
     };
-    let is_of_interest = |child: &&Child| {
+    let is_needed = |child: &&Child| {
         let is_rolling = revisions
             .get(&child.slice)
             .is_some_and(|revisions| revisions.len() > 1);
-        is_rolling || is_partitioned(child.role()) || child.is_divided()
+        is_rolling || has_sub_roles(child.role()) || child.has_sub_role_state()
     };
-    children.list.iter().filter(is_of_interest).collect()
+    children.list.iter().filter(is_needed).collect()
 }
 
 /// Finds name conflicts. An owned LeaderWorkerSet with edited labels is one too, because it is no
 /// longer recognized as the child of that name.
-fn occupied(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
-    let (set, children, target) = (&snapshot.set, &snapshot.children, &snapshot.target);
-    let key = set.key();
-    let slices = u32::try_from(set.spec.slices()).unwrap_or_default();
+fn name_conflicts(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
+    let (ds, children, target) = (&snapshot.ds, &snapshot.children, &snapshot.target);
+    let key = ds.key();
+    let slices = u32::try_from(ds.spec.slices()).unwrap_or_default();
     children
         .slices_to_reconcile(slices)
         .into_iter()
-        .flat_map(|slice| set.spec.roles.iter().map(move |role| (slice, role)))
+        .flat_map(|slice| ds.spec.roles.iter().map(move |role| (slice, role)))
         .filter_map(|(slice, role)| {
             let name = child_lws::name(&key.name, slice, &target.revision, &role.name);
-            let lws = snapshot.occupied.get(name.as_str())?;
+            let lws = snapshot.name_conflicts.get(name.as_str())?;
             let label = |key| lws.meta.label(key);
-            let is_child = lws.meta.is_controlled_by(&set.meta.uid)
+            let is_child = lws.meta.is_controlled_by(&ds.meta.uid)
                 && label(ds_label::NAME) == &*key.name
                 && label(ds_label::SLICE) == slice.to_string()
                 && label(ds_label::REVISION) == target.revision
@@ -153,9 +153,9 @@ fn occupied(snapshot: &Snapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
         .collect()
 }
 
-fn named_scalers(set: &Ds, cache: &Cache) -> BTreeMap<Arc<str>, Arc<RoleScaler>> {
-    let key = set.key();
-    super::targets::external_leaves(&set.spec)
+fn scalers_by_name(ds: &Ds, cache: &Cache) -> BTreeMap<Arc<str>, Arc<RoleScaler>> {
+    let key = ds.key();
+    super::targets::external_leaves(&ds.spec)
         .iter()
         .map(|leaf| role_scaler::name(&key.name, &leaf.role, leaf.sub_role.as_deref()))
         .filter_map(|name| cache.scaler(&key.sibling(&name)))

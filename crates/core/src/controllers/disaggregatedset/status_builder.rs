@@ -10,7 +10,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 
 use super::children::Child;
 use super::snapshot::Snapshot;
-use super::targets::{LeafKey, Wanted, unresolved};
+use super::targets::{DesiredRole, LeafKey, unresolved};
 use crate::model::RoleScaler;
 use crate::plan::batch::truncate_messages;
 use crate::plan::conditions;
@@ -18,18 +18,18 @@ use crate::plan::conditions::{Cause, RECONCILING, REPLICA_FAILURE, STALLED, find
 
 /// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
 /// and `stalled` why the rollout cannot start.
-pub(super) fn decide(
+pub(super) fn ds_status(
     snapshot: &Snapshot,
-    desired: &[Wanted],
+    desired: &[DesiredRole],
     failure: Option<Cause>,
     stalled: Option<Cause>,
     now: Timestamp,
 ) -> DisaggregatedSetStatus {
-    let generation = snapshot.set.meta.generation;
+    let generation = snapshot.ds.meta.generation;
     let mut status = DisaggregatedSetStatus {
         observed_generation: generation,
         role_statuses: replicas::role_statuses(snapshot, desired),
-        conditions: snapshot.set.status.conditions.clone(),
+        conditions: snapshot.ds.status.conditions.clone(),
     };
     let entries = status.entries();
     let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
@@ -56,7 +56,7 @@ pub(super) fn decide(
     };
     // As upstream, add Available and Progressing when they first become True.
     let progress = |kind: &str, value: &'static str| {
-        let mut stored = snapshot.set.status.conditions.iter();
+        let mut stored = snapshot.ds.status.conditions.iter();
         (value == "True" || stored.any(|condition| condition.type_ == kind))
             .then(|| (value, progress.clone()))
     };
@@ -87,7 +87,7 @@ pub(super) fn decide(
 }
 
 /// Explains why the group counts do not match the spec. Returns `None` if they do.
-fn pending(entries: &[ReplicaStatus], desired: &[Wanted]) -> Option<Cause> {
+fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Cause> {
     let unresolved = unresolved(desired);
     if !unresolved.is_empty() {
         let roles = unresolved.join(", ");
@@ -159,7 +159,7 @@ fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Cause> {
 }
 
 fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Cause)> {
-    if !snapshot.set.spec.roles.iter().any(Role::is_partitioned) {
+    if !snapshot.ds.spec.roles.iter().any(Role::has_sub_roles) {
         return None;
     }
     let mut children = snapshot.children.list.iter();
@@ -175,19 +175,19 @@ fn assignment(snapshot: &Snapshot) -> Option<(&'static str, Cause)> {
 }
 
 fn is_assigned(snapshot: &Snapshot, child: &Child) -> bool {
-    let recorded = child.issued().unwrap_or_default();
+    let recorded = child.sub_role_replicas().unwrap_or_default();
     let is_valid = |label: &str| {
         if child.revision() != snapshot.target.revision {
             return recorded.get(label) > 0;
         }
-        let roles = snapshot.set.spec.roles.iter();
+        let roles = snapshot.ds.spec.roles.iter();
         roles
             .filter(|role| role.name == child.role())
             .flat_map(Role::sub_roles)
             .any(|sub_role| sub_role.name == label)
     };
-    snapshot.observation(child).is_some_and(|seen| {
-        let mut active = seen.groups.iter().filter(|group| group.is_active());
+    snapshot.observation(child).is_some_and(|observation| {
+        let mut active = observation.groups.iter().filter(|group| group.is_active());
         active.all(|group| group.sub_role().is_some_and(is_valid))
     })
 }
@@ -212,7 +212,7 @@ fn put(
 }
 
 /// Computes a scaler's status. `replicas` keeps its value while the groups cannot be read.
-pub(super) fn of_scaler(
+pub(super) fn scaler_status(
     snapshot: &Snapshot,
     leaf: &LeafKey,
     scaler: &RoleScaler,
@@ -220,34 +220,34 @@ pub(super) fn of_scaler(
 ) -> DisaggregatedSetRoleScalerStatus {
     let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref());
     let mut conditions = scaler.status.conditions.clone();
-    let text = ("Bound", "Scaler bound to a live DisaggregatedSet role");
+    let value = ("Bound", "Scaler bound to a live DisaggregatedSet role");
     put(
         &mut conditions,
         "Ready",
         "True",
-        text,
+        value,
         scaler.meta.generation,
         now,
     );
     DisaggregatedSetRoleScalerStatus {
         replicas: replicas.unwrap_or(scaler.status.replicas),
-        selector: selector(&snapshot.set.key().name, leaf),
+        selector: selector(&snapshot.ds.key().name, leaf),
         observed_generation: scaler.meta.generation,
         conditions,
     }
 }
 
 /// Selects only leader pods, so that an autoscaler sees one pod per replica.
-fn selector(set: &str, leaf: &LeafKey) -> String {
+fn selector(ds: &str, leaf: &LeafKey) -> String {
     let mut selector = format!(
-        "{}={set},{}={},{}=0",
+        "{}={ds},{}={},{}=0",
         ds_label::NAME,
         ds_label::ROLE,
         leaf.role,
         label::WORKER_INDEX
     );
-    if let Some(part) = &leaf.sub_role {
-        selector.push_str(&format!(",{}={part}", ds_label::SUBROLE));
+    if let Some(sub_role) = &leaf.sub_role {
+        selector.push_str(&format!(",{}={sub_role}", ds_label::SUBROLE));
     }
     selector
 }

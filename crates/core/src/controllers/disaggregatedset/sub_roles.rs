@@ -8,6 +8,6 @@ mod counts;
 mod state;
 mod sync;
 
-pub use counts::{Counts, CountsError, fit, stick};
-pub use state::{RoutedGroup, Routing};
-pub use sync::{Ask, Move, Synced, Write, sync};
+pub use counts::{Counts, CountsError, assign_sticky, distribute};
+pub use state::{LabeledGroup, SubRoleState};
+pub use sync::{ChildPatch, SyncRequest, SyncResult, SyncStep, sync};

@@ -33,18 +33,18 @@ impl fmt::Display for LeafKey {
 
 /// The desired replicas of a role per slice, which may be unresolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct DesiredRole {
     /// The role.
     pub role: Arc<str>,
     /// The sum over its leaves; `None` if unresolved.
     pub replicas: Option<u64>,
     /// Its leaves, in the order of the spec.
-    pub leaves: Vec<WantedLeaf>,
+    pub leaves: Vec<DesiredLeaf>,
 }
 
 /// The desired replicas of a leaf per slice, which may be unresolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WantedLeaf {
+pub struct DesiredLeaf {
     /// The role and sub-role.
     pub key: LeafKey,
     /// Groups per slice; `None` if unresolved.
@@ -83,33 +83,33 @@ pub struct LeafTarget {
     /// The count comes from a scaler.
     pub is_external: bool,
     /// The rollout limits.
-    pub budget: Budget,
+    pub limits: RolloutLimits,
 }
 
 /// The rollout limits of a leaf in one slice. At least one is above 0 for a leaf of the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
+pub struct RolloutLimits {
     /// `maxSurge`, in groups.
-    pub surge: u64,
+    pub max_surge: u64,
     /// `maxUnavailable`, in groups.
-    pub unavailable: u64,
+    pub max_unavailable: u64,
 }
 
-impl Budget {
+impl RolloutLimits {
     /// The limits of a role that sets none. They also replace two limits of 0, which would
     /// deadlock.
     pub const DEFAULT: Self = Self {
-        surge: 0,
-        unavailable: 1,
+        max_surge: 0,
+        max_unavailable: 1,
     };
 
     /// Resolves the limits of a role. Percentages refer to `replicas`.
-    pub fn of(spec: Option<&LeaderWorkerSetSpec>, replicas: u64) -> Self {
-        Self::of_leaf(spec, None, replicas)
+    pub fn resolve(spec: Option<&LeaderWorkerSetSpec>, replicas: u64) -> Self {
+        Self::resolve_leaf(spec, None, replicas)
     }
 
     /// Resolves limits that a sub-role may override individually. Malformed values count as 0.
-    pub fn of_leaf(
+    pub fn resolve_leaf(
         spec: Option<&LeaderWorkerSetSpec>,
         sub_role: Option<&SubRole>,
         replicas: u64,
@@ -130,7 +130,10 @@ impl Budget {
         if surge == 0 && unavailable == 0 {
             return Self::DEFAULT;
         }
-        Self { surge, unavailable }
+        Self {
+            max_surge: surge,
+            max_unavailable: unavailable,
+        }
     }
 }
 
@@ -142,55 +145,59 @@ pub fn external_leaves(spec: &DisaggregatedSetSpec) -> Vec<LeafKey> {
 }
 
 /// Returns the desired replicas of each role. `scaler` looks up `spec.replicas` of a leaf's scaler.
-pub fn wanted(
+pub fn desired_roles(
     spec: &DisaggregatedSetSpec,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
-) -> Vec<Wanted> {
-    let of_leaf = |(key, source): (LeafKey, Source)| {
+) -> Vec<DesiredRole> {
+    let resolve_leaf = |(key, source): (LeafKey, Source)| {
         let replicas = match source {
             Source::Spec(replicas) => Some(replicas),
             Source::Scaler => scaler(&key),
         };
-        WantedLeaf {
+        DesiredLeaf {
             key,
             replicas: replicas.and_then(|replicas| u64::try_from(replicas).ok()),
             is_external: source == Source::Scaler,
         }
     };
-    let of_role = |role: &Role| {
-        let leaves: Vec<WantedLeaf> = leaves(role).map(of_leaf).collect();
+    let resolve_role = |role: &Role| {
+        let leaves: Vec<DesiredLeaf> = leaves(role).map(resolve_leaf).collect();
         let sum: Option<u64> = leaves.iter().map(|leaf| leaf.replicas).sum();
-        Wanted {
+        DesiredRole {
             role: role.name.as_str().into(),
             replicas: sum.filter(|sum| i32::try_from(*sum).is_ok()),
             leaves,
         }
     };
-    spec.roles.iter().map(of_role).collect()
+    spec.roles.iter().map(resolve_role).collect()
 }
 
 /// Returns the names of the unresolved roles.
-pub fn unresolved(wanted: &[Wanted]) -> Vec<Arc<str>> {
-    let unresolved = wanted.iter().filter(|role| role.replicas.is_none());
+pub fn unresolved(desired: &[DesiredRole]) -> Vec<Arc<str>> {
+    let unresolved = desired.iter().filter(|role| role.replicas.is_none());
     unresolved.map(|role| role.role.clone()).collect()
 }
 
 /// Adds the rollout limits to each role. Returns `None` if any role is unresolved.
-pub fn targets(spec: &DisaggregatedSetSpec, wanted: &[Wanted]) -> Option<Vec<RoleTarget>> {
-    let roles = spec.roles.iter().zip(wanted);
-    let roles = roles.map(|(role, wanted)| {
-        let leaves = wanted.leaves.iter().enumerate().map(|(index, leaf)| {
+pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<Vec<RoleTarget>> {
+    let roles = spec.roles.iter().zip(desired);
+    let roles = roles.map(|(role, desired)| {
+        let leaves = desired.leaves.iter().enumerate().map(|(index, leaf)| {
             let replicas = leaf.replicas?;
             Some(LeafTarget {
                 key: leaf.key.clone(),
                 replicas,
                 is_external: leaf.is_external,
-                budget: Budget::of_leaf(role.spec.as_ref(), role.sub_roles().get(index), replicas),
+                limits: RolloutLimits::resolve_leaf(
+                    role.spec.as_ref(),
+                    role.sub_roles().get(index),
+                    replicas,
+                ),
             })
         });
         Some(RoleTarget {
-            role: wanted.role.clone(),
-            replicas: wanted.replicas?,
+            role: desired.role.clone(),
+            replicas: desired.replicas?,
             leaves: leaves.collect::<Option<_>>()?,
         })
     });
@@ -205,7 +212,7 @@ enum Source {
 }
 
 impl Source {
-    fn of(mode: ScalingMode, replicas: i32) -> Self {
+    fn new(mode: ScalingMode, replicas: i32) -> Self {
         match mode {
             ScalingMode::Static => Self::Spec(replicas),
             ScalingMode::External => Self::Scaler,
@@ -215,26 +222,26 @@ impl Source {
 
 fn leaves(role: &Role) -> impl Iterator<Item = (LeafKey, Source)> {
     let name: Arc<str> = role.name.as_str().into();
-    let of_role = name.clone();
-    let whole = (!role.is_partitioned()).then(move || {
+    let role_name = name.clone();
+    let whole = (!role.has_sub_roles()).then(move || {
         let replicas = role.spec.as_ref().map_or(1, LeaderWorkerSetSpec::replicas);
         let key = LeafKey {
-            role: of_role,
+            role: role_name,
             sub_role: None,
         };
-        (key, Source::of(role.scaling_mode(), replicas))
+        (key, Source::new(role.scaling_mode(), replicas))
     });
-    let shares = role.sub_roles().iter().map(move |sub_role| {
+    let sub_roles = role.sub_roles().iter().map(move |sub_role| {
         let key = LeafKey {
             role: name.clone(),
             sub_role: Some(sub_role.name.as_str().into()),
         };
         (
             key,
-            Source::of(sub_role.scaling_mode(), sub_role.replicas()),
+            Source::new(sub_role.scaling_mode(), sub_role.replicas()),
         )
     });
-    whole.into_iter().chain(shares)
+    whole.into_iter().chain(sub_roles)
 }
 
 #[cfg(test)]

@@ -8,13 +8,13 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::RestartBackoff;
 
-const BASE_SECONDS: u64 = 10;
-const CAP_SECONDS: u64 = 300;
+const DEFAULT_BASE_SECONDS: u64 = 10;
+const DEFAULT_CAP_SECONDS: u64 = 300;
 
 /// Returns `min(cap, base * 2^count)` seconds for a group that was recreated `count` times.
 fn delay(backoff: &RestartBackoff, count: i32) -> Duration {
-    let base = positive(backoff.base_seconds(), BASE_SECONDS);
-    let cap = positive(backoff.cap_seconds(), CAP_SECONDS);
+    let base = positive(backoff.base_seconds(), DEFAULT_BASE_SECONDS);
+    let cap = positive(backoff.cap_seconds(), DEFAULT_CAP_SECONDS);
     let grown = u32::try_from(count)
         .ok()
         .filter(|count| *count < 30)
@@ -22,18 +22,18 @@ fn delay(backoff: &RestartBackoff, count: i32) -> Duration {
     Duration::from_secs(grown.map_or(cap, |grown| grown.min(cap)))
 }
 
-fn positive(seconds: i32, otherwise: u64) -> u64 {
+fn positive(seconds: i32, default: u64) -> u64 {
     u64::try_from(seconds)
         .ok()
         .filter(|seconds| *seconds > 0)
-        .unwrap_or(otherwise)
+        .unwrap_or(default)
 }
 
 /// Returns the remaining backoff of a group that was recreated `count` times and whose leader was
 /// created at `created`, or `None` if it may be recreated now.
 ///
 /// A creation time in the future counts as `now`, so the result never exceeds the full delay.
-pub fn backoff_left(
+pub fn remaining_backoff(
     backoff: &RestartBackoff,
     count: i32,
     created: Option<Timestamp>,
@@ -42,11 +42,11 @@ pub fn backoff_left(
     let elapsed = Duration::try_from(now.duration_since(created?)).unwrap_or_default();
     delay(backoff, count)
         .checked_sub(elapsed)
-        .filter(|left| !left.is_zero())
+        .filter(|remaining| !remaining.is_zero())
 }
 
 /// Rounds up to whole seconds.
-pub(super) fn whole_seconds(wait: Duration) -> u64 {
+pub(super) fn ceil_seconds(wait: Duration) -> u64 {
     wait.as_secs() + u64::from(wait.subsec_nanos() > 0)
 }
 
@@ -123,24 +123,25 @@ mod tests {
 
     #[test]
     fn delay_runs_from_the_creation_of_the_leader() {
-        let left = |created, now| {
-            backoff_left(&backoff(10, 300), 0, created, now).map(|left| left.as_secs())
+        let remaining = |created, now| {
+            remaining_backoff(&backoff(10, 300), 0, created, now)
+                .map(|remaining| remaining.as_secs())
         };
-        assert_eq!(left(Some(at(100)), at(102)), Some(8));
-        assert_eq!(left(Some(at(100)), at(110)), None);
-        assert_eq!(left(Some(at(100)), at(5000)), None);
+        assert_eq!(remaining(Some(at(100)), at(102)), Some(8));
+        assert_eq!(remaining(Some(at(100)), at(110)), None);
+        assert_eq!(remaining(Some(at(100)), at(5000)), None);
         assert_eq!(
-            left(Some(at(100)), at(40)),
+            remaining(Some(at(100)), at(40)),
             Some(10),
             "created in the future"
         );
-        assert_eq!(left(None, at(40)), None, "no creation timestamp");
+        assert_eq!(remaining(None, at(40)), None, "no creation timestamp");
     }
 
     #[test]
     fn seconds_are_rounded_up() {
         for (millis, seconds) in [(1, 1), (1000, 1), (1001, 2), (7999, 8)] {
-            assert_eq!(whole_seconds(Duration::from_millis(millis)), seconds);
+            assert_eq!(ceil_seconds(Duration::from_millis(millis)), seconds);
         }
     }
 }

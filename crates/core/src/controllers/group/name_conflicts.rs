@@ -9,7 +9,7 @@ use crate::model::{Pod, Uid};
 
 /// The availability of a group's worker names.
 #[derive(Debug, PartialEq)]
-pub(super) enum Names<'a> {
+pub(super) enum NameAvailability<'a> {
     Free,
     /// Pods that will be removed hold some names. Their deletion triggers a reconcile.
     Held,
@@ -19,35 +19,34 @@ pub(super) enum Names<'a> {
 
 /// Checks the names `<StatefulSet>-1` to `<StatefulSet>-<size - 1>`. Ownerless pods are ignored,
 /// because the StatefulSet controller adopts or reports them.
-pub(super) fn names<'a>(group: &Group<'a>) -> Names<'a> {
-    let holders =
-        group.snapshot.holders.iter().filter(|(ordinal, pod)| {
-            (1..group.size()).contains(ordinal) && pod.meta.owner.is_some()
-        });
-    let mut names = Names::Free;
-    for (_, pod) in holders {
-        if is_passing(group, pod) {
-            names = Names::Held;
+pub(super) fn check_worker_names<'a>(group: &Group<'a>) -> NameAvailability<'a> {
+    let name_holders = group.snapshot.name_holders.iter().filter(|(ordinal, pod)| {
+        (1..group.size()).contains(ordinal) && pod.meta.controller_ref.is_some()
+    });
+    let mut names = NameAvailability::Free;
+    for (_, pod) in name_holders {
+        if will_be_removed(group, pod) {
+            names = NameAvailability::Held;
         } else {
-            return Names::Foreign(pod);
+            return NameAvailability::Foreign(pod);
         }
     }
     names
 }
 
 /// Returns whether the pod is terminating or its StatefulSet no longer exists.
-fn is_passing(group: &Group<'_>, pod: &Pod) -> bool {
+fn will_be_removed(group: &Group<'_>, pod: &Pod) -> bool {
     let exists = |uid: &Uid| {
         group
             .snapshot
             .controllers
             .iter()
-            .any(|set| set.meta.uid == *uid)
+            .any(|sts| sts.meta.uid == *uid)
     };
-    let lost_its_set = pod
+    let is_sts_deleted = pod
         .meta
-        .owner
+        .controller_ref
         .as_ref()
         .is_some_and(|owner| owner.kind == "StatefulSet" && !exists(&owner.uid));
-    pod.meta.is_terminating() || lost_its_set
+    pod.meta.is_terminating() || is_sts_deleted
 }

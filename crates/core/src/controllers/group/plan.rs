@@ -10,21 +10,21 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy, RestartPolicy};
 use lws_api::names::{annotation, label};
 
-use super::failure::Search;
-use super::restart_budget::Retained;
+use super::failure::Detection;
+use super::restart_budget::RetentionAction;
 use super::snapshot::GroupSnapshot;
 use super::{
-    Group, error, failure, restart, restart_budget, scheduling, scheduling_gate, service, status,
-    steps, wake, worker_uids, workers,
+    Group, error, failure, requeue, restart, restart_budget, scheduling, scheduling_gate, service,
+    status, steps, worker_uids, workers,
 };
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::revision::{RestoreError, placement_of, restore};
 use crate::model::membership::is_leader;
 use crate::model::{Lws, ObjectKey, Pod, Uid};
-use crate::plan::{Plan, PlanError, Step, Why};
+use crate::plan::{Plan, PlanError, Reason, Step};
 
 /// The interval at which the failure of a group that is still starting is checked again.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -32,26 +32,26 @@ pub struct GroupPlan {
     /// The writes, events and errors.
     pub plan: Plan,
     /// The pod UIDs of the tombstones to drop once all steps have succeeded.
-    pub judged: Vec<Uid>,
+    pub handled_tombstones: Vec<Uid>,
     /// The UID of the leader, if the plan creates its worker StatefulSet.
-    pub made_for: Option<Uid>,
+    pub creates_workers_for: Option<Uid>,
 }
 
 impl GroupPlan {
     /// Records the executed plan in the cache. Tombstones are dropped only if all steps succeeded
     /// (`is_complete`), so that a retry still sees the failure.
-    pub fn remember(
+    pub fn record_outcome(
         &self,
         cache: &mut Cache,
         group: &ObjectKey,
         is_complete: bool,
         now: Timestamp,
     ) {
-        for uid in self.judged.iter().filter(|_| is_complete) {
-            cache.handled(group, uid);
+        for uid in self.handled_tombstones.iter().filter(|_| is_complete) {
+            cache.remove_tombstone(group, uid);
         }
-        if let Some(leader) = &self.made_for {
-            cache.remember_worker_set(leader, now);
+        if let Some(leader) = &self.creates_workers_for {
+            cache.record_worker_sts_creation(leader, now);
         }
     }
 }
@@ -59,22 +59,22 @@ impl GroupPlan {
 /// Plans the writes for one group.
 pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let mut plan = Plan {
-        errors: unlabelled(snapshot),
+        errors: missing_label_errors(snapshot),
         ..Plan::default()
     };
-    let judged = decide(snapshot, now, &mut plan);
+    let handled_tombstones = decide(snapshot, now, &mut plan);
     let leader = snapshot.leader.as_ref();
-    let leader = leader.filter(|_| workers::are_made(&plan));
+    let leader = leader.filter(|_| workers::creates_sts(&plan));
     GroupPlan {
         plan,
-        judged,
-        made_for: leader.map(|leader| leader.meta.uid.clone()),
+        handled_tombstones,
+        creates_workers_for: leader.map(|leader| leader.meta.uid.clone()),
     }
 }
 
 /// Returns an error for each pod that lacks a required label. The rest of the group is still
 /// reconciled.
-fn unlabelled(snapshot: &GroupSnapshot) -> Vec<PlanError> {
+fn missing_label_errors(snapshot: &GroupSnapshot) -> Vec<PlanError> {
     let pods = snapshot.leader.iter().chain(&snapshot.workers);
     let missing = pods.filter_map(|pod| {
         if pod.meta.label(label::NAME).is_empty() {
@@ -98,7 +98,7 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     // Kubernetes deletes a namespace's pods before anything else in it, so a retained pod that
     // waited for the deletion of its LeaderWorkerSet would block the namespace forever.
     let is_live = |lws: &&Arc<Lws>| !lws.meta.is_terminating() && !snapshot.namespace_terminating;
-    let Some(lws) = snapshot.set().filter(is_live) else {
+    let Some(lws) = snapshot.owning_lws().filter(is_live) else {
         plan.steps = tear_down(snapshot);
         return all();
     };
@@ -109,37 +109,37 @@ fn decide(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Vec<Uid>
     // Workers without a leader are about to be garbage collected, or the leader is not cached yet.
     let Some(leader) = &snapshot.leader else {
         plan.errors
-            .extend(failure::without_leader_name(snapshot, lws));
+            .extend(failure::missing_leader_errors(snapshot, lws));
         return all();
     };
     if lws.unsupported.is_undecodable() || !is_leader(lws, &leader.meta) {
         return Vec::new();
     }
     if leader.is_exhausted() {
-        retain(snapshot, lws, leader, plan);
+        reconcile_exhausted(snapshot, lws, leader, plan);
         return all();
     }
     // The group is already being replaced or removed, so its failures are not counted.
     if leader.meta.is_terminating() {
         plan.steps
-            .extend(end_in_parallel(snapshot, is_parallel(lws)));
+            .extend(terminate_workers(snapshot, is_parallel(lws)));
         return all();
     }
-    if !snapshot.is_leader_ours(lws) {
+    if !snapshot.is_leader_owned(lws) {
         return Vec::new();
     }
     // Either Kubernetes deletes a leader that is out of range, or the cached StatefulSet is stale.
     if snapshot.awaits_ownership(lws, leader) || snapshot.is_out_of_range(lws, leader) {
-        wake(plan, Duration::from_secs(1));
+        requeue(plan, Duration::from_secs(1));
         return Vec::new();
     }
-    if leader.is_over() && lws.spec.group_identity() == GroupIdentity::Hash {
-        let group = as_it_lives(snapshot, lws, leader);
-        plan.steps.push(restart::give_up_leader(&group));
+    if leader.is_terminal() && lws.spec.group_identity() == GroupIdentity::Hash {
+        let group = with_live_spec(snapshot, lws, leader);
+        plan.steps.push(restart::delete_terminal_leader(&group));
         return all();
     }
     match group(snapshot, lws, leader) {
-        Ok(group) => run(&group, now, plan),
+        Ok(group) => reconcile_active(&group, now, plan),
         Err(error) => {
             plan.errors.push(error);
             Vec::new()
@@ -162,7 +162,7 @@ fn group<'a>(
 ) -> Result<Group<'a>, PlanError> {
     let mut spec = match &snapshot.revision {
         Some(revision) => {
-            let mut spec = restore(lws, revision).map_err(|e| error(told(&e)))?;
+            let mut spec = restore(lws, revision).map_err(|e| error(error_message(&e)))?;
             spec.placement_policy = placement_of(lws, revision, Some(&leader.meta.annotations));
             Cow::Owned(spec)
         }
@@ -180,7 +180,7 @@ fn group<'a>(
     })
 }
 
-fn as_it_lives<'a>(
+fn with_live_spec<'a>(
     snapshot: &'a GroupSnapshot,
     lws: &'a Arc<Lws>,
     leader: &'a Arc<Pod>,
@@ -193,7 +193,7 @@ fn as_it_lives<'a>(
     }
 }
 
-fn told(error: &RestoreError) -> String {
+fn error_message(error: &RestoreError) -> String {
     match error.source() {
         Some(source) => format!("{error}: {source}"),
         None => error.to_string(),
@@ -201,16 +201,16 @@ fn told(error: &RestoreError) -> String {
 }
 
 /// Handles a failure if there is one, and otherwise creates the group's missing objects.
-fn run(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
-    let Search {
+fn reconcile_active(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
+    let Detection {
         failed,
-        look_again,
+        needs_recheck,
         postponed,
-        mut judged,
-    } = failure::search(group);
+        mut handled_tombstones,
+    } = failure::detect(group);
     if let Some(failed) = failed {
         match restart::respond(group, &failed, now, plan) {
-            Ok(()) => judged.extend(
+            Ok(()) => handled_tombstones.extend(
                 tombstones(group.snapshot)
                     .filter(|uid| **uid == failed.pod.meta.uid)
                     .cloned(),
@@ -221,23 +221,23 @@ fn run(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
         if plan.steps.is_empty() {
             status::sync(group, now, plan);
         }
-        return judged;
+        return handled_tombstones;
     }
-    if look_again {
-        wake(plan, LOOK_AGAIN);
+    if needs_recheck {
+        requeue(plan, RECHECK_INTERVAL);
     }
     if postponed {
-        plan.notices.extend(failure::unschedulable_member(group));
+        plan.events.extend(failure::unschedulable_member(group));
     }
-    construct(group, now, plan);
+    ensure_children(group, now, plan);
     // Another write may change the leader's resourceVersion, and triggers a new reconcile anyway.
     if plan.steps.is_empty() {
         plan.steps.extend(worker_uids::record(group));
     }
-    judged
+    handled_tombstones
 }
 
-fn construct(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
+fn ensure_children(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     let is_prepared = prepare(group, plan).is_continue();
     if is_prepared {
         // Readiness is updated whether or not the workers could be created.
@@ -253,10 +253,10 @@ fn construct(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
 
 /// Plans the prerequisites of the workers, and breaks at the first one that is blocked.
 fn prepare(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
-    workers::leader_is_no_worker(group, plan)?;
+    workers::check_not_a_worker(group, plan)?;
     service::ensure(group, plan)?;
     scheduling::ensure(group, plan)?;
-    scheduling_gate::lift(group, plan)
+    scheduling_gate::remove_gate(group, plan)
 }
 
 /// Plans the cleanup after the LeaderWorkerSet or its namespace was deleted.
@@ -264,11 +264,11 @@ fn tear_down(snapshot: &GroupSnapshot) -> Vec<Step> {
     let Some(leader) = &snapshot.leader else {
         return restart_budget::release(snapshot);
     };
-    let by_spec = snapshot.set().is_some_and(|lws| is_parallel(lws));
+    let by_spec = snapshot.owning_lws().is_some_and(|lws| is_parallel(lws));
     // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
-    let by_hint = leader.meta.annotation(annotation::POD_TERMINATION_POLICY) == "Parallel";
-    let ends = leader.meta.is_terminating() && !leader.is_exhausted();
-    let delete = end_in_parallel(snapshot, ends && (by_spec || by_hint));
+    let by_annotation = leader.meta.annotation(annotation::POD_TERMINATION_POLICY) == "Parallel";
+    let is_terminating = leader.meta.is_terminating() && !leader.is_exhausted();
+    let delete = terminate_workers(snapshot, is_terminating && (by_spec || by_annotation));
     delete
         .into_iter()
         .chain(restart_budget::release(snapshot))
@@ -283,23 +283,28 @@ fn is_parallel(lws: &Lws) -> bool {
 }
 
 /// Deletes the worker StatefulSet, so that the workers terminate together with their leader.
-fn end_in_parallel(snapshot: &GroupSnapshot, parallel: bool) -> Option<Step> {
+fn terminate_workers(snapshot: &GroupSnapshot, parallel: bool) -> Option<Step> {
     let leader = snapshot.leader.as_ref().filter(|_| parallel)?;
-    let set = snapshot.worker_set.as_ref()?;
-    let is_wanted = !set.meta.is_terminating() && set.meta.is_controlled_by(&leader.meta.uid);
-    is_wanted.then(|| steps::delete_stateful_set(set, Why::ParallelTermination))
+    let sts = snapshot.worker_sts.as_ref()?;
+    let should_delete = !sts.meta.is_terminating() && sts.meta.is_controlled_by(&leader.meta.uid);
+    should_delete.then(|| steps::delete_stateful_set(sts, Reason::ParallelTermination))
 }
 
 /// Reconciles a group that exhausted its restart budget. If the leader workload no longer owns the
 /// leader, the group can be released but is never deleted.
-fn retain(snapshot: &GroupSnapshot, lws: &Arc<Lws>, leader: &Arc<Pod>, plan: &mut Plan) {
-    match restart_budget::retained(snapshot, lws, leader) {
-        Ok(Retained::Release(steps)) => plan.steps = steps,
-        Ok(Retained::Stay) => {}
-        Ok(Retained::Terminate) if snapshot.is_leader_ours(lws) => {
-            plan.steps = restart_budget::exhaust(&as_it_lives(snapshot, lws, leader), None);
+fn reconcile_exhausted(
+    snapshot: &GroupSnapshot,
+    lws: &Arc<Lws>,
+    leader: &Arc<Pod>,
+    plan: &mut Plan,
+) {
+    match restart_budget::retention_action(snapshot, lws, leader) {
+        Ok(RetentionAction::Release(steps)) => plan.steps = steps,
+        Ok(RetentionAction::Keep) => {}
+        Ok(RetentionAction::Terminate) if snapshot.is_leader_owned(lws) => {
+            plan.steps = restart_budget::exhaust(&with_live_spec(snapshot, lws, leader), None);
         }
-        Ok(Retained::Terminate) => {}
+        Ok(RetentionAction::Terminate) => {}
         Err(error) => plan.errors.push(error),
     }
 }

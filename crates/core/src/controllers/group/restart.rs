@@ -8,23 +8,23 @@ use jiff::Timestamp;
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
-use super::failure::{Failed, How};
-use super::{Group, backoff, restart_budget, steps, wake};
-use crate::plan::events::{Action, Notice};
-use crate::plan::{Cause, Plan, PlanError, Step, Why};
+use super::failure::{FailureKind, PodFailure};
+use super::{Group, backoff, requeue, restart_budget, steps};
+use crate::plan::events::{Action, Event};
+use crate::plan::{Cause, Plan, PlanError, Reason, Step};
 
 /// Adds the response to a failure to `plan`. Fails, adding nothing, if the stored restart counts
 /// are malformed.
 pub(super) fn respond(
     group: &Group<'_>,
-    failed: &Failed<'_>,
+    failed: &PodFailure<'_>,
     now: Timestamp,
     plan: &mut Plan,
 ) -> Result<(), PlanError> {
-    let cause = Cause::of(failed);
+    let cause = Cause::from_failure(failed);
     let template = &group.lws.spec.leader_worker_template;
     if template.max_group_restarts.is_none() && template.restart_backoff.is_none() {
-        plan.steps.push(recreate(group, cause, Why::GroupFailed));
+        plan.steps.push(recreate(group, cause, Reason::GroupFailed));
         return Ok(());
     }
     let mut counts = restart_budget::counts(group.lws, group.leader)?;
@@ -32,7 +32,7 @@ pub(super) fn respond(
     let leader = &group.leader.meta.uid;
     // The count was stored, but the deletion that follows it failed or was interrupted.
     if counts.is_charged(revision, index, leader) {
-        plan.steps.push(recreate(group, cause, Why::GroupFailed));
+        plan.steps.push(recreate(group, cause, Reason::GroupFailed));
         return Ok(());
     }
     let count = counts.get(revision, index);
@@ -44,25 +44,24 @@ pub(super) fn respond(
             .extend(restart_budget::exhaust(group, Some(cause)));
         return Ok(());
     }
-    let wait = template
-        .restart_backoff
-        .as_ref()
-        .and_then(|b| backoff::backoff_left(b, count, group.leader.meta.created, now));
+    let wait = template.restart_backoff.as_ref().and_then(|b| {
+        backoff::remaining_backoff(b, count, group.leader.meta.creation_timestamp, now)
+    });
     if let Some(wait) = wait {
         plan.steps
-            .extend(start_wait(group, cause, count, wait, now));
-        wake(plan, wait);
+            .extend(start_backoff(group, cause, count, wait, now));
+        requeue(plan, wait);
         return Ok(());
     }
     // The count is stored before the deletion, so that a crash cannot cause an uncounted restart.
     counts.charge(revision, index, leader);
-    let doing = format!(
+    let context = format!(
         "updating group restart count for {}",
         group.leader.key().name
     );
-    let step = steps::patch_set(group.lws, counts.patch(), Why::GroupFailed);
-    plan.steps.push(step.doing(doing));
-    plan.steps.push(recreate(group, cause, Why::GroupFailed));
+    let step = steps::patch_lws(group.lws, counts.patch(), Reason::GroupFailed);
+    plan.steps.push(step.context(context));
+    plan.steps.push(recreate(group, cause, Reason::GroupFailed));
     Ok(())
 }
 
@@ -70,32 +69,36 @@ pub(super) fn respond(
 ///
 /// Its ReplicaSet creates a replacement but never deletes the old pod. Its workers would keep
 /// running, and the replacement would stay gated.
-pub(super) fn give_up_leader(group: &Group<'_>) -> Step {
-    let failed = Failed {
+pub(super) fn delete_terminal_leader(group: &Group<'_>) -> Step {
+    let failed = PodFailure {
         pod: group.leader,
-        how: How::Over,
+        kind: FailureKind::Terminal,
     };
-    recreate(group, Cause::of(&failed), Why::LeaderOver)
+    recreate(
+        group,
+        Cause::from_failure(&failed),
+        Reason::LeaderTerminated,
+    )
 }
 
 /// Deletes the leader. Foreground propagation keeps it until its workers are gone.
-fn recreate(group: &Group<'_>, cause: Cause, why: Why) -> Step {
+fn recreate(group: &Group<'_>, cause: Cause, reason: Reason) -> Step {
     let note = format!(
         "Worker pod {} failed, deleted leader pod {} to recreate group {}: {cause}",
         cause.pod,
         group.leader.key().name,
         group.index()
     );
-    let notice = Notice::normal(group.lws.as_ref(), "RecreateGroup", Action::Delete, note)
+    let event = Event::normal(group.lws.as_ref(), "RecreateGroup", Action::Delete, note)
         .related(group.leader.as_ref());
-    steps::delete_pod(group.leader, why)
-        .then(notice)
+    steps::delete_pod(group.leader, reason)
+        .event_on_success(event)
         .caused_by(cause)
 }
 
 /// Marks the leader for recreation, unless it is already marked. The mark outlives the evidence of
 /// the failure and survives a manager restart.
-fn start_wait(
+fn start_backoff(
     group: &Group<'_>,
     cause: Cause,
     count: i32,
@@ -109,9 +112,9 @@ fn start_wait(
         "Pod {} failed; recreation of group {} waits {}s (restart backoff, {count} recreations so far): {cause}",
         cause.pod,
         group.index(),
-        backoff::whole_seconds(wait)
+        backoff::ceil_seconds(wait)
     );
-    let notice = Notice::normal(
+    let event = Event::normal(
         group.lws.as_ref(),
         "GroupRestartBackoff",
         Action::Update,
@@ -121,8 +124,8 @@ fn start_wait(
     let time = format!("{now:.0}");
     let marker = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: time}}});
     Some(
-        steps::annotate_pod(group.leader, marker, Why::BackoffStarted)
-            .then(notice)
+        steps::annotate_pod(group.leader, marker, Reason::BackoffStarted)
+            .event_on_success(event)
             .caused_by(cause),
     )
 }

@@ -9,15 +9,15 @@ use serde_json::json;
 
 use super::snapshot::GroupSnapshot;
 use super::{Group, steps};
-use crate::controllers::leaderworkerset::hash::{is_replaced, surplus};
+use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Lws, Pod, StatefulSet};
-use crate::plan::events::{Action, Notice};
-use crate::plan::{Cause, PlanError, Step, Why};
+use crate::plan::events::{Action, Event};
+use crate::plan::{Cause, PlanError, Reason, Step};
 
 /// Parses the restart counts. `leader` is only used in the error message.
 pub(super) fn counts(lws: &Lws, leader: &Pod) -> Result<RestartCounts, PlanError> {
-    RestartCounts::of(lws).map_err(|error| PlanError {
+    RestartCounts::from_lws(lws).map_err(|error| PlanError {
         message: format!(
             "reading persisted group restart count for {}: {error}",
             leader.key().name
@@ -36,14 +36,14 @@ pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
             .filter(|pod| is_retainable(group, pod))
             .map(|pod| {
                 let body = json!({"metadata": {"finalizers": steps::with_budget_finalizer(pod)}});
-                steps::patch_pod(pod, body, Why::BudgetExhausted)
+                steps::patch_pod(pod, body, Reason::BudgetExhausted)
             }),
     );
     let note = format!(
         "Restart budget exhausted; terminated group {} and stopped automatic recovery",
         group.index()
     );
-    let notice = Notice::warning(
+    let event = Event::warning(
         group.lws.as_ref(),
         "ReplicaRestartBudgetExceeded",
         Action::Delete,
@@ -51,8 +51,8 @@ pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
     )
     .related(leader.as_ref());
     steps.push(
-        steps::delete_pod(leader, Why::BudgetExhausted)
-            .then(notice)
+        steps::delete_pod(leader, Reason::BudgetExhausted)
+            .event_on_success(event)
             .caused_by(cause),
     );
     steps
@@ -70,7 +70,7 @@ fn mark(leader: &Pod) -> Option<Step> {
         json!({annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: null})
     };
     let body = json!({"metadata": {"annotations": annotations, "finalizers": steps::with_budget_finalizer(leader)}});
-    Some(steps::patch_pod(leader, body, Why::BudgetExhausted))
+    Some(steps::patch_pod(leader, body, Reason::BudgetExhausted))
 }
 
 /// Returns whether a worker needs the finalizer. The API server rejects new finalizers on
@@ -125,9 +125,11 @@ pub(super) fn release_abandoned(snapshot: &GroupSnapshot) -> Vec<Step> {
 /// workload cannot be recreated until then, which keeps all other groups down.
 fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
     let workloads = [
-        snapshot.our_leader_set(lws).map(|set| &set.meta),
-        snapshot.our_deployment(lws).map(|found| &found.meta),
-        snapshot.replica_set.as_ref().map(|set| &set.meta),
+        snapshot
+            .owned_leader_sts(lws)
+            .map(|workload| &workload.meta),
+        snapshot.owned_deployment(lws).map(|found| &found.meta),
+        snapshot.replica_set.as_ref().map(|workload| &workload.meta),
     ];
     let mut workloads = workloads.into_iter().flatten();
     workloads.any(|meta| meta.is_terminating() && meta.has_finalizer("foregroundDeletion"))
@@ -140,16 +142,16 @@ fn release_pod(pod: &Pod) -> Option<Step> {
     }});
     pod.meta
         .has_finalizer(BUDGET_FINALIZER)
-        .then(|| steps::patch_pod(pod, body, Why::GroupReleased))
+        .then(|| steps::patch_pod(pod, body, Reason::GroupReleased))
 }
 
 /// Chooses the next action for an exhausted group.
-pub(super) fn retained(
+pub(super) fn retention_action(
     snapshot: &GroupSnapshot,
     lws: &Lws,
     leader: &Pod,
-) -> Result<Retained, PlanError> {
-    if blocks_workload_deletion(snapshot, lws) || is_torn_down(snapshot, lws, leader)? {
+) -> Result<RetentionAction, PlanError> {
+    if blocks_workload_deletion(snapshot, lws) || is_obsolete(snapshot, lws, leader)? {
         let steps = match lws.spec.group_identity() {
             // The LeaderWorkerSet controller prunes the count.
             GroupIdentity::Ordinal => release(snapshot),
@@ -159,26 +161,26 @@ pub(super) fn retained(
                 recover(snapshot, lws, leader).unwrap_or_else(|_| release(snapshot))
             }
         };
-        return Ok(Retained::Release(steps));
+        return Ok(RetentionAction::Release(steps));
     }
     Ok(
         match (
             leader.meta.is_terminating(),
             leader.meta.annotation(annotation::RECOVER) == "true",
         ) {
-            (true, true) => Retained::Release(recover(snapshot, lws, leader)?),
-            (true, false) => Retained::Stay,
-            (false, _) => Retained::Terminate,
+            (true, true) => RetentionAction::Release(recover(snapshot, lws, leader)?),
+            (true, false) => RetentionAction::Keep,
+            (false, _) => RetentionAction::Terminate,
         },
     )
 }
 
 /// The next action for an exhausted group.
-pub(super) enum Retained {
+pub(super) enum RetentionAction {
     /// Release the pods with these steps.
     Release(Vec<Step>),
     /// Keep retaining the pods.
-    Stay,
+    Keep,
     /// Resume an interrupted termination.
     Terminate,
 }
@@ -190,41 +192,41 @@ fn recover(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<Vec<Step
         leader.meta.label(label::REVISION),
         leader.meta.label(label::GROUP_INDEX),
     );
-    let clear = cleared.then(|| steps::patch_set(lws, counts.patch(), Why::GroupReleased));
+    let clear = cleared.then(|| steps::patch_lws(lws, counts.patch(), Reason::GroupReleased));
     Ok(clear.into_iter().chain(release(snapshot)).collect())
 }
 
 /// Returns whether a scale-down or a rollout has reached the group.
-fn is_torn_down(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<bool, PlanError> {
+fn is_obsolete(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<bool, PlanError> {
     match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => match snapshot.our_leader_set(lws) {
-            Some(leader_set) => is_ordinal_torn_down(lws, leader_set, leader),
+        GroupIdentity::Ordinal => match snapshot.owned_leader_sts(lws) {
+            Some(leader_sts) => is_ordinal_group_obsolete(lws, leader_sts, leader),
             None => Ok(false),
         },
         GroupIdentity::Hash => Ok(snapshot
-            .our_deployment(lws)
-            .is_some_and(|deployment| is_hash_torn_down(snapshot, lws, deployment, leader))),
+            .owned_deployment(lws)
+            .is_some_and(|deployment| is_hash_group_obsolete(snapshot, lws, deployment, leader))),
     }
 }
 
 /// Returns whether the group is outdated, already replaced, or in excess of `spec.replicas`.
-fn is_hash_torn_down(
+fn is_hash_group_obsolete(
     snapshot: &GroupSnapshot,
     lws: &Lws,
     deployment: &Deployment,
     leader: &Pod,
 ) -> bool {
-    let wanted = deployment.meta.label(label::REVISION);
+    let desired = deployment.meta.label(label::REVISION);
     let revision = leader.meta.label(label::REVISION);
     let replicas = usize::try_from(lws.spec.replicas()).unwrap_or_default();
-    (!wanted.is_empty() && wanted != revision)
+    (!desired.is_empty() && desired != revision)
         || is_replaced(&snapshot.leaders, leader)
-        || surplus(&snapshot.leaders, leader, replicas)
+        || is_surplus(&snapshot.leaders, leader, replicas)
 }
 
-fn is_ordinal_torn_down(
+fn is_ordinal_group_obsolete(
     lws: &Lws,
-    leader_set: &StatefulSet,
+    leader_sts: &StatefulSet,
     leader: &Pod,
 ) -> Result<bool, PlanError> {
     let index = leader.meta.group_index().ok_or_else(|| PlanError {
@@ -236,14 +238,14 @@ fn is_ordinal_torn_down(
         retry_after: None,
     })?;
     let index = i64::from(index);
-    let revision = leader_set.meta.label(label::REVISION);
+    let revision = leader_sts.meta.label(label::REVISION);
     let is_replaced = (!revision.is_empty() && revision != leader.meta.label(label::REVISION))
-        || (leader_set.is_observed() && leader_set.supersedes(&leader.meta));
+        || (leader_sts.is_observed() && leader_sts.supersedes(&leader.meta));
     // With `OnDelete`, the StatefulSet's own partition does not control the rollout.
-    let partition = if leader_set.on_delete {
+    let partition = if leader_sts.on_delete {
         lws.spec.partition()
     } else {
-        leader_set.partition
+        leader_sts.partition
     };
-    Ok(index >= i64::from(leader_set.replicas) || (is_replaced && index >= i64::from(partition)))
+    Ok(index >= i64::from(leader_sts.replicas) || (is_replaced && index >= i64::from(partition)))
 }

@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use super::{Group, steps};
-use crate::model::{Membership, StatefulSet};
-use crate::plan::events::{Action, Notice};
-use crate::plan::{Plan, Why};
+use crate::model::{PodGroupRef, StatefulSet};
+use crate::plan::events::{Action, Event};
+use crate::plan::{Plan, Reason};
 use crate::scheduling::GroupInput;
 
 fn input<'a>(group: &'a Group<'_>) -> GroupInput<'a> {
@@ -21,7 +21,7 @@ fn input<'a>(group: &'a Group<'_>) -> GroupInput<'a> {
 pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     let planned = group.snapshot.gangs.provider().plan_group(&input(group));
     plan.steps.extend(planned.steps);
-    plan.notices.extend(planned.event);
+    plan.events.extend(planned.event);
     let Some(error) = planned.blocked else {
         return ControlFlow::Continue(());
     };
@@ -30,30 +30,30 @@ pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
 }
 
 /// Returns the gang reference for the worker pod template.
-pub(super) fn membership(group: &Group<'_>) -> Option<Membership> {
+pub(super) fn membership(group: &Group<'_>) -> Option<PodGroupRef> {
     let provider = group.snapshot.gangs.provider();
     provider.worker_membership(&input(group))
 }
 
 /// Recreates a group whose workers join a different gang than their leader, because neither gang
 /// can become complete. A group that already has a scheduled worker is kept.
-pub(super) fn mend_split(group: &Group<'_>, set: &StatefulSet, plan: &mut Plan) {
+pub(super) fn recreate_if_split(group: &Group<'_>, sts: &StatefulSet, plan: &mut Plan) {
     let (snapshot, leader) = (group.snapshot, group.leader);
     let mut workers = snapshot.workers.iter();
-    if !snapshot.gangs.provider().is_split(&input(group), set)
-        || set.meta.is_terminating()
+    if !snapshot.gangs.provider().is_split(&input(group), sts)
+        || sts.meta.is_terminating()
         || workers.any(|pod| snapshot.has_worker_name(pod) && !pod.node.is_empty())
     {
         return;
     }
     let note = format!(
         "Worker statefulset {} was created by a previous LWS version and its workers do not join the PodGroups of leader pod {}, deleted the leader pod to recreate group {}",
-        set.key().name,
+        sts.key().name,
         leader.key().name,
         group.index()
     );
-    let notice = Notice::normal(group.lws.as_ref(), "RecreateGroup", Action::Delete, note)
+    let event = Event::normal(group.lws.as_ref(), "RecreateGroup", Action::Delete, note)
         .related(leader.as_ref());
     plan.steps
-        .push(steps::delete_pod(leader, Why::GroupSplit).then(notice));
+        .push(steps::delete_pod(leader, Reason::GroupSplit).event_on_success(event));
 }

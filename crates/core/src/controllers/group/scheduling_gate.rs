@@ -7,14 +7,14 @@ use std::time::Duration;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::annotation;
 
-use super::{Group, wake};
+use super::{Group, requeue};
 use crate::model::membership::is_worker;
 use crate::model::{Pod, StatefulSet};
-use crate::plan::ownership::{Ownership, judge};
+use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Plan, scheduling_gate};
 
 /// Removes the leader's scheduling gate, or breaks if it must stay. A gated leader gets no workers.
-pub(super) fn lift(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
+pub(super) fn remove_gate(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     let leader = group.leader;
     if !leader.is_gated() {
         return ControlFlow::Continue(());
@@ -25,12 +25,13 @@ pub(super) fn lift(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
         GroupIdentity::Hash => return ControlFlow::Break(()),
     }
     if has_predecessor(group) {
-        plan.notices
+        plan.events
             .push(scheduling_gate::deferred(group.lws, leader, 1));
-        wake(plan, Duration::from_secs(10));
+        requeue(plan, Duration::from_secs(10));
         return ControlFlow::Break(());
     }
-    plan.steps.push(scheduling_gate::lift(group.lws, leader));
+    plan.steps
+        .push(scheduling_gate::remove_gate(group.lws, leader));
     ControlFlow::Continue(())
 }
 
@@ -42,9 +43,9 @@ fn has_predecessor(group: &Group<'_>) -> bool {
         .iter()
         .filter(|pod| is_worker(group.lws, &pod.meta));
     snapshot
-        .worker_set
+        .worker_sts
         .as_ref()
-        .is_some_and(|set| is_leftover(group, set))
+        .is_some_and(|sts| is_leftover(group, sts))
         || others.any(|pod| is_old_worker(group, pod))
 }
 
@@ -55,14 +56,16 @@ fn has_predecessor(group: &Group<'_>) -> bool {
 fn is_old_worker(group: &Group<'_>, pod: &Pod) -> bool {
     let in_other_gang = pod.meta.annotation(annotation::WORKLOAD_NAME)
         != group.leader.meta.annotation(annotation::WORKLOAD_NAME);
-    let will_be_collected = pod.meta.owner.as_ref().is_some_and(|owner| {
-        let mut sets = group.snapshot.controllers.iter();
-        let set = sets.find(|set| set.meta.uid == owner.uid);
-        owner.kind == "StatefulSet" && set.is_none_or(|set| is_leftover(group, set))
+    let will_be_collected = pod.meta.controller_ref.as_ref().is_some_and(|owner| {
+        let mut stateful_sets = group.snapshot.controllers.iter();
+        let sts = stateful_sets.find(|sts| sts.meta.uid == owner.uid);
+        owner.kind == "StatefulSet" && sts.is_none_or(|sts| is_leftover(group, sts))
     });
-    pod.meta.is_terminating() || will_be_collected || (pod.meta.owner.is_none() && in_other_gang)
+    pod.meta.is_terminating()
+        || will_be_collected
+        || (pod.meta.controller_ref.is_none() && in_other_gang)
 }
 
-fn is_leftover(group: &Group<'_>, set: &StatefulSet) -> bool {
-    judge(&set.meta, &group.controller()) == Ownership::Leftover
+fn is_leftover(group: &Group<'_>, sts: &StatefulSet) -> bool {
+    classify(&sts.meta, &group.controller()) == Ownership::Leftover
 }

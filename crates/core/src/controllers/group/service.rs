@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use lws_api::leaderworkerset::SubdomainPolicy;
 
-use super::workers::no_address;
-use super::{Group, foreign, steps, wake};
+use super::workers::missing_address_error;
+use super::{Group, name_conflict, requeue, steps};
 use crate::model::{Kind, Service, Target};
-use crate::plan::events::Notice;
-use crate::plan::ownership::{Ownership, judge};
-use crate::plan::{Accept, Intent, Plan, Step, Why};
+use crate::plan::events::Event;
+use crate::plan::ownership::{Ownership, classify};
+use crate::plan::{Intent, OnAlreadyExists, Plan, Reason, Step};
 use crate::resources::service::{repair, replica_selector, replica_service};
 
 /// Creates or repairs the Service. Breaks if it is unusable, because the workers could not resolve
@@ -22,7 +22,7 @@ pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
         SubdomainPolicy::UniquePerReplica => {}
     }
     if group.leader.subdomain.is_empty() {
-        plan.errors.push(no_address(group.leader));
+        plan.errors.push(missing_address_error(group.leader));
         return ControlFlow::Break(());
     }
     let Some(service) = &group.snapshot.service else {
@@ -30,19 +30,19 @@ pub(super) fn ensure(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
         plan.steps.push(create(group));
         return ControlFlow::Continue(());
     };
-    match judge(&service.meta, &group.controller()) {
-        Ownership::Ours if !service.meta.is_terminating() => {
-            plan.steps.extend(restored(group, service));
+    match classify(&service.meta, &group.controller()) {
+        Ownership::Owned if !service.meta.is_terminating() => {
+            plan.steps.extend(repair_step(group, service));
             ControlFlow::Continue(())
         }
-        Ownership::Ours | Ownership::Leftover => {
-            wake(plan, Duration::from_secs(1));
+        Ownership::Owned | Ownership::Leftover => {
+            requeue(plan, Duration::from_secs(1));
             ControlFlow::Break(())
         }
         Ownership::Foreign => {
-            let message = foreign_text(group);
-            plan.notices.push(failure(group).because(&message));
-            plan.errors.push(foreign(message));
+            let message = conflict_message(group);
+            plan.events.push(failure(group).with_cause(&message));
+            plan.errors.push(name_conflict(message));
             ControlFlow::Break(())
         }
     }
@@ -55,32 +55,32 @@ fn create(group: &Group<'_>) -> Step {
             key: group.leader.key().sibling(&group.leader.subdomain),
         },
         body: Arc::new(replica_service(group.lws, group.leader)),
-        accept: Accept::Controlled {
-            by: group.controller(),
-            foreign: foreign_text(group),
+        on_already_exists: OnAlreadyExists::AcceptIfControlled {
+            controller: group.controller(),
+            foreign: conflict_message(group),
         },
-        claim: false,
+        upgrade_managed_fields: false,
     };
-    Step::new(Why::ServiceMissing, intent).or_else(failure(group))
+    Step::new(Reason::ServiceMissing, intent).event_on_failure(failure(group))
 }
 
 /// Restores only the fields that DNS resolution between the pods depends on.
-fn restored(group: &Group<'_>, service: &Service) -> Option<Step> {
+fn repair_step(group: &Group<'_>, service: &Service) -> Option<Step> {
     let body = repair(service, &replica_selector(group.lws, group.leader))?;
     Some(steps::patch(
         Kind::Service,
         &service.meta,
         body,
-        Why::ServiceDiffers,
+        Reason::ServiceDiffers,
         true,
     ))
 }
 
-fn failure(group: &Group<'_>) -> Notice {
+fn failure(group: &Group<'_>) -> Event {
     group.failed_create("Failed to create headless service for error")
 }
 
-fn foreign_text(group: &Group<'_>) -> String {
+fn conflict_message(group: &Group<'_>) -> String {
     let key = group.leader.key();
     format!(
         "service {} is not controlled by Pod {}",

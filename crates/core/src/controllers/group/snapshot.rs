@@ -5,15 +5,15 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
-use crate::cache::{Cache, Lost, Tombstone};
+use crate::cache::{Cache, Tombstone, WorkerStsDeletions};
 use crate::controllers::leaderworkerset::revision::by_key;
 use crate::model::{
-    Deployment, Lws, Meta, Node, ObjectKey, Owner, Pairs, Pod, ReplicaSet, Revision, Service,
-    StatefulSet, membership,
+    CompactMap, ControllerRef, Deployment, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, Revision,
+    Service, StatefulSet, membership,
 };
-use crate::plan::ownership::{is_orphan, is_worker_set, orphaned_service_group};
-use crate::resources::worker_sts::worker_set_name;
-use crate::scheduling::Gangs;
+use crate::plan::ownership::{is_orphan, is_worker_sts, orphaned_service_group};
+use crate::resources::worker_sts::worker_sts_name;
+use crate::scheduling::GangSnapshot;
 
 /// The pods of one group and their related objects.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,7 +29,7 @@ pub struct GroupSnapshot {
     /// Whether the namespace is being deleted.
     pub namespace_terminating: bool,
     /// The StatefulSet with the name of the LeaderWorkerSet, regardless of its owner.
-    pub leader_set: Option<Arc<StatefulSet>>,
+    pub leader_sts: Option<Arc<StatefulSet>>,
     /// The Deployment with the name of the LeaderWorkerSet, regardless of its owner.
     pub deployment: Option<Arc<Deployment>>,
     /// The ReplicaSet that controls the leader.
@@ -42,14 +42,14 @@ pub struct GroupSnapshot {
     /// workers of previous leaders.
     pub peers: Vec<Arc<Pod>>,
     /// The StatefulSet with the name of the group's worker StatefulSet, regardless of its owner.
-    pub worker_set: Option<Arc<StatefulSet>>,
+    pub worker_sts: Option<Arc<StatefulSet>>,
     /// Whether deleting that StatefulSet could delete a PersistentVolumeClaim.
     pub endangers_claims: bool,
     /// The record of this leader's deleted worker StatefulSets.
-    pub lost: Option<Lost>,
+    pub deleted_worker_sts: Option<WorkerStsDeletions>,
     /// Pods named `<worker StatefulSet>-<ordinal>`, with that ordinal. Empty if the StatefulSet
     /// exists.
-    pub holders: Vec<(u32, Arc<Pod>)>,
+    pub name_holders: Vec<(u32, Arc<Pod>)>,
     /// The StatefulSets that control any of the pods above.
     pub controllers: Vec<Arc<StatefulSet>>,
     /// The Service named after the leader's subdomain.
@@ -57,7 +57,7 @@ pub struct GroupSnapshot {
     /// The Node that the leader is bound to.
     pub node: Option<Arc<Node>>,
     /// The gang scheduling objects of this group.
-    pub gangs: Gangs,
+    pub gangs: GangSnapshot,
 }
 
 /// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the group has neither
@@ -67,45 +67,48 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let leader = cache.pod(key).filter(|pod| pod.is_leader());
     let mut workers: Vec<_> = group.workers(cache).cloned().collect();
     workers.sort_by_cached_key(|pod| (worker_index(pod), pod.key().clone()));
-    let judged = group.tombstones().filter(|t| cache.may_judge(t));
-    let tombstones: Vec<_> = judged.cloned().collect();
-    let of = |pod: &Arc<Pod>| pod.meta.set_key();
-    let set = leader.map_or_else(
+    let resolved = group.tombstones().filter(|t| cache.can_classify(t));
+    let tombstones: Vec<_> = resolved.cloned().collect();
+    let lws_key = |pod: &Arc<Pod>| pod.meta.lws_key();
+    let lws_ref = leader.map_or_else(
         || {
             workers
                 .iter()
-                .find_map(of)
-                .or_else(|| tombstones.iter().find_map(|t| of(&t.pod)))
+                .find_map(lws_key)
+                .or_else(|| tombstones.iter().find_map(|t| lws_key(&t.pod)))
         },
-        of,
+        lws_key,
     );
-    let lws = set.as_ref().and_then(|set| cache.set(set));
-    let worker_set = leader.and_then(|leader| worker_set(leader, cache));
+    let lws = lws_ref.as_ref().and_then(|lws_ref| cache.lws(lws_ref));
+    let worker_set = leader.and_then(|leader| worker_sts(leader, cache));
     let holders = leader
         .filter(|_| worker_set.is_none())
-        .map_or_else(Vec::new, |leader| holders(leader, cache));
+        .map_or_else(Vec::new, |leader| name_holders(leader, cache));
     let mut snapshot = GroupSnapshot {
         revision: leader
             .zip(lws)
             .and_then(|(leader, lws)| revision(lws, leader, cache)),
         lws: lws.cloned(),
         namespace_terminating: cache.is_namespace_terminating(&key.namespace),
-        leader_set: set
+        leader_sts: lws_ref
             .as_ref()
-            .and_then(|set| cache.stateful_set(set))
+            .and_then(|lws_ref| cache.stateful_set(lws_ref))
             .cloned(),
-        deployment: set.as_ref().and_then(|set| cache.deployment(set)).cloned(),
+        deployment: lws_ref
+            .as_ref()
+            .and_then(|lws_ref| cache.deployment(lws_ref))
+            .cloned(),
         replica_set: leader
             .and_then(|leader| replica_set(leader, cache))
             .cloned(),
         leaders: leader.map_or_else(Vec::new, |leader| leaders(leader, cache)),
         peers: leader.map_or_else(Vec::new, |leader| peers(leader, cache)),
-        worker_set: worker_set.map(|sts| cache.with_ready_workers(sts)),
-        endangers_claims: worker_set.is_some_and(|set| cache.endangers_claims(set)),
-        lost: leader
-            .and_then(|leader| cache.lost_worker_sets(&leader.meta.uid))
+        worker_sts: worker_set.map(|sts| cache.with_ready_workers(sts)),
+        endangers_claims: worker_set.is_some_and(|lws_ref| cache.endangers_claims(lws_ref)),
+        deleted_worker_sts: leader
+            .and_then(|leader| cache.worker_sts_deletions(&leader.meta.uid))
             .copied(),
-        holders,
+        name_holders: holders,
         controllers: Vec::new(),
         service: leader
             .and_then(|leader| cache.service(&key.sibling(&leader.subdomain)))
@@ -113,7 +116,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         node: leader.and_then(|leader| cache.node(&leader.node)).cloned(),
         gangs: lws
             .zip(leader)
-            .map(|(lws, leader)| Gangs::observe_group(lws, leader, cache))
+            .map(|(lws, leader)| GangSnapshot::observe_group(lws, leader, cache))
             .unwrap_or_default(),
         leader: leader.cloned(),
         workers,
@@ -125,24 +128,26 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
 
 /// Finds the worker StatefulSet by the leader's hostname. Earlier upstream releases named it after
 /// the leader pod, and such a StatefulSet stays in use.
-fn worker_set<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<StatefulSet>> {
+fn worker_sts<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<StatefulSet>> {
     let named_after_pod = cache
         .stateful_set(leader.key())
-        .filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
-    named_after_pod.or_else(|| cache.stateful_set(&leader.key().sibling(worker_set_name(leader))))
+        .filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid));
+    named_after_pod.or_else(|| cache.stateful_set(&leader.key().sibling(worker_sts_name(leader))))
 }
 
 fn replica_set<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<ReplicaSet>> {
-    let owner = leader.meta.owner.as_ref()?;
+    let owner = leader.meta.controller_ref.as_ref()?;
     cache
         .replica_set(&leader.key().sibling(&owner.name))
-        .filter(|set| set.meta.uid == owner.uid)
+        .filter(|rs| rs.meta.uid == owner.uid)
 }
 
 fn leaders(leader: &Pod, cache: &Cache) -> Vec<Arc<Pod>> {
-    let set = leader.meta.set_key();
-    let wanted = set.filter(|_| leader.is_exhausted() && leader.is_hash());
-    wanted.map_or_else(Vec::new, |set| cache.leaders_of(&set).cloned().collect())
+    let lws_key = leader.meta.lws_key();
+    let needed = lws_key.filter(|_| leader.is_exhausted() && leader.is_hash());
+    needed.map_or_else(Vec::new, |lws_key| {
+        cache.leaders_of(&lws_key).cloned().collect()
+    })
 }
 
 fn worker_index(pod: &Pod) -> u32 {
@@ -163,19 +168,19 @@ fn revision(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Arc<Revision>> {
 }
 
 fn peers(leader: &Pod, cache: &Cache) -> Vec<Arc<Pod>> {
-    let Some(set) = leader.meta.set_key() else {
+    let Some(lws_key) = leader.meta.lws_key() else {
         return Vec::new();
     };
     cache
-        .pods_with_index(&set, leader.meta.label(label::GROUP_INDEX))
+        .pods_with_index(&lws_key, leader.meta.label(label::GROUP_INDEX))
         .cloned()
         .collect()
 }
 
-fn holders(leader: &Pod, cache: &Cache) -> Vec<(u32, Arc<Pod>)> {
-    let parent = leader.key().sibling(worker_set_name(leader));
+fn name_holders(leader: &Pod, cache: &Cache) -> Vec<(u32, Arc<Pod>)> {
+    let parent = leader.key().sibling(worker_sts_name(leader));
     cache
-        .pods_below(&parent)
+        .pods_named_after(&parent)
         .map(|(ordinal, pod)| (ordinal, pod.clone()))
         .collect()
 }
@@ -185,11 +190,11 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
         .workers
         .iter()
         .chain(&snapshot.peers)
-        .chain(snapshot.holders.iter().map(|(_, pod)| pod));
+        .chain(snapshot.name_holders.iter().map(|(_, pod)| pod));
     let mut found: Vec<Arc<StatefulSet>> = Vec::new();
-    for owner in pods.filter_map(|pod| pod.meta.owner.as_ref()) {
+    for owner in pods.filter_map(|pod| pod.meta.controller_ref.as_ref()) {
         // All workers of a group have the same controller.
-        if found.iter().all(|set| set.meta.uid != owner.uid) {
+        if found.iter().all(|sts| sts.meta.uid != owner.uid) {
             found.extend(cache.stateful_set_by_uid(&owner.uid).cloned());
         }
     }
@@ -199,30 +204,30 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
 impl GroupSnapshot {
     /// Returns the group's LeaderWorkerSet, or `None` if it was deleted, even if a new one has its
     /// name.
-    pub(super) fn set(&self) -> Option<&Arc<Lws>> {
+    pub(super) fn owning_lws(&self) -> Option<&Arc<Lws>> {
         let lws = self.lws.as_ref()?;
         let pod = self.leader.as_ref().or_else(|| self.workers.first())?;
         let is_older = pod
             .meta
-            .created
-            .zip(lws.meta.created)
+            .creation_timestamp
+            .zip(lws.meta.creation_timestamp)
             .is_some_and(|(pod, lws)| pod < lws);
-        (!is_older || self.is_leader_ours(lws)).then_some(lws)
+        (!is_older || self.is_leader_owned(lws)).then_some(lws)
     }
 
     /// Returns whether the leader is controlled by the leader StatefulSet or by a ReplicaSet of the
     /// leader Deployment. Labels are not enough, because any pod can copy them.
-    pub(super) fn is_leader_ours(&self, lws: &Lws) -> bool {
+    pub(super) fn is_leader_owned(&self, lws: &Lws) -> bool {
         let Some(leader) = &self.leader else {
             return false;
         };
         match lws.spec.group_identity() {
             GroupIdentity::Ordinal => self
-                .our_leader_set(lws)
-                .is_some_and(|set| leader.meta.is_controlled_by(&set.meta.uid)),
-            GroupIdentity::Hash => self.our_deployment(lws).is_some_and(|deployment| {
-                let made_by = self.replica_set.as_ref();
-                made_by.is_some_and(|set| set.meta.is_controlled_by(&deployment.meta.uid))
+                .owned_leader_sts(lws)
+                .is_some_and(|workload| leader.meta.is_controlled_by(&workload.meta.uid)),
+            GroupIdentity::Hash => self.owned_deployment(lws).is_some_and(|deployment| {
+                let owner = self.replica_set.as_ref();
+                owner.is_some_and(|workload| workload.meta.is_controlled_by(&deployment.meta.uid))
             }),
         }
     }
@@ -230,11 +235,11 @@ impl GroupSnapshot {
     /// Returns whether the LeaderWorkerSet controller has yet to protect the group's claims or to
     /// resolve its orphans.
     pub(super) fn awaits_ownership(&self, lws: &Lws, leader: &Pod) -> bool {
-        let workers = self.worker_set.as_ref().is_some_and(|set| {
+        let workers = self.worker_sts.as_ref().is_some_and(|sts| {
             let is_unsafe = self.endangers_claims
-                && set.meta.is_controlled_by(&leader.meta.uid)
-                && !set.meta.is_terminating();
-            (is_unsafe || set.meta.is_adoptable()) && is_worker_set(set, lws.key())
+                && sts.meta.is_controlled_by(&leader.meta.uid)
+                && !sts.meta.is_terminating();
+            (is_unsafe || sts.meta.is_adoptable()) && is_worker_sts(sts, lws.key())
         });
         let service = self.service.as_ref();
         workers
@@ -242,32 +247,33 @@ impl GroupSnapshot {
     }
 
     /// Returns the leader StatefulSet if `lws` controls it or will adopt it.
-    pub(super) fn our_leader_set(&self, lws: &Lws) -> Option<&Arc<StatefulSet>> {
-        let set = self.leader_set.as_ref();
-        set.filter(|set| is_ours(&set.meta, set.selector.as_ref(), lws))
+    pub(super) fn owned_leader_sts(&self, lws: &Lws) -> Option<&Arc<StatefulSet>> {
+        let sts = self.leader_sts.as_ref();
+        sts.filter(|sts| is_owned(&sts.meta, sts.selector.as_ref(), lws))
     }
 
     /// Returns the leader Deployment if `lws` controls it or will adopt it.
-    pub(super) fn our_deployment(&self, lws: &Lws) -> Option<&Arc<Deployment>> {
+    pub(super) fn owned_deployment(&self, lws: &Lws) -> Option<&Arc<Deployment>> {
         let deployment = self.deployment.as_ref();
-        deployment.filter(|found| is_ours(&found.meta, found.selector.as_ref(), lws))
+        deployment.filter(|found| is_owned(&found.meta, found.selector.as_ref(), lws))
     }
 
     /// Returns whether `pod` has the name of one of the leader's workers.
     pub(super) fn has_worker_name(&self, pod: &Pod) -> bool {
         let leader = self.leader.as_ref();
         leader.is_some_and(|leader| {
-            membership::has_worker_name(leader, self.worker_set.as_deref(), pod)
+            membership::has_worker_name(leader, self.worker_sts.as_deref(), pod)
         })
     }
 
     /// Returns whether the leader has no workers and an ordinal that is not desired.
     pub(super) fn is_out_of_range(&self, lws: &Lws, leader: &Pod) -> bool {
-        let (Some(sts), Some(index)) = (self.our_leader_set(lws), leader.meta.group_index()) else {
+        let (Some(sts), Some(index)) = (self.owned_leader_sts(lws), leader.meta.group_index())
+        else {
             return false;
         };
         lws.spec.group_identity() == GroupIdentity::Ordinal
-            && self.worker_set.is_none()
+            && self.worker_sts.is_none()
             && i64::from(index) >= i64::from(sts.replicas.max(lws.spec.replicas()))
     }
 
@@ -276,7 +282,7 @@ impl GroupSnapshot {
     pub(super) fn is_worker_of(&self, leader: &Meta, pod: &Pod) -> bool {
         let Some(owner) = pod
             .meta
-            .owner
+            .controller_ref
             .as_ref()
             .filter(|_| self.has_worker_name(pod))
         else {
@@ -285,11 +291,11 @@ impl GroupSnapshot {
         match owner.kind.as_ref() {
             "Pod" => is_leader(owner, leader),
             "StatefulSet" => {
-                let set = self
+                let sts = self
                     .controllers
                     .iter()
-                    .find(|set| set.meta.uid == owner.uid);
-                set.and_then(|set| set.meta.owner.as_ref())
+                    .find(|sts| sts.meta.uid == owner.uid);
+                sts.and_then(|sts| sts.meta.controller_ref.as_ref())
                     .is_some_and(|owner| is_leader(owner, leader))
             }
             _ => false,
@@ -297,25 +303,25 @@ impl GroupSnapshot {
     }
 }
 
-fn is_ours(meta: &Meta, selector: Option<&Pairs>, lws: &Lws) -> bool {
+fn is_owned(meta: &Meta, selector: Option<&CompactMap>, lws: &Lws) -> bool {
     meta.is_controlled_by(&lws.meta.uid) || is_orphan(meta, selector, lws.key())
 }
 
 /// Returns whether the recorded owner chain of a deleted pod leads to `leader`.
 pub(super) fn was_worker_of(leader: &Meta, tombstone: &Tombstone) -> bool {
-    let Some(owner) = &tombstone.pod.meta.owner else {
+    let Some(owner) = &tombstone.pod.meta.controller_ref else {
         return false;
     };
     match owner.kind.as_ref() {
         "Pod" => is_leader(owner, leader),
         "StatefulSet" => tombstone
-            .set_owner
+            .sts_owner
             .as_ref()
             .is_some_and(|owner| is_leader(owner, leader)),
         _ => false,
     }
 }
 
-fn is_leader(owner: &Owner, leader: &Meta) -> bool {
+fn is_leader(owner: &ControllerRef, leader: &Meta) -> bool {
     owner.kind == "Pod" && owner.name == leader.key.name && owner.uid == leader.uid
 }

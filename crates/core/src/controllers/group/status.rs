@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{Group, steps, workers};
 use crate::model::{Kind, StatefulSet};
-use crate::plan::{Intent, Plan, Step, Subresource, Why};
+use crate::plan::{Intent, Plan, Reason, Step, Subresource};
 
 /// Updates the condition if it differs from the readiness of the workers.
 pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
@@ -24,13 +24,13 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
     }
     let workers = group
         .snapshot
-        .worker_set
+        .worker_sts
         .as_ref()
-        .filter(|set| set.meta.is_controlled_by(&group.leader.meta.uid));
-    let is_created = workers::are_made(plan);
+        .filter(|sts| sts.meta.is_controlled_by(&group.leader.meta.uid));
+    let is_created = workers::creates_sts(plan);
     let stored = group.leader.group_ready;
     let is_ready = match workers {
-        Some(set) => set.is_ready(),
+        Some(sts) => sts.is_ready(),
         // The StatefulSet may just be missing from the cache, so check the pods.
         None => stored == Some(true) && are_workers_ready(group),
     };
@@ -38,7 +38,7 @@ pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
         (Some(stored), _) if stored == is_ready => return,
         // The condition is first written when the workers are created.
         (None, None) if !is_created => return,
-        (Some(true), Some(set)) => plan.steps.push(confirm(group, set)),
+        (Some(true), Some(sts)) => plan.steps.push(confirm(group, sts)),
         _ => {}
     }
     plan.steps.push(write(group, is_ready, now));
@@ -61,10 +61,10 @@ fn confirm(group: &Group<'_>, sts: &StatefulSet) -> Step {
     let unready =
         workers.find(|pod| pod.meta.is_controlled_by(&sts.meta.uid) && !pod.is_running_and_ready());
     let intent = match unready {
-        Some(pod) => Intent::confirm(Kind::Pod, &pod.meta, Subresource::None),
-        None => Intent::confirm(Kind::StatefulSet, &sts.meta, Subresource::None),
+        Some(pod) => Intent::assert_unchanged(Kind::Pod, &pod.meta, Subresource::None),
+        None => Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::None),
     };
-    Step::new(Why::WorkersUnready, intent)
+    Step::new(Reason::WorkersUnready, intent)
 }
 
 fn write(group: &Group<'_>, is_ready: bool, now: Timestamp) -> Step {
@@ -86,5 +86,5 @@ fn write(group: &Group<'_>, is_ready: bool, now: Timestamp) -> Step {
             "lastTransitionTime": now.to_string(),
         }),
     };
-    Step::new(Why::GroupReadyDiffers, intent)
+    Step::new(Reason::GroupReadyDiffers, intent)
 }

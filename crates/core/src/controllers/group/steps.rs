@@ -5,21 +5,21 @@ use lws_api::names::BUDGET_FINALIZER;
 use serde_json::Value;
 
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
-use crate::plan::{Intent, Propagation, Step, Subresource, Why};
+use crate::plan::{Intent, Propagation, Reason, Step, Subresource};
 
 /// Deletes a pod with foreground propagation.
-pub(crate) fn delete_pod(pod: &Pod, why: Why) -> Step {
-    delete(Kind::Pod, &pod.meta, why)
+pub(crate) fn delete_pod(pod: &Pod, reason: Reason) -> Step {
+    delete(Kind::Pod, &pod.meta, reason)
 }
 
 /// Deletes a StatefulSet with foreground propagation.
-pub(super) fn delete_stateful_set(set: &StatefulSet, why: Why) -> Step {
-    delete(Kind::StatefulSet, &set.meta, why)
+pub(super) fn delete_stateful_set(sts: &StatefulSet, reason: Reason) -> Step {
+    delete(Kind::StatefulSet, &sts.meta, reason)
 }
 
-fn delete(kind: Kind, meta: &Meta, why: Why) -> Step {
+fn delete(kind: Kind, meta: &Meta, reason: Reason) -> Step {
     Step::new(
-        why,
+        reason,
         Intent::Delete {
             target: target(kind, meta),
             uid: meta.uid.clone(),
@@ -30,30 +30,36 @@ fn delete(kind: Kind, meta: &Meta, why: Why) -> Step {
 }
 
 /// Patches a pod regardless of its resourceVersion.
-pub(super) fn annotate_pod(pod: &Pod, body: Value, why: Why) -> Step {
-    patch(Kind::Pod, &pod.meta, body, why, false)
+pub(super) fn annotate_pod(pod: &Pod, body: Value, reason: Reason) -> Step {
+    patch(Kind::Pod, &pod.meta, body, reason, false)
 }
 
 /// Patches a pod unless it has changed. A merge patch replaces whole lists, so a stale one could
 /// drop the finalizers of other controllers.
-pub(super) fn patch_pod(pod: &Pod, body: Value, why: Why) -> Step {
-    patch(Kind::Pod, &pod.meta, body, why, true)
+pub(super) fn patch_pod(pod: &Pod, body: Value, reason: Reason) -> Step {
+    patch(Kind::Pod, &pod.meta, body, reason, true)
 }
 
 /// Patches a LeaderWorkerSet unless it has changed. All groups share the annotation with the
 /// restart counts.
-pub(super) fn patch_set(lws: &Lws, body: Value, why: Why) -> Step {
-    patch(Kind::LeaderWorkerSet, &lws.meta, body, why, true)
+pub(super) fn patch_lws(lws: &Lws, body: Value, reason: Reason) -> Step {
+    patch(Kind::LeaderWorkerSet, &lws.meta, body, reason, true)
 }
 
 /// Builds a merge patch, with a resourceVersion precondition if `check_version` is set.
-pub(super) fn patch(kind: Kind, meta: &Meta, body: Value, why: Why, fenced: bool) -> Step {
+pub(super) fn patch(
+    kind: Kind,
+    meta: &Meta,
+    body: Value,
+    reason: Reason,
+    check_version: bool,
+) -> Step {
     Step::new(
-        why,
+        reason,
         Intent::Patch {
             target: target(kind, meta),
             uid: meta.uid.clone(),
-            resource_version: fenced.then(|| meta.resource_version.clone()),
+            resource_version: check_version.then(|| meta.resource_version.clone()),
             subresource: Subresource::None,
             body,
         },

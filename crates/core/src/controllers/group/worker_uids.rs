@@ -8,22 +8,22 @@ use serde_json::json;
 
 use super::{Group, failure, steps};
 use crate::model::identity::sha256_hex;
-use crate::model::membership::ordinal_below;
+use crate::model::membership::worker_ordinal_of;
 use crate::model::{Phase, Pod};
-use crate::plan::{Step, Why};
+use crate::plan::{Reason, Step};
 
 /// The workers that a group had when it was first seen complete.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Record<'a> {
+pub(super) struct WorkerRecord<'a> {
     digest: &'a str,
     count: usize,
     /// No member was Pending.
     pub started: bool,
 }
 
-impl<'a> Record<'a> {
+impl<'a> WorkerRecord<'a> {
     /// Reads the leader's record, unless it is malformed or belongs to another revision or pod.
-    pub(super) fn of(leader: &'a Pod) -> Option<Self> {
+    pub(super) fn parse(leader: &'a Pod) -> Option<Self> {
         let meta = &leader.meta;
         // A restore from backup keeps annotations and changes every UID. That is not a failure.
         if meta.annotation(annotation::WORKER_UIDS_LEADER) != meta.uid.as_str() {
@@ -54,7 +54,9 @@ impl<'a> Record<'a> {
 /// Returns the patch that records the workers of a complete group that has no record yet.
 pub(super) fn record(group: &Group<'_>) -> Option<Step> {
     let leader = group.leader;
-    if !group.spec.leader_worker_template.recreates_groups() || Record::of(leader).is_some() {
+    if !group.spec.leader_worker_template.recreates_groups()
+        || WorkerRecord::parse(leader).is_some()
+    {
         return None;
     }
     let size = leader.group_size().unwrap_or_else(|| group.size());
@@ -75,7 +77,7 @@ pub(super) fn record(group: &Group<'_>) -> Option<Step> {
         annotation::WORKER_UIDS: value,
         annotation::WORKER_UIDS_LEADER: leader.meta.uid.as_str(),
     }}});
-    Some(steps::patch_pod(leader, body, Why::WorkersRecorded))
+    Some(steps::patch_pod(leader, body, Reason::WorkersRecorded))
 }
 
 /// Returns the pods that hold the names of the first `count` workers.
@@ -84,7 +86,7 @@ pub(super) fn record(group: &Group<'_>) -> Option<Step> {
 /// lags behind the pod watch.
 fn workers<'a>(group: &Group<'a>, count: usize) -> Vec<&'a Pod> {
     let is_worker = |pod: &&Pod| {
-        ordinal_below(group.leader, pod)
+        worker_ordinal_of(group.leader, pod)
             .is_some_and(|ordinal| usize::try_from(ordinal).is_ok_and(|ordinal| ordinal <= count))
     };
     let peers = group.snapshot.peers.iter().map(|pod| &**pod);

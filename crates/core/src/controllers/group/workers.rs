@@ -8,21 +8,21 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation;
 
-use super::name_conflicts::{Names, names};
-use super::{Group, error, foreign, placement, scheduling, wake};
+use super::name_conflicts::{NameAvailability, check_worker_names};
+use super::{Group, error, name_conflict, placement, requeue, scheduling};
 use crate::model::{Kind, ObjectKey, Pod, StatefulSet, Target};
-use crate::plan::events::{Action, Notice};
-use crate::plan::ownership::{Ownership, judge};
-use crate::plan::{Accept, Intent, Plan, PlanError, Step, Why};
-use crate::resources::worker_sts::{GroupTemplate, worker_set, worker_set_name};
+use crate::plan::events::{Action, Event};
+use crate::plan::ownership::{Ownership, classify};
+use crate::plan::{Intent, OnAlreadyExists, Plan, PlanError, Reason, Step};
+use crate::resources::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
 
-const SOON: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
 /// Breaks if the leader is really a worker. Without support for start ordinals, the first worker
 /// gets index 0, looks like a leader, and would start an endless chain of StatefulSets.
-pub(super) fn leader_is_no_worker(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
+pub(super) fn check_not_a_worker(group: &Group<'_>, plan: &mut Plan) -> ControlFlow<()> {
     if group
         .leader
         .meta
@@ -31,7 +31,7 @@ pub(super) fn leader_is_no_worker(group: &Group<'_>, plan: &mut Plan) -> Control
     {
         return ControlFlow::Continue(());
     }
-    plan.notices.push(group.failed_create(format!(
+    plan.events.push(group.failed_create(format!(
         "leader pod {} contains mistake annotation '{}': requires Kubernetes ≥v1.27 or v1.26 with StatefulSetStartOrdinal feature",
         group.leader.key(),
         annotation::LEADER_NAME
@@ -45,31 +45,31 @@ pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Cont
     if group.size() == 1 || waits_for_leader(group) {
         return ControlFlow::Break(());
     }
-    if let Some(set) = &group.snapshot.worker_set {
-        return meet(group, set, plan);
+    if let Some(sts) = &group.snapshot.worker_sts {
+        return check_existing(group, sts, plan);
     }
     // Workers must match their leader's revision, so the live template is no substitute.
     if group.snapshot.revision.is_none() {
-        wake(plan, SOON);
+        requeue(plan, RETRY_DELAY);
         return ControlFlow::Break(());
     }
     if group.leader.hostname.is_empty() || group.leader.subdomain.is_empty() {
-        plan.errors.push(no_address(group.leader));
+        plan.errors.push(missing_address_error(group.leader));
         return ControlFlow::Break(());
     }
     group.check_child_name("hostname", &group.leader.hostname, plan)?;
     let topology = placement::topology(group, plan)?;
-    match names(group) {
-        Names::Free => match pause(group, now) {
-            Some(left) => wake(plan, left),
+    match check_worker_names(group) {
+        NameAvailability::Free => match recreate_delay(group, now) {
+            Some(remaining) => requeue(plan, remaining),
             None => plan.steps.push(create(group, topology)),
         },
-        Names::Held => {}
-        Names::Foreign(pod) => {
-            let set = worker_set_name(group.leader);
-            refuse(
+        NameAvailability::Held => {}
+        NameAvailability::Foreign(pod) => {
+            let sts = worker_sts_name(group.leader);
+            report_conflict(
                 group,
-                format!("pod {} is not controlled by statefulset {set}", pod.key()),
+                format!("pod {} is not controlled by statefulset {sts}", pod.key()),
                 plan,
             );
         }
@@ -78,9 +78,9 @@ pub(super) fn ensure(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Cont
 }
 
 /// Returns whether `plan` creates a worker StatefulSet.
-pub(super) fn are_made(plan: &Plan) -> bool {
+pub(super) fn creates_sts(plan: &Plan) -> bool {
     let mut steps = plan.steps.iter();
-    steps.any(|step| step.why == Why::WorkerSetMissing)
+    steps.any(|step| step.reason == Reason::WorkerStsMissing)
 }
 
 /// Returns the remaining delay before a deleted worker StatefulSet is recreated.
@@ -88,14 +88,14 @@ pub(super) fn are_made(plan: &Plan) -> bool {
 /// If the cache still shows a deleted leader, the garbage collector removes every StatefulSet that
 /// is created for it. To slow that loop, the n-th replacement waits until 2^n seconds after the
 /// previous creation. A creation time in the future indicates clock skew and causes no delay.
-fn pause(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
-    let lost = group.snapshot.lost?;
+fn recreate_delay(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
+    let lost = group.snapshot.deleted_worker_sts?;
     let elapsed = Duration::try_from(now.duration_since(lost.created?)).ok()?;
     let doubled = 1_u64.checked_shl(lost.count).map(Duration::from_secs);
     doubled
-        .map_or(LONGEST_PAUSE, |pause| pause.min(LONGEST_PAUSE))
+        .map_or(MAX_RECREATE_DELAY, |delay| delay.min(MAX_RECREATE_DELAY))
         .checked_sub(elapsed)
-        .filter(|left| !left.is_zero())
+        .filter(|remaining| !remaining.is_zero())
 }
 
 fn waits_for_leader(group: &Group<'_>) -> bool {
@@ -108,19 +108,19 @@ fn waits_for_leader(group: &Group<'_>) -> bool {
 }
 
 /// Checks the existing StatefulSet that has the desired name.
-fn meet(group: &Group<'_>, set: &StatefulSet, plan: &mut Plan) -> ControlFlow<()> {
-    match judge(&set.meta, &group.controller()) {
-        Ownership::Ours => scheduling::mend_split(group, set, plan),
-        Ownership::Leftover => wake(plan, SOON),
-        Ownership::Foreign => refuse(group, foreign_set(group), plan),
+fn check_existing(group: &Group<'_>, sts: &StatefulSet, plan: &mut Plan) -> ControlFlow<()> {
+    match classify(&sts.meta, &group.controller()) {
+        Ownership::Owned => scheduling::recreate_if_split(group, sts, plan),
+        Ownership::Leftover => requeue(plan, RETRY_DELAY),
+        Ownership::Foreign => report_conflict(group, conflict_message(group), plan),
     }
     ControlFlow::Break(())
 }
 
 /// Reports that a foreign object holds a required name.
-fn refuse(group: &Group<'_>, message: String, plan: &mut Plan) {
-    plan.notices.push(failure(group).because(&message));
-    plan.errors.push(foreign(message));
+fn report_conflict(group: &Group<'_>, message: String, plan: &mut Plan) {
+    plan.events.push(failure(group).with_cause(&message));
+    plan.errors.push(name_conflict(message));
 }
 
 fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
@@ -131,48 +131,48 @@ fn create(group: &Group<'_>, topology: Option<(&str, &str)>) -> Step {
         spec,
     } = group;
     let membership = scheduling::membership(group);
-    let template = GroupTemplate {
+    let template = WorkerSts {
         lws,
         spec,
         leader,
         topology,
-        membership: membership.as_ref(),
+        pod_group: membership.as_ref(),
     };
     let intent = Intent::Create {
         target: Target {
             kind: Kind::StatefulSet,
             key: key(group),
         },
-        body: Arc::new(worker_set(&template)),
-        accept: Accept::Controlled {
-            by: group.controller(),
-            foreign: foreign_set(group),
+        body: Arc::new(worker_sts(&template)),
+        on_already_exists: OnAlreadyExists::AcceptIfControlled {
+            controller: group.controller(),
+            foreign: conflict_message(group),
         },
-        claim: false,
+        upgrade_managed_fields: false,
     };
     let created = format!(
         "Created worker statefulset for leader pod {}",
         leader.key().name
     );
-    let notice = Notice::normal(lws.as_ref(), "GroupsProgressing", Action::Create, created)
+    let event = Event::normal(lws.as_ref(), "GroupsProgressing", Action::Create, created)
         .related(leader.as_ref());
-    Step::new(Why::WorkerSetMissing, intent)
-        .then(notice)
-        .or_else(failure(group))
+    Step::new(Reason::WorkerStsMissing, intent)
+        .event_on_success(event)
+        .event_on_failure(failure(group))
 }
 
 fn key(group: &Group<'_>) -> ObjectKey {
-    group.leader.key().sibling(worker_set_name(group.leader))
+    group.leader.key().sibling(worker_sts_name(group.leader))
 }
 
-fn failure(group: &Group<'_>) -> Notice {
+fn failure(group: &Group<'_>) -> Event {
     group.failed_create(format!(
         "Failed to create worker statefulset for leader pod {}",
         group.leader.key().name
     ))
 }
 
-fn foreign_set(group: &Group<'_>) -> String {
+fn conflict_message(group: &Group<'_>) -> String {
     format!(
         "statefulset {} is not controlled by Pod {}",
         key(group),
@@ -181,7 +181,7 @@ fn foreign_set(group: &Group<'_>) -> String {
 }
 
 /// Builds the error for a leader without a DNS name.
-pub(super) fn no_address(leader: &Pod) -> PlanError {
+pub(super) fn missing_address_error(leader: &Pod) -> PlanError {
     error(format!(
         "leader pod {} has no hostname or subdomain",
         leader.key()

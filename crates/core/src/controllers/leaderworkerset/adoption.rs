@@ -14,12 +14,12 @@ use super::snapshot::Snapshot;
 use crate::cache::Cache;
 use crate::model::identity::parse_ordinal;
 use crate::model::membership::is_leader;
-use crate::model::{Kind, Meta, ObjectKey, Pairs, Pod, Service, StatefulSet};
+use crate::model::{CompactMap, Kind, Meta, ObjectKey, Pod, Service, StatefulSet};
 use crate::plan::ownership::{
-    adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_named_after, is_worker_set,
+    adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_named_after, is_worker_sts,
     orphaned_service_group,
 };
-use crate::plan::{IfFailed, Step};
+use crate::plan::{OnError, Step};
 use crate::resources::service::shared_selector;
 
 /// Objects that have the name label of an LWS and no controller.
@@ -32,12 +32,12 @@ pub struct Orphans {
 }
 
 impl Orphans {
-    pub(super) fn observe(set: &ObjectKey, cache: &Cache) -> Self {
-        let keys = |kind| cache.orphans_of(set, kind);
+    pub(super) fn observe(labeled: &ObjectKey, cache: &Cache) -> Self {
+        let keys = |kind| cache.orphans_of(labeled, kind);
         Self {
             stateful_sets: cache
-                .stateful_sets_of(set)
-                .filter(|set| set.meta.is_adoptable() && !cache.endangers_claims(set))
+                .stateful_sets_of(labeled)
+                .filter(|labeled| labeled.meta.is_adoptable() && !cache.endangers_claims(labeled))
                 .cloned()
                 .collect(),
             pods: keys(Kind::Pod)
@@ -52,7 +52,7 @@ impl Orphans {
     }
 
     /// Returns the annotations of a leader that was restored without its workload.
-    pub(super) fn leader_annotations(&self) -> Option<&Pairs> {
+    pub(super) fn leader_annotations(&self) -> Option<&CompactMap> {
         let mut pods = self.pods.iter();
         let leader = pods.find(|pod| pod.is_leader() && pod.meta.is_adoptable())?;
         Some(&leader.meta.annotations)
@@ -75,50 +75,54 @@ pub(super) fn plan(snapshot: &Snapshot) -> Vec<Step> {
             orphans
                 .services
                 .iter()
-                .filter_map(|orphan| service(snapshot, &leaders, orphan)),
+                .filter_map(|orphan| resolve_service(snapshot, &leaders, orphan)),
         )
         .chain(
             orphans
                 .stateful_sets
                 .iter()
-                .filter_map(|orphan| worker_set(snapshot, &leaders, orphan)),
+                .filter_map(|orphan| resolve_worker_sts(snapshot, &leaders, orphan)),
         )
         .chain(
             orphans
                 .pods
                 .iter()
-                .filter_map(|orphan| worker(snapshot, &leaders, orphan)),
+                .filter_map(|orphan| resolve_worker(snapshot, &leaders, orphan)),
         )
         .chain(snapshot.gangs.resolve_orphans(lws, &leaders))
-        .map(|step| step.if_failed(IfFailed::Continue))
+        .map(|step| step.on_error(OnError::Continue))
         .collect()
 }
 
-fn service(snapshot: &Snapshot, leaders: &Leaders<'_>, service: &Service) -> Option<Step> {
+fn resolve_service(snapshot: &Snapshot, leaders: &Leaders<'_>, service: &Service) -> Option<Step> {
     let (lws, meta) = (&*snapshot.lws, &service.meta);
     if meta.key == *lws.key() {
-        let is_ours = meta.is_adoptable() && service.serves(&shared_selector(lws));
-        return is_ours.then(|| adopt_by_lws(Kind::Service, meta, lws));
+        let is_owned = meta.is_adoptable() && service.is_reusable_for(&shared_selector(lws));
+        return is_owned.then(|| adopt_by_lws(Kind::Service, meta, lws));
     }
     let index = orphaned_service_group(service, lws.key())?;
     adopt_or_delete(Kind::Service, meta, leaders.get(index).copied())
 }
 
-fn worker_set(snapshot: &Snapshot, leaders: &Leaders<'_>, set: &StatefulSet) -> Option<Step> {
-    if !is_worker_set(set, snapshot.lws.key()) {
+fn resolve_worker_sts(
+    snapshot: &Snapshot,
+    leaders: &Leaders<'_>,
+    sts: &StatefulSet,
+) -> Option<Step> {
+    if !is_worker_sts(sts, snapshot.lws.key()) {
         return None;
     }
-    let leader = leaders.get(set.meta.label(label::GROUP_INDEX)).copied();
-    let leader = leader.filter(|leader| can_join(leader, &set.meta, &set.template_annotations));
-    adopt_or_delete(Kind::StatefulSet, &set.meta, leader)
+    let leader = leaders.get(sts.meta.label(label::GROUP_INDEX)).copied();
+    let leader = leader.filter(|leader| can_join(leader, &sts.meta, &sts.template_annotations));
+    adopt_or_delete(Kind::StatefulSet, &sts.meta, leader)
 }
 
 /// Deletes an ownerless worker pod, unless the worker StatefulSet of its leader can adopt it.
-fn worker(snapshot: &Snapshot, leaders: &Leaders<'_>, pod: &Pod) -> Option<Step> {
+fn resolve_worker(snapshot: &Snapshot, leaders: &Leaders<'_>, pod: &Pod) -> Option<Step> {
     let meta = &pod.meta;
     let index = meta.label(label::GROUP_INDEX);
     let (parent, _) = parse_ordinal(&meta.key.name)?;
-    let is_ours = meta.is_adoptable()
+    let is_owned = meta.is_adoptable()
         && !pod.is_leader()
         && parent == group_name(snapshot.lws.key(), index)
         && !meta.label(label::GROUP_KEY).is_empty()
@@ -127,14 +131,14 @@ fn worker(snapshot: &Snapshot, leaders: &Leaders<'_>, pod: &Pod) -> Option<Step>
         .get(index)
         .copied()
         .is_some_and(|leader| can_join(leader, meta, &meta.annotations));
-    (is_ours && !is_usable).then(|| delete_orphan(Kind::Pod, meta))
+    (is_owned && !is_usable).then(|| delete_orphan(Kind::Pod, meta))
 }
 
 /// Returns whether existing workers can run with `leader`.
 ///
 /// A gated leader has not started, so they belong to its predecessor. The address differs after a
 /// restore into another namespace.
-fn can_join(leader: &Pod, workers: &Meta, annotations: &Pairs) -> bool {
+fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
     let address = format!(
         "{}.{}.{}",
         leader.hostname,
@@ -148,7 +152,7 @@ fn can_join(leader: &Pod, workers: &Meta, annotations: &Pairs) -> bool {
         && annotations
             .get(annotation::LEADER_ADDRESS)
             .is_none_or(|found| found == address)
-        && annotations.text(annotation::WORKLOAD_NAME)
+        && annotations.get_or_empty(annotation::WORKLOAD_NAME)
             == leader.meta.annotation(annotation::WORKLOAD_NAME)
 }
 

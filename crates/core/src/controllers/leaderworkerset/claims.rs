@@ -19,9 +19,9 @@ use serde_json::{Value, json};
 use super::snapshot::Snapshot;
 use crate::cache::Cache;
 use crate::model::{Ds, Kind, Lws, StatefulSet, Uid, VolumeClaim};
-use crate::plan::events::{Action, Notice};
+use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{check_owner, controller_reference, group_name};
-use crate::plan::{IfFailed, Intent, Step, Why};
+use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::claims::normalized;
 
 /// The settings of a retention policy that are `Delete`.
@@ -61,7 +61,7 @@ impl Retention {
     /// Returns `None` for a child whose DisaggregatedSet is terminating or not cached.
     pub(super) fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         let policy = Policy::new(&lws.spec);
-        let owner = lws.meta.owner.as_ref();
+        let owner = lws.meta.controller_ref.as_ref();
         let Some(owner) = owner.filter(|owner| owner.kind == Kind::DisaggregatedSet.name()) else {
             return Some(Self {
                 policy,
@@ -115,24 +115,24 @@ fn reconcile(
     let is_marked = meta.annotation(annotation::DELETE_WHEN_SCALED) == root.uid.as_str();
     if when_scaled && is_marked && is_scaled_down(snapshot, running, group) {
         let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, meta);
-        return Some(Step::new(Why::ClaimScaledDown, intent).if_failed(IfFailed::Continue));
+        return Some(Step::new(Reason::ClaimScaledDown, intent).on_error(OnError::Continue));
     }
 
     // Kubernetes would restore its reference until the leader StatefulSet has been updated.
-    let leader_set = snapshot.leader_set.as_ref();
-    if leader_set.is_some_and(|set| set.deletes_claims && meta.is_controlled_by(&set.meta.uid)) {
+    let leader_sts = snapshot.leader_sts.as_ref();
+    if leader_sts.is_some_and(|sts| sts.deletes_claims && meta.is_controlled_by(&sts.meta.uid)) {
         return None;
     }
 
     // The previous count covers a scale-down that is applied together with the policy, or before
     // the policy is first reconciled.
     let previous =
-        leader_set.and_then(|set| set.meta.annotation(annotation::REPLICAS).parse().ok());
+        leader_sts.and_then(|sts| sts.meta.annotation(annotation::REPLICAS).parse().ok());
     let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
     let should_mark = when_scaled && (is_marked || i64::from(group) < i64::from(replicas));
-    let controller = meta.owner.as_ref().map(|owner| &owner.uid);
+    let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
     // An ownerless claim of a group that this LWS does not run may be left from an earlier LWS.
-    let with_surge = replicas.max(leader_set.map_or(0, |set| set.replicas));
+    let with_surge = replicas.max(leader_sts.map_or(0, |sts| sts.replicas));
     if controller.is_none() && !is_marked && i64::from(group) >= i64::from(with_surge) {
         return None;
     }
@@ -153,24 +153,24 @@ fn reconcile(
     }});
     // No group may be replaced while its StatefulSet still owns a claim.
     let if_failed = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != root.uid) {
-        IfFailed::Report
+        OnError::SkipToStatus
     } else {
-        IfFailed::Continue
+        OnError::Continue
     };
     let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, body);
-    Some(Step::new(Why::ClaimDiffers, intent).if_failed(if_failed))
+    Some(Step::new(Reason::ClaimDiffers, intent).on_error(if_failed))
 }
 
 /// Returns whether the LWS or one of its StatefulSets controls the claim.
 pub(crate) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
-    claim.meta.owner.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
+    claim.meta.controller_ref.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
 }
 
 /// Returns the group index of a claim that the LWS manages. `root` is the UID of the object that
 /// the policy refers to.
 fn group_of(lws: &Lws, root: &Uid, claim: &VolumeClaim) -> Option<u32> {
     let (template, group) = claim.origin()?;
-    let is_ours = match &claim.meta.owner {
+    let is_owned = match &claim.meta.controller_ref {
         Some(owner) if owner.kind == Kind::StatefulSet.name() => {
             owner.name == lws.key().name || *owner.name == group_name(lws.key(), &group.to_string())
         }
@@ -180,7 +180,7 @@ fn group_of(lws: &Lws, root: &Uid, claim: &VolumeClaim) -> Option<u32> {
             templates.iter().any(|known| known.name() == template)
         }
     };
-    (is_ours && !claim.meta.is_terminating()).then_some(group)
+    (is_owned && !claim.meta.is_terminating()).then_some(group)
 }
 
 /// Returns whether a group is neither desired nor running. Kubernetes keeps a deleted claim until
@@ -189,7 +189,7 @@ fn is_scaled_down(snapshot: &Snapshot, running: &BTreeSet<u32>, group: u32) -> b
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
     // A rollout lowers the `replicas` of a child. Only scaling its role lowers the annotation.
     let meta = &snapshot.lws.meta;
-    let role_excludes = meta.disaggregated_set_key().is_none()
+    let role_excludes = meta.ds_key().is_none()
         || meta
             .annotation(ds_annotation::INITIAL_REPLICAS)
             .parse()
@@ -197,9 +197,9 @@ fn is_scaled_down(snapshot: &Snapshot, running: &BTreeSet<u32>, group: u32) -> b
     role_excludes
         && excludes(snapshot.lws.spec.replicas())
         && snapshot
-            .leader_set
+            .leader_sts
             .as_ref()
-            .is_some_and(|set| excludes(set.replicas))
+            .is_some_and(|sts| excludes(sts.replicas))
         && !snapshot
             .stateful_sets
             .contains_key(&*group_name(snapshot.lws.key(), &group.to_string()))
@@ -212,7 +212,7 @@ pub(super) fn keep_templates(
     lws: &Lws,
     stored: &StatefulSet,
     desired: &mut Value,
-) -> Option<Notice> {
+) -> Option<Event> {
     let templates = lws.spec.leader_worker_template.claim_templates().iter();
     if normalized(templates.map(|template| template.as_value()))
         == normalized(&stored.claim_templates)
@@ -229,7 +229,7 @@ pub(super) fn keep_templates(
          current ones for new leaders, delete it with --cascade=orphan while no rollout is in progress",
         lws.key().name
     );
-    Some(Notice::warning(
+    Some(Event::warning(
         lws,
         "ClaimTemplatesOutdated",
         Action::Update,
@@ -241,14 +241,14 @@ pub(super) fn keep_templates(
 /// a mount of a template that was added after the leader StatefulSet was created.
 pub(super) fn with_stored_templates(snapshot: &Snapshot) -> Lws {
     let mut lws = Lws::clone(&snapshot.lws);
-    if let Some(set) = &snapshot.leader_set
+    if let Some(sts) = &snapshot.leader_sts
         && lws
             .spec
             .leader_worker_template
             .volume_claim_templates
             .is_some()
     {
-        let stored = set.claim_templates.iter().cloned().map(ClaimTemplate::new);
+        let stored = sts.claim_templates.iter().cloned().map(ClaimTemplate::new);
         lws.spec.leader_worker_template.volume_claim_templates = Some(stored.collect());
     }
     lws

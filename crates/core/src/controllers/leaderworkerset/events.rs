@@ -1,16 +1,16 @@
 //! Events about a LeaderWorkerSet. Those that upstream also emits keep its exact wording.
 
-use super::revision::Occasion;
-use super::rollout::{Current, Parameters};
+use super::revision::RevisionReason;
+use super::rollout::{RolloutStep, StsState};
 use crate::model::{Kind, Lws, Pod};
-use crate::plan::events::{Action, Notice, Reference};
+use crate::plan::events::{Action, Event, Reference};
 
 /// The start of the message about a Service that cannot be written.
 pub(super) const SERVICE_NOT_CREATED: &str = "Failed to create headless service for error";
 
 /// Reports that a revision could not be created. The reason is appended.
-pub(super) fn revision_not_created(lws: &Lws) -> Notice {
-    Notice::warning(
+pub(super) fn revision_not_created(lws: &Lws) -> Event {
+    Event::warning(
         lws,
         "FailedCreate",
         Action::Create,
@@ -21,55 +21,63 @@ pub(super) fn revision_not_created(lws: &Lws) -> Notice {
 /// Reports that a ControllerRevision was created.
 pub(super) fn creating_revision(
     lws: &Lws,
-    occasion: Occasion,
+    reason: RevisionReason,
     key: &str,
     revision: Reference,
-) -> Notice {
-    let text = match occasion {
-        Occasion::NewSet => {
+) -> Event {
+    let message = match reason {
+        RevisionReason::NewLws => {
             format!("Creating revision with key {key} for a newly created LeaderWorkerSet")
         }
-        Occasion::Missing => {
+        RevisionReason::Missing => {
             format!("Creating missing revision with key {key} for existing LeaderWorkerSet")
         }
-        Occasion::Changed => format!("Creating revision with key {key} for updated LWS"),
+        RevisionReason::Changed => format!("Creating revision with key {key} for updated LWS"),
     };
-    Notice::normal(lws, "CreatingRevision", Action::Create, text).related(revision)
+    Event::normal(lws, "CreatingRevision", Action::Create, message).related(revision)
 }
 
 /// Reports that the leader workload was created.
-pub(super) fn created_leaders(lws: &Lws, kind: Kind, revision: Reference) -> Notice {
-    let text = format!("Created leader {} {}", word(kind), lws.key().name);
-    Notice::normal(lws, "GroupsProgressing", Action::Create, text).related(revision)
+pub(super) fn created_leaders(lws: &Lws, kind: Kind, revision: Reference) -> Event {
+    let message = format!("Created leader {} {}", lowercase_kind(kind), lws.key().name);
+    Event::normal(lws, "GroupsProgressing", Action::Create, message).related(revision)
 }
 
 /// Reports that the leader workload could not be created. The cause is appended.
-pub(super) fn leaders_not_created(lws: &Lws, kind: Kind) -> Notice {
-    Notice::warning(
+pub(super) fn leaders_not_created(lws: &Lws, kind: Kind) -> Event {
+    Event::warning(
         lws,
         "FailedCreate",
         Action::Create,
-        format!("Failed to create leader {} {}", word(kind), lws.key().name),
+        format!(
+            "Failed to create leader {} {}",
+            lowercase_kind(kind),
+            lws.key().name
+        ),
     )
 }
 
 /// Reports that the leader workload could not be updated. The cause is appended.
-pub(super) fn leaders_not_updated(lws: &Lws, kind: Kind) -> Notice {
-    Notice::warning(
+pub(super) fn leaders_not_updated(lws: &Lws, kind: Kind) -> Event {
+    Event::warning(
         lws,
         "FailedUpdate",
         Action::Update,
-        format!("Failed to update leader {} {}", word(kind), lws.key().name),
+        format!(
+            "Failed to update leader {} {}",
+            lowercase_kind(kind),
+            lws.key().name
+        ),
     )
 }
 
-fn word(kind: Kind) -> String {
+fn lowercase_kind(kind: Kind) -> String {
     kind.name().to_lowercase()
 }
 
 /// Reports that the Service could not be written. The cause is appended.
-pub(super) fn service_not_created(lws: &Lws) -> Notice {
-    Notice::warning(lws, "FailedCreate", Action::Create, SERVICE_NOT_CREATED)
+pub(super) fn service_not_created(lws: &Lws) -> Event {
+    Event::warning(lws, "FailedCreate", Action::Create, SERVICE_NOT_CREATED)
 }
 
 /// Describes a name conflict with a workload that the LWS does not control.
@@ -77,7 +85,7 @@ pub(super) fn foreign_leaders(lws: &Lws, kind: Kind) -> String {
     let key = lws.key();
     format!(
         "{} {key} already exists and is not controlled by LeaderWorkerSet {}",
-        word(kind),
+        lowercase_kind(kind),
         key.name
     )
 }
@@ -94,37 +102,37 @@ pub(super) fn foreign_service(lws: &Lws) -> String {
 /// Reports the groups that a lowered partition releases. Returns `None` if it was not lowered.
 pub(super) fn updating(
     lws: &Lws,
-    current: Current,
-    new: Parameters,
+    current: StsState,
+    new: RolloutStep,
     revision: Reference,
-) -> Option<Notice> {
+) -> Option<Event> {
     let last = current
         .partition
         .checked_sub(1)
         .filter(|last| new.partition <= *last)?;
-    let text = if new.partition == last {
+    let message = if new.partition == last {
         format!("Updating replica {last}")
     } else {
         format!("Updating replicas {} to {last} (inclusive)", new.partition)
     };
-    Some(Notice::normal(lws, "GroupsUpdating", Action::Update, text).related(revision))
+    Some(Event::normal(lws, "GroupsUpdating", Action::Update, message).related(revision))
 }
 
 /// Reports that the controller itself deleted the leader of an old group.
-pub(super) fn replacing(lws: &Lws, leader: &Pod, index: u32) -> Notice {
-    let text = format!("Deleted the outdated leader of replica {index} to continue the rollout");
-    Notice::normal(lws, "GroupsUpdating", Action::Delete, text).related(leader)
+pub(super) fn replacing(lws: &Lws, leader: &Pod, index: u32) -> Event {
+    let message = format!("Deleted the outdated leader of replica {index} to continue the rollout");
+    Event::normal(lws, "GroupsUpdating", Action::Delete, message).related(leader)
 }
 
 /// Reports the groups that a lower replica count removes. Like upstream, it also calls them surge
 /// replicas in an ordinary scale-down.
-pub(super) fn reclaiming(lws: &Lws, current: Current, new: Parameters) -> Option<Notice> {
+pub(super) fn scaling_down(lws: &Lws, current: StsState, new: RolloutStep) -> Option<Event> {
     let name = &lws.key().name;
     let last = current
         .replicas
         .checked_sub(1)
         .filter(|last| new.replicas <= *last)?;
-    let text = if new.replicas == last {
+    let message = if new.replicas == last {
         format!("deleting surge replica {name}-{last}")
     } else {
         format!(
@@ -132,10 +140,10 @@ pub(super) fn reclaiming(lws: &Lws, current: Current, new: Parameters) -> Option
             new.replicas
         )
     };
-    Some(Notice::normal(
+    Some(Event::normal(
         lws,
         "GroupsProgressing",
         Action::Delete,
-        text,
+        message,
     ))
 }

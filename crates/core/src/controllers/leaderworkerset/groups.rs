@@ -16,7 +16,7 @@ pub(crate) struct Group {
     /// The leader's `group-index` label.
     pub index: u32,
     /// The leader is named `<lws>-<index>`, and its worker StatefulSet has the same index.
-    pub is_in_place: bool,
+    pub matches_index: bool,
     /// The worker StatefulSet exists, or the group has size 1.
     pub is_complete: bool,
     /// The leader was created from the current template.
@@ -26,7 +26,7 @@ pub(crate) struct Group {
     /// The leader and all workers are ready.
     pub is_ready: bool,
     /// The leader or the worker StatefulSet is being deleted. The pods may still be ready.
-    pub is_ending: bool,
+    pub is_terminating: bool,
     /// Both the leader and the worker StatefulSet have the current revision.
     pub is_updated: bool,
     /// The group has exhausted its restart budget.
@@ -35,40 +35,40 @@ pub(crate) struct Group {
 
 /// Returns a group for each leader with a valid index.
 pub(crate) fn groups(snapshot: &Snapshot, revision_key: &str) -> Vec<Group> {
-    let set = template_source(snapshot, revision_key);
+    let sts = template_source(snapshot, revision_key);
     snapshot
         .leaders
         .iter()
-        .filter_map(|leader| group(snapshot, leader, revision_key, set))
+        .filter_map(|leader| group(snapshot, leader, revision_key, sts))
         .collect()
 }
 
 /// Returns whether the StatefulSet's template changed under leaders of the current revision.
 pub(super) fn is_edited(snapshot: &Snapshot, revision_key: &str) -> bool {
-    template_source(snapshot, revision_key).is_some_and(|set| {
+    template_source(snapshot, revision_key).is_some_and(|sts| {
         snapshot.leaders.iter().any(|leader| {
-            leader.meta.label(label::REVISION) == revision_key && set.supersedes(&leader.meta)
+            leader.meta.label(label::REVISION) == revision_key && sts.supersedes(&leader.meta)
         })
     })
 }
 
 /// Returns the leader StatefulSet, unless its status is known to describe another revision.
 fn template_source<'a>(snapshot: &'a Snapshot, revision_key: &str) -> Option<&'a StatefulSet> {
-    let set = snapshot.leader_set.as_deref()?;
-    let is_stale = set.meta.label(label::REVISION) != revision_key
+    let sts = snapshot.leader_sts.as_deref()?;
+    let is_stale = sts.meta.label(label::REVISION) != revision_key
         || snapshot.leaders.iter().any(|leader| {
-            leader.meta.label(label::REVISION) != revision_key && !set.supersedes(&leader.meta)
+            leader.meta.label(label::REVISION) != revision_key && !sts.supersedes(&leader.meta)
         });
-    (!is_stale).then_some(set)
+    (!is_stale).then_some(sts)
 }
 
 /// Returns a log message for each leader without a valid index.
-pub(super) fn misfits(snapshot: &Snapshot) -> impl Iterator<Item = String> {
-    let misfits = snapshot
+pub(super) fn mislabeled_leaders(snapshot: &Snapshot) -> impl Iterator<Item = String> {
+    let mislabeled_leaders = snapshot
         .leaders
         .iter()
         .filter(|leader| leader.meta.group_index().is_none());
-    misfits.map(|leader| {
+    mislabeled_leaders.map(|leader| {
         format!(
             "leader pod {} has group index {:?}",
             leader.key(),
@@ -81,15 +81,15 @@ pub(super) fn misfits(snapshot: &Snapshot) -> impl Iterator<Item = String> {
 ///
 /// A group that is being recreated counts as missing: the partition decides its next revision.
 pub(crate) fn states(groups: &[Group], replicas: u32) -> GroupStates {
-    let counted = groups
+    let existing = groups
         .iter()
-        .filter(|group| group.index < replicas && group.is_in_place && !group.is_recreating);
-    counted
+        .filter(|group| group.index < replicas && group.matches_index && !group.is_recreating);
+    existing
         .map(|group| {
             // Old workers under a new leader are about to be replaced, so do not rely on them.
             let is_mixed = group.has_updated_leader && !group.is_updated;
             let state = GroupState {
-                is_ready: group.is_ready && !group.is_ending && !is_mixed,
+                is_ready: group.is_ready && !group.is_terminating && !is_mixed,
                 is_updated: group.has_updated_leader,
             };
             (group.index, state)
@@ -101,28 +101,28 @@ fn group(
     snapshot: &Snapshot,
     leader: &Pod,
     revision_key: &str,
-    leader_set: Option<&StatefulSet>,
+    leader_sts: Option<&StatefulSet>,
 ) -> Option<Group> {
     let index = leader.meta.group_index()?;
     let has_workers = size_of(snapshot, leader) > 1;
-    let worker_set = worker_set(snapshot, leader);
+    let worker_set = worker_sts(snapshot, leader);
     let name = format!("{}-{index}", snapshot.lws.key().name);
-    let is_in_place = *name == *leader.key().name
-        && (!has_workers || worker_set.is_none_or(|set| set.meta.group_index() == Some(index)));
+    let matches_index = *name == *leader.key().name
+        && (!has_workers || worker_set.is_none_or(|sts| sts.meta.group_index() == Some(index)));
     let is_complete = !has_workers || worker_set.is_some();
-    let is_current = |set: &StatefulSet| set.meta.label(label::REVISION) == revision_key;
+    let is_current = |sts: &StatefulSet| sts.meta.label(label::REVISION) == revision_key;
     let has_updated_leader = leader.meta.label(label::REVISION) == revision_key
-        && leader_set.is_none_or(|set| !set.supersedes(&leader.meta));
+        && leader_sts.is_none_or(|sts| !sts.supersedes(&leader.meta));
     Some(Group {
         index,
-        is_in_place,
+        matches_index,
         is_complete,
         has_updated_leader,
         is_recreating: leader.meta.is_terminating() && !leader.is_exhausted(),
         is_ready: leader.is_running_and_ready()
             && (!has_workers || worker_set.is_some_and(StatefulSet::is_ready)),
-        is_ending: leader.meta.is_terminating()
-            || worker_set.is_some_and(|set| set.meta.is_terminating()),
+        is_terminating: leader.meta.is_terminating()
+            || worker_set.is_some_and(|sts| sts.meta.is_terminating()),
         is_updated: has_updated_leader && (!has_workers || worker_set.is_some_and(is_current)),
         is_exhausted: leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true",
     })
@@ -134,7 +134,7 @@ fn size_of(snapshot: &Snapshot, leader: &Pod) -> i64 {
     leader.group_size().unwrap_or_else(live).into()
 }
 
-fn worker_set<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {
-    let set = snapshot.stateful_sets.get(&leader.key().name)?;
-    set.meta.is_controlled_by(&leader.meta.uid).then_some(set)
+fn worker_sts<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {
+    let sts = snapshot.stateful_sets.get(&leader.key().name)?;
+    sts.meta.is_controlled_by(&leader.meta.uid).then_some(sts)
 }

@@ -11,8 +11,8 @@ mod replacement;
 mod restart_counts;
 mod status;
 
-pub(crate) use leaders::{is_replaced, surplus};
-pub(super) use plan::{Counted, plan};
+pub(crate) use leaders::{is_replaced, is_surplus};
+pub(super) use plan::{HashStatusInput, plan};
 pub(super) use status::state;
 
 #[cfg(test)]

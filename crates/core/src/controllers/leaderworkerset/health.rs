@@ -9,14 +9,14 @@ use lws_api::names::{annotation, label};
 
 use super::events;
 use super::snapshot::Snapshot;
-use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, State, UPDATING};
+use super::status_builder::{AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING};
 use crate::cache::Cache;
 use crate::model::{Kind, Lws, Pod, Uid};
 use crate::plan::conditions::{
     Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true, set_or_remove,
 };
-use crate::plan::events::{Action, Notice};
-use crate::resources::worker_sts::worker_set_name;
+use crate::plan::events::{Action, Event};
+use crate::resources::worker_sts::worker_sts_name;
 
 /// A failure of another controller to create a pod, a worker StatefulSet or a group's Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,23 +32,25 @@ pub fn incomplete_owners(snapshot: &Snapshot, cache: &Cache) -> BTreeMap<Uid, Ki
     let stateful_sets = snapshot
         .stateful_sets
         .values()
-        .filter(|set| set.status.replicas < set.replicas && !set.meta.is_terminating())
-        .map(|set| &set.meta.uid);
+        .filter(|workload| {
+            workload.status.replicas < workload.replicas && !workload.meta.is_terminating()
+        })
+        .map(|workload| &workload.meta.uid);
     let mut running: BTreeMap<&Uid, usize> = BTreeMap::new();
     let live = snapshot
         .leaders
         .iter()
         .filter(|pod| !pod.meta.is_terminating());
-    for owner in live.filter_map(|pod| pod.meta.owner.as_ref()) {
+    for owner in live.filter_map(|pod| pod.meta.controller_ref.as_ref()) {
         *running.entry(&owner.uid).or_default() += 1;
     }
     let replica_sets = cache
         .replica_sets_of(snapshot.lws.key())
-        .filter(|set| {
-            running.get(&set.meta.uid).copied().unwrap_or_default()
-                < usize::try_from(set.replicas).unwrap_or_default()
+        .filter(|workload| {
+            running.get(&workload.meta.uid).copied().unwrap_or_default()
+                < usize::try_from(workload.replicas).unwrap_or_default()
         })
-        .map(|set| &set.meta.uid);
+        .map(|workload| &workload.meta.uid);
     let leaders = snapshot.leaders.iter().filter_map(|leader| {
         let kind = missing_child(snapshot, leader, cache)?;
         Some((leader.meta.uid.clone(), kind))
@@ -76,31 +78,31 @@ fn missing_child(snapshot: &Snapshot, leader: &Pod, cache: &Cache) -> Option<Kin
     let workers_wait = leader.is_gated()
         || (is_exclusive && leader.node.is_empty())
         || (lws.spec.startup_policy() == StartupPolicy::LeaderReady && !leader.containers_ready);
-    let workers = snapshot.stateful_sets.get(worker_set_name(leader));
-    let has_workers = workers.is_some_and(|set| set.meta.is_controlled_by(uid));
+    let workers = snapshot.stateful_sets.get(worker_sts_name(leader));
+    let has_workers = workers.is_some_and(|workload| workload.meta.is_controlled_by(uid));
     (!has_workers && !workers_wait && leader.group_size()? > 1).then_some(Kind::StatefulSet)
 }
 
 /// Adds failed writes, and exhausted and unschedulable groups to `state`. `events` are those
 /// of this reconcile.
 pub(super) fn diagnose<'a>(
-    state: &mut State,
+    state: &mut StatusSummary,
     snapshot: &Snapshot,
     revision_key: &str,
-    notices: impl Iterator<Item = &'a Notice>,
+    events: impl Iterator<Item = &'a Event>,
 ) {
     let leaders = snapshot.leaders.iter();
     state.unschedulable = leaders.filter(|pod| pod.is_unschedulable()).count();
-    let own: Vec<_> = notices
-        .filter(|notice| matches!(notice.reason, "FailedCreate" | "FailedUpdate"))
+    let own: Vec<_> = events
+        .filter(|event| matches!(event.reason, "FailedCreate" | "FailedUpdate"))
         .collect();
     let other = snapshot.create_failure.as_ref();
     state.failure = match own.first() {
-        Some(notice) => Some(stable_cause(&snapshot.lws, notice)),
+        Some(event) => Some(stable_cause(&snapshot.lws, event)),
         None => other.map(|failure| Cause::new("FailedCreate", &failure.message)),
     };
     // Without their Service, ready pods cannot resolve each other.
-    let no_service = |notice: &&Notice| notice.note.starts_with(events::SERVICE_NOT_CREATED);
+    let no_service = |event: &&Event| event.note.starts_with(events::SERVICE_NOT_CREATED);
     if own.iter().any(no_service) || other.is_some_and(|failure| failure.kind == Kind::Service) {
         for condition in state.conditions.iter_mut().filter(|c| **c == AVAILABLE) {
             *condition = PROGRESSING;
@@ -113,14 +115,14 @@ pub(super) fn diagnose<'a>(
 
 /// Keeps the stored message while the same operation fails. A status write triggers a reconcile,
 /// so an error that differs on every attempt would otherwise bypass the backoff.
-fn stable_cause(lws: &Lws, notice: &Notice) -> Cause {
+fn stable_cause(lws: &Lws, event: &Event) -> Cause {
     let stored = find_true(&lws.status.conditions, REPLICA_FAILURE).filter(|stored| {
         stored.observed_generation == Some(lws.meta.generation)
-            && stored.message.split(": ").next() == notice.note.split(": ").next()
+            && stored.message.split(": ").next() == event.note.split(": ").next()
     });
     Cause::new(
-        notice.reason,
-        stored.map_or(&notice.note, |stored| &stored.message),
+        event.reason,
+        stored.map_or(&event.note, |stored| &stored.message),
     )
 }
 
@@ -151,7 +153,7 @@ fn exhausted(snapshot: &Snapshot, revision_key: &str, desired: u32) -> Option<Ca
 /// Sets or removes `ReplicaFailure`, `Stalled` and `Reconciling`.
 pub(super) fn set_conditions(
     conditions: &mut Vec<Condition>,
-    state: &State,
+    state: &StatusSummary,
     generation: i64,
     now: Timestamp,
 ) {
@@ -177,9 +179,9 @@ pub(super) fn set_conditions(
 }
 
 /// Repeats a new failure to create pods as an event of the LeaderWorkerSet.
-pub(super) fn pod_failure_event(snapshot: &Snapshot) -> Option<Notice> {
+pub(super) fn pod_failure_event(snapshot: &Snapshot) -> Option<Event> {
     let (lws, failure) = (&*snapshot.lws, snapshot.create_failure.as_ref()?);
     let is_new = find_true(&lws.status.conditions, REPLICA_FAILURE).is_none();
     (is_new && failure.kind == Kind::Pod)
-        .then(|| Notice::warning(lws, "FailedCreate", Action::Create, &failure.message))
+        .then(|| Event::warning(lws, "FailedCreate", Action::Create, &failure.message))
 }

@@ -3,8 +3,8 @@
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use crate::model::{Deployment, Lws, Meta, Pairs, StatefulSet, Uid};
-use crate::plan::ownership::{Ownership, controller, is_orphan, judge};
+use crate::model::{CompactMap, Deployment, Lws, Meta, StatefulSet, Uid};
+use crate::plan::ownership::{Ownership, classify, controller, is_orphan};
 use crate::revision::normalize;
 
 /// The last apply of a LeaderWorkerSet's leader workload, used to skip no-op applies.
@@ -22,30 +22,30 @@ pub struct Applied {
 
 /// The fields that both kinds of leader workload share.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Workload<'a> {
+pub(crate) struct LeaderWorkload<'a> {
     pub meta: &'a Meta,
-    pub template_annotations: &'a Pairs,
+    pub template_annotations: &'a CompactMap,
     pub template: Option<&'a Value>,
-    selector: Option<&'a Pairs>,
+    selector: Option<&'a CompactMap>,
     metadata_hash: u64,
     /// The managed fields from the initial create have not been moved to the apply manager yet.
-    pub is_unclaimed: bool,
+    pub needs_managed_fields_upgrade: bool,
 }
 
-impl<'a> From<&'a StatefulSet> for Workload<'a> {
-    fn from(set: &'a StatefulSet) -> Self {
+impl<'a> From<&'a StatefulSet> for LeaderWorkload<'a> {
+    fn from(sts: &'a StatefulSet) -> Self {
         Self {
-            meta: &set.meta,
-            template_annotations: &set.template_annotations,
-            template: set.leader_template.as_deref(),
-            selector: set.selector.as_ref(),
-            metadata_hash: set.metadata_hash,
-            is_unclaimed: set.is_unclaimed,
+            meta: &sts.meta,
+            template_annotations: &sts.template_annotations,
+            template: sts.leader_template.as_deref(),
+            selector: sts.selector.as_ref(),
+            metadata_hash: sts.metadata_hash,
+            needs_managed_fields_upgrade: sts.needs_managed_fields_upgrade,
         }
     }
 }
 
-impl<'a> From<&'a Deployment> for Workload<'a> {
+impl<'a> From<&'a Deployment> for LeaderWorkload<'a> {
     fn from(deployment: &'a Deployment) -> Self {
         Self {
             meta: &deployment.meta,
@@ -53,15 +53,15 @@ impl<'a> From<&'a Deployment> for Workload<'a> {
             template: deployment.leader_template.as_deref(),
             selector: deployment.selector.as_ref(),
             metadata_hash: deployment.metadata_hash,
-            is_unclaimed: deployment.is_unclaimed,
+            needs_managed_fields_upgrade: deployment.needs_managed_fields_upgrade,
         }
     }
 }
 
-impl Workload<'_> {
+impl LeaderWorkload<'_> {
     /// Returns whether the stored pod template matches `template`, ignoring server defaults. An
     /// unknown template is assumed to match, which avoids a needless rollout.
-    pub fn is_made_of(&self, template: &Value) -> bool {
+    pub fn matches_template(&self, template: &Value) -> bool {
         let normalize = |template| normalize(&json!({"leaderTemplate": template}));
         self.template
             .is_none_or(|stored| covers(&normalize(stored), &normalize(template)))
@@ -81,13 +81,14 @@ impl Workload<'_> {
     }
 
     /// Returns whether the pod template is annotated for parallel termination.
-    pub fn has_parallel_hint(&self) -> bool {
-        has_parallel_hint(self.template_annotations)
+    pub fn has_parallel_termination(&self) -> bool {
+        has_parallel_termination(self.template_annotations)
     }
 
     /// Returns whether both the desired and the stored object are unchanged since the last apply.
-    pub fn is_as_applied(&self, applied: Option<&Applied>, desired_hash: u64) -> bool {
-        !self.is_unclaimed && applied.is_some_and(|last| *last == self.applied(desired_hash))
+    pub fn is_unchanged_since(&self, applied: Option<&Applied>, desired_hash: u64) -> bool {
+        !self.needs_managed_fields_upgrade
+            && applied.is_some_and(|last| *last == self.applied(desired_hash))
     }
 
     /// Builds the record of an apply that returned this object.
@@ -109,8 +110,8 @@ pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
 }
 
 /// Returns whether the annotations of a leader or its template request parallel termination.
-pub fn has_parallel_hint(annotations: &Pairs) -> bool {
-    annotations.text(annotation::POD_TERMINATION_POLICY) == "Parallel"
+pub fn has_parallel_termination(annotations: &CompactMap) -> bool {
+    annotations.get_or_empty(annotation::POD_TERMINATION_POLICY) == "Parallel"
 }
 
 /// Returns whether `stored` contains all of `written`. Server defaults may have added fields.
@@ -118,7 +119,7 @@ fn covers(stored: &Value, written: &Value) -> bool {
     match (stored, written) {
         (Value::Object(stored), Value::Object(written)) => written
             .iter()
-            .all(|(name, member)| stored.get(name).is_some_and(|found| covers(found, member))),
+            .all(|(name, field)| stored.get(name).is_some_and(|found| covers(found, field))),
         (Value::Array(stored), Value::Array(written)) => {
             stored.len() == written.len()
                 && stored
@@ -132,33 +133,33 @@ fn covers(stored: &Value, written: &Value) -> bool {
 
 /// The ownership of the workload that has the LWS's name.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Found<'a> {
-    Nothing,
+pub(crate) enum WorkloadOwnership<'a> {
+    Missing,
     /// Controlled by the LWS, or an orphan that it can adopt.
-    Ours(Workload<'a>),
+    Owned(LeaderWorkload<'a>),
     Foreign,
 }
 
-impl<'a> Found<'a> {
+impl<'a> WorkloadOwnership<'a> {
     /// Classifies a workload. Returns `None` if it is terminating or awaits garbage collection.
-    pub fn judge(lws: &Lws, workload: Option<Workload<'a>>) -> Option<Self> {
+    pub fn classify(lws: &Lws, workload: Option<LeaderWorkload<'a>>) -> Option<Self> {
         let Some(workload) = workload else {
-            return Some(Self::Nothing);
+            return Some(Self::Missing);
         };
-        match judge(workload.meta, &controller(lws)) {
-            Ownership::Ours => (!workload.meta.is_terminating()).then_some(Self::Ours(workload)),
+        match classify(workload.meta, &controller(lws)) {
+            Ownership::Owned => (!workload.meta.is_terminating()).then_some(Self::Owned(workload)),
             Ownership::Leftover => None,
             Ownership::Foreign if is_orphan(workload.meta, workload.selector, lws.key()) => {
-                Some(Self::Ours(workload))
+                Some(Self::Owned(workload))
             }
             Ownership::Foreign => Some(Self::Foreign),
         }
     }
 
-    pub fn ours(self) -> Option<Workload<'a>> {
+    pub fn owned(self) -> Option<LeaderWorkload<'a>> {
         match self {
-            Self::Ours(workload) => Some(workload),
-            Self::Nothing | Self::Foreign => None,
+            Self::Owned(workload) => Some(workload),
+            Self::Missing | Self::Foreign => None,
         }
     }
 }

@@ -8,113 +8,115 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::groups::Group;
-use super::leader_workload::{Found, Workload, record_baseline};
-use super::plan::{self, Basis, Obstacle, SetPlan, Written};
-use super::plan_builder::{Pass, write_counts};
-use super::rollout::{Budget, GroupStates, Parameters};
-use super::scheduling::Clearance;
+use super::leader_workload::{LeaderWorkload, WorkloadOwnership, record_baseline};
+use super::plan::{self, Blocked, LwsPlan, StatusInput, WorkloadWrite};
+use super::plan_builder::{PlanBuilder, write_counts};
+use super::rollout::{GroupStates, RolloutLimits, RolloutStep};
+use super::scheduling::GangReadiness;
 use super::snapshot::Snapshot;
 use super::{claims, events, groups, rollout};
-use crate::model::{Kind, Membership, Pod, StatefulSet};
-use crate::plan::events::Notice;
-use crate::plan::{IfFailed, Intent, Step, Subresource, Why};
-use crate::resources::leader_sts::{LeaderSet, leader_set};
+use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};
+use crate::plan::events::Event;
+use crate::plan::{Intent, OnError, Reason, Step, Subresource};
+use crate::resources::leader_sts::{LeaderSts, leader_sts};
 
 /// The Ordinal-specific input of the status.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Counted {
+pub(super) struct OrdinalStatusInput {
     /// The groups, compared with the current revision.
     pub groups: Vec<Group>,
-    pub budget: Budget,
+    pub limits: RolloutLimits,
     /// `status.replicas` of the leader StatefulSet in the snapshot.
     pub replicas: i32,
 }
 
 /// Plans the revision, restart counts, gang objects, the leader StatefulSet and the Service.
-pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {
-    let set = snapshot.leader_set.as_deref();
-    let found = Found::judge(&snapshot.lws, set.map(Workload::from)).ok_or(Obstacle::Leftover)?;
-    let budget = Budget::of(&snapshot.lws.spec)?;
-    let set = set.filter(|_| found.ours().is_some());
-    let pass = Pass::new(snapshot, Kind::StatefulSet, found);
-    Ok(Ordinal::new(pass, set, budget).plan(now))
+pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
+    let sts = snapshot.leader_sts.as_deref();
+    let found = WorkloadOwnership::classify(&snapshot.lws, sts.map(LeaderWorkload::from))
+        .ok_or(Blocked::Leftover)?;
+    let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
+    let sts = sts.filter(|_| found.owned().is_some());
+    let builder = PlanBuilder::new(snapshot, Kind::StatefulSet, found);
+    Ok(OrdinalPlanner::new(builder, sts, limits).plan(now))
 }
 
-struct Ordinal<'a> {
-    pass: Pass<'a>,
-    set: Option<&'a StatefulSet>,
-    budget: Budget,
+struct OrdinalPlanner<'a> {
+    builder: PlanBuilder<'a>,
+    sts: Option<&'a StatefulSet>,
+    limits: RolloutLimits,
     groups: Vec<Group>,
     states: GroupStates,
-    have: Option<rollout::Current>,
-    want: Parameters,
+    current: Option<rollout::StsState>,
+    next: RolloutStep,
 }
 
-impl<'a> Ordinal<'a> {
-    fn new(pass: Pass<'a>, set: Option<&'a StatefulSet>, budget: Budget) -> Self {
-        let groups = groups::groups(pass.snapshot, &pass.revision.key);
-        let have = set.map(|set| have(pass.snapshot, set, budget, &pass.revision.key));
-        let replicas = have.map_or(budget.desired_replicas, |have| have.replicas);
+impl<'a> OrdinalPlanner<'a> {
+    fn new(builder: PlanBuilder<'a>, sts: Option<&'a StatefulSet>, limits: RolloutLimits) -> Self {
+        let groups = groups::groups(builder.snapshot, &builder.revision.key);
+        let current =
+            sts.map(|sts| sts_state(builder.snapshot, sts, limits, &builder.revision.key));
+        let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);
-        let want = rollout::parameters(budget, have, pass.revision.template_changed, &states);
+        let next = rollout::next_step(limits, current, builder.revision.template_changed, &states);
         Self {
-            pass,
-            set,
-            budget,
+            builder,
+            sts,
+            limits,
             groups,
             states,
-            have,
-            want,
+            current,
+            next,
         }
     }
 
-    fn plan(mut self, now: Timestamp) -> SetPlan {
-        self.pass.reconcile_ownership();
-        self.pass
+    fn plan(mut self, now: Timestamp) -> LwsPlan {
+        self.builder.reconcile_ownership();
+        self.builder
             .plan
-            .remarks
-            .extend(groups::misfits(self.pass.snapshot));
-        self.pass.check_template();
-        self.pass.create_revision();
-        let set_step = self.forget_counts();
-        let (clearance, prepared) = self.pass.prepare_gangs(Some(self.want), now);
-        let workload = match clearance {
-            Clearance::Given(membership) => Some(self.write_leaders(membership.as_ref())),
-            Clearance::Refused => None,
+            .warnings
+            .extend(groups::mislabeled_leaders(self.builder.snapshot));
+        self.builder.check_template();
+        self.builder.create_revision();
+        let lws_patch_step = self.prune_restart_counts();
+        let (readiness, scheduling) = self.builder.prepare_gangs(Some(self.next), now);
+        let workload = match readiness {
+            GangReadiness::Ready(pod_group) => Some(self.write_leaders(pod_group.as_ref())),
+            GangReadiness::Blocked => None,
         };
-        let counted = Counted {
+        let group_input = OrdinalStatusInput {
             groups: self.groups,
-            budget: self.budget,
-            replicas: self.set.map_or(0, |set| set.status.replicas),
+            limits: self.limits,
+            replicas: self.sts.map_or(0, |sts| sts.status.replicas),
         };
-        let Pass { revision, plan, .. } = self.pass;
-        let basis = Basis {
+        let PlanBuilder { revision, plan, .. } = self.builder;
+        let status_input = StatusInput {
             revision_key: revision.key,
-            counted: plan::Counted::Ordinal(counted),
-            set_step,
+            group_input: plan::GroupStatusInput::Ordinal(group_input),
+            lws_patch_step,
             workload,
-            prepared,
+            scheduling,
         };
-        SetPlan::new(plan, basis)
+        LwsPlan::new(plan, status_input)
     }
 
     /// Writes the leader StatefulSet and the shared Service, and replaces blocked groups.
-    fn write_leaders(&mut self, membership: Option<&Membership>) -> Written {
-        let mut desired = leader_set(&self.desired(membership));
-        let mut told = self.told();
-        if let Some(set) = self.set {
-            told.extend(claims::keep_templates(self.pass.lws, set, &mut desired));
+    fn write_leaders(&mut self, pod_group: Option<&PodGroupRef>) -> WorkloadWrite {
+        let mut desired = leader_sts(&self.desired(pod_group));
+        let mut on_update = self.update_events();
+        if let Some(sts) = self.sts {
+            on_update.extend(claims::keep_templates(self.builder.lws, sts, &mut desired));
         }
         record_baseline(
             &mut desired,
-            self.want.baseline.or(self.pass.pending_baseline()),
+            self.next.baseline.or(self.builder.pending_baseline()),
         );
         // The apply only preserves `OnDelete`. See `switch_to_on_delete` for the switch itself.
-        if self.want.on_delete && self.set.is_some_and(|set| set.on_delete) {
+        if self.next.on_delete && self.sts.is_some_and(|sts| sts.on_delete) {
             json_patch::merge(&mut desired, &on_delete_patch());
         }
-        let workload = self.pass.write_workload(desired, told);
-        self.pass.ensure_service();
+        let workload = self.builder.write_workload(desired, on_update);
+        self.builder.ensure_service();
         // Delete leaders only once the StatefulSet is known to have this step's template and
         // strategy. Otherwise they could be recreated from the old template.
         if workload.step.is_none() {
@@ -125,19 +127,19 @@ impl<'a> Ordinal<'a> {
 
     /// Drops the restart counts of scaled-down groups, so that a later scale-up starts them with a
     /// full budget. Returns the index of the step.
-    fn forget_counts(&mut self) -> Option<usize> {
-        let mut counts = self.pass.counts()?;
-        self.pass.plan.remarks.extend(
+    fn prune_restart_counts(&mut self) -> Option<usize> {
+        let mut counts = self.builder.restart_counts()?;
+        self.builder.plan.warnings.extend(
             counts
                 .invalid_keys()
                 .map(|key| format!("invalid group restart count key {key:?}")),
         );
-        let active = self.want.replicas.max(self.budget.desired_replicas);
+        let active = self.next.replicas.max(self.limits.desired_replicas);
         if !counts.keep_groups_below(active) {
             return None;
         }
-        let step = write_counts(self.pass.lws, &counts, Why::CountsObsolete);
-        Some(self.pass.push(step.if_failed(IfFailed::Report)))
+        let step = write_counts(self.builder.lws, &counts, Reason::CountsObsolete);
+        Some(self.builder.push(step.on_error(OnError::SkipToStatus)))
     }
 
     /// Replaces the old groups that the limits release but the StatefulSet controller leaves.
@@ -145,25 +147,25 @@ impl<'a> Ordinal<'a> {
     /// That controller waits while leaders are unready or cannot be created, even if they need the
     /// resources of the old groups. It also never updates a leader below the partition.
     fn replace_blocked_groups(&mut self) {
-        let Some(set) = self.set.filter(|set| set.is_observed()) else {
+        let Some(sts) = self.sts.filter(|sts| sts.is_observed()) else {
             return;
         };
-        if self.want.on_delete && !set.on_delete {
-            self.pass.push(switch_to_on_delete(set));
+        if self.next.on_delete && !sts.on_delete {
+            self.builder.push(switch_to_on_delete(sts));
             return;
         }
-        let leaders = self.pass.snapshot.leaders.iter().filter(|leader| {
-            leader.meta.is_controlled_by(&set.meta.uid) && !leader.meta.is_terminating()
+        let leaders = self.builder.snapshot.leaders.iter().filter(|leader| {
+            leader.meta.is_controlled_by(&sts.meta.uid) && !leader.meta.is_terminating()
         });
         let ready = leaders
             .clone()
             .filter(|leader| leader.is_running_and_ready());
         // While all leaders are ready, the StatefulSet controller makes progress by itself.
-        if !set.on_delete && i32::try_from(ready.count()) == Ok(set.replicas) {
+        if !sts.on_delete && i32::try_from(ready.count()) == Ok(sts.replicas) {
             return;
         }
         let indexes =
-            BTreeSet::from_iter(rollout::replaceable(self.budget, self.want, &self.states));
+            BTreeSet::from_iter(rollout::replaceable(self.limits, self.next, &self.states));
         // The group controller releases the leader of an exhausted group.
         let deletions: Vec<Step> = leaders
             .filter(|leader| !leader.is_exhausted())
@@ -172,47 +174,55 @@ impl<'a> Ordinal<'a> {
                     .meta
                     .group_index()
                     .filter(|at| indexes.contains(at))?;
-                Some(delete_leader(leader).then(events::replacing(self.pass.lws, leader, index)))
+                Some(delete_leader(leader).event_on_success(events::replacing(
+                    self.builder.lws,
+                    leader,
+                    index,
+                )))
             })
             .collect();
         if !deletions.is_empty() {
             // A stale StatefulSet in the cache would make newer leaders look outdated.
-            let confirm = Intent::confirm(Kind::StatefulSet, &set.meta, Subresource::Status);
-            self.pass
-                .push(Step::new(Why::GroupInTheWay, confirm).if_failed(IfFailed::Report));
-            self.pass.plan.steps.extend(deletions);
+            let confirm =
+                Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);
+            self.builder.push(
+                Step::new(Reason::GroupBlocksRollout, confirm).on_error(OnError::SkipToStatus),
+            );
+            self.builder.plan.steps.extend(deletions);
         }
     }
 
-    fn desired<'s>(&'s self, membership: Option<&'s Membership>) -> LeaderSet<'s> {
-        LeaderSet {
-            lws: self.pass.lws,
-            revision_key: &self.pass.revision.key,
-            desired_replicas: self.budget.desired_replicas,
-            replicas: self.want.replicas,
-            partition: self.want.partition,
-            max_unavailable: self.budget.replaced_at_once(),
-            parallel_hint: self.pass.parallel_hint(),
-            membership,
+    fn desired<'s>(&'s self, pod_group: Option<&'s PodGroupRef>) -> LeaderSts<'s> {
+        LeaderSts {
+            lws: self.builder.lws,
+            revision_key: &self.builder.revision.key,
+            desired_replicas: self.limits.desired_replicas,
+            replicas: self.next.replicas,
+            partition: self.next.partition,
+            max_unavailable: self.limits.sts_max_unavailable(),
+            parallel_termination: self.builder.parallel_termination(),
+            pod_group,
         }
     }
 
     /// Returns the events to emit once the StatefulSet has been updated.
-    fn told(&self) -> Vec<Notice> {
-        let (lws, want) = (self.pass.lws, self.want);
-        let Some(have) = self.have else {
+    fn update_events(&self) -> Vec<Event> {
+        let (lws, next) = (self.builder.lws, self.next);
+        let Some(current) = self.current else {
             return Vec::new();
         };
-        let mut told: Vec<_> = events::reclaiming(lws, have, want).into_iter().collect();
-        if !self.pass.revision.template_changed && !have.on_delete {
-            told.extend(events::updating(
+        let mut on_update: Vec<_> = events::scaling_down(lws, current, next)
+            .into_iter()
+            .collect();
+        if !self.builder.revision.template_changed && !current.on_delete {
+            on_update.extend(events::updating(
                 lws,
-                have,
-                want,
-                self.pass.revision_reference(),
+                current,
+                next,
+                self.builder.revision_reference(),
             ));
         }
-        told
+        on_update
     }
 }
 
@@ -222,39 +232,39 @@ fn on_delete_patch() -> Value {
 
 /// Switches the strategy with a merge patch. An apply cannot remove `rollingUpdate` if another
 /// field manager shares it, as one does after a restore.
-fn switch_to_on_delete(set: &StatefulSet) -> Step {
-    let intent = Intent::patch_unchanged(Kind::StatefulSet, &set.meta, on_delete_patch());
-    Step::new(Why::GroupInTheWay, intent).if_failed(IfFailed::Report)
+fn switch_to_on_delete(sts: &StatefulSet) -> Step {
+    let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
+    Step::new(Reason::GroupBlocksRollout, intent).on_error(OnError::SkipToStatus)
 }
 
 /// Deletes a leader as the StatefulSet controller does: its workers stop after it.
 fn delete_leader(leader: &Pod) -> Step {
     let intent = Intent::delete_unchanged(Kind::Pod, &leader.meta);
-    Step::new(Why::GroupInTheWay, intent).if_failed(IfFailed::Report)
+    Step::new(Reason::GroupBlocksRollout, intent).on_error(OnError::SkipToStatus)
 }
 
 /// Reads the state of the rollout from the leader StatefulSet.
-pub(crate) fn have(
+pub(crate) fn sts_state(
     snapshot: &Snapshot,
-    set: &StatefulSet,
-    budget: Budget,
+    sts: &StatefulSet,
+    limits: RolloutLimits,
     revision_key: &str,
-) -> rollout::Current {
+) -> rollout::StsState {
     let number = |number: i32| u32::try_from(number).unwrap_or_default();
-    let workload = Workload::from(set);
-    rollout::Current {
-        replicas: number(set.replicas),
-        partition: number(if set.on_delete {
-            set.replicas
+    let workload = LeaderWorkload::from(sts);
+    rollout::StsState {
+        replicas: number(sts.replicas),
+        partition: number(if sts.on_delete {
+            sts.replicas
         } else {
-            set.partition
+            sts.partition
         }),
         desired_replicas: workload
             .desired_replicas()
-            .unwrap_or(budget.desired_replicas),
+            .unwrap_or(limits.desired_replicas),
         baseline: workload.baseline(),
-        on_delete: set.on_delete,
-        is_unobserved: !set.is_observed(),
+        on_delete: sts.on_delete,
+        is_unobserved: !sts.is_observed(),
         is_edited: groups::is_edited(snapshot, revision_key),
     }
 }

@@ -10,25 +10,25 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
 use lws_api::names::{label, role};
 
-use super::rollout::BudgetError;
-use super::scheduling::Prepared;
+use super::rollout::InvalidLimit;
+use super::scheduling::SchedulingStatus;
 use super::snapshot::Snapshot;
 use super::{hash, ordinal};
 use crate::model::{Kind, Lws, StatefulSet, Target, Uid};
 use crate::plan::batch::truncate_messages;
-use crate::plan::{IfFailed, Intent, Plan, PlanError, Propagation, Step, Subresource, Why};
+use crate::plan::{Intent, OnError, Plan, PlanError, Propagation, Reason, Step, Subresource};
 use crate::resources::status::lws_status_patch;
 
 /// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
-pub(super) const LEFTOVER_WAIT: Duration = Duration::from_secs(5);
+pub(super) const LEFTOVER_REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
 /// The planned writes of a reconcile, and the input of its status update.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct SetPlan {
+pub struct LwsPlan {
     /// The writes, events and requeue delay.
     pub plan: Plan,
     /// `None` if the reconcile does not update the status.
-    pub(super) basis: Option<Basis>,
+    pub(super) status_input: Option<StatusInput>,
     /// UIDs of the LWS's PodGroups that are no longer in use.
     pub unneeded: Vec<Uid>,
     /// The recorded rejection of the current template.
@@ -37,48 +37,48 @@ pub struct SetPlan {
 
 /// The results of planning that the status depends on.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Basis {
+pub(super) struct StatusInput {
     /// Key of the current revision.
     pub revision_key: String,
-    pub counted: Counted,
+    pub group_input: GroupStatusInput,
     /// Index of the step that patches the LWS itself and so changes its resource version.
-    pub set_step: Option<usize>,
+    pub lws_patch_step: Option<usize>,
     /// `None` if gang scheduling blocks the leader workload.
-    pub workload: Option<Written>,
+    pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.
-    pub prepared: Option<Prepared>,
+    pub scheduling: Option<SchedulingStatus>,
 }
 
 /// The part of the status input that depends on the group identity.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Counted {
-    Ordinal(ordinal::Counted),
-    Hash(hash::Counted),
+pub(super) enum GroupStatusInput {
+    Ordinal(ordinal::OrdinalStatusInput),
+    Hash(hash::HashStatusInput),
 }
 
 /// The planned write of the leader workload.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Written {
+pub(super) struct WorkloadWrite {
     /// Index of the step; `None` if the write is unnecessary or blocked.
     pub step: Option<usize>,
     /// Hash of the desired object.
     pub desired_hash: u64,
 }
 
-impl SetPlan {
-    pub(super) fn new(mut plan: Plan, basis: Basis) -> Self {
-        truncate_messages(&mut plan.remarks);
-        let prepared = basis.prepared.as_ref();
+impl LwsPlan {
+    pub(super) fn new(mut plan: Plan, status_input: StatusInput) -> Self {
+        truncate_messages(&mut plan.warnings);
+        let scheduling = status_input.scheduling.as_ref();
         Self {
             plan,
-            unneeded: prepared.map_or_else(Vec::new, |prepared| prepared.unneeded.clone()),
-            basis: Some(basis),
+            unneeded: scheduling.map_or_else(Vec::new, |scheduling| scheduling.unused.clone()),
+            status_input: Some(status_input),
             rejection: None,
         }
     }
 }
 
-impl From<Plan> for SetPlan {
+impl From<Plan> for LwsPlan {
     fn from(plan: Plan) -> Self {
         Self {
             plan,
@@ -88,11 +88,11 @@ impl From<Plan> for SetPlan {
 }
 
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
-pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
+pub fn plan(snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
     if lws.meta.is_terminating() {
         return Plan {
-            steps: end_in_parallel(snapshot),
+            steps: terminate_in_parallel(snapshot),
             ..Plan::default()
         }
         .into();
@@ -105,14 +105,14 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> SetPlan {
         .into();
     }
     let planned = super::template_check::plan(snapshot, now);
-    planned.unwrap_or_else(|obstacle| match obstacle {
-        Obstacle::Leftover => Plan {
-            wake_after: Some(LEFTOVER_WAIT),
+    planned.unwrap_or_else(|blocked| match blocked {
+        Blocked::Leftover => Plan {
+            requeue_after: Some(LEFTOVER_REQUEUE_DELAY),
             ..Plan::default()
         }
         .into(),
         // Guessing the limits could take down more groups than the user allows.
-        Obstacle::Budget(error) => Plan {
+        Blocked::InvalidLimit(error) => Plan {
             errors: vec![PlanError {
                 message: error.to_string(),
                 retry_after: None,
@@ -136,10 +136,10 @@ fn report_undecodable(lws: &Lws, now: Timestamp) -> Option<Step> {
         subresource: Subresource::Status,
         body: lws_status_patch(&status),
     };
-    Some(Step::new(Why::StatusDiffers, intent).then(event))
+    Some(Step::new(Reason::StatusDiffers, intent).event_on_success(event))
 }
 
-pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {
+pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
     match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => ordinal::plan(snapshot, now),
         GroupIdentity::Hash => hash::plan(snapshot, now),
@@ -148,55 +148,55 @@ pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<Se
 
 /// A reason why no write can be planned.
 #[derive(Debug)]
-pub(super) enum Obstacle {
+pub(super) enum Blocked {
     /// The leader workload is terminating or awaits garbage collection.
     Leftover,
     /// `maxUnavailable` or `maxSurge` is invalid.
-    Budget(BudgetError),
+    InvalidLimit(InvalidLimit),
 }
 
-impl From<BudgetError> for Obstacle {
-    fn from(error: BudgetError) -> Self {
-        Self::Budget(error)
+impl From<InvalidLimit> for Blocked {
+    fn from(error: InvalidLimit) -> Self {
+        Self::InvalidLimit(error)
     }
 }
 
 /// Deletes the worker StatefulSets of a terminating LWS under `podTerminationPolicy: Parallel`, so
 /// that workers do not wait for their leaders to exit.
-fn end_in_parallel(snapshot: &Snapshot) -> Vec<Step> {
+fn terminate_in_parallel(snapshot: &Snapshot) -> Vec<Step> {
     match snapshot.lws.spec.pod_termination_policy() {
         PodTerminationPolicy::Sequential => Vec::new(),
         PodTerminationPolicy::Parallel => {
-            let ends = |set: &&Arc<StatefulSet>| {
-                let is_of_a_leader = set
+            let should_delete = |sts: &&Arc<StatefulSet>| {
+                let is_owned_by_pod = sts
                     .meta
-                    .owner
+                    .controller_ref
                     .as_ref()
                     .is_some_and(|owner| owner.kind == Kind::Pod.name());
-                set.meta.label(label::ROLE) == role::WORKER
-                    && is_of_a_leader
-                    && !set.meta.is_terminating()
+                sts.meta.label(label::ROLE) == role::WORKER
+                    && is_owned_by_pod
+                    && !sts.meta.is_terminating()
             };
             snapshot
                 .stateful_sets
                 .values()
-                .filter(ends)
-                .map(|set| end(set))
+                .filter(should_delete)
+                .map(|sts| delete_worker_sts(sts))
                 .collect()
         }
     }
 }
 
-fn end(set: &StatefulSet) -> Step {
+fn delete_worker_sts(sts: &StatefulSet) -> Step {
     let target = Target {
         kind: Kind::StatefulSet,
-        key: set.key().clone(),
+        key: sts.key().clone(),
     };
     let intent = Intent::Delete {
         target,
-        uid: set.meta.uid.clone(),
+        uid: sts.meta.uid.clone(),
         resource_version: None,
         propagation: Propagation::Foreground,
     };
-    Step::new(Why::ParallelTermination, intent).if_failed(IfFailed::Continue)
+    Step::new(Reason::ParallelTermination, intent).on_error(OnError::Continue)
 }

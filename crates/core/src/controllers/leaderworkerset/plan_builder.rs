@@ -11,69 +11,69 @@ use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
 use serde_json::Value;
 
-use super::leader_workload::{Found, Workload, has_parallel_hint};
-use super::plan::Written;
-use super::revision::{NewRevision, Stored};
+use super::leader_workload::{LeaderWorkload, WorkloadOwnership, has_parallel_termination};
+use super::plan::WorkloadWrite;
+use super::revision::{NewRevision, RevisionObject};
 use super::snapshot::Snapshot;
 use super::{events, revision};
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Kind, Lws, Meta, Target, Uid};
-use crate::plan::events::{Notice, Reference};
+use crate::plan::events::{Event, Reference};
 use crate::plan::ownership::controller;
-use crate::plan::{Accept, IfFailed, Intent, Plan, PlanError, Step, Subresource, Why};
+use crate::plan::{Intent, OnAlreadyExists, OnError, Plan, PlanError, Reason, Step, Subresource};
 use crate::resources;
 use crate::resources::leader_template::LeaderTemplate;
 
 /// Retry delay for problems that a user has to resolve, such as a name conflict.
-pub(super) const FOREIGN_WAIT: Duration = Duration::from_secs(30);
+pub(super) const BLOCKED_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The plan of one reconcile while it is being built.
-pub(super) struct Pass<'a> {
+pub(super) struct PlanBuilder<'a> {
     pub snapshot: &'a Snapshot,
     pub lws: &'a Lws,
     pub kind: Kind,
-    pub workload: Found<'a>,
-    pub revision: revision::Current,
+    pub workload: WorkloadOwnership<'a>,
+    pub revision: revision::CurrentRevision,
     pub plan: Plan,
 }
 
-impl<'a> Pass<'a> {
+impl<'a> PlanBuilder<'a> {
     /// Determines the current revision. `kind` is the kind of the leader workload.
-    pub fn new(snapshot: &'a Snapshot, kind: Kind, workload: Found<'a>) -> Self {
+    pub fn new(snapshot: &'a Snapshot, kind: Kind, workload: WorkloadOwnership<'a>) -> Self {
         let lws = &*snapshot.lws;
-        let mut pass = Self {
+        let mut builder = Self {
             snapshot,
             lws,
             kind,
             workload,
-            revision: current_revision(snapshot, kind, workload.ours()),
+            revision: current_revision(snapshot, kind, workload.owned()),
             plan: Plan {
-                remarks: revision::ambiguous_keys(&snapshot.revisions, &lws.meta.uid),
+                warnings: revision::ambiguous_keys(&snapshot.revisions, &lws.meta.uid),
                 ..Plan::default()
             },
         };
         if lws.unsupported.blocks_rollout() {
-            pass.keep_revision();
+            builder.keep_revision();
         }
-        pass
+        builder
     }
 
     /// Stays on the revision of the leader workload, and reports a change that is held back.
     fn keep_revision(&mut self) {
         let Some(workload) = self
             .workload
-            .ours()
+            .owned()
             .filter(|_| self.revision.template_changed)
         else {
             return;
         };
         let key = workload.meta.label(label::REVISION);
         if let Some(stored) = revision::by_key(&self.snapshot.revisions, &self.lws.meta.uid, key) {
-            self.revision.object = Stored::Existing(stored.clone());
+            self.revision.object = RevisionObject::Existing(stored.clone());
         }
         self.revision.key = key.to_owned();
         self.revision.template_changed = false;
-        self.is_blocked(
+        self.report_blocked(
             events::leaders_not_updated(self.lws, self.kind),
             self.lws.unsupported.message(),
         );
@@ -82,14 +82,14 @@ impl<'a> Pass<'a> {
     /// Creates the current revision if it is missing. A failure skips the remaining writes, because
     /// workers are built from the revision that their leader refers to.
     pub fn create_revision(&mut self) {
-        let Stored::New(new) = &self.revision.object else {
+        let RevisionObject::New(new) = &self.revision.object else {
             return;
         };
         let NewRevision {
             name,
             number,
             data,
-            occasion,
+            reason,
         } = new;
         let key = &self.revision.key;
         let target = Target {
@@ -99,36 +99,36 @@ impl<'a> Pass<'a> {
         let body = Arc::new(resources::revision::revision(
             self.lws, name, key, *number, data,
         ));
-        let notice = events::creating_revision(self.lws, *occasion, key, self.revision_reference());
+        let event = events::creating_revision(self.lws, *reason, key, self.revision_reference());
         let intent = Intent::Create {
             target,
             body,
-            accept: Accept::SameData {
-                by: controller(self.lws),
+            on_already_exists: OnAlreadyExists::AcceptIfSameData {
+                controller: controller(self.lws),
             },
-            claim: false,
+            upgrade_managed_fields: false,
         };
-        let step = Step::new(Why::RevisionMissing, intent)
-            .then(notice)
-            .or_else(events::revision_not_created(self.lws));
-        self.push(step.if_failed(IfFailed::Report));
+        let step = Step::new(Reason::RevisionMissing, intent)
+            .event_on_success(event)
+            .event_on_failure(events::revision_not_created(self.lws));
+        self.push(step.on_error(OnError::SkipToStatus));
     }
 
     pub fn revision_reference(&self) -> Reference {
         match &self.revision.object {
-            Stored::Existing(revision) => {
+            RevisionObject::Existing(revision) => {
                 Reference::revision(revision.meta.key.clone(), revision.meta.uid.clone())
             }
-            Stored::New(new) => {
+            RevisionObject::New(new) => {
                 Reference::revision(self.lws.key().sibling(&new.name), Uid::default())
             }
         }
     }
 
     /// Parses the restart counts. An invalid annotation is only logged, so it blocks no rollout.
-    pub fn counts(&mut self) -> Option<RestartCounts> {
-        RestartCounts::of(self.lws)
-            .inspect_err(|error| self.plan.remarks.push(error.to_string()))
+    pub fn restart_counts(&mut self) -> Option<RestartCounts> {
+        RestartCounts::from_lws(self.lws)
+            .inspect_err(|error| self.plan.warnings.push(error.to_string()))
             .ok()
     }
 
@@ -137,61 +137,61 @@ impl<'a> Pass<'a> {
     ///
     /// The annotation follows the spec only with a new revision, so changing the policy restarts no
     /// pod. After a rollback it is taken from the remaining leaders of that revision.
-    pub fn parallel_hint(&self) -> bool {
+    pub fn parallel_termination(&self) -> bool {
         let is_current = |meta: &Meta| meta.label(label::REVISION) == self.revision.key;
-        let workload = self.workload.ours();
-        let of_workload = workload
+        let workload = self.workload.owned();
+        let from_workload = workload
             .filter(|workload| is_current(workload.meta))
-            .map(|workload| workload.has_parallel_hint());
-        let of_leader = || {
+            .map(|workload| workload.has_parallel_termination());
+        let from_leader = || {
             let mut leaders = self.snapshot.leaders.iter();
             leaders
                 .find(|leader| is_current(&leader.meta))
-                .map(|leader| has_parallel_hint(&leader.meta.annotations))
+                .map(|leader| has_parallel_termination(&leader.meta.annotations))
         };
-        of_workload.or_else(of_leader).unwrap_or_else(|| {
+        from_workload.or_else(from_leader).unwrap_or_else(|| {
             self.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel
         })
     }
 
     /// Creates or applies the leader workload unless it is up to date. `on_update` holds the events
     /// to emit after a successful apply.
-    pub fn write_workload(&mut self, mut desired: Value, told: Vec<Notice>) -> Written {
+    pub fn write_workload(&mut self, mut desired: Value, on_update: Vec<Event>) -> WorkloadWrite {
         let is_paused = self.lws.unsupported.blocks_rollout();
         if is_paused
-            && let Some(stored) = self.workload.ours().and_then(|workload| workload.template)
+            && let Some(stored) = self.workload.owned().and_then(|workload| workload.template)
             && let Some(template) = desired.pointer_mut("/spec/template")
         {
             *template = crate::revision::without_nulls(stored);
         }
         let desired_hash = hash(&desired);
         let step = match self.workload {
-            Found::Ours(workload)
-                if workload.is_as_applied(self.snapshot.applied.as_ref(), desired_hash) =>
+            WorkloadOwnership::Owned(workload)
+                if workload.is_unchanged_since(self.snapshot.applied.as_ref(), desired_hash) =>
             {
                 None
             }
-            Found::Ours(workload) => {
-                self.confirm(workload);
-                Some(self.apply(workload, desired, told))
+            WorkloadOwnership::Owned(workload) => {
+                self.assert_lws_is_current(workload);
+                Some(self.apply(workload, desired, on_update))
             }
-            Found::Nothing if is_paused => {
-                self.is_blocked(
+            WorkloadOwnership::Missing if is_paused => {
+                self.report_blocked(
                     events::leaders_not_created(self.lws, self.kind),
                     self.lws.unsupported.message(),
                 );
                 None
             }
-            Found::Nothing => Some(self.create(desired)),
-            Found::Foreign => {
-                self.is_blocked(
+            WorkloadOwnership::Missing => Some(self.create(desired)),
+            WorkloadOwnership::Foreign => {
+                self.report_blocked(
                     events::leaders_not_created(self.lws, self.kind),
                     events::foreign_leaders(self.lws, self.kind),
                 );
                 None
             }
         };
-        Written { step, desired_hash }
+        WorkloadWrite { step, desired_hash }
     }
 
     /// Verifies that the cached LWS is current before a write that would do harm otherwise:
@@ -200,75 +200,77 @@ impl<'a> Pass<'a> {
     ///   collector would delete the leaders that the user meant to keep.
     /// - A rollback. After a failover, this manager may merely not have observed the edit that its
     ///   predecessor already applied.
-    fn confirm(&mut self, workload: Workload<'_>) {
-        let returns =
-            self.revision.template_changed && matches!(self.revision.object, Stored::Existing(_));
-        let why = if !workload.meta.is_controlled_by(&self.lws.meta.uid) {
-            Why::LeaderSetOrphaned
-        } else if returns {
-            Why::TemplateReturned
+    fn assert_lws_is_current(&mut self, workload: LeaderWorkload<'_>) {
+        let is_rollback = self.revision.template_changed
+            && matches!(self.revision.object, RevisionObject::Existing(_));
+        let reason = if !workload.meta.is_controlled_by(&self.lws.meta.uid) {
+            Reason::LeaderWorkloadOrphaned
+        } else if is_rollback {
+            Reason::TemplateReverted
         } else {
             return;
         };
-        let intent = Intent::confirm(Kind::LeaderWorkerSet, &self.lws.meta, Subresource::Status);
-        self.push(Step::new(why, intent));
+        let intent =
+            Intent::assert_unchanged(Kind::LeaderWorkerSet, &self.lws.meta, Subresource::Status);
+        self.push(Step::new(reason, intent));
     }
 
     fn create(&mut self, body: Value) -> usize {
-        let accept = Accept::Controlled {
-            by: controller(self.lws),
+        let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+            controller: controller(self.lws),
             foreign: events::foreign_leaders(self.lws, self.kind),
         };
         let intent = Intent::Create {
             target: self.target(self.kind),
             body: Arc::new(body),
-            accept,
-            claim: true,
+            on_already_exists,
+            upgrade_managed_fields: true,
         };
-        let step = Step::new(Why::LeaderSetMissing, intent)
-            .then(events::created_leaders(
+        let step = Step::new(Reason::LeaderWorkloadMissing, intent)
+            .event_on_success(events::created_leaders(
                 self.lws,
                 self.kind,
                 self.revision_reference(),
             ))
-            .or_else(events::leaders_not_created(self.lws, self.kind))
-            .if_failed(IfFailed::Continue);
+            .event_on_failure(events::leaders_not_created(self.lws, self.kind))
+            .on_error(OnError::Continue);
         self.push(step)
     }
 
-    fn apply(&mut self, workload: Workload<'_>, body: Value, told: Vec<Notice>) -> usize {
-        let claim = workload.is_unclaimed || workload.meta.owner.is_none();
+    fn apply(&mut self, workload: LeaderWorkload<'_>, body: Value, on_update: Vec<Event>) -> usize {
+        let upgrade_managed_fields =
+            workload.needs_managed_fields_upgrade || workload.meta.controller_ref.is_none();
         // After a restart, the initial LIST can be older than the last write, and applying a step
         // based on it could raise the partition again. So the first apply is conditional. An
         // adoption is guarded by the resource version of the LWS instead.
-        let is_first = self.snapshot.applied.is_none() && workload.meta.owner.is_some();
+        let is_first = self.snapshot.applied.is_none() && workload.meta.controller_ref.is_some();
         let intent = Intent::Apply {
             target: self.target(self.kind),
             uid: workload.meta.uid.clone(),
             resource_version: is_first.then(|| workload.meta.resource_version.clone()),
             body: Arc::new(body),
-            claim,
+            upgrade_managed_fields,
         };
-        let mut step = Step::new(Why::LeaderSetDiffers, intent)
-            .or_else(events::leaders_not_updated(self.lws, self.kind))
-            .if_failed(IfFailed::Continue);
-        step.on_success = told;
+        let mut step = Step::new(Reason::LeaderWorkloadDiffers, intent)
+            .event_on_failure(events::leaders_not_updated(self.lws, self.kind))
+            .on_error(OnError::Continue);
+        step.on_success = on_update;
         self.push(step)
     }
 
     /// Reports a write that cannot be attempted, and schedules a retry.
-    fn is_blocked(&mut self, notice: Notice, why: String) {
-        self.plan.notices.push(notice.because(&why));
+    fn report_blocked(&mut self, event: Event, reason: String) {
+        self.plan.events.push(event.with_cause(&reason));
         self.plan.errors.push(PlanError {
-            message: why,
-            retry_after: Some(FOREIGN_WAIT),
+            message: reason,
+            retry_after: Some(BLOCKED_RETRY_DELAY),
         });
     }
 
     /// Requeues the LWS after at most `delay`.
-    pub fn wake(&mut self, delay: Duration) {
-        let earlier = self.plan.wake_after;
-        self.plan.wake_after = Some(earlier.map_or(delay, |earlier| earlier.min(delay)));
+    pub fn requeue_after(&mut self, delay: Duration) {
+        let earlier = self.plan.requeue_after;
+        self.plan.requeue_after = Some(earlier.map_or(delay, |earlier| earlier.min(delay)));
     }
 
     /// Returns the object of `kind` that has the LWS's name.
@@ -290,24 +292,24 @@ impl<'a> Pass<'a> {
 pub(crate) fn current_revision(
     snapshot: &Snapshot,
     kind: Kind,
-    workload: Option<Workload<'_>>,
-) -> revision::Current {
+    workload: Option<LeaderWorkload<'_>>,
+) -> revision::CurrentRevision {
     let lws = &*snapshot.lws;
     let key = workload.map(|workload| workload.meta.label(label::REVISION));
     let leader = workload.map(|workload| workload.template_annotations);
     revision::current(lws, &snapshot.revisions, key, leader, || {
-        workload.is_none_or(|workload| workload.is_made_of(&template(lws, kind, &workload)))
+        workload.is_none_or(|workload| workload.matches_template(&template(lws, kind, &workload)))
     })
 }
 
 /// Builds the leader template from the live spec, labeled with the workload's revision.
-fn template(lws: &Lws, kind: Kind, workload: &Workload<'_>) -> Value {
+fn template(lws: &Lws, kind: Kind, workload: &LeaderWorkload<'_>) -> Value {
     let leaders = LeaderTemplate {
         lws,
         revision_key: workload.meta.label(label::REVISION),
-        parallel_hint: workload.has_parallel_hint(),
+        parallel_termination: workload.has_parallel_termination(),
         // Gang annotations are derived from other fields, so they need no comparison.
-        membership: None,
+        pod_group: None,
     };
     match kind {
         Kind::Deployment => resources::leader_deployment::template(&leaders),
@@ -316,9 +318,9 @@ fn template(lws: &Lws, kind: Kind, workload: &Workload<'_>) -> Value {
 }
 
 /// Patches the restart counts conditionally, because the group controller updates them too.
-pub(super) fn write_counts(lws: &Lws, counts: &RestartCounts, why: Why) -> Step {
+pub(super) fn write_counts(lws: &Lws, counts: &RestartCounts, reason: Reason) -> Step {
     let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &lws.meta, counts.patch());
-    Step::new(why, intent)
+    Step::new(reason, intent)
 }
 
 fn hash(object: &Value) -> u64 {

@@ -13,7 +13,7 @@ use lws_api::placement::GroupPlacement;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use crate::model::{Lws, Pairs, Revision, Uid};
+use crate::model::{CompactMap, Lws, Revision, Uid};
 use crate::resources::revision::{canonical, revision_data, revision_hash, revision_name};
 use crate::revision::normalize;
 
@@ -48,10 +48,10 @@ pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, Re
         name: name(),
         source,
     };
-    let stored = |member: &str| {
+    let stored = |field: &str| {
         revision
             .data
-            .pointer(&format!("/spec/{member}"))
+            .pointer(&format!("/spec/{field}"))
             .filter(|value| !value.is_null())
     };
     let template =
@@ -84,7 +84,7 @@ pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, Re
 pub fn placement_of(
     lws: &Lws,
     revision: &Revision,
-    leader: Option<&Pairs>,
+    leader: Option<&CompactMap>,
 ) -> Option<GroupPlacement> {
     let recorded = revision.data.pointer("/spec/placementPolicy");
     if recorded.is_some() || revision.meta.annotation(annotation::PLACEMENT_RECORDED) == "true" {
@@ -119,17 +119,17 @@ pub fn placement_of(
 /// labels. They are recognized by their missing `leaderWorkerTemplate`.
 pub fn eligible<'a>(
     revisions: &'a [Arc<Revision>],
-    set: &Uid,
+    lws_uid: &Uid,
 ) -> impl Iterator<Item = &'a Arc<Revision>> {
     revisions.iter().filter(move |revision| {
-        revision.meta.owner.as_ref().map_or_else(
+        revision.meta.controller_ref.as_ref().map_or_else(
             || {
                 revision
                     .data
                     .pointer("/spec/leaderWorkerTemplate")
                     .is_some()
             },
-            |owner| owner.uid == *set,
+            |owner| owner.uid == *lws_uid,
         )
     })
 }
@@ -137,23 +137,23 @@ pub fn eligible<'a>(
 /// Returns the newest eligible revision with `key`.
 pub fn by_key<'a>(
     revisions: &'a [Arc<Revision>],
-    set: &Uid,
+    lws_uid: &Uid,
     key: &str,
 ) -> Option<&'a Arc<Revision>> {
     if key.is_empty() {
         return None;
     }
-    eligible(revisions, set)
+    eligible(revisions, lws_uid)
         .filter(|revision| revision.key() == key)
         .max_by_key(|revision| revision.number)
 }
 
 /// Returns a log message for each key that several revisions share.
-pub fn ambiguous_keys(revisions: &[Arc<Revision>], set: &Uid) -> Vec<String> {
+pub fn ambiguous_keys(revisions: &[Arc<Revision>], lws_uid: &Uid) -> Vec<String> {
     let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for revision in eligible(revisions, set) {
-        let of_key = names.entry(revision.key()).or_default();
-        of_key.push(&revision.meta.key.name);
+    for revision in eligible(revisions, lws_uid) {
+        let same_key = names.entry(revision.key()).or_default();
+        same_key.push(&revision.meta.key.name);
     }
     names
         .into_iter()
@@ -164,9 +164,9 @@ pub fn ambiguous_keys(revisions: &[Arc<Revision>], set: &Uid) -> Vec<String> {
 
 /// The reason for creating a revision, reported in the `CreatingRevision` event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Occasion {
+pub enum RevisionReason {
     /// The leader workload does not exist or has no revision label.
-    NewSet,
+    NewLws,
     /// The leader workload refers to a revision that does not exist.
     Missing,
     /// The template changed.
@@ -183,12 +183,12 @@ pub struct NewRevision {
     /// The `data` field.
     pub data: Value,
     /// The reason for creating it.
-    pub occasion: Occasion,
+    pub reason: RevisionReason,
 }
 
 /// The ControllerRevision behind a key.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Stored {
+pub enum RevisionObject {
     /// A revision in the cache.
     Existing(Arc<Revision>),
     /// A revision that has to be created.
@@ -197,13 +197,13 @@ pub enum Stored {
 
 /// The revision of the live spec.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Current {
+pub struct CurrentRevision {
     /// The value of the revision label.
     pub key: String,
     /// The leader workload still has another template.
     pub template_changed: bool,
     /// The existing or planned ControllerRevision.
-    pub object: Stored,
+    pub object: RevisionObject,
 }
 
 /// Returns the revision of the live spec.
@@ -214,35 +214,41 @@ pub struct Current {
 pub fn current(
     lws: &Lws,
     revisions: &[Arc<Revision>],
-    named: Option<&str>,
-    leader: Option<&Pairs>,
-    is_live: impl FnOnce() -> bool,
-) -> Current {
-    let wanted = Wanted(revision_data(&lws.spec));
-    let key = named.unwrap_or_default();
+    workload_key: Option<&str>,
+    leader: Option<&CompactMap>,
+    matches_spec: impl FnOnce() -> bool,
+) -> CurrentRevision {
+    let desired = DesiredData(revision_data(&lws.spec));
+    let key = workload_key.unwrap_or_default();
     let Some(stored) = by_key(revisions, &lws.meta.uid, key) else {
-        return wanted.instead_of_missing(lws, revisions, key, is_live);
+        return desired.replace_missing(lws, revisions, key, matches_spec);
     };
     let same_placement = placement_of(lws, stored, leader) == lws.spec.placement_policy;
-    if same_placement && wanted.means_the_same_as(lws, stored) {
-        return Current {
+    if same_placement && desired.semantic_eq(lws, stored) {
+        return CurrentRevision {
             key: key.to_owned(),
             template_changed: false,
-            object: Stored::Existing(stored.clone()),
+            object: RevisionObject::Existing(stored.clone()),
         };
     }
-    wanted.get_or_create(lws, revisions, &wanted.hash(), Occasion::Changed, true)
+    desired.get_or_create(
+        lws,
+        revisions,
+        &desired.hash(),
+        RevisionReason::Changed,
+        true,
+    )
 }
 
 /// The revision data of the live spec.
-struct Wanted(Value);
+struct DesiredData(Value);
 
-impl Wanted {
+impl DesiredData {
     fn hash(&self) -> String {
         revision_hash(&canonical(&self.0))
     }
 
-    fn means_the_same_as(&self, lws: &Lws, stored: &Revision) -> bool {
+    fn semantic_eq(&self, lws: &Lws, stored: &Revision) -> bool {
         *stored.data == self.0
             || restore(lws, stored)
                 .is_ok_and(|restored| normalize(&revision_data(&restored)) == normalize(&self.0))
@@ -253,22 +259,22 @@ impl Wanted {
     /// It is normally recreated under the same key, so that no pod restarts. But the spec may have
     /// changed since. One key would then denote two templates, and Kubernetes would replace leaders
     /// that count as updated. So a template that visibly differs starts a regular rollout.
-    fn instead_of_missing(
+    fn replace_missing(
         &self,
         lws: &Lws,
         revisions: &[Arc<Revision>],
-        named: &str,
-        is_live: impl FnOnce() -> bool,
-    ) -> Current {
+        workload_key: &str,
+        matches_spec: impl FnOnce() -> bool,
+    ) -> CurrentRevision {
         let hash = self.hash();
-        let (key, occasion, is_changed) = if named.is_empty() {
-            (hash.as_str(), Occasion::NewSet, false)
-        } else if named == hash || is_live() {
-            (named, Occasion::Missing, false)
+        let (key, reason, is_changed) = if workload_key.is_empty() {
+            (hash.as_str(), RevisionReason::NewLws, false)
+        } else if workload_key == hash || matches_spec() {
+            (workload_key, RevisionReason::Missing, false)
         } else {
-            (hash.as_str(), Occasion::Changed, true)
+            (hash.as_str(), RevisionReason::Changed, true)
         };
-        self.get_or_create(lws, revisions, key, occasion, is_changed)
+        self.get_or_create(lws, revisions, key, reason, is_changed)
     }
 
     /// Reuses an identical revision, as in a rollback, or plans a new one.
@@ -277,33 +283,33 @@ impl Wanted {
         lws: &Lws,
         revisions: &[Arc<Revision>],
         key: &str,
-        occasion: Occasion,
+        reason: RevisionReason,
         template_changed: bool,
-    ) -> Current {
+    ) -> CurrentRevision {
         let identical = revisions.iter().find(|revision| {
             revision.meta.is_controlled_by(&lws.meta.uid)
                 && revision.key() == key
                 && *revision.data == self.0
         });
         let object = match identical {
-            Some(revision) => Stored::Existing(revision.clone()),
-            None => Stored::New(self.next(lws, revisions, occasion)),
+            Some(revision) => RevisionObject::Existing(revision.clone()),
+            None => RevisionObject::New(self.next(lws, revisions, reason)),
         };
-        Current {
+        CurrentRevision {
             key: key.to_owned(),
             template_changed,
             object,
         }
     }
 
-    fn next(&self, lws: &Lws, revisions: &[Arc<Revision>], occasion: Occasion) -> NewRevision {
+    fn next(&self, lws: &Lws, revisions: &[Arc<Revision>], reason: RevisionReason) -> NewRevision {
         let numbers = eligible(revisions, &lws.meta.uid).map(|revision| revision.number);
         let number = numbers.max().unwrap_or(0).saturating_add(1);
         NewRevision {
             name: revision_name(&lws.key().name, &self.hash(), number),
             number,
             data: self.0.clone(),
-            occasion,
+            reason,
         }
     }
 }

@@ -23,7 +23,7 @@ pub(super) const API_MAX: u32 = i32::MAX.unsigned_abs();
 
 /// The rolling update configuration, resolved to numbers of groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
+pub struct RolloutLimits {
     /// `spec.replicas`.
     pub desired_replicas: u32,
     /// The partition in the spec. Groups below it keep their revision.
@@ -38,19 +38,19 @@ pub struct Budget {
 
 /// An invalid `maxUnavailable` or `maxSurge`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{field}: invalid value {text:?}: neither a number nor a percentage")]
-pub struct BudgetError {
+#[error("{field}: invalid value {value:?}: neither a number nor a percentage")]
+pub struct InvalidLimit {
     field: &'static str,
-    text: String,
+    value: String,
 }
 
-impl Budget {
+impl RolloutLimits {
     /// Resolves the limits of a spec. Negative values count as zero.
     ///
     /// # Errors
     /// Fails if a limit is a string that is not a percentage.
-    pub fn of(spec: &LeaderWorkerSetSpec) -> Result<Self, BudgetError> {
-        let desired_replicas = not_negative(spec.replicas());
+    pub fn from_spec(spec: &LeaderWorkerSetSpec) -> Result<Self, InvalidLimit> {
+        let desired_replicas = non_negative(spec.replicas());
         let unavailable = resolve(
             "maxUnavailable",
             &spec.max_unavailable(),
@@ -61,11 +61,11 @@ impl Budget {
             .min(desired_replicas);
         // Both limits can resolve to zero after a change through the scale subresource, which
         // bypasses validation. No group could ever be replaced, so allow one, as a Deployment does.
-        let stands_still = unavailable == 0 && max_surge == 0 && desired_replicas > 0;
-        let max_unavailable = if stands_still { 1 } else { unavailable };
+        let cannot_progress = unavailable == 0 && max_surge == 0 && desired_replicas > 0;
+        let max_unavailable = if cannot_progress { 1 } else { unavailable };
         Ok(Self {
             desired_replicas,
-            user_partition: not_negative(spec.partition()),
+            user_partition: non_negative(spec.partition()),
             max_unavailable,
             unavailable_percent: match &spec.max_unavailable() {
                 IntOrString::Int(_) => None,
@@ -117,26 +117,26 @@ impl Budget {
     ///
     /// It includes the surge because the StatefulSet counts starting surge leaders as unavailable.
     /// The partition enforces the actual limit.
-    pub fn replaced_at_once(self) -> u32 {
+    pub fn sts_max_unavailable(self) -> u32 {
         self.max_unavailable
             .saturating_add(self.max_surge)
             .clamp(1, API_MAX)
     }
 }
 
-fn not_negative(number: i32) -> u32 {
+fn non_negative(number: i32) -> u32 {
     u32::try_from(number).unwrap_or_default()
 }
 
 fn resolve(
     field: &'static str,
     value: &IntOrString,
-    of: u32,
+    total: u32,
     round: Round,
-) -> Result<u32, BudgetError> {
-    IntOrPercent::resolve(value, of, round).ok_or_else(|| BudgetError {
+) -> Result<u32, InvalidLimit> {
+    IntOrPercent::resolve(value, total, round).ok_or_else(|| InvalidLimit {
         field,
-        text: match value {
+        value: match value {
             IntOrString::Int(number) => number.to_string(),
             IntOrString::String(text) => text.clone(),
         },
@@ -145,7 +145,7 @@ fn resolve(
 
 /// The rollout state stored in the leader StatefulSet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Current {
+pub struct StsState {
     /// Its `spec.replicas`, including surge.
     pub replicas: u32,
     /// Its partition; under `OnDelete`, its replicas.
@@ -164,7 +164,7 @@ pub struct Current {
 
 /// The settings to apply to the leader StatefulSet next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Parameters {
+pub struct RolloutStep {
     /// Lowest group index that is updated.
     pub partition: u32,
     /// Groups to run.
@@ -205,12 +205,12 @@ pub type GroupStates = BTreeMap<u32, GroupState>;
 /// Returns the next step. `current` is `None` if the leader StatefulSet does not exist.
 ///
 /// All input comes from cluster objects, so a restarted manager continues where it stopped.
-pub fn parameters(
-    budget: Budget,
-    current: Option<Current>,
+pub fn next_step(
+    limits: RolloutLimits,
+    current: Option<StsState>,
     template_changed: bool,
     groups: &GroupStates,
-) -> Parameters {
+) -> RolloutStep {
     let Some(current) = current else {
         // Groups exist only if their StatefulSet was deleted without them. The partition protects
         // them until it is known whether they match the template.
@@ -218,18 +218,18 @@ pub fn parameters(
             .keys()
             .next_back()
             .map_or(0, |last| last.saturating_add(1));
-        return Parameters {
-            partition: existing.max(budget.user_partition),
-            replicas: budget.desired_replicas,
-            ..Parameters::default()
+        return RolloutStep {
+            partition: existing.max(limits.user_partition),
+            replicas: limits.desired_replicas,
+            ..RolloutStep::default()
         };
     };
-    let baseline = baseline(budget, current, template_changed, groups);
+    let baseline = baseline(limits, current, template_changed, groups);
     let rollout = Rollout {
-        budget,
+        limits,
         groups,
-        floor: budget.floor(Some(baseline)),
-        replicas: current.replicas.min(budget.burst_replicas()),
+        floor: limits.floor(Some(baseline)),
+        replicas: current.replicas.min(limits.burst_replicas()),
     };
     let next = if template_changed {
         rollout.start()
@@ -237,26 +237,26 @@ pub fn parameters(
         rollout.advance(current)
     };
     let is_rolling =
-        next.partition > budget.user_partition || groups.values().any(|group| group.is_old());
-    Parameters {
-        partition: next.partition.max(budget.user_partition),
+        next.partition > limits.user_partition || groups.values().any(|group| group.is_old());
+    RolloutStep {
+        partition: next.partition.max(limits.user_partition),
         baseline: is_rolling.then_some(baseline),
         ..next
     }
 }
 
 /// Returns the old groups that may be deleted once the StatefulSet has `applied`, unready first.
-pub fn replaceable(budget: Budget, applied: Parameters, groups: &GroupStates) -> Vec<u32> {
-    let Parameters {
+pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupStates) -> Vec<u32> {
+    let RolloutStep {
         replicas,
         baseline,
         on_delete,
         ..
     } = applied;
     let rollout = Rollout {
-        budget,
+        limits,
         groups,
-        floor: budget.floor(baseline),
+        floor: limits.floor(baseline),
         replicas,
     };
     let partition = applied.partition.min(replicas);
@@ -274,7 +274,7 @@ pub fn replaceable(budget: Budget, applied: Parameters, groups: &GroupStates) ->
     let mut indexes: Vec<u32> = old(partition..replicas, false, u32::MAX).collect();
     if on_delete {
         // Missing groups are being replaced already.
-        let below = budget.user_partition.min(partition)..partition;
+        let below = limits.user_partition.min(partition)..partition;
         let missing = count_others(groups, below.clone(), |_| true);
         let slots = rollout.kept(partition).saturating_sub(rollout.floor);
         indexes.extend(old(below, false, slots.saturating_sub(missing)));
@@ -287,19 +287,24 @@ pub fn replaceable(budget: Budget, applied: Parameters, groups: &GroupStates) ->
 ///
 /// An LWS can grow for days while the user's partition holds its rollout. The baseline follows, or
 /// resuming would take down all the added capacity at once.
-fn baseline(budget: Budget, current: Current, template_changed: bool, groups: &GroupStates) -> u32 {
-    let is_held = budget.user_partition > 0
-        && current.partition <= budget.user_partition
-        && count(groups, budget.user_partition..u32::MAX, GroupState::is_old) == 0;
+fn baseline(
+    limits: RolloutLimits,
+    current: StsState,
+    template_changed: bool,
+    groups: &GroupStates,
+) -> u32 {
+    let is_held = limits.user_partition > 0
+        && current.partition <= limits.user_partition
+        && count(groups, limits.user_partition..u32::MAX, GroupState::is_old) == 0;
     let ready = count(groups, 0..u32::MAX, |group| {
         group.is_ready && (template_changed || is_held || group.is_old())
     });
-    budget.raise_baseline(current.baseline.unwrap_or(current.desired_replicas), ready)
+    limits.raise_baseline(current.baseline.unwrap_or(current.desired_replicas), ready)
 }
 
 #[derive(Clone, Copy)]
 struct Rollout<'a> {
-    budget: Budget,
+    limits: RolloutLimits,
     groups: &'a GroupStates,
     floor: u32,
     /// Groups from this index on are being removed, or do not exist yet.
@@ -312,26 +317,26 @@ impl Rollout<'_> {
     /// The partition covers every existing desired group, so the write replaces none of them. It
     /// also covers the surge groups of an interrupted rollout that the floor depends on. Added
     /// groups are above it and start on the new template.
-    fn start(self) -> Parameters {
-        let desired = self.budget.desired_replicas;
+    fn start(self) -> RolloutStep {
+        let desired = self.limits.desired_replicas;
         let replicas = if self.replicas < desired {
             desired
         } else {
-            self.retain_serving(self.budget.replicas_for(desired), self.replicas)
+            self.retain_serving(self.limits.replicas_for(desired), self.replicas)
         };
-        Parameters {
+        RolloutStep {
             partition: self
                 .limited_to(replicas)
                 .safe_partition()
                 .max(desired.min(self.replicas)),
             replicas,
-            ..Parameters::default()
+            ..RolloutStep::default()
         }
     }
 
     /// Returns the next step for a StatefulSet that already has the current template.
-    fn advance(self, current: Current) -> Parameters {
-        let desired = self.budget.desired_replicas;
+    fn advance(self, current: StsState) -> RolloutStep {
+        let desired = self.limits.desired_replicas;
         // Clamping the partition makes added groups start on the current template.
         let mut partition = current.partition.min(self.replicas);
         if current.is_edited && !current.is_unobserved {
@@ -342,15 +347,15 @@ impl Rollout<'_> {
         // the resized StatefulSet.
         let is_scaled = self.replicas < desired || current.desired_replicas != desired;
         if is_scaled {
-            return Parameters {
+            return RolloutStep {
                 partition,
                 replicas: self.next_replicas(partition),
-                ..Parameters::default()
+                ..RolloutStep::default()
             };
         }
         // Outdated leaders may still look updated and would be counted as serving, so wait.
         if current.is_unobserved {
-            return Parameters {
+            return RolloutStep {
                 partition,
                 replicas: self.replicas,
                 on_delete: current.on_delete,
@@ -362,10 +367,10 @@ impl Rollout<'_> {
         let replicas = self.next_replicas(partition);
         let next = self.limited_to(replicas);
         let partition = next.next_partition(partition.min(replicas));
-        Parameters {
+        RolloutStep {
             partition,
             replicas,
-            on_delete: next.skips_ahead(partition),
+            on_delete: next.needs_on_delete(partition),
             baseline: None,
         }
     }
@@ -380,25 +385,25 @@ impl Rollout<'_> {
 
     /// Returns the next replica count. Surge is added only while an old group waits for its turn.
     fn next_replicas(self, partition: u32) -> u32 {
-        let desired = self.budget.desired_replicas;
+        let desired = self.limits.desired_replicas;
         // Desired groups are created before surge groups, which compete for the same resources.
         if self.replicas < desired {
             return desired;
         }
         let waiting = count_others(
             self.groups,
-            self.budget.user_partition..partition,
+            self.limits.user_partition..partition,
             |group| group.is_updated,
         );
         let limit = if waiting > 0 { API_MAX } else { self.replicas };
-        let needed = self.budget.replicas_for(unready(desired, self.groups));
+        let needed = self.limits.replicas_for(unready(desired, self.groups));
         self.retain_serving(needed.min(limit), partition)
     }
 
     /// Raises `replicas` so that no surge group is removed that the floor depends on.
     fn retain_serving(self, replicas: u32, partition: u32) -> u32 {
         let needed = self.floor.min(self.serving(partition));
-        lowest(replicas..self.replicas, |replicas| {
+        first_accepted(replicas..self.replicas, |replicas| {
             self.limited_to(replicas).serving(partition) >= needed
         })
     }
@@ -406,7 +411,7 @@ impl Rollout<'_> {
     /// Returns the lowest partition that releases no ready group that the floor depends on.
     fn safe_partition(self) -> u32 {
         let needed = self.floor.min(self.serving(self.replicas));
-        lowest(0..self.replicas, |partition| {
+        first_accepted(0..self.replicas, |partition| {
             self.serving(partition) >= needed
         })
     }
@@ -419,7 +424,7 @@ impl Rollout<'_> {
         // allowed, so that a broken revision can be replaced.
         let serving = self.floor.min(self.serving(current));
         let kept = self.floor.min(self.kept(current));
-        lowest(self.budget.user_partition..current, |partition| {
+        first_accepted(self.limits.user_partition..current, |partition| {
             self.serving(partition) >= serving && self.kept(partition) >= kept
         })
     }
@@ -428,8 +433,8 @@ impl Rollout<'_> {
     ///
     /// Such a group consumes `maxUnavailable`, so the partition cannot pass the ready groups above
     /// it, and the rollout would deadlock. Replacing it first costs no serving capacity.
-    fn skips_ahead(self, partition: u32) -> bool {
-        let held = self.budget.user_partition;
+    fn needs_on_delete(self, partition: u32) -> bool {
+        let held = self.limits.user_partition;
         let broken = count_others(self.groups, held..partition, |group| {
             group.is_ready || group.is_updated
         });
@@ -488,7 +493,7 @@ fn count_others(
 
 /// Bisects for the first number that a monotonic predicate accepts; returns the larger bound if
 /// there is none. A scan would take time in proportion to the requested replicas.
-fn lowest(mut range: Range<u32>, accepts: impl Fn(u32) -> bool) -> u32 {
+fn first_accepted(mut range: Range<u32>, accepts: impl Fn(u32) -> bool) -> u32 {
     while !range.is_empty() {
         let middle = range.start.midpoint(range.end);
         if accepts(middle) {

@@ -5,26 +5,26 @@ mod tests;
 
 use jiff::Timestamp;
 
-use super::plan_builder::Pass;
+use super::plan_builder::PlanBuilder;
 use super::revision::{by_key, eligible, restore};
-use super::rollout::Parameters;
-pub(super) use crate::scheduling::condition::Prepared;
-pub(super) use crate::scheduling::{Clearance, Gangs};
-use crate::scheduling::{Fault, LwsInput, Ordinals, Reason};
+use super::rollout::RolloutStep;
+pub(super) use crate::scheduling::condition::SchedulingStatus;
+pub(super) use crate::scheduling::{GangReadiness, GangSnapshot};
+use crate::scheduling::{LwsInput, Ordinals, SchedulingError, SchedulingReason};
 
-impl Pass<'_> {
+impl PlanBuilder<'_> {
     /// Plans the objects that must precede the leader workload. Returns whether that workload may
     /// be written, and the input of the status condition if `spec.scheduling` is set.
     ///
     /// `rollout` is the desired state of the leader StatefulSet, or `None` with Hash identity.
     pub fn prepare_gangs(
         &mut self,
-        rollout: Option<Parameters>,
+        rollout: Option<RolloutStep>,
         now: Timestamp,
-    ) -> (Clearance, Option<Prepared>) {
+    ) -> (GangReadiness, Option<SchedulingStatus>) {
         let (snapshot, lws) = (self.snapshot, self.lws);
         let Some(scheduling) = &lws.spec.scheduling else {
-            return (Clearance::Given(None), None);
+            return (GangReadiness::Ready(None), None);
         };
         let current = self.revision.key.as_str();
         let spec_at = |key: &str| {
@@ -32,14 +32,14 @@ impl Pass<'_> {
                 .filter(|_| key != current)
                 .map(|revision| restore(lws, revision))
                 .transpose()
-                .map_err(|error| Fault::new(Reason::Invalid, error.to_string()))
+                .map_err(|error| SchedulingError::new(SchedulingReason::Invalid, error.to_string()))
         };
-        let workload = self.workload.ours();
+        let workload = self.workload.owned();
         let input = LwsInput {
             lws,
             gangs: &snapshot.gangs,
             leaders: &snapshot.leaders,
-            leader_sts: snapshot.leader_set.as_deref(),
+            leader_sts: snapshot.leader_sts.as_deref(),
             stateful_sets: &snapshot.stateful_sets,
             leader_annotations: workload
                 .map(|workload| workload.template_annotations)
@@ -63,10 +63,10 @@ impl Pass<'_> {
             *index += self.plan.steps.len();
         }
         self.plan.steps.extend(planned.plan.steps);
-        self.plan.notices.extend(planned.plan.notices);
+        self.plan.events.extend(planned.plan.events);
         self.plan.errors.extend(planned.plan.errors);
-        if let Some(delay) = planned.plan.wake_after {
-            self.wake(delay);
+        if let Some(delay) = planned.plan.requeue_after {
+            self.requeue_after(delay);
         }
         (planned.readiness, Some(planned.status))
     }

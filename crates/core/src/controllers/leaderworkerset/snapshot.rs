@@ -7,7 +7,7 @@ use super::CreateFailure;
 use super::adoption::Orphans;
 use super::claims::Retention;
 use super::leader_workload::Applied;
-use super::scheduling::Gangs;
+use super::scheduling::GangSnapshot;
 use crate::cache::Cache;
 use crate::model::{
     Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid, VolumeClaim,
@@ -19,7 +19,7 @@ pub struct Snapshot {
     /// The LeaderWorkerSet.
     pub lws: Arc<Lws>,
     /// The StatefulSet with the LWS's name, regardless of its owner.
-    pub leader_set: Option<Arc<StatefulSet>>,
+    pub leader_sts: Option<Arc<StatefulSet>>,
     /// The Deployment with the LWS's name, regardless of its owner.
     pub deployment: Option<Arc<Deployment>>,
     /// ReplicaSets that this Deployment controls.
@@ -27,7 +27,7 @@ pub struct Snapshot {
     /// All leaders and workers. Empty unless a Hash leader is gated.
     pub pods: Vec<Arc<Pod>>,
     /// Gated Hash leaders whose per-group Service exists.
-    pub served: BTreeSet<Uid>,
+    pub leaders_with_service: BTreeSet<Uid>,
     /// The Service with the LWS's name, regardless of its owner.
     pub service: Option<Arc<Service>>,
     /// PersistentVolumeClaims that have the name label of the LWS.
@@ -48,15 +48,20 @@ pub struct Snapshot {
     /// The cause of a missing child. The manager fills this in from events, which are not cached.
     pub create_failure: Option<CreateFailure>,
     /// The gang scheduling provider and its objects, if `spec.scheduling` is set.
-    pub gangs: Gangs,
+    pub gangs: GangSnapshot,
 }
 
 /// Takes a snapshot of the LeaderWorkerSet `key`. Returns `None` if it is not cached.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
-    let lws = cache.set(key)?.clone();
+    let lws = cache.lws(key)?.clone();
     let stateful_sets = cache
         .stateful_sets_of(key)
-        .map(|set| (set.key().name.clone(), cache.with_ready_workers(set)))
+        .map(|workload| {
+            (
+                workload.key().name.clone(),
+                cache.with_ready_workers(workload),
+            )
+        })
         .collect();
     let leaders: Vec<_> = cache.leaders_of(key).cloned().collect();
     let gated: Vec<_> = leaders
@@ -76,12 +81,12 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
                 .cloned()
                 .collect()
         },
-        served: gated
+        leaders_with_service: gated
             .into_iter()
-            .filter(|leader| is_served(leader, cache))
+            .filter(|leader| has_own_service(leader, cache))
             .map(|leader| leader.meta.uid.clone())
             .collect(),
-        leader_set: cache.stateful_set(key).cloned(),
+        leader_sts: cache.stateful_set(key).cloned(),
         service: cache.service(key).cloned(),
         claims: cache.claims_of(key).cloned().collect(),
         retention: Retention::observe(&lws, cache),
@@ -91,7 +96,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         revisions: cache.revisions_of(key).cloned().collect(),
         applied: None,
         create_failure: None,
-        gangs: Gangs::observe(&lws, cache),
+        gangs: GangSnapshot::observe(&lws, cache),
         lws,
     })
 }
@@ -99,12 +104,12 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
 fn replica_sets(deployment: &Deployment, cache: &Cache) -> BTreeSet<Uid> {
     cache
         .replica_sets_of(deployment.key())
-        .filter(|set| set.meta.is_controlled_by(&deployment.meta.uid))
-        .map(|set| set.meta.uid.clone())
+        .filter(|workload| workload.meta.is_controlled_by(&deployment.meta.uid))
+        .map(|workload| workload.meta.uid.clone())
         .collect()
 }
 
-fn is_served(leader: &Pod, cache: &Cache) -> bool {
+fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
     let service = cache.service(&leader.key().sibling(&leader.subdomain));
     service.is_some_and(|service| {
         service.meta.is_controlled_by(&leader.meta.uid) && !service.meta.is_terminating()
@@ -121,26 +126,28 @@ mod tests {
 
     #[test]
     fn snapshot_contains_the_objects_of_the_lws() {
-        let mut wanted = running(demo_with(json!({})), (2, 0), "NN");
+        let mut expected = running(demo_with(json!({})), (2, 0), "NN");
         let mut cache = Cache::default();
-        let key = wanted.lws.key();
+        let key = expected.lws.key();
         assert_eq!(observe(key, &cache), None);
-        cache.apply_sets(Change::Applied((*wanted.lws).clone()));
-        let leader_set = wanted.leader_set.as_deref().unwrap();
-        for set in wanted
+        cache.apply_leader_worker_sets(Change::Applied((*expected.lws).clone()));
+        let leader_sts = expected.leader_sts.as_deref().unwrap();
+        for workload in expected
             .stateful_sets
             .values()
-            .map(|set| &**set)
-            .chain([leader_set])
+            .map(|workload| &**workload)
+            .chain([leader_sts])
         {
-            cache.apply_stateful_sets(Change::Applied(set.clone()));
+            cache.apply_stateful_sets(Change::Applied(workload.clone()));
         }
-        cache.apply_services(Change::Applied(wanted.service.as_deref().unwrap().clone()));
+        cache.apply_services(Change::Applied(
+            expected.service.as_deref().unwrap().clone(),
+        ));
         cache.apply_revisions(Change::relisted(
-            wanted.revisions.iter().map(|r| (**r).clone()).collect(),
+            expected.revisions.iter().map(|r| (**r).clone()).collect(),
         ));
         cache.apply_pods(Change::relisted(
-            wanted.leaders.iter().map(|pod| (**pod).clone()).collect(),
+            expected.leaders.iter().map(|pod| (**pod).clone()).collect(),
         ));
         let mut observed = observe(key, &cache).unwrap();
         assert!(
@@ -151,9 +158,9 @@ mod tests {
         assert_ne!(std::mem::take(&mut observed.orphans), Orphans::default());
         assert!(observed.retention.take().is_some());
         // No worker pod is cached, which overrides the status of the StatefulSets.
-        for sts in wanted.stateful_sets.values_mut() {
+        for sts in expected.stateful_sets.values_mut() {
             Arc::make_mut(sts).status.available = 0;
         }
-        assert_eq!(observed, wanted);
+        assert_eq!(observed, expected);
     }
 }

@@ -1,6 +1,6 @@
 //! Builds the replica counts and conditions of a LeaderWorkerSet's status.
 //!
-//! Each identity summarizes its groups in a [`State`] (Ordinal here, Hash in `hash::status`), which
+//! Each identity summarizes its groups in a [`StatusSummary`] (Ordinal here, Hash in `hash::status`), which
 //! is then merged into the stored status.
 
 use jiff::Timestamp;
@@ -9,10 +9,10 @@ use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 
 use super::groups::Group;
-use super::rollout::Budget;
+use super::rollout::RolloutLimits;
 use crate::model::Lws;
 use crate::plan::conditions::{Cause, put, set_or_remove};
-use crate::plan::events::{Action, Notice};
+use crate::plan::events::{Action, Event};
 
 pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const UNSCHEDULABLE: &str = "GroupUnschedulable";
@@ -20,11 +20,11 @@ const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more re
 
 /// Numbers of Ordinal groups. A *desired* group has an index below `spec.replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-struct Sums {
+struct GroupCounts {
     /// Groups that have exhausted their restart budget.
     exhausted: u32,
     /// Desired groups that are exhausted.
-    exhausted_wanted: u32,
+    exhausted_desired: u32,
     /// Ready groups, surge included.
     ready: u32,
     /// Updated groups, surge included.
@@ -39,24 +39,24 @@ struct Sums {
     to_update_done: u32,
 }
 
-impl Sums {
-    fn of(groups: &[Group], budget: Budget) -> Self {
+impl GroupCounts {
+    fn new(groups: &[Group], limits: RolloutLimits) -> Self {
         groups
             .iter()
-            .fold(Self::default(), |sums, group| sums.with(group, budget))
+            .fold(Self::default(), |counts, group| counts.with(group, limits))
     }
 
-    fn with(mut self, group: &Group, budget: Budget) -> Self {
-        let is_wanted = group.index < budget.desired_replicas;
+    fn with(mut self, group: &Group, limits: RolloutLimits) -> Self {
+        let is_desired = group.index < limits.desired_replicas;
         self.exhausted += u32::from(group.is_exhausted);
-        self.exhausted_wanted += u32::from(group.is_exhausted && is_wanted);
+        self.exhausted_desired += u32::from(group.is_exhausted && is_desired);
         if !group.is_complete {
             return self;
         }
-        let rolls = is_wanted && group.index >= budget.user_partition;
+        let rolls = is_desired && group.index >= limits.user_partition;
         self.ready += u32::from(group.is_ready);
         self.updated += u32::from(group.is_updated);
-        self.serving += u32::from(is_wanted && group.is_ready && !group.is_exhausted);
+        self.serving += u32::from(is_desired && group.is_ready && !group.is_exhausted);
         self.to_update += u32::from(rolls);
         self.to_update_updated += u32::from(rolls && group.is_updated);
         self.to_update_done += u32::from(rolls && group.is_updated && group.is_ready);
@@ -68,33 +68,37 @@ impl Sums {
     }
 
     /// Returns whether all desired groups are ready, and those from the partition on are updated.
-    fn is_all_ready(self, budget: Budget) -> bool {
-        self.serving == budget.desired_replicas && self.to_update_done == self.to_update
+    fn is_all_ready(self, limits: RolloutLimits) -> bool {
+        self.serving == limits.desired_replicas && self.to_update_done == self.to_update
     }
 
     /// Returns whether a group can still become updated or ready without user action.
-    fn is_progressing(self, budget: Budget) -> bool {
+    fn is_progressing(self, limits: RolloutLimits) -> bool {
         self.is_rolling()
-            || self.serving.saturating_add(self.exhausted_wanted) < budget.desired_replicas
+            || self.serving.saturating_add(self.exhausted_desired) < limits.desired_replicas
     }
 
     /// Returns whether no desired group needs an old revision any more.
-    fn is_update_done(self, budget: Budget) -> bool {
-        budget.user_partition == 0 && self.to_update_done == budget.desired_replicas
+    fn is_update_done(self, limits: RolloutLimits) -> bool {
+        limits.user_partition == 0 && self.to_update_done == limits.desired_replicas
     }
 }
 
 /// A condition without its transition time and generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct DesiredCondition {
     kind: &'static str,
     is_true: bool,
     pub reason: &'static str,
     message: &'static str,
 }
 
-const fn holds(kind: &'static str, reason: &'static str, message: &'static str) -> Wanted {
-    Wanted {
+const fn true_condition(
+    kind: &'static str,
+    reason: &'static str,
+    message: &'static str,
+) -> DesiredCondition {
+    DesiredCondition {
         kind,
         is_true: true,
         reason,
@@ -102,8 +106,12 @@ const fn holds(kind: &'static str, reason: &'static str, message: &'static str) 
     }
 }
 
-const fn fails(kind: &'static str, reason: &'static str, message: &'static str) -> Wanted {
-    Wanted {
+const fn false_condition(
+    kind: &'static str,
+    reason: &'static str,
+    message: &'static str,
+) -> DesiredCondition {
+    DesiredCondition {
         kind,
         is_true: false,
         reason,
@@ -111,40 +119,43 @@ const fn fails(kind: &'static str, reason: &'static str, message: &'static str) 
     }
 }
 
-pub(super) const AVAILABLE: Wanted = holds("Available", "AllGroupsReady", "All replicas are ready");
-pub(super) const PROGRESSING: Wanted = holds(
+pub(super) const AVAILABLE: DesiredCondition =
+    true_condition("Available", "AllGroupsReady", "All replicas are ready");
+pub(super) const PROGRESSING: DesiredCondition = true_condition(
     "Progressing",
     "GroupsProgressing",
     "Replicas are progressing",
 );
-pub(super) const UPDATING: Wanted = holds(
+pub(super) const UPDATING: DesiredCondition = true_condition(
     "UpdateInProgress",
     "GroupsUpdating",
     "Rolling Upgrade is in progress",
 );
-pub(super) const DEGRADED: Wanted = holds("Degraded", EXHAUSTED, RECOVERY_STOPPED);
-pub(super) const NOT_DEGRADED: Wanted = fails(
+pub(super) const DEGRADED: DesiredCondition =
+    true_condition("Degraded", EXHAUSTED, RECOVERY_STOPPED);
+pub(super) const NOT_DEGRADED: DesiredCondition = false_condition(
     "Degraded",
     "AsExpected",
     "No replica has exhausted its restart budget",
 );
-pub(super) const NOT_AVAILABLE: Wanted =
-    fails("Available", EXHAUSTED, "Not all replicas are ready");
-pub(super) const NOT_PROGRESSING: Wanted = fails("Progressing", EXHAUSTED, RECOVERY_STOPPED);
-pub(super) const NOT_UPDATING: Wanted = fails(
+pub(super) const NOT_AVAILABLE: DesiredCondition =
+    false_condition("Available", EXHAUSTED, "Not all replicas are ready");
+pub(super) const NOT_PROGRESSING: DesiredCondition =
+    false_condition("Progressing", EXHAUSTED, RECOVERY_STOPPED);
+pub(super) const NOT_UPDATING: DesiredCondition = false_condition(
     "UpdateInProgress",
     EXHAUSTED,
     "No rolling update is in progress",
 );
 
 /// Returns the conditions to set, in order, with `Degraded` last.
-fn wanted(sums: Sums, budget: Budget) -> Vec<Wanted> {
-    let mut list = if sums.is_rolling() {
+fn desired_conditions(counts: GroupCounts, limits: RolloutLimits) -> Vec<DesiredCondition> {
+    let mut list = if counts.is_rolling() {
         vec![UPDATING, PROGRESSING]
-    } else if sums.is_all_ready(budget) {
+    } else if counts.is_all_ready(limits) {
         vec![AVAILABLE]
-    } else if sums.exhausted > 0 {
-        let progressing = if sums.is_progressing(budget) {
+    } else if counts.exhausted > 0 {
+        let progressing = if counts.is_progressing(limits) {
             PROGRESSING
         } else {
             NOT_PROGRESSING
@@ -153,7 +164,7 @@ fn wanted(sums: Sums, budget: Budget) -> Vec<Wanted> {
     } else {
         vec![PROGRESSING]
     };
-    list.push(if sums.exhausted > 0 {
+    list.push(if counts.exhausted > 0 {
         DEGRADED
     } else {
         NOT_DEGRADED
@@ -162,12 +173,17 @@ fn wanted(sums: Sums, budget: Budget) -> Vec<Wanted> {
 }
 
 /// Sets a condition and returns whether it changed.
-fn set(conditions: &mut Vec<Condition>, wanted: Wanted, generation: i64, now: Timestamp) -> bool {
+fn set_condition(
+    conditions: &mut Vec<Condition>,
+    desired: DesiredCondition,
+    generation: i64,
+    now: Timestamp,
+) -> bool {
     let new = Condition {
-        type_: wanted.kind.to_owned(),
-        status: if wanted.is_true { "True" } else { "False" }.to_owned(),
-        reason: wanted.reason.to_owned(),
-        message: wanted.message.to_owned(),
+        type_: desired.kind.to_owned(),
+        status: if desired.is_true { "True" } else { "False" }.to_owned(),
+        reason: desired.reason.to_owned(),
+        message: desired.message.to_owned(),
         observed_generation: Some(generation),
         last_transition_time: Time(now),
     };
@@ -180,7 +196,7 @@ fn set_unschedulable(
     lws: &Lws,
     count: usize,
     now: Timestamp,
-) -> Option<Notice> {
+) -> Option<Event> {
     let message = format!("The leader pods of {count} group(s) cannot be scheduled");
     let is_new = conditions.iter().all(|stored| stored.message != message);
     let cause = Cause::new(UNSCHEDULABLE, &message);
@@ -191,11 +207,11 @@ fn set_unschedulable(
         lws.meta.generation,
         now,
     );
-    is_new.then(|| Notice::warning(lws, UNSCHEDULABLE, Action::Update, message))
+    is_new.then(|| Event::warning(lws, UNSCHEDULABLE, Action::Update, message))
 }
 
 /// Turns the stored conditions that no longer apply false. They keep their ordinary reason.
-fn clear_others(conditions: &mut [Condition], current: &[Wanted], now: Timestamp) {
+fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now: Timestamp) {
     for condition in conditions {
         let message = match condition.type_.as_str() {
             kind if current.iter().any(|current| current.kind == kind) => continue,
@@ -217,7 +233,7 @@ fn clear_others(conditions: &mut [Condition], current: &[Wanted], now: Timestamp
 
 /// A summary of the groups that does not depend on their identity.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct State {
+pub(super) struct StatusSummary {
     /// Groups that exist.
     pub replicas: i32,
     /// Groups that are ready.
@@ -229,7 +245,7 @@ pub(super) struct State {
     /// A group has exhausted its restart budget.
     pub is_degraded: bool,
     /// Conditions to set, in order; `Degraded` is the last one.
-    pub conditions: Vec<Wanted>,
+    pub conditions: Vec<DesiredCondition>,
     /// The rollout is complete, so old revisions can be deleted.
     pub is_update_done: bool,
     /// Leaders that the scheduler cannot place, surge groups included.
@@ -241,16 +257,20 @@ pub(super) struct State {
 }
 
 /// Summarizes Ordinal groups. `replicas` is `status.replicas` of the leader StatefulSet.
-pub(super) fn of_groups(groups: &[Group], budget: Budget, replicas: i32) -> State {
-    let sums = Sums::of(groups, budget);
-    State {
+pub(super) fn summarize_groups(
+    groups: &[Group],
+    limits: RolloutLimits,
+    replicas: i32,
+) -> StatusSummary {
+    let counts = GroupCounts::new(groups, limits);
+    StatusSummary {
         replicas,
-        ready: api_number(sums.ready),
-        updated: api_number(sums.updated),
-        desired: budget.desired_replicas,
-        is_degraded: sums.exhausted > 0,
-        conditions: wanted(sums, budget),
-        is_update_done: sums.is_update_done(budget),
+        ready: saturating_i32(counts.ready),
+        updated: saturating_i32(counts.updated),
+        desired: limits.desired_replicas,
+        is_degraded: counts.exhausted > 0,
+        conditions: desired_conditions(counts, limits),
+        is_update_done: counts.is_update_done(limits),
         unschedulable: 0,
         failure: None,
         stalled: None,
@@ -259,17 +279,22 @@ pub(super) fn of_groups(groups: &[Group], budget: Budget, replicas: i32) -> Stat
 
 /// The desired status and the events to emit once it is written.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Decided {
+pub(super) struct StatusUpdate {
     pub status: LeaderWorkerSetStatus,
     /// Reason and message of the event about changed conditions.
     pub event: Option<(&'static str, String)>,
     /// The event about a changed number of unschedulable groups.
-    pub warning: Option<Notice>,
+    pub warning: Option<Event>,
 }
 
 /// Merges `state` into the stored status. `observedGeneration` advances only if `is_observed`, so
 /// that clients do not mistake a spec that failed to apply for one that is in effect.
-pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -> Decided {
+pub(super) fn build_status(
+    lws: &Lws,
+    state: &StatusSummary,
+    is_observed: bool,
+    now: Timestamp,
+) -> StatusUpdate {
     let generation = lws.meta.generation;
     let mut conditions = lws.status.conditions.clone();
     let mut changed = false;
@@ -278,14 +303,14 @@ pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -
         if *condition == PROGRESSING && state.unschedulable > 0 {
             warning = set_unschedulable(&mut conditions, lws, state.unschedulable, now);
         } else {
-            changed |= set(&mut conditions, *condition, generation, now);
+            changed |= set_condition(&mut conditions, *condition, generation, now);
         }
     }
     clear_others(&mut conditions, &state.conditions, now);
     for condition in &mut conditions {
         condition.observed_generation = Some(generation);
     }
-    let told = if state.is_degraded {
+    let main_condition = if state.is_degraded {
         state.conditions.last()
     } else {
         state.conditions.first()
@@ -294,7 +319,7 @@ pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -
         ", with {} groups ready of total {} groups",
         state.ready, state.desired
     );
-    let event = told
+    let event = main_condition
         .filter(|_| changed)
         .map(|condition| (condition.reason, format!("{}{suffix}", condition.message)));
     let status = LeaderWorkerSetStatus {
@@ -303,13 +328,13 @@ pub(super) fn decide(lws: &Lws, state: &State, is_clean: bool, now: Timestamp) -
         updated_replicas: state.updated,
         replicas: state.replicas,
         hpa_pod_selector: selector(lws),
-        observed_generation: if is_clean {
+        observed_generation: if is_observed {
             generation
         } else {
             lws.status.observed_generation
         },
     };
-    Decided {
+    StatusUpdate {
         status,
         event,
         warning,
@@ -331,7 +356,7 @@ fn selector(lws: &Lws) -> String {
     }
 }
 
-fn api_number(number: u32) -> i32 {
+fn saturating_i32(number: u32) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }
 

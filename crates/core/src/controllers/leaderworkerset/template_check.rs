@@ -9,21 +9,21 @@ use lws_api::names::label;
 use serde::Deserialize;
 
 use super::claims::with_stored_templates;
-use super::leader_workload::{Found, Workload};
-use super::plan::{Obstacle, SetPlan, plan_by_identity};
-use super::plan_builder::Pass;
+use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use super::plan::{Blocked, LwsPlan, plan_by_identity};
+use super::plan_builder::PlanBuilder;
 use super::revision::{by_key, placement_of, restore};
 use super::snapshot::Snapshot;
 use crate::model::{Deployment, Lws};
-use crate::plan::Why;
+use crate::plan::Reason;
 use crate::plan::conditions::{STALLED, find_true};
 use crate::resources::dry_run;
 
-impl Pass<'_> {
+impl PlanBuilder<'_> {
     /// Checks a changed template before anything is written for it.
     pub fn check_template(&mut self) {
         // A new leader workload adopts the leaders of a deleted one and replaces those that differ.
-        let replaces_orphans = matches!(self.workload, Found::Nothing)
+        let replaces_orphans = matches!(self.workload, WorkloadOwnership::Missing)
             && self.snapshot.leaders.iter().any(|leader| {
                 !leader.meta.is_terminating()
                     && leader.meta.label(label::REVISION) != self.revision.key
@@ -43,7 +43,7 @@ impl Pass<'_> {
     pub fn pending_baseline(&self) -> Option<u32> {
         find_true(&self.lws.status.conditions, STALLED)
             .filter(|stalled| stalled.reason == dry_run::TEMPLATE_REJECTED)?;
-        let workload = self.workload.ours()?;
+        let workload = self.workload.owned()?;
         let recorded = workload.baseline().or(workload.desired_replicas())?;
         Some(recorded.max(u32::try_from(self.lws.status.ready_replicas).unwrap_or_default()))
     }
@@ -51,15 +51,21 @@ impl Pass<'_> {
 
 /// Plans an LWS. If its template is known to be rejected, the previous revision is reconciled
 /// instead, so that scaling and repairs continue. The status still refers to the spec.
-pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obstacle> {
+pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
     let lws = &*snapshot.lws;
     let mut desired = plan_by_identity(snapshot, now)?;
-    let basis = desired.basis.as_ref().filter(|_| has_dry_run(&desired));
-    let Some(basis) = basis else {
+    let status_input = desired
+        .status_input
+        .as_ref()
+        .filter(|_| has_dry_run(&desired));
+    let Some(status_input) = status_input else {
         return Ok(desired);
     };
-    let Some(rejection) = dry_run::recorded(&lws.meta, &lws.status.conditions, &basis.revision_key)
-    else {
+    let Some(rejection) = dry_run::recorded(
+        &lws.meta,
+        &lws.status.conditions,
+        &status_input.revision_key,
+    ) else {
         return Ok(desired);
     };
     let previous = with_previous_template(snapshot).and_then(|it| plan_by_identity(&it, now).ok());
@@ -70,29 +76,29 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<SetPlan, Obsta
     if !dry_run::is_permanent(&rejection) {
         previous.plan.steps.extend(dry_run::steps(
             &with_stored_templates(snapshot),
-            &basis.revision_key,
+            &status_input.revision_key,
         ));
     }
-    if let Some(reported) = &mut previous.basis {
-        reported.revision_key.clone_from(&basis.revision_key);
-        reported.counted.clone_from(&basis.counted);
+    if let Some(reported) = &mut previous.status_input {
+        reported.revision_key.clone_from(&status_input.revision_key);
+        reported.group_input.clone_from(&status_input.group_input);
     }
     previous.rejection = Some(rejection);
     Ok(previous)
 }
 
-fn has_dry_run(plan: &SetPlan) -> bool {
+fn has_dry_run(plan: &LwsPlan) -> bool {
     plan.plan
         .steps
         .iter()
-        .any(|step| step.why == Why::TemplateChanged)
+        .any(|step| step.reason == Reason::TemplateChanged)
 }
 
 fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
     let lws = &*snapshot.lws;
     let workload = match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => Workload::from(snapshot.leader_set.as_deref()?),
-        GroupIdentity::Hash => Workload::from(snapshot.deployment.as_deref()?),
+        GroupIdentity::Ordinal => LeaderWorkload::from(snapshot.leader_sts.as_deref()?),
+        GroupIdentity::Hash => LeaderWorkload::from(snapshot.deployment.as_deref()?),
     };
     let revision = by_key(
         &snapshot.revisions,
@@ -109,7 +115,7 @@ fn with_previous_template(snapshot: &Snapshot) -> Option<Snapshot> {
         .get_or_insert_default();
     match lws.spec.group_identity() {
         GroupIdentity::Ordinal => {
-            let set = snapshot.leader_set.as_deref()?;
+            let set = snapshot.leader_sts.as_deref()?;
             let reached = if set.on_delete {
                 set.replicas
             } else {
@@ -134,7 +140,7 @@ fn stored_limits(deployment: &Deployment) -> Option<RollingUpdateConfiguration> 
     let stored = deployment.strategy.get("rollingUpdate")?;
     let mut limits = RollingUpdateConfiguration::deserialize(stored).ok()?;
     if let Some(IntOrString::Int(unavailable)) = &mut limits.max_unavailable
-        && let Some(baseline) = Workload::from(deployment).baseline()
+        && let Some(baseline) = LeaderWorkload::from(deployment).baseline()
     {
         let added = deployment.replicas.saturating_sub_unsigned(baseline).max(0);
         *unavailable = unavailable.saturating_sub(added).max(0);

@@ -24,7 +24,7 @@ pub struct Metadata {
     /// A hash of labels, annotations and owner references, to detect edits by other clients.
     pub(crate) hash: u64,
     /// Whether `managedFields` still records the controller's create as an `Update` operation.
-    pub(crate) is_unclaimed: bool,
+    pub(crate) needs_managed_fields_upgrade: bool,
     /// Keys of the labels and annotations of deployment tools.
     pub(crate) tool_keys: Box<[Box<str>]>,
 }
@@ -88,9 +88,9 @@ impl From<Wire> for Metadata {
             .chain(&object_meta.annotations)
             .flat_map(BTreeMap::keys);
         Self {
-            meta: Meta::ours(&object_meta),
+            meta: Meta::filtered(&object_meta),
             hash: hash(&object_meta),
-            is_unclaimed: wire
+            needs_managed_fields_upgrade: wire
                 .managed_fields
                 .iter()
                 .flatten()
@@ -147,13 +147,14 @@ mod tests {
         .to_string();
         let read: Metadata = serde_json::from_str(&text).unwrap();
         let typed: ObjectMeta = serde_json::from_str(&text).unwrap();
-        assert_eq!(read.meta, Meta::ours(&typed));
+        assert_eq!(read.meta, Meta::filtered(&typed));
         assert_eq!(read.object_meta, typed);
     }
 
     #[test]
     fn only_the_create_entry_needs_a_managed_fields_upgrade() {
-        let with = |entry: Value| read(json!({"managedFields": [entry]})).is_unclaimed;
+        let with =
+            |entry: Value| read(json!({"managedFields": [entry]})).needs_managed_fields_upgrade;
         assert!(with(json!({"manager": "lws", "operation": "Update"})));
         assert!(!with(json!({"manager": "lws", "operation": "Apply"})));
         assert!(!with(

@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Action, NOTE_LIMIT, Notice, Reference};
+use super::{Action, Event, MAX_NOTE_BYTES, Reference};
 
 /// Minimum time between the creation of an event and the first update of its series.
 const FIRST_UPDATE: Duration = Duration::from_secs(1);
 /// Minimum time between later updates of a series.
 const UPDATE_PERIOD: Duration = Duration::from_secs(300);
 /// Time after its last post at which an idle series ends.
-const SERIES_LIFE: Duration = Duration::from_secs(600);
+const SERIES_TTL: Duration = Duration::from_secs(600);
 /// Bucket size.
 const BURST: u32 = 25;
 /// Bucket size for deletions. Many groups can fail together, and once their pods are gone the
@@ -27,7 +27,7 @@ const CAPACITY: usize = 4096;
 
 /// An event to create or update.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Post {
+pub struct CorrelatedEvent {
     /// Identifies the event. All posts of a series share it.
     pub id: u64,
     /// Number of occurrences. Above 1, the post updates the series of the event.
@@ -35,7 +35,7 @@ pub struct Post {
     /// Time since the last occurrence.
     pub age: Duration,
     /// The event, with a note that fits the API's limit.
-    pub notice: Notice,
+    pub event: Event,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,43 +52,43 @@ impl Series {
     fn deadline(&self) -> Duration {
         self.posted_at
             + match self.posted_count {
-                posted if posted == self.count => SERIES_LIFE,
+                posted if posted == self.count => SERIES_TTL,
                 1 => FIRST_UPDATE,
                 _ => UPDATE_PERIOD,
             }
     }
 
-    fn post(&mut self, notice: &Notice, now: Duration) -> Post {
+    fn post(&mut self, event: &Event, now: Duration) -> CorrelatedEvent {
         (self.posted_count, self.posted_at) = (self.count, now);
-        Post {
+        CorrelatedEvent {
             id: self.id,
             count: self.count,
             age: now.saturating_sub(self.observed_at),
-            notice: notice.clone(),
+            event: event.clone(),
         }
     }
 }
 
 /// Recent events and their rate limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sink {
-    series: BTreeMap<Notice, Series>,
+pub struct EventCorrelator {
+    series: BTreeMap<Event, Series>,
     /// The time at which each token bucket is full again.
     buckets: BTreeMap<(Reference, &'static str, Action), Duration>,
     deadline: Option<Duration>,
     last_id: u64,
 }
 
-impl Sink {
+impl EventCorrelator {
     /// Records an occurrence, and returns the event if it is new and within the rate limit.
-    pub fn offer(&mut self, mut notice: Notice, now: Duration) -> Option<Post> {
-        truncate(&mut notice.note);
-        let (post, deadline) = if let Some(series) = self.series.get_mut(&notice) {
+    pub fn record(&mut self, mut event: Event, now: Duration) -> Option<CorrelatedEvent> {
+        truncate(&mut event.note);
+        let (post, deadline) = if let Some(series) = self.series.get_mut(&event) {
             series.count = series.count.saturating_add(1);
             series.observed_at = now;
             (None, series.deadline())
         } else {
-            if !self.take_token(&notice, now) {
+            if !self.take_token(&event, now) {
                 return None;
             }
             self.last_id += 1;
@@ -99,9 +99,9 @@ impl Sink {
                 posted_count: 0,
                 posted_at: now,
             };
-            let created = (Some(series.post(&notice, now)), series.deadline());
+            let created = (Some(series.post(&event, now)), series.deadline());
             if self.series.len() < CAPACITY {
-                self.series.insert(notice, series);
+                self.series.insert(event, series);
             }
             created
         };
@@ -110,11 +110,11 @@ impl Sink {
     }
 
     /// Returns the series updates that are due, and forgets idle series.
-    pub fn due(&mut self, now: Duration) -> Vec<Post> {
+    pub fn due(&mut self, now: Duration) -> Vec<CorrelatedEvent> {
         let mut posts = Vec::new();
-        self.series.retain(|notice, series| {
+        self.series.retain(|event, series| {
             if series.deadline() <= now && series.count > series.posted_count {
-                posts.push(series.post(notice, now));
+                posts.push(series.post(event, now));
             }
             series.deadline() > now
         });
@@ -123,17 +123,17 @@ impl Sink {
         posts
     }
 
-    /// Returns when [`Sink::due`] must be called next.
+    /// Returns when [`EventCorrelator::due`] must be called next.
     pub fn next_deadline(&self) -> Option<Duration> {
         self.deadline
     }
 
-    fn take_token(&mut self, notice: &Notice, now: Duration) -> bool {
-        let burst = match notice.action {
+    fn take_token(&mut self, event: &Event, now: Duration) -> bool {
+        let burst = match event.action {
             Action::Delete => DELETION_BURST,
             _ => BURST,
         };
-        let key = (notice.regarding.clone(), notice.reason, notice.action);
+        let key = (event.regarding.clone(), event.reason, event.action);
         let full_at = self.buckets.entry(key).or_default();
         let next = now.max(*full_at) + REFILL_PERIOD;
         let has_token = next <= now + REFILL_PERIOD * burst;
@@ -144,11 +144,11 @@ impl Sink {
     }
 }
 
-/// Shortens a message to [`NOTE_LIMIT`] bytes.
+/// Shortens a message to [`MAX_NOTE_BYTES`] bytes.
 pub(crate) fn truncate(message: &mut String) {
     const ELLIPSIS: &str = "...";
-    if message.len() > NOTE_LIMIT {
-        let end = (0..=NOTE_LIMIT - ELLIPSIS.len()).rfind(|end| message.is_char_boundary(*end));
+    if message.len() > MAX_NOTE_BYTES {
+        let end = (0..=MAX_NOTE_BYTES - ELLIPSIS.len()).rfind(|end| message.is_char_boundary(*end));
         message.truncate(end.unwrap_or_default());
         message.push_str(ELLIPSIS);
     }

@@ -1,8 +1,8 @@
 use super::*;
 use crate::model::ObjectKey;
-use crate::plan::Why;
-use crate::plan::events::{Action, Notice, Reference};
-use crate::plan::ownership::Expected;
+use crate::plan::Reason;
+use crate::plan::events::{Action, Event, Reference};
+use crate::plan::ownership::ExpectedController;
 
 fn target(name: &str) -> Target {
     Target {
@@ -11,35 +11,35 @@ fn target(name: &str) -> Target {
     }
 }
 
-fn notice(note: &str) -> Notice {
+fn new_event(note: &str) -> Event {
     let regarding = Reference {
         target: target("x"),
         uid: "set".into(),
     };
-    Notice::normal(regarding, "GroupsProgressing", Action::Create, note)
+    Event::normal(regarding, "GroupsProgressing", Action::Create, note)
 }
 
-fn create(name: &str, claim: bool) -> Step {
-    let by = Expected {
+fn create(name: &str, upgrade_managed_fields: bool) -> Step {
+    let controller = ExpectedController {
         kind: "LeaderWorkerSet",
         name: "x".into(),
         uid: "set".into(),
     };
-    let accept = Accept::Controlled {
-        by,
+    let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+        controller,
         foreign: "it is foreign".into(),
     };
     Step::new(
-        Why::LeaderSetMissing,
+        Reason::LeaderWorkloadMissing,
         Intent::Create {
             target: target(name),
             body: Arc::new(json!({"data": 1})),
-            accept,
-            claim,
+            on_already_exists,
+            upgrade_managed_fields,
         },
     )
-    .then(notice("created"))
-    .or_else(notice("failed"))
+    .event_on_success(new_event("created"))
+    .event_on_failure(new_event("failed"))
 }
 
 fn delete() -> Step {
@@ -49,7 +49,7 @@ fn delete() -> Step {
         resource_version: None,
         propagation: Propagation::Foreground,
     };
-    Step::new(Why::GroupFailed, intent).then(notice("deleted"))
+    Step::new(Reason::GroupFailed, intent).event_on_success(new_event("deleted"))
 }
 
 fn object(owner: &str) -> Value {
@@ -57,16 +57,16 @@ fn object(owner: &str) -> Value {
         [{"apiVersion": "v", "kind": "LeaderWorkerSet", "name": "other", "uid": owner, "controller": true}]}})
 }
 
-fn failure(class: ErrorKind) -> Failure {
+fn failure(kind: ErrorKind) -> Failure {
     Failure {
-        class,
+        kind,
         message: "denied".into(),
         retry_after: None,
     }
 }
 
 fn messages(outcome: &Outcome) -> Vec<String> {
-    outcome.notices.iter().map(|n| n.note.clone()).collect()
+    outcome.events.iter().map(|n| n.note.clone()).collect()
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn existing_owned_object_is_accepted_without_an_event() {
 #[test]
 fn existing_foreign_object_is_reported() {
     let mut executor = Executor::new(vec![
-        create("x", false).if_failed(IfFailed::Continue),
+        create("x", false).on_error(OnError::Continue),
         create("y", false),
     ]);
     executor.next_request();
@@ -121,7 +121,7 @@ fn existing_foreign_object_is_reported() {
     executor.handle_response(Ok(object("foreign_owner")));
     assert_eq!(messages(executor.outcome()), ["failed: it is foreign"]);
     assert_eq!(
-        executor.outcome().failure.as_ref().map(|f| f.class),
+        executor.outcome().failure.as_ref().map(|f| f.kind),
         Some(ErrorKind::AlreadyExists)
     );
     assert!(executor.next_request().is_some(), "later steps still run");
@@ -132,14 +132,21 @@ fn equivalent_unowned_service_is_accepted() {
     let selector = BTreeMap::from([("app".to_owned(), "x".to_owned())]);
     let execute = |spec: Value, owner: Value| {
         let mut step = create("x", false);
-        let Intent::Create { accept, .. } = &mut step.intent else {
+        let Intent::Create {
+            on_already_exists, ..
+        } = &mut step.intent
+        else {
             panic!("expected a create")
         };
-        let Accept::Controlled { by, foreign } = accept.clone() else {
+        let OnAlreadyExists::AcceptIfControlled {
+            controller,
+            foreign,
+        } = on_already_exists.clone()
+        else {
             panic!("controlled")
         };
-        *accept = Accept::Serving {
-            by,
+        *on_already_exists = OnAlreadyExists::AcceptIfSelectorMatches {
+            controller,
             selector: selector.clone(),
             foreign,
         };
@@ -152,7 +159,7 @@ fn equivalent_unowned_service_is_accepted() {
     };
     let same = json!({"clusterIP": "None", "selector": {"app": "x"}});
     let outcome = execute(same.clone(), json!([]));
-    assert!(outcome.is_complete() && outcome.written.is_empty() && outcome.notices.is_empty());
+    assert!(outcome.is_complete() && outcome.written.is_empty() && outcome.events.is_empty());
     let foreign_owner =
         json!([{"apiVersion": "v", "kind": "K", "name": "n", "uid": "u", "controller": true}]);
     for (spec, owner) in [
@@ -178,18 +185,18 @@ fn existing_terminating_object_is_a_conflict() {
     executor.handle_response(Ok(leftover));
     let outcome = executor.finish();
     assert!(outcome.conflict && outcome.stopped);
-    assert_eq!(outcome.notices, []);
+    assert_eq!(outcome.events, []);
 }
 
 #[test]
 fn error_policy_decides_about_remaining_steps() {
     for (policy, next_is_sent, stopped) in [
-        (IfFailed::Stop, false, true),
-        (IfFailed::Report, false, false),
-        (IfFailed::Continue, true, false),
+        (OnError::Stop, false, true),
+        (OnError::SkipToStatus, false, false),
+        (OnError::Continue, true, false),
     ] {
         let mut executor = Executor::new(vec![
-            create("x", false).if_failed(policy),
+            create("x", false).on_error(policy),
             create("y", false),
         ]);
         executor.next_request();
@@ -209,7 +216,7 @@ fn error_includes_the_context_of_the_step() {
     for (step, message) in [
         (create("x", false), "denied"),
         (
-            create("x", false).doing("counting".into()),
+            create("x", false).context("counting".into()),
             "counting: denied",
         ),
     ] {
@@ -227,25 +234,25 @@ fn error_includes_the_context_of_the_step() {
 
 #[test]
 fn deleting_a_deleted_object_succeeds_without_an_event() {
-    for class in [ErrorKind::NotFound, ErrorKind::Conflict] {
+    for kind in [ErrorKind::NotFound, ErrorKind::Conflict] {
         let mut executor = Executor::new(vec![delete()]);
         executor.next_request();
-        executor.handle_response(Err(failure(class)));
+        executor.handle_response(Err(failure(kind)));
         let outcome = executor.finish();
         assert!(outcome.is_complete());
-        assert_eq!(outcome.notices, []);
+        assert_eq!(outcome.events, []);
         assert_eq!(outcome.written.len(), 1);
     }
 }
 
 #[test]
 fn stale_patch_aborts_and_waits_for_the_cache() {
-    for class in [ErrorKind::Conflict, ErrorKind::NotFound] {
-        assert_patch_conflicts(class);
+    for kind in [ErrorKind::Conflict, ErrorKind::NotFound] {
+        assert_patch_conflicts(kind);
     }
 }
 
-fn assert_patch_conflicts(class: ErrorKind) {
+fn assert_patch_conflicts(kind: ErrorKind) {
     let intent = Intent::Patch {
         target: target("x"),
         uid: "u".into(),
@@ -253,7 +260,7 @@ fn assert_patch_conflicts(class: ErrorKind) {
         subresource: Subresource::None,
         body: json!({"metadata": {"annotations": {"a": "b"}}}),
     };
-    let mut executor = Executor::new(vec![Step::new(Why::GroupFailed, intent), delete()]);
+    let mut executor = Executor::new(vec![Step::new(Reason::GroupFailed, intent), delete()]);
     let Some(Request::Patch { body, .. }) = executor.next_request() else {
         panic!("expected a patch")
     };
@@ -261,7 +268,7 @@ fn assert_patch_conflicts(class: ErrorKind) {
         body,
         json!({"metadata": {"annotations": {"a": "b"}, "uid": "u", "resourceVersion": "5"}})
     );
-    executor.handle_response(Err(failure(class)));
+    executor.handle_response(Err(failure(kind)));
     assert_eq!(executor.next_request(), None, "the leader is not deleted");
     let outcome = executor.finish();
     assert!(outcome.conflict && outcome.failure.is_none());
@@ -301,9 +308,9 @@ fn apply_after_a_crash_upgrades_managed_fields_first() {
         uid: "u".into(),
         resource_version: None,
         body: Arc::new(json!({"kind": "StatefulSet"})),
-        claim: true,
+        upgrade_managed_fields: true,
     };
-    let mut executor = Executor::new(vec![Step::new(Why::LeaderSetDiffers, intent)]);
+    let mut executor = Executor::new(vec![Step::new(Reason::LeaderWorkloadDiffers, intent)]);
     assert!(matches!(
         executor.next_request(),
         Some(Request::Read { .. })
@@ -330,9 +337,9 @@ fn managed_fields_upgrade_aborts_on_a_stale_version() {
             uid: "u".into(),
             resource_version: Some(version.into()),
             body: Arc::new(json!({"kind": "StatefulSet"})),
-            claim: true,
+            upgrade_managed_fields: true,
         };
-        let mut executor = Executor::new(vec![Step::new(Why::LeaderSetDiffers, intent)]);
+        let mut executor = Executor::new(vec![Step::new(Reason::LeaderWorkloadDiffers, intent)]);
         while let Some(request) = executor.next_request() {
             if let Request::Apply { body, .. } = request {
                 assert!(!is_stale && body["metadata"]["resourceVersion"].is_null());
@@ -347,8 +354,7 @@ fn managed_fields_upgrade_aborts_on_a_stale_version() {
 fn quota_rejection_skips_later_creates_but_not_other_writes() {
     for (message, next) in [("exceeded quota: sets", "x"), ("invalid name", "b")] {
         let steps = [create("a", false), create("b", false), delete()];
-        let mut executor =
-            Executor::new(steps.map(|step| step.if_failed(IfFailed::Continue)).into());
+        let mut executor = Executor::new(steps.map(|step| step.on_error(OnError::Continue)).into());
         executor.next_request();
         executor.handle_response(Err(Failure {
             message: message.into(),

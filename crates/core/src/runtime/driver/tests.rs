@@ -35,7 +35,7 @@ fn target() -> Target {
 
 fn update(runtime: &mut Runtime, lws: Lws, now: Duration) {
     runtime.apply_event(Some(target()), now, |cache| {
-        cache.apply_sets(Change::Applied(lws))
+        cache.apply_leader_worker_sets(Change::Applied(lws))
     });
 }
 
@@ -107,7 +107,7 @@ fn unobserved_write_causes_a_relist_that_unblocks_the_key() {
         Some(Dequeued::Relist(kind, key()))
     );
     runtime.list_started(kind, secs(30));
-    runtime.apply_list(Some(kind), secs(31), |_| Wakes::default());
+    runtime.apply_list(Some(kind), secs(31), |_| Triggers::default());
     assert!(dequeues(&mut runtime, secs(31)));
 }
 
@@ -139,7 +139,7 @@ fn conflict_skips_the_status() {
     let mut reconcile = plan(&standby(), LWS, &key());
     assert!(matches!(reconcile.next_action(), Action::Send(_)));
     reconcile.executor.handle_response(Err(Failure {
-        class: ErrorKind::Conflict,
+        kind: ErrorKind::Conflict,
         message: String::new(),
         retry_after: None,
     }));
@@ -182,7 +182,7 @@ fn reported_children_are_kept_until_the_disaggregated_set_is_deleted() {
         .apply_disaggregated_sets(Change::Applied(ds.clone()));
     let mut completed = plan(&runtime, controller, ds.key()).finish(Timestamp::UNIX_EPOCH);
     if let Planned::DisaggregatedSet(_, plan) = &mut completed.planned {
-        plan.left_alone = Some(vec!["a".into()]);
+        plan.ignored_children = Some(vec!["a".into()]);
     }
     let outcome = ReconcileOutcome::Completed(completed.into());
     runtime.done(controller, ds.key(), &outcome, secs(0), 0.0);
@@ -191,7 +191,7 @@ fn reported_children_are_kept_until_the_disaggregated_set_is_deleted() {
     else {
         panic!("expected a DisaggregatedSet");
     };
-    assert_eq!(snapshot.told_of, ["a".into()]);
+    assert_eq!(snapshot.reported_children, ["a".into()]);
     runtime.done(
         controller,
         ds.key(),

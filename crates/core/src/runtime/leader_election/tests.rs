@@ -59,10 +59,10 @@ fn timings_are_validated() {
             Some("retryPeriod must be greater than zero"),
         ),
     ] {
-        let got = Timings::new(lease, renew, retry)
+        let actual = Timings::new(lease, renew, retry)
             .err()
             .map(|error| error.to_string());
-        assert_eq!(got.as_deref(), error, "{lease:?} {renew:?} {retry:?}");
+        assert_eq!(actual.as_deref(), error, "{lease:?} {renew:?} {retry:?}");
     }
 }
 
@@ -196,7 +196,7 @@ fn read_is_accepted_after_an_etcd_restore() {
 #[test]
 fn failed_write_is_retried_after_the_retry_period() {
     let mut elector = candidate(None, 0.0);
-    elector.failed(Failed::Otherwise, s(1));
+    elector.failed(Failed::Other, s(1));
     assert_eq!(elector.decide(s(1)), Decision::Wait(s(3)));
     assert_eq!(elector.decide(s(3)), Decision::Acquire);
     elector.failed(Failed::Conflict, s(3));
@@ -263,7 +263,7 @@ fn renewals_are_timed_from_the_request() {
     assert_eq!(elector.decide(s(2)), Decision::Renew);
     elector.succeeded(record("11", "me", Some(15)), s(2));
     assert_eq!(elector.decide(ms(2500)), Decision::Wait(s(4)));
-    elector.failed(Failed::Otherwise, s(4));
+    elector.failed(Failed::Other, s(4));
     assert_eq!(elector.decide(s(5)), Decision::Wait(s(6)));
     assert_eq!(elector.decide(s(11)), Decision::Renew);
     assert_eq!(
@@ -276,7 +276,7 @@ fn renewals_are_timed_from_the_request() {
 #[test]
 fn leader_wakes_at_its_renew_deadline() {
     let mut elector = holder();
-    elector.failed(Failed::Otherwise, s(9));
+    elector.failed(Failed::Other, s(9));
     assert_eq!(elector.decide(s(9)), Decision::Wait(s(10)));
 }
 

@@ -13,8 +13,8 @@ const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-fn failed(class: ErrorKind) -> ReconcileResult {
-    retry(Retry::Failed { class, after: None })
+fn failed(kind: ErrorKind) -> ReconcileResult {
+    retry(Retry::Failed { kind, after: None })
 }
 
 fn retry(retry: Retry) -> ReconcileResult {
@@ -232,7 +232,7 @@ fn delay_depends_on_the_error_kind() {
     let after = |seconds| Some(Duration::from_secs(seconds));
     let throttled = |after| {
         retry(Retry::Failed {
-            class: ErrorKind::Throttled,
+            kind: ErrorKind::Throttled,
             after,
         })
     };
@@ -266,7 +266,7 @@ fn failure_takes_precedence_over_conflict_and_plan_error() {
         retry_after: after.map(ms),
     };
     let failure = Failure {
-        class: ErrorKind::Rejected,
+        kind: ErrorKind::Rejected,
         message: "x".into(),
         retry_after: None,
     };
@@ -280,11 +280,11 @@ fn failure_takes_precedence_over_conflict_and_plan_error() {
     };
     let good = Outcome::default();
     let unknown = Retry::Failed {
-        class: ErrorKind::Unknown,
+        kind: ErrorKind::Unknown,
         after: None,
     };
     let rejected = Retry::Failed {
-        class: ErrorKind::Rejected,
+        kind: ErrorKind::Rejected,
         after: None,
     };
     for (requeue, errors, outcomes, expected_requeue, expected) in [
@@ -345,7 +345,7 @@ fn earlier_of_requeue_and_retry_wins() {
         retry: Some(retry),
     };
     let exists = || Retry::Failed {
-        class: ErrorKind::AlreadyExists,
+        kind: ErrorKind::AlreadyExists,
         after: None,
     };
     assert_eq!(
@@ -447,7 +447,7 @@ fn remove_keeps_a_trigger_that_waits_for_the_cooldown() {
 
 fn event() -> impl Strategy<Value = Event> {
     let key = || 0..5u8;
-    let class = prop::sample::select(vec![
+    let kind = prop::sample::select(vec![
         ErrorKind::Unknown,
         ErrorKind::AlreadyExists,
         ErrorKind::Rejected,
@@ -455,7 +455,7 @@ fn event() -> impl Strategy<Value = Event> {
         ErrorKind::Conflict,
         ErrorKind::NamespaceTerminating,
     ]);
-    let retry = prop::option::of(class.prop_map(|class| Retry::Failed { class, after: None }));
+    let retry = prop::option::of(kind.prop_map(|kind| Retry::Failed { kind, after: None }));
     let requeue = prop::option::of((0..100u64).prop_map(ms));
     let result = (requeue, retry).prop_map(|(requeue_after, retry)| ReconcileResult {
         requeue_after,
@@ -512,7 +512,7 @@ fn apply(queue: &mut WorkQueue<u8>, model: &mut Model, event: Event) {
                 || result.retry.is_some_and(|retry| {
                     retry
                         != Retry::Failed {
-                            class: ErrorKind::NamespaceTerminating,
+                            kind: ErrorKind::NamespaceTerminating,
                             after: None,
                         }
                 });

@@ -3,129 +3,139 @@
 use lws_api::names::{label, role};
 use lws_api::scheduling::Scheduling;
 
-use super::drift::{compare, drifted};
+use super::drift::{compare, drift_error};
 use super::templates::{Sizes, templates};
-use crate::model::{Level, Lws, Pod, StoredTemplate, Terms, Workload};
-use crate::scheduling::{Fault, Part, Source, Template, WantedGroup, carried, pod_group_name};
+use crate::model::{Level, Lws, Pod, PodGroupSettings, StoredTemplate, Workload};
+use crate::scheduling::{
+    DesiredPodGroup, PodGroupScope, SchedulingError, Template, TemplateSource, pod_group_name,
+    worker_annotation,
+};
 
 /// Returns the PodGroup that spans the LeaderWorkerSet, or `None` at other levels and at zero
 /// replicas. `templates` are the desired templates of its own Workload.
-pub(crate) fn of_set<'a>(
+pub(crate) fn lws_pod_group<'a>(
     lws: &'a Lws,
-    source: Source<'a>,
+    source: TemplateSource<'a>,
     level: Level,
     templates: &[Template],
-) -> Option<WantedGroup<'a>> {
+) -> Option<DesiredPodGroup<'a>> {
     if level != Level::Set || lws.spec.replicas() <= 0 {
         return None;
     }
-    let (made_from, terms) = match (source, templates) {
-        (Source::Own(workload), [template]) => (
+    let (workload_ref, settings) = match (source, templates) {
+        (TemplateSource::Own(workload), [template]) => (
             (workload.key().name.to_string(), template.name.to_owned()),
-            template.terms.clone(),
+            template.settings.clone(),
         ),
-        (Source::Own(_), _) => return None,
-        (Source::Parent { workload, template }, _) => copied(workload, template),
+        (TemplateSource::Own(_), _) => return None,
+        (TemplateSource::Parent { workload, template }, _) => {
+            from_parent_template(workload, template)
+        }
     };
-    Some(WantedGroup {
+    Some(DesiredPodGroup {
         lws,
-        name: pod_group_name(&source.name(lws), Part::Set, "", ""),
+        name: pod_group_name(&source.name(lws), PodGroupScope::Lws, "", ""),
         labels: labels(lws, Level::Set),
         workload: source.owner(),
-        made_from,
-        terms,
+        workload_ref,
+        settings,
     })
 }
 
 /// Returns the reference to a parent's template and its settings, which are used unchanged.
-fn copied(workload: &Workload, template: &StoredTemplate) -> ((String, String), Terms) {
+fn from_parent_template(
+    workload: &Workload,
+    template: &StoredTemplate,
+) -> ((String, String), PodGroupSettings) {
     let names = (
         workload.key().name.to_string(),
         template.name.clone().into_string(),
     );
-    (names, template.terms.clone())
+    (names, template.settings.clone())
 }
 
 /// Returns the PodGroups of a group of `size` pods: one at the replica level, one per role at the
 /// role level, and none if the gang spans the LeaderWorkerSet.
-pub(crate) fn of_group<'a>(
+pub(crate) fn group_pod_groups<'a>(
     lws: &'a Lws,
     scheduling: &Scheduling,
-    source: Source<'a>,
+    source: TemplateSource<'a>,
     leader: &Pod,
     size: u32,
-) -> Result<Vec<WantedGroup<'a>>, Fault> {
+) -> Result<Vec<DesiredPodGroup<'a>>, SchedulingError> {
     match source {
-        Source::Own(workload) => of_own(lws, scheduling, workload, leader, size),
-        Source::Parent { workload, template } => match Level::of(scheduling) {
-            None => Err(Fault::no_level()),
+        TemplateSource::Own(workload) => from_own_workload(lws, scheduling, workload, leader, size),
+        TemplateSource::Parent { workload, template } => match Level::from_spec(scheduling) {
+            None => Err(SchedulingError::ambiguous_level()),
             Some(Level::Set) => Ok(Vec::new()),
             Some(Level::Replica) => {
-                let (made_from, terms) = copied(workload, template);
-                Ok(vec![WantedGroup {
+                let (workload_ref, settings) = from_parent_template(workload, template);
+                Ok(vec![DesiredPodGroup {
                     lws,
                     name: leader.scheduling_group.to_string(),
-                    labels: labels_of_group(lws, Level::Replica, leader),
+                    labels: group_labels(lws, Level::Replica, leader),
                     workload: None,
-                    made_from,
-                    terms,
+                    workload_ref,
+                    settings,
                 }])
             }
-            Some(Level::Role) => Err(Fault::no_roles_of_parent()),
+            Some(Level::Role) => Err(SchedulingError::roles_with_parent()),
         },
     }
 }
 
 /// Builds the PodGroups from the spec. Fails if the Workload differs from it, because a field that
 /// the API server dropped there would be dropped from the PodGroups too.
-fn of_own<'a>(
+fn from_own_workload<'a>(
     lws: &'a Lws,
     scheduling: &Scheduling,
     workload: &'a Workload,
     leader: &Pod,
     size: u32,
-) -> Result<Vec<WantedGroup<'a>>, Fault> {
-    let (level, templates) = templates(&lws.spec, scheduling, Sizes::of_group(size))?;
+) -> Result<Vec<DesiredPodGroup<'a>>, SchedulingError> {
+    let (level, templates) = templates(&lws.spec, scheduling, Sizes::for_group(size))?;
     let name = &*workload.key().name;
-    let mut wanted = Vec::new();
+    let mut desired = Vec::new();
     for template in templates {
-        let part = match (level, template.name) {
+        let scope = match (level, template.name) {
             (Level::Set, _) => return Ok(Vec::new()),
-            (Level::Replica, _) => Part::Group,
-            (Level::Role, "leader") => Part::Leader,
-            (Level::Role, _) => Part::Workers,
+            (Level::Replica, _) => PodGroupScope::Group,
+            (Level::Role, "leader") => PodGroupScope::Leader,
+            (Level::Role, _) => PodGroupScope::Workers,
         };
-        if part == Part::Workers && size < 2 {
+        if scope == PodGroupScope::Workers && size < 2 {
             continue;
         }
         check(workload, &template)?;
-        let mut labels = labels_of_group(lws, level, leader);
-        labels.extend(match part {
-            Part::Set | Part::Group => None,
-            Part::Leader => Some((label::ROLE, role::LEADER.to_owned())),
-            Part::Workers => Some((label::ROLE, role::WORKER.to_owned())),
+        let mut labels = group_labels(lws, level, leader);
+        labels.extend(match scope {
+            PodGroupScope::Lws | PodGroupScope::Group => None,
+            PodGroupScope::Leader => Some((label::ROLE, role::LEADER.to_owned())),
+            PodGroupScope::Workers => Some((label::ROLE, role::WORKER.to_owned())),
         });
-        wanted.push(WantedGroup {
+        desired.push(DesiredPodGroup {
             lws,
-            name: match part {
-                Part::Workers => part.of_group(carried(leader, name), leader),
-                Part::Set | Part::Group | Part::Leader => leader.scheduling_group.to_string(),
+            name: match scope {
+                PodGroupScope::Workers => scope.name_for(worker_annotation(leader, name), leader),
+                PodGroupScope::Lws | PodGroupScope::Group | PodGroupScope::Leader => {
+                    leader.scheduling_group.to_string()
+                }
             },
             labels,
             workload: Some(&workload.meta),
-            made_from: (name.to_owned(), template.name.to_owned()),
-            terms: template.terms,
+            workload_ref: (name.to_owned(), template.name.to_owned()),
+            settings: template.settings,
         });
     }
-    Ok(wanted)
+    Ok(desired)
 }
 
-fn check(workload: &Workload, template: &Template) -> Result<(), Fault> {
-    let what = format!("Workload {}", workload.key().name);
+fn check(workload: &Workload, template: &Template) -> Result<(), SchedulingError> {
+    let message = format!("Workload {}", workload.key().name);
     let stored = workload
         .template(template.name)
-        .ok_or_else(|| drifted(&what))?;
-    compare(&stored.terms, &template.terms, &what).map(drop)
+        .ok_or_else(|| drift_error(&message))?;
+    compare(&stored.settings, &template.settings, &message).map(drop)
 }
 
 fn labels(lws: &Lws, level: Level) -> Vec<(&'static str, String)> {
@@ -135,9 +145,12 @@ fn labels(lws: &Lws, level: Level) -> Vec<(&'static str, String)> {
     ]
 }
 
-fn labels_of_group(lws: &Lws, level: Level, leader: &Pod) -> Vec<(&'static str, String)> {
-    let of_leader = |key| (key, leader.meta.label(key).to_owned());
+fn group_labels(lws: &Lws, level: Level, leader: &Pod) -> Vec<(&'static str, String)> {
+    let leader_label = |key| (key, leader.meta.label(key).to_owned());
     let mut labels = labels(lws, level);
-    labels.extend([of_leader(label::GROUP_INDEX), of_leader(label::REVISION)]);
+    labels.extend([
+        leader_label(label::GROUP_INDEX),
+        leader_label(label::REVISION),
+    ]);
     labels
 }

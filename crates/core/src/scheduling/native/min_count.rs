@@ -6,15 +6,15 @@
 /// `existing` holds the sizes of the current groups and `size` is the desired size. Each group may
 /// have either, and a missing group may return with the smallest. With 3 replicas of size 3 and
 /// existing groups of 3 and 2, the result is 3 + 2 + 2.
-pub(crate) fn least_of_set(replicas: u32, size: u32, existing: &[u32]) -> u32 {
-    let mut sure: Vec<u32> = existing.iter().map(|group| size.min(*group)).collect();
-    sure.sort_unstable();
-    let wanted = usize::try_from(replicas).unwrap_or(usize::MAX);
-    let missing = u32::try_from(wanted.saturating_sub(sure.len())).unwrap_or(u32::MAX);
-    let smallest = sure.first().copied().unwrap_or(size);
-    let sum = sure
+pub(crate) fn lws_min_count(replicas: u32, size: u32, existing: &[u32]) -> u32 {
+    let mut guaranteed: Vec<u32> = existing.iter().map(|group| size.min(*group)).collect();
+    guaranteed.sort_unstable();
+    let desired = usize::try_from(replicas).unwrap_or(usize::MAX);
+    let missing = u32::try_from(desired.saturating_sub(guaranteed.len())).unwrap_or(u32::MAX);
+    let smallest = guaranteed.first().copied().unwrap_or(size);
+    let sum = guaranteed
         .iter()
-        .take(wanted)
+        .take(desired)
         .fold(missing.saturating_mul(smallest), |sum, group| {
             sum.saturating_add(*group)
         });

@@ -3,21 +3,21 @@
 
 use lws_api::names::{annotation, label};
 
-use crate::model::identity::{is_safe_text, safe_digits};
+use crate::model::identity::{is_safe_string, safe_digits};
 use crate::model::{Lws, Pod};
 use crate::revision::fnv::fnv_1a;
 
 /// The maximum length of an object name.
-const MAX_NAME: usize = 253;
+const MAX_NAME_LENGTH: usize = 253;
 /// The length of the random suffix that distinguishes a recreated group from its predecessor, so
 /// that each gets its own PodGroup.
 pub(crate) const INCARNATION_LENGTH: usize = 5;
 
 /// The pods that a PodGroup covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum PodGroupScope {
     /// All pods of the LeaderWorkerSet.
-    Set,
+    Lws,
     /// All pods of a group.
     Group,
     /// The leader of a group.
@@ -31,45 +31,50 @@ pub(crate) fn workload_name(lws: &Lws) -> String {
     // Upstream hashes Go's debug representation of the UID.
     let printed = format!("(types.UID){}", lws.meta.uid);
     let suffix = format!("-{}", safe_digits(fnv_1a(printed.as_bytes())));
-    shortened(&lws.key().name, &suffix)
+    join_truncated(&lws.key().name, &suffix)
 }
 
 /// Builds a PodGroup name. `group` and `revision` are the group index and revision labels.
-pub(crate) fn pod_group_name(workload: &str, part: Part, group: &str, revision: &str) -> String {
-    let suffix = match part {
-        Part::Set => "-lws".to_owned(),
-        Part::Group => format!("-{group}-{revision}"),
-        Part::Leader => format!("-{group}-leader-{revision}"),
-        Part::Workers => format!("-{group}-worker-{revision}"),
+pub(crate) fn pod_group_name(
+    workload: &str,
+    scope: PodGroupScope,
+    group: &str,
+    revision: &str,
+) -> String {
+    let suffix = match scope {
+        PodGroupScope::Lws => "-lws".to_owned(),
+        PodGroupScope::Group => format!("-{group}-{revision}"),
+        PodGroupScope::Leader => format!("-{group}-leader-{revision}"),
+        PodGroupScope::Workers => format!("-{group}-worker-{revision}"),
     };
-    shortened(workload, &suffix)
+    join_truncated(workload, &suffix)
 }
 
 /// Appends `suffix`, truncating `base` to keep the name valid.
-fn shortened(base: &str, suffix: &str) -> String {
-    let room = MAX_NAME.saturating_sub(suffix.len());
+fn join_truncated(base: &str, suffix: &str) -> String {
+    let room = MAX_NAME_LENGTH.saturating_sub(suffix.len());
     let base: String = base.chars().take(room).collect();
     format!("{base}{suffix}")
 }
 
 /// Splits a workload name annotation, `<workload>[.<incarnation>]`, into its two parts.
-pub(crate) fn incarnation(value: &str) -> (&str, &str) {
+pub(crate) fn split_incarnation(value: &str) -> (&str, &str) {
     value.split_once('.').unwrap_or((value, ""))
 }
 
 /// Returns the workload name annotation for the leader's workers: the leader's own value if it is
 /// well formed and refers to `workload`, and otherwise `workload`.
-pub(crate) fn carried<'a>(leader: &'a Pod, workload: &'a str) -> &'a str {
+pub(crate) fn worker_annotation<'a>(leader: &'a Pod, workload: &'a str) -> &'a str {
     let value = leader.meta.annotation(annotation::WORKLOAD_NAME);
-    let (name, random) = incarnation(value);
+    let (name, random) = split_incarnation(value);
     let is_well_formed =
-        name == workload && (name == value || is_safe_text(random, INCARNATION_LENGTH));
+        name == workload && (name == value || is_safe_string(random, INCARNATION_LENGTH));
     if is_well_formed { value } else { workload }
 }
 
-impl Part {
+impl PodGroupScope {
     /// Returns the name of this PodGroup for the group of `leader`.
-    pub(crate) fn of_group(self, workload: &str, leader: &Pod) -> String {
+    pub(crate) fn name_for(self, workload: &str, leader: &Pod) -> String {
         let (group, revision) = (
             leader.meta.label(label::GROUP_INDEX),
             leader.meta.label(label::REVISION),

@@ -8,20 +8,20 @@ use std::sync::Arc;
 
 use lws_api::names::{DS_GROUP, GROUP, annotation};
 
-use super::workload::{Found, find as find_own};
+use super::workload::{WorkloadLookup, find as find_own};
 use crate::cache::Cache;
-use crate::model::{Lws, Meta, Owner, StoredTemplate, Workload};
-use crate::scheduling::{Fault, Reason, workload_name};
+use crate::model::{ControllerRef, Lws, Meta, StoredTemplate, Workload};
+use crate::scheduling::{SchedulingError, SchedulingReason, workload_name};
 
 /// The limit on the length of the owner chain, which guards against cycles.
-const MOST_HOPS: usize = 16;
+const MAX_OWNER_DEPTH: usize = 16;
 
 /// The result of looking up a parent Workload.
-pub type Parent = Result<Arc<Workload>, Fault>;
+pub type Parent = Result<Arc<Workload>, SchedulingError>;
 
 /// The source of PodGroup templates.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Source<'a> {
+pub(crate) enum TemplateSource<'a> {
     /// The LeaderWorkerSet's own Workload.
     Own(&'a Workload),
     /// A parent Workload.
@@ -32,23 +32,23 @@ pub(crate) enum Source<'a> {
     },
 }
 
-impl<'a> Source<'a> {
+impl<'a> TemplateSource<'a> {
     /// Resolves the source. Returns `None` if the LeaderWorkerSet's own Workload does not exist
     /// yet.
-    pub fn of(
+    pub fn resolve(
         lws: &Lws,
         own: &'a [Arc<Workload>],
         parent: Option<&'a Parent>,
-    ) -> Result<Option<Self>, Fault> {
+    ) -> Result<Option<Self>, SchedulingError> {
         match parent {
             Some(Ok(workload)) => {
                 let template = named_template(lws, workload)?;
                 Ok(Some(Self::Parent { workload, template }))
             }
-            Some(Err(fault)) => Err(fault.clone()),
+            Some(Err(error)) => Err(error.clone()),
             None => match find_own(lws, own)? {
-                Found::Existing(workload) => Ok(Some(Self::Own(workload))),
-                Found::Missing(_) => Ok(None),
+                WorkloadLookup::Existing(workload) => Ok(Some(Self::Own(workload))),
+                WorkloadLookup::Missing(_) => Ok(None),
             },
         }
     }
@@ -71,7 +71,10 @@ impl<'a> Source<'a> {
     }
 }
 
-fn named_template<'a>(lws: &Lws, workload: &'a Workload) -> Result<&'a StoredTemplate, Fault> {
+fn named_template<'a>(
+    lws: &Lws,
+    workload: &'a Workload,
+) -> Result<&'a StoredTemplate, SchedulingError> {
     let name = lws.meta.annotation(annotation::GROUP_TEMPLATE_NAME);
     let found = workload.template(name);
     found.ok_or_else(|| {
@@ -90,22 +93,22 @@ pub(crate) fn find(lws: &Lws, cache: &Cache) -> Option<Parent> {
 }
 
 fn walk(lws: &Lws, cache: &Cache) -> Parent {
-    let mut owner = lws.meta.owner.clone();
-    for _ in 0..MOST_HOPS {
-        let Some(of) = owner else { break };
+    let mut owner = lws.meta.controller_ref.clone();
+    for _ in 0..MAX_OWNER_DEPTH {
+        let Some(ancestor) = owner else { break };
         let mut found = cache
-            .workloads_by(&of.uid)
+            .workloads_by(&ancestor.uid)
             .filter(|workload| workload.key().namespace == lws.key().namespace)
-            .filter(|workload| is_of(workload, &of));
+            .filter(|workload| has_controller_ref(workload, &ancestor));
         match (found.next(), found.next()) {
             (Some(one), None) => return Ok(one.clone()),
             (Some(_), Some(_)) => {
                 return Err(not_ready(format!(
                     "multiple parent Workloads of {} {}",
-                    of.kind, of.name
+                    ancestor.kind, ancestor.name
                 )));
             }
-            (None, _) => owner = owner_of(&of, lws, cache)?,
+            (None, _) => owner = owner_of(&ancestor, lws, cache)?,
         }
     }
     Err(not_ready(
@@ -113,23 +116,27 @@ fn walk(lws: &Lws, cache: &Cache) -> Parent {
     ))
 }
 
-fn is_of(workload: &Workload, owner: &Owner) -> bool {
-    workload.of.as_ref().is_some_and(|of| {
-        *of.group == *group_of(owner) && *of.kind == *owner.kind && *of.name == *owner.name
+fn has_controller_ref(workload: &Workload, owner: &ControllerRef) -> bool {
+    workload.controller_ref.as_ref().is_some_and(|item| {
+        *item.group == *api_group(owner) && *item.kind == *owner.kind && *item.name == *owner.name
     })
 }
 
-fn group_of(owner: &Owner) -> &str {
+fn api_group(owner: &ControllerRef) -> &str {
     let group = owner.api_version.split_once('/');
     group.map_or("", |(group, _)| group)
 }
 
 /// Returns the controller of `owner`.
-fn owner_of(owner: &Owner, lws: &Lws, cache: &Cache) -> Result<Option<Owner>, Fault> {
+fn owner_of(
+    owner: &ControllerRef,
+    lws: &Lws,
+    cache: &Cache,
+) -> Result<Option<ControllerRef>, SchedulingError> {
     let key = lws.key().sibling(&owner.name);
-    let meta = match (group_of(owner), &*owner.kind) {
-        (DS_GROUP, "DisaggregatedSet") => cache.disaggregated_set(&key).map(|set| &set.meta),
-        (GROUP, "LeaderWorkerSet") => cache.set(&key).map(|set| &set.meta),
+    let meta = match (api_group(owner), &*owner.kind) {
+        (DS_GROUP, "DisaggregatedSet") => cache.disaggregated_set(&key).map(|object| &object.meta),
+        (GROUP, "LeaderWorkerSet") => cache.lws(&key).map(|object| &object.meta),
         (_, kind) => {
             return Err(not_ready(format!(
                 "{kind} {} has no Workload, and its owner cannot be looked up",
@@ -140,11 +147,11 @@ fn owner_of(owner: &Owner, lws: &Lws, cache: &Cache) -> Result<Option<Owner>, Fa
     let meta = meta
         .filter(|meta| meta.uid == owner.uid)
         .ok_or_else(|| not_ready(format!("{} {} does not exist", owner.kind, owner.name)))?;
-    Ok(meta.owner.clone())
+    Ok(meta.controller_ref.clone())
 }
 
-fn not_ready(message: String) -> Fault {
-    Fault::new(Reason::ParentNotReady, message)
+fn not_ready(message: String) -> SchedulingError {
+    SchedulingError::new(SchedulingReason::ParentNotReady, message)
 }
 
 #[cfg(test)]

@@ -9,30 +9,30 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation;
 use lws_api::scheduling::Scheduling;
 
-use super::desired::{of_group, of_set};
-use super::names::{Part, carried, pod_group_name};
+use super::desired::{group_pod_groups, lws_pod_group};
+use super::names::{PodGroupScope, pod_group_name, worker_annotation};
 use super::templates::{Template, sizes, templates};
-use super::workload::Found;
+use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
-use crate::model::{Kind, Level, Lws, Membership, Pod, StatefulSet};
+use crate::model::{Kind, Level, Lws, Pod, PodGroupRef, StatefulSet};
 use crate::plan::ownership::{adopt_by_lws, check_owner};
 use crate::resources::group_size;
-use crate::scheduling::plan::{Clearance, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
-use crate::scheduling::{Fault, Gangs, Reason, Source};
+use crate::scheduling::plan::{GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
+use crate::scheduling::{GangSnapshot, SchedulingError, SchedulingReason, TemplateSource};
 
 /// Plans the Workload, the PodGroup that spans all groups, and the cleanup of unused PodGroups.
 pub(crate) fn plan_lws(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
     out: &mut LwsGangPlan,
-) -> Result<(), Fault> {
+) -> Result<(), SchedulingError> {
     check_served(input.gangs)?;
     // The webhook sets the field on every annotated pod, so the API server must have dropped it.
     let ungrouped = input
         .live_leaders()
         .find(|leader| is_annotated(leader) && leader.scheduling_group.is_empty());
     if let Some(leader) = ungrouped {
-        return Err(Fault::field_dropped(&leader.key().name));
+        return Err(SchedulingError::field_dropped(&leader.key().name));
     }
     let membership = match input.gangs.parent {
         Some(_) => use_parent_workload(input, scheduling, out)?,
@@ -46,7 +46,7 @@ pub(crate) fn plan_lws(
             stored,
             &reserved_names(input, &membership),
         );
-        out.readiness = Clearance::Given(Some(membership));
+        out.readiness = GangReadiness::Ready(Some(membership));
     }
     check_groups(input, scheduling)
 }
@@ -56,7 +56,7 @@ fn use_own_workload(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
     out: &mut LwsGangPlan,
-) -> Result<Option<Membership>, Fault> {
+) -> Result<Option<PodGroupRef>, SchedulingError> {
     let (lws, gangs) = (input.lws, input.gangs);
     let exhausted = input.leaders.iter().filter(|pod| pod.is_exhausted());
     let existing: Vec<_> = input
@@ -66,17 +66,17 @@ fn use_own_workload(
     let sizes = sizes(&lws.spec, &existing, exhausted.count());
     let (level, templates) = templates(&lws.spec, scheduling, sizes)?;
     let mut found = workload::find(lws, &gangs.workloads)?;
-    if let Found::Missing(key) = &mut found {
+    if let WorkloadLookup::Missing(key) = &mut found {
         // An orphan is only usable if its immutable fields match.
-        let orphan = gangs
-            .adoptable_workloads(lws)
-            .find(|orphan| workload::ensure(lws, &Found::Existing(orphan), &templates).is_ok());
+        let orphan = gangs.adoptable_workloads(lws).find(|orphan| {
+            workload::ensure(lws, &WorkloadLookup::Existing(orphan), &templates).is_ok()
+        });
         if let Some(orphan) = orphan {
             out.plan
                 .steps
                 .push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
             let step = adopt_by_lws(Kind::Workload, &orphan.meta, lws);
-            out.require(Some(step), Reason::WorkloadCreateFailed);
+            out.require(Some(step), SchedulingReason::WorkloadCreateFailed);
             out.status.is_unfinished = true;
             return Ok(None);
         }
@@ -85,7 +85,7 @@ fn use_own_workload(
         }
     }
     let step = workload::ensure(lws, &found, &templates)?;
-    out.require(step, Reason::WorkloadCreateFailed);
+    out.require(step, SchedulingReason::WorkloadCreateFailed);
     match gangs.source(lws)? {
         Some(source) => ensure_lws_pod_group(input, source, level, &templates, out)?,
         None if level == Level::Set => {
@@ -96,60 +96,62 @@ fn use_own_workload(
         None => {}
     }
     let workload = found.name().to_owned();
-    Ok(Some(Membership { level, workload }))
+    Ok(Some(PodGroupRef { level, workload }))
 }
 
 fn use_parent_workload(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
     out: &mut LwsGangPlan,
-) -> Result<Option<Membership>, Fault> {
-    let level = Level::of(scheduling).ok_or_else(Fault::no_level)?;
+) -> Result<Option<PodGroupRef>, SchedulingError> {
+    let level = Level::from_spec(scheduling).ok_or_else(SchedulingError::ambiguous_level)?;
     if level == Level::Role {
-        return Err(Fault::no_roles_of_parent());
+        return Err(SchedulingError::roles_with_parent());
     }
     let Some(source) = input.gangs.source(input.lws)? else {
         return Ok(None);
     };
     ensure_lws_pod_group(input, source, level, &[], out)?;
     let workload = source.name(input.lws);
-    Ok(Some(Membership { level, workload }))
+    Ok(Some(PodGroupRef { level, workload }))
 }
 
 fn ensure_lws_pod_group(
     input: &LwsInput<'_>,
-    source: Source<'_>,
+    source: TemplateSource<'_>,
     level: Level,
     templates: &[Template],
     out: &mut LwsGangPlan,
-) -> Result<(), Fault> {
-    if let Some(desired) = of_set(input.lws, source, level, templates) {
+) -> Result<(), SchedulingError> {
+    if let Some(desired) = lws_pod_group(input.lws, source, level, templates) {
         let stored = input.gangs.pod_groups.get(desired.name.as_str());
         let step = pod_groups::ensure(&desired, stored)?;
-        out.require(step, Reason::PodGroupCreateFailed);
+        out.require(step, SchedulingReason::PodGroupCreateFailed);
     }
     Ok(())
 }
 
 /// Returns the PodGroups to keep even if no pod references them yet.
-fn reserved_names(input: &LwsInput<'_>, membership: &Membership) -> BTreeSet<String> {
+fn reserved_names(input: &LwsInput<'_>, membership: &PodGroupRef) -> BTreeSet<String> {
     let workload = &membership.workload;
     match membership.level {
         Level::Set if input.lws.spec.replicas() > 0 => {
-            BTreeSet::from([pod_group_name(workload, Part::Set, "", "")])
+            BTreeSet::from([pod_group_name(workload, PodGroupScope::Lws, "", "")])
         }
         // A leader references its PodGroup before that is created.
         Level::Set | Level::Replica => BTreeSet::new(),
         Level::Role => input
             .leaders
             .iter()
-            .map(|leader| Part::Workers.of_group(carried(leader, workload), leader))
+            .map(|leader| {
+                PodGroupScope::Workers.name_for(worker_annotation(leader, workload), leader)
+            })
             .collect(),
     }
 }
 
 /// Collects the errors of the groups' existing PodGroups for the status condition.
-fn check_groups(input: &LwsInput<'_>, scheduling: &Scheduling) -> Result<(), Fault> {
+fn check_groups(input: &LwsInput<'_>, scheduling: &Scheduling) -> Result<(), SchedulingError> {
     let (lws, gangs) = (input.lws, input.gangs);
     let Some(source) = gangs.source(lws)? else {
         return Ok(());
@@ -157,14 +159,14 @@ fn check_groups(input: &LwsInput<'_>, scheduling: &Scheduling) -> Result<(), Fau
     let mut errors = Vec::new();
     let leaders = input.live_leaders();
     for leader in leaders.filter(|leader| !leader.scheduling_group.is_empty()) {
-        match of_group(lws, scheduling, source, leader, size(leader, &lws.spec)) {
+        match group_pod_groups(lws, scheduling, source, leader, size(leader, &lws.spec)) {
             Ok(desired) => errors.extend(desired.iter().filter_map(|group| {
-                pod_groups::judge(group, gangs.pod_groups.get(group.name.as_str())?).err()
+                pod_groups::check_existing(group, gangs.pod_groups.get(group.name.as_str())?).err()
             })),
             Err(error) => errors.push(error),
         }
     }
-    Fault::joined(errors).map_or(Ok(()), Err)
+    SchedulingError::joined(errors).map_or(Ok(()), Err)
 }
 
 /// Creates or updates the PodGroups of one group.
@@ -172,32 +174,37 @@ pub(crate) fn plan_group(
     input: &GroupInput<'_>,
     scheduling: &Scheduling,
     out: &mut GroupGangPlan,
-) -> Result<(), Fault> {
+) -> Result<(), SchedulingError> {
     let (lws, gangs, leader) = (input.lws, input.gangs, input.leader);
     check_served(gangs)?;
     if leader.scheduling_group.is_empty() {
-        return Err(Fault::field_dropped(&leader.key().name));
+        return Err(SchedulingError::field_dropped(&leader.key().name));
     }
     let Some(source) = gangs.source(lws)? else {
         let message = "the Workload of the LeaderWorkerSet does not exist yet";
-        out.blocked = Some(Fault::new(Reason::WorkloadCreateFailed, message));
+        out.blocked = Some(SchedulingError::new(
+            SchedulingReason::WorkloadCreateFailed,
+            message,
+        ));
         return Ok(());
     };
     // An error in one PodGroup must not block the other, which existing pods may be waiting for.
     let mut errors = Vec::new();
-    for desired in of_group(lws, scheduling, source, leader, size(leader, input.spec))? {
+    for desired in group_pod_groups(lws, scheduling, source, leader, size(leader, input.spec))? {
         let note = format!("Failed to write PodGroup {}", desired.name);
-        let event = input.warning(Reason::PodGroupCreateFailed, note);
+        let event = input.warning(SchedulingReason::PodGroupCreateFailed, note);
         match pod_groups::ensure(&desired, gangs.pod_groups.get(desired.name.as_str())) {
-            Ok(step) => out.steps.extend(step.map(|step| step.or_else(event))),
+            Ok(step) => out
+                .steps
+                .extend(step.map(|step| step.event_on_failure(event))),
             Err(error) => errors.push(error),
         }
     }
-    Fault::joined(errors).map_or(Ok(()), Err)
+    SchedulingError::joined(errors).map_or(Ok(()), Err)
 }
 
 pub(crate) fn has_pod_groups(
-    gangs: &Gangs,
+    gangs: &GangSnapshot,
     lws: &Lws,
     scheduling: &Scheduling,
     leader: &Pod,
@@ -205,36 +212,40 @@ pub(crate) fn has_pod_groups(
     let Ok(Some(source)) = gangs.source(lws) else {
         return false;
     };
-    of_group(lws, scheduling, source, leader, size(leader, &lws.spec)).is_ok_and(|desired| {
-        desired.iter().all(|group| {
-            let stored = gangs.pod_groups.get(group.name.as_str());
-            stored.is_some_and(|stored| pod_groups::judge(group, stored).is_ok())
-        })
-    })
+    group_pod_groups(lws, scheduling, source, leader, size(leader, &lws.spec)).is_ok_and(
+        |desired| {
+            desired.iter().all(|group| {
+                let stored = gangs.pod_groups.get(group.name.as_str());
+                stored.is_some_and(|stored| pod_groups::check_existing(group, stored).is_ok())
+            })
+        },
+    )
 }
 
-pub(crate) fn worker_membership(input: &GroupInput<'_>) -> Option<Membership> {
-    let level = Level::of(input.lws.spec.scheduling.as_ref()?)?;
+pub(crate) fn worker_membership(input: &GroupInput<'_>) -> Option<PodGroupRef> {
+    let level = Level::from_spec(input.lws.spec.scheduling.as_ref()?)?;
     let name = input.gangs.source(input.lws).ok()??.name(input.lws);
-    let workload = carried(input.leader, &name).to_owned();
-    Some(Membership { level, workload })
+    let workload = worker_annotation(input.leader, &name).to_owned();
+    Some(PodGroupRef { level, workload })
 }
 
 /// Detects a worker StatefulSet that an earlier release created without the leader's incarnation
 /// suffix. Hash leaders have no suffix.
 pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
-    let current = workers.template_annotations.text(annotation::WORKLOAD_NAME);
+    let current = workers
+        .template_annotations
+        .get_or_empty(annotation::WORKLOAD_NAME);
     is_annotated(input.leader)
         && !input.leader.is_hash()
         && worker_membership(input).is_some_and(|desired| desired.workload != current)
 }
 
-fn check_served(gangs: &Gangs) -> Result<(), Fault> {
+fn check_served(gangs: &GangSnapshot) -> Result<(), SchedulingError> {
     let served = gangs.environment.served;
     if served.workload && served.pod_group {
         Ok(())
     } else {
-        Err(Fault::not_served())
+        Err(SchedulingError::not_served())
     }
 }
 

@@ -4,41 +4,41 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::drift::{Difference, compare, drifted};
-use crate::model::{Kind, Lws, Meta, ObjectKey, PodGroup, Target, Terms};
+use super::drift::{Difference, compare, drift_error};
+use crate::model::{Kind, Lws, Meta, ObjectKey, PodGroup, PodGroupSettings, Target};
 use crate::plan::ownership::controller;
-use crate::plan::{Accept, Intent, Step, Why};
+use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::scheduling::native::resources::{
     PodGroupBody, pod_group, pod_group_policy_patch, workload_reference,
 };
-use crate::scheduling::{Fault, Reason};
+use crate::scheduling::{SchedulingError, SchedulingReason};
 
 /// A desired PodGroup.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct WantedGroup<'a> {
+pub(crate) struct DesiredPodGroup<'a> {
     pub lws: &'a Lws,
     pub name: String,
     pub labels: Vec<(&'static str, String)>,
     /// The Workload as an additional owner. `None` for a parent Workload.
     pub workload: Option<&'a Meta>,
     /// The Workload name and template name in `spec.workloadRef`.
-    pub made_from: (String, String),
-    pub terms: Terms,
+    pub workload_ref: (String, String),
+    pub settings: PodGroupSettings,
 }
 
-impl WantedGroup<'_> {
+impl DesiredPodGroup<'_> {
     fn key(&self) -> ObjectKey {
         self.lws.key().sibling(&self.name)
     }
 
-    fn told(&self) -> String {
+    fn display_name(&self) -> String {
         format!("PodGroup {}", self.name)
     }
 
-    fn foreign(&self) -> String {
+    fn conflict_message(&self) -> String {
         format!(
             "{} exists and is not controlled by LeaderWorkerSet {}",
-            self.told(),
+            self.display_name(),
             self.lws.key().name
         )
     }
@@ -46,77 +46,83 @@ impl WantedGroup<'_> {
 
 /// Returns the step, if any, that creates or updates the PodGroup.
 pub(crate) fn ensure(
-    wanted: &WantedGroup<'_>,
+    desired: &DesiredPodGroup<'_>,
     stored: Option<&Arc<PodGroup>>,
-) -> Result<Option<Step>, Fault> {
+) -> Result<Option<Step>, SchedulingError> {
     let Some(stored) = stored else {
-        return Ok(Some(create(wanted)));
+        return Ok(Some(create(desired)));
     };
-    let count_differs = judge(wanted, stored)?;
-    let body = changes(wanted, stored, count_differs);
+    let count_differs = check_existing(desired, stored)?;
+    let body = changes(desired, stored, count_differs);
     let is_same = body == json!({});
     let intent = Intent::patch_unchanged(Kind::PodGroup, &stored.meta, body);
-    Ok((!is_same).then(|| Step::new(Why::PodGroupDiffers, intent)))
+    Ok((!is_same).then(|| Step::new(Reason::PodGroupDiffers, intent)))
 }
 
-fn create(wanted: &WantedGroup<'_>) -> Step {
-    let (workload, template) = &wanted.made_from;
+fn create(desired: &DesiredPodGroup<'_>) -> Step {
+    let (workload, template) = &desired.workload_ref;
     let body = pod_group(&PodGroupBody {
-        lws: wanted.lws,
-        name: &wanted.name,
-        labels: &wanted.labels,
-        workload: wanted.workload,
-        made_from: (workload, template),
-        terms: &wanted.terms,
+        lws: desired.lws,
+        name: &desired.name,
+        labels: &desired.labels,
+        workload: desired.workload,
+        workload_ref: (workload, template),
+        settings: &desired.settings,
     });
     let intent = Intent::Create {
         target: Target {
             kind: Kind::PodGroup,
-            key: wanted.key(),
+            key: desired.key(),
         },
         body: Arc::new(body),
-        accept: Accept::Controlled {
-            by: controller(wanted.lws),
-            foreign: wanted.foreign(),
+        on_already_exists: OnAlreadyExists::AcceptIfControlled {
+            controller: controller(desired.lws),
+            foreign: desired.conflict_message(),
         },
-        claim: false,
+        upgrade_managed_fields: false,
     };
-    Step::new(Why::PodGroupMissing, intent)
+    Step::new(Reason::PodGroupMissing, intent)
 }
 
 /// Returns whether `minCount` needs an update. Fails if the PodGroup is terminating, has another
 /// owner, or differs in an immutable field.
-pub(crate) fn judge(wanted: &WantedGroup<'_>, stored: &PodGroup) -> Result<bool, Fault> {
+pub(crate) fn check_existing(
+    desired: &DesiredPodGroup<'_>,
+    stored: &PodGroup,
+) -> Result<bool, SchedulingError> {
     if stored.meta.is_terminating() {
-        return Err(Fault::new(
-            Reason::CleanupBlocked,
-            format!("{} is being deleted", wanted.told()),
+        return Err(SchedulingError::new(
+            SchedulingReason::CleanupBlocked,
+            format!("{} is being deleted", desired.display_name()),
         ));
     }
-    if !stored.meta.is_controlled_by(&wanted.lws.meta.uid) {
-        return Err(Fault::new(Reason::PodGroupCreateFailed, wanted.foreign()));
+    if !stored.meta.is_controlled_by(&desired.lws.meta.uid) {
+        return Err(SchedulingError::new(
+            SchedulingReason::PodGroupCreateFailed,
+            desired.conflict_message(),
+        ));
     }
-    let (workload, template) = &wanted.made_from;
+    let (workload, template) = &desired.workload_ref;
     let is_from = stored
-        .made_from
+        .workload_ref
         .as_ref()
-        .is_some_and(|(from, of)| **from == **workload && **of == **template);
+        .is_some_and(|(from, item)| **from == **workload && **item == **template);
     if !is_from {
-        return Err(drifted(&wanted.told()));
+        return Err(drift_error(&desired.display_name()));
     }
-    compare(&stored.terms, &wanted.terms, &wanted.told())
+    compare(&stored.settings, &desired.settings, &desired.display_name())
         .map(|difference| difference == Difference::Count)
 }
 
-fn changes(wanted: &WantedGroup<'_>, stored: &PodGroup, count_differs: bool) -> Value {
+fn changes(desired: &DesiredPodGroup<'_>, stored: &PodGroup, count_differs: bool) -> Value {
     let mut body = json!({});
-    for (key, value) in &wanted.labels {
+    for (key, value) in &desired.labels {
         if stored.meta.label(key) != value {
             let label = json!({"metadata": {"labels": {*key: value}}});
             json_patch::merge(&mut body, &label);
         }
     }
-    if let Some(workload) = wanted.workload {
+    if let Some(workload) = desired.workload {
         let mut owners = stored.owners.iter();
         if !owners.any(|owner| owner.uid == workload.uid.as_str()) {
             let mut owners = stored.owners.clone();
@@ -126,7 +132,7 @@ fn changes(wanted: &WantedGroup<'_>, stored: &PodGroup, count_differs: bool) -> 
         }
     }
     if count_differs {
-        json_patch::merge(&mut body, &pod_group_policy_patch(wanted.terms.policy));
+        json_patch::merge(&mut body, &pod_group_policy_patch(desired.settings.policy));
     }
     body
 }

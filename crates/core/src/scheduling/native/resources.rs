@@ -6,7 +6,7 @@ use lws_api::names::GROUP;
 use serde_json::{Value, json};
 
 use crate::model::{
-    Disruption, Kind, Lws, Meta, ObjectKey, Policy, StoredTemplate, Terms, Workload,
+    Disruption, Kind, Lws, Meta, ObjectKey, PodGroupSettings, Policy, StoredTemplate, Workload,
 };
 use crate::plan::ownership::controller_reference;
 use crate::resources::{int32, lws_labels, owned_metadata, string_map, to_json};
@@ -24,16 +24,16 @@ pub struct PodGroupBody<'a> {
     /// The Workload as an additional owner. `None` if scheduling is delegated to a parent.
     pub workload: Option<&'a Meta>,
     /// The Workload name and template name in `spec.workloadRef`.
-    pub made_from: (&'a str, &'a str),
+    pub workload_ref: (&'a str, &'a str),
     /// The scheduling settings.
-    pub terms: &'a Terms,
+    pub settings: &'a PodGroupSettings,
 }
 
 /// Builds the Workload of a LeaderWorkerSet.
 pub fn workload(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Value {
     let templates = templates
         .iter()
-        .map(|template| pod_group_template(template.name, &template.terms));
+        .map(|template| pod_group_template(template.name, &template.settings));
     to_json(api::Workload {
         metadata: owned_metadata(
             &key.name,
@@ -66,7 +66,7 @@ pub fn workload_policy_patch(
             scheduling_policy: scheduling_policy(policy(template)),
             priority: template.priority,
             preemption_policy: template.preemption_policy.as_deref().map(str::to_owned),
-            ..pod_group_template(&template.name, &template.terms)
+            ..pod_group_template(&template.name, &template.settings)
         });
     let spec = api::WorkloadSpec {
         pod_group_templates: Some(templates.collect()),
@@ -81,8 +81,8 @@ pub fn pod_group(input: &PodGroupBody<'_>) -> Value {
     let mut metadata = owned_metadata(input.name, labels, Kind::LeaderWorkerSet, &input.lws.meta);
     let owners = metadata.owner_references.get_or_insert_default();
     owners.extend(input.workload.map(workload_reference));
-    let (workload_name, template_name) = input.made_from;
-    let template = pod_group_template(template_name, input.terms);
+    let (workload_name, template_name) = input.workload_ref;
+    let template = pod_group_template(template_name, input.settings);
     to_json(api::PodGroup {
         metadata,
         spec: api::PodGroupSpec {
@@ -119,29 +119,32 @@ pub fn workload_reference(workload: &Meta) -> OwnerReference {
     }
 }
 
-fn pod_group_template(name: &str, terms: &Terms) -> api::PodGroupTemplate {
-    let topology = terms
+fn pod_group_template(name: &str, settings: &PodGroupSettings) -> api::PodGroupTemplate {
+    let topology = settings
         .topology
         .iter()
         .map(|key| api::TopologyConstraint { key: key.clone() });
     let constraints = api::PodGroupSchedulingConstraints {
         topology: Some(topology.collect()),
     };
-    let claims = terms.claims.iter().map(|claim| api::PodGroupResourceClaim {
-        name: claim.name.clone(),
-        resource_claim_name: claim.claim.clone(),
-        resource_claim_template_name: claim.template.clone(),
-    });
+    let claims = settings
+        .claims
+        .iter()
+        .map(|claim| api::PodGroupResourceClaim {
+            name: claim.name.clone(),
+            resource_claim_name: claim.claim.clone(),
+            resource_claim_template_name: claim.template.clone(),
+        });
     api::PodGroupTemplate {
         name: name.to_owned(),
-        scheduling_policy: scheduling_policy(terms.policy),
-        scheduling_constraints: (!terms.topology.is_empty()).then_some(constraints),
-        disruption_mode: terms.disruption.map(|mode| api::DisruptionMode {
+        scheduling_policy: scheduling_policy(settings.policy),
+        scheduling_constraints: (!settings.topology.is_empty()).then_some(constraints),
+        disruption_mode: settings.disruption.map(|mode| api::DisruptionMode {
             single: (mode == Disruption::Single).then(|| api::SingleDisruptionMode(json!({}))),
             all: (mode == Disruption::All).then(|| api::AllDisruptionMode(json!({}))),
         }),
-        resource_claims: (!terms.claims.is_empty()).then(|| claims.collect()),
-        priority_class_name: Some(terms.priority_class.clone()).filter(|name| !name.is_empty()),
+        resource_claims: (!settings.claims.is_empty()).then(|| claims.collect()),
+        priority_class_name: Some(settings.priority_class.clone()).filter(|name| !name.is_empty()),
         ..Default::default()
     }
 }

@@ -6,10 +6,10 @@ use lws_api::scheduling::{
     SharedResourceClaim,
 };
 
-use super::min_count::least_of_set;
-use crate::model::{Claim, Disruption, Level, Policy, Terms};
+use super::min_count::lws_min_count;
+use crate::model::{Claim, Disruption, Level, PodGroupSettings, Policy};
 use crate::resources::group_size;
-use crate::scheduling::Fault;
+use crate::scheduling::SchedulingError;
 
 /// A desired PodGroup template.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,22 +17,22 @@ pub struct Template {
     /// The name within the Workload: `lws`, `replica`, `leader` or `worker`.
     pub name: &'static str,
     /// The scheduling settings.
-    pub terms: Terms,
+    pub settings: PodGroupSettings,
 }
 
 /// Gang sizes, in pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sizes {
     /// The size of a gang that spans the LeaderWorkerSet.
-    pub set: u32,
+    pub lws: u32,
     /// The size of one group.
     pub group: u32,
 }
 
 impl Sizes {
     /// Returns sizes for building the templates of a single group.
-    pub fn of_group(group: u32) -> Self {
-        Self { set: 0, group }
+    pub fn for_group(group: u32) -> Self {
+        Self { lws: 0, group }
     }
 }
 
@@ -42,8 +42,8 @@ pub(crate) fn templates(
     spec: &LeaderWorkerSetSpec,
     scheduling: &Scheduling,
     sizes: Sizes,
-) -> Result<(Level, Vec<Template>), Fault> {
-    let level = Level::of(scheduling).ok_or_else(Fault::no_level)?;
+) -> Result<(Level, Vec<Template>), SchedulingError> {
+    let level = Level::from_spec(scheduling).ok_or_else(SchedulingError::ambiguous_level)?;
     let replica = scheduling.replica.clone().unwrap_or_default();
     let class = spec
         .leader_worker_template
@@ -52,7 +52,7 @@ pub(crate) fn templates(
         .unwrap_or_default();
     let template = |name, policy, constraints: &Option<_>, mode: &Option<_>| Template {
         name,
-        terms: Terms {
+        settings: PodGroupSettings {
             policy,
             topology: topology(constraints.as_ref()),
             disruption: mode.as_ref().map(disruption),
@@ -60,21 +60,21 @@ pub(crate) fn templates(
             priority_class: class.to_owned(),
         },
     };
-    let role = |name, of: Option<RoleScheduling>, count| {
-        let of = of.unwrap_or_default();
+    let role = |name, item: Option<RoleScheduling>, count| {
+        let item = item.unwrap_or_default();
         let mut template = template(
             name,
-            leaf(of.scheduling_policy.as_ref(), count),
-            &of.scheduling_constraints,
-            &of.disruption_mode,
+            leaf(item.scheduling_policy.as_ref(), count),
+            &item.scheduling_constraints,
+            &item.disruption_mode,
         );
-        template.terms.claims = of.resource_claims.iter().flatten().map(claim).collect();
+        template.settings.claims = item.resource_claims.iter().flatten().map(claim).collect();
         template
     };
     let templates = match level {
         Level::Set => vec![template(
             "lws",
-            composite(scheduling.scheduling_policy.as_ref(), false, sizes.set),
+            composite(scheduling.scheduling_policy.as_ref(), false, sizes.lws),
             &scheduling.scheduling_constraints,
             &scheduling.disruption_mode,
         )],
@@ -101,7 +101,7 @@ pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usi
     let replicas = replicas.saturating_sub(u32::try_from(exhausted).unwrap_or(u32::MAX));
     let group = group_size(spec);
     Sizes {
-        set: least_of_set(replicas, group, existing),
+        lws: lws_min_count(replicas, group, existing),
         group,
     }
 }
@@ -117,17 +117,17 @@ fn gang(is_gang: bool, min_count: u32) -> Policy {
 }
 
 fn composite(policy: Option<&CompositePolicy>, by_default: bool, count: u32) -> Policy {
-    gang(policy.map_or(by_default, |of| of.gang.is_some()), count)
+    gang(policy.map_or(by_default, |item| item.gang.is_some()), count)
 }
 
 /// Returns the policy of a role. An explicit `minCount` is ignored, because validation requires it
 /// to equal the role's pod count.
 fn leaf(policy: Option<&LeafPolicy>, count: u32) -> Policy {
-    gang(policy.is_some_and(|of| of.gang.is_some()), count)
+    gang(policy.is_some_and(|item| item.gang.is_some()), count)
 }
 
 fn topology(constraints: Option<&SchedulingConstraints>) -> Vec<String> {
-    let listed = constraints.and_then(|of| of.topology.as_ref());
+    let listed = constraints.and_then(|item| item.topology.as_ref());
     listed
         .into_iter()
         .flatten()

@@ -5,13 +5,13 @@ use lws_api::names::{annotation, label};
 use lws_api::scheduling::Scheduling;
 use serde_json::{Value, json};
 
-use super::desired::of_group;
+use super::desired::group_pod_groups;
 use super::drift::{Difference, compare};
-use super::min_count::least_of_set;
+use super::min_count::lws_min_count;
 use super::templates::{Sizes, templates};
 use super::{pod_groups, workload};
 use crate::model::fixture::leader;
-use crate::model::{Lws, Pod, PodGroup, Policy, Terms, Uid, Workload};
+use crate::model::{Lws, Pod, PodGroup, PodGroupSettings, Policy, Uid, Workload};
 use crate::plan::Intent;
 use crate::plan::ownership::Ownership;
 use crate::resources::tests::demo_with;
@@ -30,8 +30,8 @@ fn scheduling(value: Value) -> Scheduling {
 }
 
 /// Builds the templates for 2 groups of 3 pods.
-fn of(value: Value) -> Vec<Template> {
-    let sizes = Sizes { set: 6, group: 3 };
+fn templates_for(value: Value) -> Vec<Template> {
+    let sizes = Sizes { lws: 6, group: 3 };
     templates(&vllm(json!({})).spec, &scheduling(value), sizes)
         .unwrap()
         .1
@@ -58,7 +58,7 @@ fn stored_group(mut object: Value) -> PodGroup {
 fn admitted(workload: &str, group: &str) -> Pod {
     let labels = json!({label::NAME: "vllm", label::WORKER_INDEX: "0", label::GROUP_INDEX: "0", label::REVISION: "7c9d4f5b8"});
     let mut pod = leader("vllm-0", labels, true);
-    pod.meta.annotations = crate::model::Pairs::all(Some(
+    pod.meta.annotations = crate::model::CompactMap::all(Some(
         &[(annotation::WORKLOAD_NAME.to_owned(), workload.to_owned())].into(),
     ));
     pod.scheduling_group = group.into();
@@ -76,32 +76,37 @@ fn workload_name_includes_a_hash_of_the_uid() {
 fn pod_group_names_depend_on_their_scope() {
     let hash = "c6da7bccdf722954dd7b0470ffb1e81e301267bc";
     let (plain, fresh) = ("vllm-68d7549f75", "vllm-68d7549f75.x7k2p");
-    for (workload, part, group, name) in [
-        (fresh, Part::Group, "0", format!("{fresh}-0-7c9d4f5b8")),
+    for (workload, scope, group, name) in [
         (
             fresh,
-            Part::Leader,
+            PodGroupScope::Group,
+            "0",
+            format!("{fresh}-0-7c9d4f5b8"),
+        ),
+        (
+            fresh,
+            PodGroupScope::Leader,
             "0",
             format!("{fresh}-0-leader-7c9d4f5b8"),
         ),
         (
             fresh,
-            Part::Workers,
+            PodGroupScope::Workers,
             "0",
             format!("{fresh}-0-worker-7c9d4f5b8"),
         ),
         (
             plain,
-            Part::Group,
+            PodGroupScope::Group,
             hash,
             format!("{plain}-{hash}-7c9d4f5b8"),
         ),
-        (plain, Part::Set, "0", format!("{plain}-lws")),
+        (plain, PodGroupScope::Lws, "0", format!("{plain}-lws")),
     ] {
-        assert_eq!(pod_group_name(workload, part, group, "7c9d4f5b8"), name);
+        assert_eq!(pod_group_name(workload, scope, group, "7c9d4f5b8"), name);
     }
     assert_eq!(
-        pod_group_name(&"x".repeat(253), Part::Set, "", "").len(),
+        pod_group_name(&"x".repeat(253), PodGroupScope::Lws, "", "").len(),
         253
     );
 }
@@ -118,7 +123,11 @@ fn workers_inherit_only_a_well_formed_workload_annotation() {
         ("other.x7k2p", plain),
         ("", plain),
     ] {
-        assert_eq!(carried(&admitted(value, ""), plain), expected, "{value:?}");
+        assert_eq!(
+            worker_annotation(&admitted(value, ""), plain),
+            expected,
+            "{value:?}"
+        );
     }
 }
 
@@ -139,7 +148,7 @@ fn min_count_is_reachable_with_mixed_group_sizes() {
         (0, 3, vec![3], 1),
         (u32::MAX, u32::MAX, vec![u32::MAX], i32::MAX.unsigned_abs()),
     ] {
-        let count = least_of_set(replicas, size, &existing);
+        let count = lws_min_count(replicas, size, &existing);
         assert_eq!(count, expected, "{replicas} {size} {existing:?}");
     }
 }
@@ -147,7 +156,7 @@ fn min_count_is_reachable_with_mixed_group_sizes() {
 #[test]
 fn each_level_has_its_templates_and_default_policy() {
     let gang = |min_count| Policy::Gang { min_count };
-    for (asked, expected) in [
+    for (requested, expected) in [
         (json!({}), vec![("replica", gang(3))]),
         (json!({"replica": {}}), vec![("replica", gang(3))]),
         (
@@ -171,15 +180,15 @@ fn each_level_has_its_templates_and_default_policy() {
             vec![("leader", gang(1)), ("worker", Policy::Basic)],
         ),
     ] {
-        let shown: Vec<_> = of(asked.clone())
+        let actual: Vec<_> = templates_for(requested.clone())
             .iter()
-            .map(|template| (template.name, template.terms.policy))
+            .map(|template| (template.name, template.settings.policy))
             .collect();
-        assert_eq!(shown, expected, "{asked}");
+        assert_eq!(actual, expected, "{requested}");
     }
     let two = scheduling(json!({"schedulingPolicy": {"gang": {}}, "replica": {}}));
-    let refused = templates(&vllm(json!({})).spec, &two, Sizes::of_group(3));
-    assert_eq!(refused.unwrap_err().reason, Reason::Invalid);
+    let rejected = templates(&vllm(json!({})).spec, &two, Sizes::for_group(3));
+    assert_eq!(rejected.unwrap_err().reason, SchedulingReason::Invalid);
 }
 
 #[test]
@@ -187,10 +196,10 @@ fn builds_workload() {
     let high = json!({"spec": {"priorityClassName": "high"}});
     let lws =
         vllm(json!({"leaderWorkerTemplate": {"leaderTemplate": high, "workerTemplate": high}}));
-    let asked = json!({"replica": {
+    let requested = json!({"replica": {
         "schedulingConstraints": {"topology": [{"key": "rack"}]}, "disruptionMode": {"all": {}},
     }});
-    let (_, templates) = templates(&lws.spec, &scheduling(asked), Sizes::of_group(3)).unwrap();
+    let (_, templates) = templates(&lws.spec, &scheduling(requested), Sizes::for_group(3)).unwrap();
     let Ok(Some(step)) = workload::ensure(&lws, &workload::find(&lws, &[]).unwrap(), &templates)
     else {
         panic!("expected a write")
@@ -222,21 +231,25 @@ fn builds_workload() {
 fn groups<'a>(
     lws: &'a Lws,
     workload: &'a Workload,
-    asked: &Value,
+    requested: &Value,
     size: u32,
-) -> Vec<WantedGroup<'a>> {
+) -> Vec<DesiredPodGroup<'a>> {
     let pod = admitted("vllm-68d7549f75.x7k2p", "vllm-68d7549f75.x7k2p-0-7c9d4f5b8");
-    let source = Source::Own(workload);
-    of_group(lws, &scheduling(asked.clone()), source, &pod, size).unwrap()
+    let source = TemplateSource::Own(workload);
+    group_pod_groups(lws, &scheduling(requested.clone()), source, &pod, size).unwrap()
 }
 
-fn workload_for(lws: &Lws, asked: &Value) -> Workload {
+fn workload_for(lws: &Lws, requested: &Value) -> Workload {
     let key = lws.key().sibling(&workload_name(lws));
-    stored_workload(build::workload(lws, &key, &of(asked.clone())))
+    stored_workload(build::workload(
+        lws,
+        &key,
+        &templates_for(requested.clone()),
+    ))
 }
 
-fn created(wanted: &WantedGroup<'_>) -> Value {
-    let Ok(Some(step)) = pod_groups::ensure(wanted, None) else {
+fn created(desired: &DesiredPodGroup<'_>) -> Value {
+    let Ok(Some(step)) = pod_groups::ensure(desired, None) else {
         panic!("expected a write")
     };
     let Intent::Create { body, .. } = step.intent else {
@@ -247,11 +260,11 @@ fn created(wanted: &WantedGroup<'_>) -> Value {
 
 #[test]
 fn pod_group_uses_the_size_of_its_own_group() {
-    let (lws, asked) = (vllm(json!({})), json!({}));
-    let workload = workload_for(&lws, &asked);
-    let wanted = groups(&lws, &workload, &asked, 2);
+    let (lws, requested) = (vllm(json!({})), json!({}));
+    let workload = workload_for(&lws, &requested);
+    let desired = groups(&lws, &workload, &requested, 2);
     assert_eq!(
-        wanted.iter().map(created).collect::<Vec<_>>(),
+        desired.iter().map(created).collect::<Vec<_>>(),
         [json!({
             "apiVersion": "scheduling.k8s.io/v1beta1", "kind": "PodGroup",
             "metadata": {
@@ -276,11 +289,11 @@ fn role_level_has_one_pod_group_per_role() {
     let lws = vllm(json!({}));
     let gang = json!({"schedulingPolicy": {"gang": {}}});
     let claim = json!([{"name": "net", "resourceClaimTemplateName": "t"}]);
-    let mut asked = json!({"replica": {"leader": gang, "worker": gang}});
-    asked["replica"]["worker"]["resourceClaims"] = claim.clone();
-    let workload = workload_for(&lws, &asked);
-    let wanted = groups(&lws, &workload, &asked, 3);
-    let shown: Vec<_> = wanted
+    let mut requested = json!({"replica": {"leader": gang, "worker": gang}});
+    requested["replica"]["worker"]["resourceClaims"] = claim.clone();
+    let workload = workload_for(&lws, &requested);
+    let desired = groups(&lws, &workload, &requested, 3);
+    let actual: Vec<_> = desired
         .iter()
         .map(|group| {
             let body = created(group);
@@ -296,7 +309,7 @@ fn role_level_has_one_pod_group_per_role() {
         .collect();
     let named = |name: &str| name.to_owned();
     assert_eq!(
-        shown,
+        actual,
         [
             (
                 named("vllm-68d7549f75.x7k2p-0-7c9d4f5b8"),
@@ -314,14 +327,18 @@ fn role_level_has_one_pod_group_per_role() {
             ),
         ]
     );
-    assert_eq!(groups(&lws, &workload, &asked, 1).len(), 1, "no workers");
+    assert_eq!(
+        groups(&lws, &workload, &requested, 1).len(),
+        1,
+        "no workers"
+    );
 }
 
-fn terms(value: Value) -> Terms {
+fn settings(value: Value) -> PodGroupSettings {
     let mut template = json!({"name": "t", "schedulingPolicy": {"gang": {"minCount": 3}}});
     json_patch::merge(&mut template, &value);
     let template: api::PodGroupTemplate = serde_json::from_value(template).unwrap();
-    crate::model::StoredTemplate::from(template).terms
+    crate::model::StoredTemplate::from(template).settings
 }
 
 #[test]
@@ -335,7 +352,7 @@ fn only_changes_to_immutable_fields_are_drift() {
     let count = json!({"schedulingPolicy": {"gang": {"minCount": 2}}});
     let plain = json!({});
     let (drift, gate) = (Err("drift"), |name| Err(name));
-    for (stored, wanted, expected) in [
+    for (stored, desired, expected) in [
         (&plain, &plain, Ok(Difference::None)),
         (&count, &plain, Ok(Difference::Count)),
         (&basic, &plain, drift),
@@ -358,13 +375,13 @@ fn only_changes_to_immutable_fields_are_drift() {
         (&plain, &claims, gate("DRAWorkloadResourceClaims")),
         (&claims, &plain, drift),
     ] {
-        let found = compare(&terms(stored.clone()), &terms(wanted.clone()), "it");
+        let found = compare(&settings(stored.clone()), &settings(desired.clone()), "it");
         match expected {
-            Ok(difference) => assert_eq!(found, Ok(difference), "{stored} {wanted}"),
+            Ok(difference) => assert_eq!(found, Ok(difference), "{stored} {desired}"),
             Err(word) => {
-                let fault = found.unwrap_err();
-                assert_eq!(fault.reason, Reason::Invalid);
-                assert!(fault.message.contains(word), "{}", fault.message);
+                let error = found.unwrap_err();
+                assert_eq!(error.reason, SchedulingReason::Invalid);
+                assert!(error.message.contains(word), "{}", error.message);
             }
         }
     }
@@ -372,14 +389,14 @@ fn only_changes_to_immutable_fields_are_drift() {
 
 #[test]
 fn workload_is_found_by_owner_regardless_of_name() {
-    let (lws, asked) = (vllm(json!({})), json!({}));
-    let mut workload = workload_for(&lws, &asked);
+    let (lws, requested) = (vllm(json!({})), json!({}));
+    let mut workload = workload_for(&lws, &requested);
     workload.meta.key = lws.key().sibling("of-another-release");
     let one = [Arc::new(workload.clone())];
     let found = workload::find(&lws, &one).unwrap();
     assert_eq!(found.name(), "of-another-release");
     assert_eq!(
-        workload::ensure(&lws, &found, &of(asked)),
+        workload::ensure(&lws, &found, &templates_for(requested)),
         Ok(None),
         "no write"
     );
@@ -387,21 +404,25 @@ fn workload_is_found_by_owner_regardless_of_name() {
     let two = [one[0].clone(), one[0].clone()];
     assert_eq!(
         workload::find(&lws, &two).unwrap_err().reason,
-        Reason::Invalid
+        SchedulingReason::Invalid
     );
-    workload.of.as_mut().unwrap().name = "other".into();
-    let of_another = [Arc::new(workload)];
+    workload.controller_ref.as_mut().unwrap().name = "other".into();
+    let mismatched = [Arc::new(workload)];
     assert_eq!(
-        workload::find(&lws, &of_another).unwrap_err().reason,
-        Reason::Invalid
+        workload::find(&lws, &mismatched).unwrap_err().reason,
+        SchedulingReason::Invalid
     );
 }
 
 /// Returns the patch that updates the Workload for groups of 3 pods.
-fn patched(lws: &Lws, stored: &Workload, asked: Value) -> Option<Value> {
+fn patched(lws: &Lws, stored: &Workload, requested: Value) -> Option<Value> {
     let stored = [Arc::new(stored.clone())];
-    let step =
-        workload::ensure(lws, &workload::find(lws, &stored).unwrap(), &of(asked)).unwrap()?;
+    let step = workload::ensure(
+        lws,
+        &workload::find(lws, &stored).unwrap(),
+        &templates_for(requested),
+    )
+    .unwrap()?;
     let Intent::Patch {
         body,
         resource_version,
@@ -418,8 +439,8 @@ fn patched(lws: &Lws, stored: &Workload, asked: Value) -> Option<Value> {
 fn only_workload_labels_and_counts_are_patched() {
     let lws = vllm(json!({}));
     let key = lws.key().sibling("w");
-    let (_, of_two) = templates(&lws.spec, &scheduling(json!({})), Sizes::of_group(2)).unwrap();
-    let mut object = build::workload(&lws, &key, &of_two);
+    let (_, size_two) = templates(&lws.spec, &scheduling(json!({})), Sizes::for_group(2)).unwrap();
+    let mut object = build::workload(&lws, &key, &size_two);
     object["metadata"]["labels"] = json!(null);
     object["spec"]["podGroupTemplates"][0]["priority"] = json!(5);
     object["spec"]["podGroupTemplates"][0]["preemptionPolicy"] = json!("Never");
@@ -435,31 +456,31 @@ fn only_workload_labels_and_counts_are_patched() {
     );
     let foreign = [Arc::new(stored)];
     let found = workload::find(&lws, &foreign).unwrap();
-    let role = of(json!({"replica": {"leader": {}}}));
+    let role = templates_for(json!({"replica": {"leader": {}}}));
     assert_eq!(
         workload::ensure(&lws, &found, &role).unwrap_err().reason,
-        Reason::Invalid
+        SchedulingReason::Invalid
     );
 }
 
 #[test]
 fn existing_pod_group_is_patched_or_rejected() {
-    let (lws, asked) = (vllm(json!({})), json!({}));
-    let workload = workload_for(&lws, &asked);
-    let [wanted] = &*groups(&lws, &workload, &asked, 3) else {
+    let (lws, requested) = (vllm(json!({})), json!({}));
+    let workload = workload_for(&lws, &requested);
+    let [desired] = &*groups(&lws, &workload, &requested, 3) else {
         panic!("expected one PodGroup")
     };
     let ensured = |patch: Value| {
-        let mut object = created(wanted);
+        let mut object = created(desired);
         json_patch::merge(&mut object, &patch);
-        let step = pod_groups::ensure(wanted, Some(&Arc::new(stored_group(object))));
+        let step = pod_groups::ensure(desired, Some(&Arc::new(stored_group(object))));
         step.map(|step| {
             step.map(|step| match step.intent {
                 Intent::Patch { body, .. } => body,
                 other => panic!("{other:?}"),
             })
         })
-        .map_err(|fault| fault.reason)
+        .map_err(|error| error.reason)
     };
     assert_eq!(ensured(json!({})), Ok(None));
     assert_eq!(
@@ -474,10 +495,10 @@ fn existing_pod_group_is_patched_or_rejected() {
             json!({"metadata": {"labels": {label::GROUP_INDEX: "0"}}})
         ))
     );
-    let owners = created(wanted)["metadata"]["ownerReferences"].clone();
-    let mut of_old = owners.clone();
-    of_old[1]["uid"] = json!("old");
-    let Ok(Some(body)) = ensured(json!({"metadata": {"ownerReferences": of_old}})) else {
+    let owners = created(desired)["metadata"]["ownerReferences"].clone();
+    let mut stale_owners = owners.clone();
+    stale_owners[1]["uid"] = json!("old");
+    let Ok(Some(body)) = ensured(json!({"metadata": {"ownerReferences": stale_owners}})) else {
         panic!("expected a write")
     };
     let written = &body["metadata"]["ownerReferences"];
@@ -486,25 +507,43 @@ fn existing_pod_group_is_patched_or_rejected() {
         (3, &owners[1])
     );
     let blocked = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    assert_eq!(ensured(blocked), Err(Reason::CleanupBlocked));
+    assert_eq!(ensured(blocked), Err(SchedulingReason::CleanupBlocked));
     let foreign = json!({"metadata": {"ownerReferences": []}});
-    assert_eq!(ensured(foreign), Err(Reason::PodGroupCreateFailed));
+    assert_eq!(
+        ensured(foreign),
+        Err(SchedulingReason::PodGroupCreateFailed)
+    );
     let elsewhere = json!({"spec": {"workloadRef": {"workloadName": "other"}}});
-    assert_eq!(ensured(elsewhere), Err(Reason::Invalid));
+    assert_eq!(ensured(elsewhere), Err(SchedulingReason::Invalid));
 }
 
 #[test]
 fn create_accepts_an_existing_workload_by_owner_uid() {
     let lws = vllm(json!({}));
-    let step = workload::ensure(&lws, &workload::find(&lws, &[]).unwrap(), &of(json!({})));
-    let Intent::Create { accept, .. } = step.unwrap().unwrap().intent else {
+    let step = workload::ensure(
+        &lws,
+        &workload::find(&lws, &[]).unwrap(),
+        &templates_for(json!({})),
+    );
+    let Intent::Create {
+        on_already_exists: accept,
+        ..
+    } = step.unwrap().unwrap().intent
+    else {
         panic!("expected a create")
     };
-    let crate::plan::Accept::Controlled { by, foreign } = accept else {
+    let crate::plan::OnAlreadyExists::AcceptIfControlled {
+        controller: by,
+        foreign,
+    } = accept
+    else {
         panic!("expected an owner check")
     };
     assert_eq!(by.uid, Uid::from("11111111-2222-3333-4444-555555555555"));
     assert!(foreign.contains("not controlled by LeaderWorkerSet vllm"));
     let meta = workload_for(&lws, &json!({})).meta;
-    assert_eq!(crate::plan::ownership::judge(&meta, &by), Ownership::Ours);
+    assert_eq!(
+        crate::plan::ownership::classify(&meta, &by),
+        Ownership::Owned
+    );
 }

@@ -5,23 +5,23 @@ use std::sync::Arc;
 use lws_api::names::{GROUP, label};
 use serde_json::json;
 
-use super::drift::{Difference, compare, drifted};
+use super::drift::{Difference, compare, drift_error};
 use crate::model::{Kind, Lws, ObjectKey, Target, Workload};
 use crate::plan::ownership::controller;
-use crate::plan::{Accept, Intent, Step, Why};
+use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
 use crate::scheduling::native::resources as build;
-use crate::scheduling::{Fault, Reason, Template, workload_name};
+use crate::scheduling::{SchedulingError, SchedulingReason, Template, workload_name};
 
 /// The result of looking up the Workload.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Found<'a> {
+pub(crate) enum WorkloadLookup<'a> {
     /// The Workload must be created with this key.
     Missing(ObjectKey),
     /// The Workload exists. It is found by owner, so it can have any name.
     Existing(&'a Arc<Workload>),
 }
 
-impl Found<'_> {
+impl WorkloadLookup<'_> {
     /// Returns the Workload name, which is also the prefix of its PodGroup names.
     pub fn name(&self) -> &str {
         match self {
@@ -33,15 +33,20 @@ impl Found<'_> {
 
 /// Selects the Workload among those that `lws` controls. Fails if there are several, or if
 /// `spec.controllerRef` points elsewhere.
-pub(crate) fn find<'a>(lws: &Lws, controlled: &'a [Arc<Workload>]) -> Result<Found<'a>, Fault> {
+pub(crate) fn find<'a>(
+    lws: &Lws,
+    controlled: &'a [Arc<Workload>],
+) -> Result<WorkloadLookup<'a>, SchedulingError> {
     match controlled {
-        [] => Ok(Found::Missing(lws.key().sibling(&workload_name(lws)))),
-        [one] if is_of(one, lws) => Ok(Found::Existing(one)),
-        [one] => Err(drifted(&told(one.key()))),
+        [] => Ok(WorkloadLookup::Missing(
+            lws.key().sibling(&workload_name(lws)),
+        )),
+        [one] if has_controller_ref(one, lws) => Ok(WorkloadLookup::Existing(one)),
+        [one] => Err(drift_error(&display_name(one.key()))),
         [_, _, ..] => {
             let names: Vec<&str> = controlled.iter().map(|one| &*one.key().name).collect();
-            Err(Fault::new(
-                Reason::Invalid,
+            Err(SchedulingError::new(
+                SchedulingReason::Invalid,
                 format!(
                     "the LeaderWorkerSet controls multiple Workloads: {}",
                     names.join(", ")
@@ -52,15 +57,15 @@ pub(crate) fn find<'a>(lws: &Lws, controlled: &'a [Arc<Workload>]) -> Result<Fou
 }
 
 /// Returns whether `spec.controllerRef` points to `lws`.
-pub(crate) fn is_of(workload: &Workload, lws: &Lws) -> bool {
-    workload.of.as_ref().is_some_and(|of| {
-        *of.group == *GROUP
-            && *of.kind == *Kind::LeaderWorkerSet.name()
-            && *of.name == *lws.key().name
+pub(crate) fn has_controller_ref(workload: &Workload, lws: &Lws) -> bool {
+    workload.controller_ref.as_ref().is_some_and(|item| {
+        *item.group == *GROUP
+            && *item.kind == *Kind::LeaderWorkerSet.name()
+            && *item.name == *lws.key().name
     })
 }
 
-fn told(key: &ObjectKey) -> String {
+fn display_name(key: &ObjectKey) -> String {
     format!("Workload {}", key.name)
 }
 
@@ -68,19 +73,19 @@ fn told(key: &ObjectKey) -> String {
 /// if it is terminating or an immutable field differs.
 pub(crate) fn ensure(
     lws: &Lws,
-    found: &Found<'_>,
+    found: &WorkloadLookup<'_>,
     templates: &[Template],
-) -> Result<Option<Step>, Fault> {
+) -> Result<Option<Step>, SchedulingError> {
     match found {
-        Found::Missing(key) => Ok(Some(create(lws, key, templates))),
-        Found::Existing(workload) => update(lws, workload, templates),
+        WorkloadLookup::Missing(key) => Ok(Some(create(lws, key, templates))),
+        WorkloadLookup::Existing(workload) => update(lws, workload, templates),
     }
 }
 
 fn create(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Step {
     let foreign = format!(
         "{} exists and is not controlled by LeaderWorkerSet {}",
-        told(key),
+        display_name(key),
         lws.key().name
     );
     let intent = Intent::Create {
@@ -89,32 +94,37 @@ fn create(lws: &Lws, key: &ObjectKey, templates: &[Template]) -> Step {
             key: key.clone(),
         },
         body: Arc::new(build::workload(lws, key, templates)),
-        accept: Accept::Controlled {
-            by: controller(lws),
+        on_already_exists: OnAlreadyExists::AcceptIfControlled {
+            controller: controller(lws),
             foreign,
         },
-        claim: false,
+        upgrade_managed_fields: false,
     };
-    Step::new(Why::WorkloadMissing, intent)
+    Step::new(Reason::WorkloadMissing, intent)
 }
 
-fn update(lws: &Lws, stored: &Workload, wanted: &[Template]) -> Result<Option<Step>, Fault> {
-    let what = told(stored.key());
+fn update(
+    lws: &Lws,
+    stored: &Workload,
+    desired: &[Template],
+) -> Result<Option<Step>, SchedulingError> {
+    let object = display_name(stored.key());
     if stored.meta.is_terminating() {
-        return Err(Fault::new(
-            Reason::WorkloadCreateFailed,
-            format!("{what} is being deleted"),
+        return Err(SchedulingError::new(
+            SchedulingReason::WorkloadCreateFailed,
+            format!("{object} is being deleted"),
         ));
     }
-    if stored.is_composite || stored.templates.len() != wanted.len() {
-        return Err(drifted(&what));
+    if stored.is_composite || stored.templates.len() != desired.len() {
+        return Err(drift_error(&object));
     }
     let mut counts_differ = false;
-    for template in wanted {
+    for template in desired {
         let found = stored
             .template(template.name)
-            .ok_or_else(|| drifted(&what))?;
-        counts_differ |= compare(&found.terms, &template.terms, &what)? == Difference::Count;
+            .ok_or_else(|| drift_error(&object))?;
+        counts_differ |=
+            compare(&found.settings, &template.settings, &object)? == Difference::Count;
     }
     let mut body = json!({});
     if stored.meta.label(label::NAME) != &*lws.key().name {
@@ -123,12 +133,12 @@ fn update(lws: &Lws, stored: &Workload, wanted: &[Template]) -> Result<Option<St
     }
     if counts_differ {
         let patch = build::workload_policy_patch(stored, |template| {
-            let named = wanted.iter().find(|of| *of.name == *template.name);
-            named.map_or(template.terms.policy, |of| of.terms.policy)
+            let named = desired.iter().find(|item| *item.name == *template.name);
+            named.map_or(template.settings.policy, |item| item.settings.policy)
         });
         json_patch::merge(&mut body, &patch);
     }
     let is_same = body == json!({});
     let intent = Intent::patch_unchanged(Kind::Workload, &stored.meta, body);
-    Ok((!is_same).then(|| Step::new(Why::WorkloadDiffers, intent)))
+    Ok((!is_same).then(|| Step::new(Reason::WorkloadDiffers, intent)))
 }

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
 
-use super::{Owner, Wanted, check, create, is_member, judge, name, name_for};
+use super::{DesiredPodGroup, Owner, check, check_existing, create, is_member, name, name_for};
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::batch::{CreateBatch, NEXT_BATCH_DELAY};
 use crate::plan::events::Reference;
 use crate::resources::group_size;
 use crate::scheduling::plan::{
-    Clearance, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput, Ordinals,
+    GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput, Ordinals,
 };
-use crate::scheduling::{Fault, Gangs, Reason};
+use crate::scheduling::{GangSnapshot, SchedulingError, SchedulingReason};
 
 /// The number of missing leaders whose PodGroups are created in advance.
 ///
@@ -34,33 +34,33 @@ pub(crate) fn plan_lws(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
     out: &mut LwsGangPlan,
-) -> Result<(), Fault> {
+) -> Result<(), SchedulingError> {
     if !input.gangs.environment.served.pod_group {
-        return Err(Fault::volcano_not_served());
+        return Err(SchedulingError::volcano_not_served());
     }
     check(scheduling)?;
     if let Some(ordinals) = &input.ordinals {
         ensure_pod_groups(input, ordinals, out)?;
     }
-    out.readiness = Clearance::Given(None);
+    out.readiness = GangReadiness::Ready(None);
 
     let errors = input.live_leaders().filter_map(|leader| {
         if !is_member(leader) {
-            return Some(Fault::names_no_group(&leader.key().name));
+            return Some(SchedulingError::not_a_member(&leader.key().name));
         }
         let stored = input.gangs.volcano_groups.get(leader.volcano_group())?;
-        let blocked = judge(stored, owner(input.lws, leader)).err()?;
+        let blocked = check_existing(stored, owner(input.lws, leader)).err()?;
         Some(blocked.into_error())
     });
-    Fault::joined(errors.collect()).map_or(Ok(()), Err)
+    SchedulingError::joined(errors.collect()).map_or(Ok(()), Err)
 }
 
 fn ensure_pod_groups(
     input: &LwsInput<'_>,
     ordinals: &Ordinals<'_>,
     out: &mut LwsGangPlan,
-) -> Result<(), Fault> {
-    let (lws, owner) = (input.lws, Owner::Set(input.lws));
+) -> Result<(), SchedulingError> {
+    let (lws, owner) = (input.lws, Owner::Lws(input.lws));
     let (mut desired, mut errors) = (BTreeSet::new(), Vec::new());
     let mut batch = CreateBatch::default();
     for slot in slots(input, ordinals) {
@@ -68,10 +68,10 @@ fn ensure_pod_groups(
         let name = name(&lws.key().name, group, slot.revision);
         let regarding: Reference = slot.leader.map_or_else(|| lws.into(), Into::into);
         let stored = input.gangs.volcano_groups.get(name.as_str());
-        match stored.map(|stored| judge(stored, owner)) {
+        match stored.map(|stored| check_existing(stored, owner)) {
             Some(Ok(())) => {}
             Some(Err(blocked)) => {
-                out.plan.notices.extend(blocked.event(regarding));
+                out.plan.events.extend(blocked.event(regarding));
                 errors.push(blocked.into_error());
             }
             None if batch.is_full() => {
@@ -80,7 +80,7 @@ fn ensure_pod_groups(
             }
             None => match (ordinals.spec_at)(slot.revision) {
                 Ok(spec) => {
-                    let step = create(&Wanted {
+                    let step = create(&DesiredPodGroup {
                         lws,
                         spec: spec.as_ref().unwrap_or(&lws.spec),
                         name: &name,
@@ -90,7 +90,7 @@ fn ensure_pod_groups(
                         regarding,
                     });
                     batch.record(&step);
-                    out.require(Some(step), Reason::PodGroupCreateFailed);
+                    out.require(Some(step), SchedulingReason::PodGroupCreateFailed);
                 }
                 Err(error) => errors.push(error),
             },
@@ -99,7 +99,7 @@ fn ensure_pod_groups(
     }
     let stored = input.gangs.volcano_groups.values().map(|group| &group.meta);
     out.clean_up(input, Kind::VolcanoPodGroup, stored, &desired);
-    Fault::joined(errors).map_or(Ok(()), Err)
+    SchedulingError::joined(errors).map_or(Ok(()), Err)
 }
 
 /// Lists the desired indexes that have a leader or a PodGroup, or get a leader next.
@@ -134,7 +134,10 @@ fn slots<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Slot<'a>> {
 }
 
 /// Checks the PodGroup of one group, and creates it if the leader is to own it.
-pub(crate) fn plan_group(input: &GroupInput<'_>, out: &mut GroupGangPlan) -> Result<(), Fault> {
+pub(crate) fn plan_group(
+    input: &GroupInput<'_>,
+    out: &mut GroupGangPlan,
+) -> Result<(), SchedulingError> {
     let (lws, leader, spec) = (input.lws, input.leader, input.spec);
     let is_served = input.gangs.environment.served.pod_group;
     // A group that predates the provider must keep running. Only new workers need its PodGroup.
@@ -143,25 +146,27 @@ pub(crate) fn plan_group(input: &GroupInput<'_>, out: &mut GroupGangPlan) -> Res
         return Ok(());
     }
     if !is_served {
-        return Err(Fault::volcano_not_served());
+        return Err(SchedulingError::volcano_not_served());
     }
     if let Some(scheduling) = &lws.spec.scheduling {
         check(scheduling)?;
         if !is_member(leader) {
-            return Err(Fault::names_no_group(&leader.key().name));
+            return Err(SchedulingError::not_a_member(&leader.key().name));
         }
     }
     let (name, owner) = (&name_for(leader), owner(lws, leader));
     let stored = input.gangs.volcano_groups.get(name.as_str());
-    match stored.map(|stored| judge(stored, owner)) {
+    match stored.map(|stored| check_existing(stored, owner)) {
         Some(Ok(())) => {}
         Some(Err(blocked)) => {
             out.event = blocked.event(leader.into());
             out.blocked = Some(blocked.into_error());
         }
-        None if matches!(owner, Owner::Set(_)) => out.blocked = Some(Fault::no_group_yet(name)),
+        None if matches!(owner, Owner::Lws(_)) => {
+            out.blocked = Some(SchedulingError::pod_group_missing(name))
+        }
         None => {
-            let step = create(&Wanted {
+            let step = create(&DesiredPodGroup {
                 lws,
                 spec,
                 name,
@@ -171,25 +176,25 @@ pub(crate) fn plan_group(input: &GroupInput<'_>, out: &mut GroupGangPlan) -> Res
                 regarding: leader.into(),
             });
             let note = format!("Failed to create PodGroup {name}");
-            let event = input.warning(Reason::PodGroupCreateFailed, note);
-            out.steps.push(step.or_else(event));
+            let event = input.warning(SchedulingReason::PodGroupCreateFailed, note);
+            out.steps.push(step.event_on_failure(event));
         }
     }
     Ok(())
 }
 
-pub(crate) fn has_pod_group(gangs: &Gangs, lws: &Lws, leader: &Pod) -> bool {
+pub(crate) fn has_pod_group(gangs: &GangSnapshot, lws: &Lws, leader: &Pod) -> bool {
     // A leader that predates the provider may run without a gang, unless one is requested.
     if !is_member(leader) {
         return lws.spec.scheduling.is_none();
     }
     let stored = gangs.volcano_groups.get(leader.volcano_group());
-    stored.is_some_and(|stored| judge(stored, Owner::Leader(leader)).is_ok())
+    stored.is_some_and(|stored| check_existing(stored, Owner::Leader(leader)).is_ok())
 }
 
 fn owner<'a>(lws: &'a Lws, leader: &'a Pod) -> Owner<'a> {
     if lws.spec.scheduling.is_some() && !leader.is_hash() {
-        Owner::Set(lws)
+        Owner::Lws(lws)
     } else {
         Owner::Leader(leader)
     }

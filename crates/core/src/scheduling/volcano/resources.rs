@@ -67,7 +67,7 @@ mod tests {
     use crate::resources::group_size;
     use crate::resources::tests::lws;
 
-    fn set(size: i64, leader: Option<&str>, worker: &str) -> Lws {
+    fn build_lws(size: i64, leader: Option<&str>, worker: &str) -> Lws {
         let template = |cpu: &str| {
             let requests = json!({"requests": {"cpu": cpu}});
             json!({"spec": {"containers": [{"name": "c", "image": "i", "resources": requests}]}})
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn builds_pod_group() {
         assert_eq!(
-            body(&set(3, Some("1"), "2")),
+            body(&build_lws(3, Some("1"), "2")),
             json!({
                 "apiVersion": "scheduling.volcano.sh/v1beta1", "kind": "PodGroup",
                 "metadata": {
@@ -130,7 +130,7 @@ mod tests {
             (1, Some("1"), "2", 1, "1"),
             (4, Some("500m"), "500m", 4, "2"),
         ] {
-            let spec = body(&set(size, leader, worker))["spec"].clone();
+            let spec = body(&build_lws(size, leader, worker))["spec"].clone();
             assert_eq!(spec["minMember"], min_member);
             assert_eq!(spec["minResources"], json!({"cpu": cpu}));
         }
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn omits_absent_annotations_and_queue() {
-        let mut lws = set(2, None, "x");
+        let mut lws = build_lws(2, None, "x");
         lws.meta.annotations = Default::default();
         let body = body(&lws);
         assert_eq!(body["metadata"].get("annotations"), None);

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{Converged, Invariant, Violation, violated};
 use crate::actors::deployment::resolve;
 use crate::actors::{annotation, controller, is_ready, label, number, uid};
-use crate::apiserver::{Kind, is_terminating, text};
+use crate::apiserver::{Kind, is_terminating, str_at};
 
 fn leads(pod: &Value) -> bool {
     label(pod, labels::WORKER_INDEX) == "0"
@@ -17,15 +17,15 @@ fn leads(pod: &Value) -> bool {
 impl Converged<'_> {
     /// Checks that exactly the desired groups exist, all ready and updated.
     pub(super) fn check_hash(&self) -> Result<(), Violation> {
-        let replicas = self.wants("/spec/replicas");
+        let replicas = self.int_at("/spec/replicas");
         let Some(deployment) = self.store.get(&self.named(Kind::Deployment, "")) else {
             return Err(violated(Invariant::Converges, "there is no Deployment"));
         };
-        let runs = number(deployment, "/spec/replicas");
-        if runs != replicas {
+        let current_replicas = number(deployment, "/spec/replicas");
+        if current_replicas != replicas {
             return Err(violated(
                 Invariant::Converges,
-                format!("{runs} groups of {replicas}"),
+                format!("{current_replicas} groups of {replicas}"),
             ));
         }
         if self.is_broken() || self.has_orphans() {
@@ -42,7 +42,7 @@ impl Converged<'_> {
                 format!("{} leaders of {replicas}", leaders.len()),
             ));
         }
-        let size = self.wants("/spec/leaderWorkerTemplate/size");
+        let size = self.int_at("/spec/leaderWorkerTemplate/size");
         let pods = i64::try_from(self.pods().count()).unwrap_or(0);
         if pods != replicas * size {
             return Err(violated(
@@ -61,24 +61,24 @@ impl Converged<'_> {
     /// Checks that exhausted groups are reported, and that the others serve within
     /// `maxUnavailable`.
     fn degraded(&self, replicas: i64) -> Result<(), Violation> {
-        let is_kept = |pod: &Value| annotation(pod, names::RESTART_BUDGET_EXHAUSTED) == "true";
+        let is_retained = |pod: &Value| annotation(pod, names::RESTART_BUDGET_EXHAUSTED) == "true";
         let count = |holds: &dyn Fn(&Value) -> bool| {
             let leaders = self.pods().filter(|pod| leads(pod) && holds(pod));
             i64::try_from(leaders.count()).unwrap_or(0)
         };
-        let kept = count(&is_kept);
+        let kept = count(&is_retained);
         let serving = count(&|pod| is_ready(pod) && !is_terminating(pod));
         let unavailable =
             &self.lws["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"]["maxUnavailable"];
         let missing = resolve(unavailable, replicas, false).max(1);
         let conditions = self.lws["status"]["conditions"].as_array();
         let mut conditions = conditions.into_iter().flatten();
-        let is_told = conditions.any(|c| c["type"] == "Degraded" && c["status"] == "True");
-        if kept > replicas || serving < replicas - kept - missing || !is_told {
-            let text = format!(
-                "{kept} of {replicas} groups are exhausted, {serving} serve, Degraded: {is_told}"
+        let is_reported = conditions.any(|c| c["type"] == "Degraded" && c["status"] == "True");
+        if kept > replicas || serving < replicas - kept - missing || !is_reported {
+            let message = format!(
+                "{kept} of {replicas} groups are exhausted, {serving} serve, Degraded: {is_reported}"
             );
-            return Err(violated(Invariant::Converges, text));
+            return Err(violated(Invariant::Converges, message));
         }
         Ok(())
     }
@@ -90,7 +90,7 @@ impl Converged<'_> {
     }
 
     fn whole_group(&self, leader: &Arc<Value>, key: &str, size: i64) -> Result<(), Violation> {
-        let name = text(leader, "/metadata/name").unwrap_or_default();
+        let name = str_at(leader, "/metadata/name").unwrap_or_default();
         let index = label(leader, labels::GROUP_INDEX);
         let pods: Vec<_> = self
             .pods()
@@ -146,18 +146,18 @@ impl Converged<'_> {
             ));
         }
         let unique =
-            text(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
-        let (services, wanted) = (of(Kind::Service), if unique { leaders } else { 1 });
+            str_at(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
+        let (services, desired) = (of(Kind::Service), if unique { leaders } else { 1 });
         let is_right = if exact {
-            services == wanted
+            services == desired
         } else {
-            services <= wanted
+            services <= desired
         };
         if is_right {
             Ok(())
         } else {
-            let text = format!("{services} Services instead of {wanted}");
-            Err(violated(Invariant::Converges, text))
+            let message = format!("{services} Services instead of {desired}");
+            Err(violated(Invariant::Converges, message))
         }
     }
 }

@@ -7,47 +7,49 @@ use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::leaderworkerset::Snapshot;
-use lws_core::controllers::leaderworkerset::rollout::Budget;
+use lws_core::controllers::leaderworkerset::rollout::RolloutLimits;
 use lws_core::model::{Kind, Pod};
-use lws_core::plan::{Intent, Step, Why};
+use lws_core::plan::{Intent, Reason, Step};
 
-use super::{Invariant, Violation, leader_set, violated};
+use super::{Invariant, Violation, leader_sts, violated};
 use crate::actors::number;
 
 /// Checks a LeaderWorkerSet plan.
 pub(super) fn set(snapshot: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
-    let wanted = i64::from(snapshot.lws.spec.replicas());
-    for body in steps.iter().filter_map(leader_set) {
+    let desired = i64::from(snapshot.lws.spec.replicas());
+    for body in steps.iter().filter_map(leader_sts) {
         let replicas = number(body, "/spec/replicas");
-        if replicas != wanted {
+        if replicas != desired {
             return Err(violated(
                 Invariant::MaxSurge,
-                format!("{replicas} groups of {wanted}"),
+                format!("{replicas} groups of {desired}"),
             ));
         }
     }
     let is_end = |step: &&Step| {
         let is_of_pod = step.intent.target().kind == Kind::Pod;
         // The commit check verifies that an obsolete orphan is an ownerless worker.
-        is_of_pod && step.why != Why::OrphanObsolete && matches!(step.intent, Intent::Delete { .. })
+        is_of_pod
+            && step.reason != Reason::OrphanObsolete
+            && matches!(step.intent, Intent::Delete { .. })
     };
     if let Some(step) = steps.iter().find(is_end) {
-        let text = format!("the plan deletes pod {}", step.intent.target().key.name);
-        return Err(violated(Invariant::JustifiedPodDeletion, text));
+        let message = format!("the plan deletes pod {}", step.intent.target().key.name);
+        return Err(violated(Invariant::JustifiedPodDeletion, message));
     }
-    let lifted: Vec<&Arc<Pod>> = steps
+    let ungated: Vec<&Arc<Pod>> = steps
         .iter()
-        .filter(|step| step.why == Why::GateLifted)
+        .filter(|step| step.reason == Reason::GateRemoved)
         .filter_map(|step| {
             let name = &step.intent.target().key;
             snapshot.pods.iter().find(|pod| pod.key() == name)
         })
         .collect();
-    if lifted.is_empty() {
+    if ungated.is_empty() {
         return Ok(());
     }
-    admission(snapshot, &lifted)?;
-    hand_over(snapshot, steps, &lifted)
+    admission(snapshot, &ungated)?;
+    hand_over(snapshot, steps, &ungated)
 }
 
 fn is_live(pod: &Pod) -> bool {
@@ -55,54 +57,57 @@ fn is_live(pod: &Pod) -> bool {
 }
 
 /// Identifies a leader's ReplicaSet by revision and template hash.
-fn made_by(pod: &Pod) -> (&str, &str) {
+fn replica_set_id(pod: &Pod) -> (&str, &str) {
     let of = |name| pod.meta.label(name);
     (of(label::REVISION), of(label::POD_TEMPLATE_HASH))
 }
 
 /// Checks that ungated leaders fit within `replicas` and that one stays gated per terminating
 /// group.
-fn admission(snapshot: &Snapshot, lifted: &[&Arc<Pod>]) -> Result<(), Violation> {
+fn admission(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Violation> {
     let wanted = snapshot.lws.spec.replicas();
-    let refuse = |text: String| Err(violated(Invariant::ReplacementGate, text));
+    let reject = |message: String| Err(violated(Invariant::ReplacementGate, message));
     let desired = snapshot.deployment.as_ref();
     let desired = desired.map_or("", |deployment| deployment.meta.label(label::REVISION));
     let mut filled: BTreeMap<(&str, &str), i32> = BTreeMap::new();
     for pod in snapshot.pods.iter().filter(|pod| pod.is_leader()) {
         let is_free = is_live(pod) && !pod.is_gated();
-        let goes = lifted.iter().any(|other| other.key() == pod.key());
-        *filled.entry(made_by(pod)).or_default() +=
-            i32::from(is_free || pod.is_exhausted() || goes);
+        let is_affected = ungated.iter().any(|other| other.key() == pod.key());
+        *filled.entry(replica_set_id(pod)).or_default() +=
+            i32::from(is_free || pod.is_exhausted() || is_affected);
     }
-    for pod in lifted {
+    for pod in ungated {
         let name = &pod.key().name;
         let is_desired = pod.meta.label(label::REVISION) == desired;
-        if desired.is_empty() || !is_desired && is_old_one_too_many(snapshot, desired) {
-            return refuse(format!(
+        if desired.is_empty() || !is_desired && is_old_revision_shrinking(snapshot, desired) {
+            return reject(format!(
                 "{name} is ungated but does not have revision {desired:?}"
             ));
         }
-        let count = filled.get(&made_by(pod)).copied().unwrap_or_default();
+        let count = filled
+            .get(&replica_set_id(pod))
+            .copied()
+            .unwrap_or_default();
         if count > wanted {
-            return refuse(format!(
+            return reject(format!(
                 "{name} is ungated as one of {count} groups of {wanted}"
             ));
         }
     }
     let gated = snapshot.pods.iter();
     let gated = gated.filter(|pod| is_live(pod) && pod.is_gated()).count();
-    let ending = match snapshot.lws.spec.group_replacement_policy() {
-        GroupReplacementPolicy::PostTermination => ending_groups(&snapshot.pods),
+    let terminating = match snapshot.lws.spec.group_replacement_policy() {
+        GroupReplacementPolicy::PostTermination => terminating_groups(&snapshot.pods),
         GroupReplacementPolicy::Immediate => snapshot
             .pods
             .iter()
             .filter(|pod| pod.is_leader() && pod.is_exhausted())
             .count(),
     };
-    if ending > 0 && lifted.len() + ending > gated {
-        return refuse(format!(
-            "{} of {gated} gated groups are ungated while {ending} terminate",
-            lifted.len()
+    if terminating > 0 && ungated.len() + terminating > gated {
+        return reject(format!(
+            "{} of {gated} gated groups are ungated while {terminating} terminate",
+            ungated.len()
         ));
     }
     Ok(())
@@ -110,9 +115,9 @@ fn admission(snapshot: &Snapshot, lifted: &[&Arc<Pod>]) -> Result<(), Violation>
 
 /// Returns whether the Deployment is about to scale old groups down. It removes unready ones first,
 /// so starting an old replacement would be wasted.
-fn is_old_one_too_many(snapshot: &Snapshot, desired: &str) -> bool {
+fn is_old_revision_shrinking(snapshot: &Snapshot, desired: &str) -> bool {
     let spec = &snapshot.lws.spec;
-    let budget = Budget::of(spec).ok();
+    let budget = RolloutLimits::from_spec(spec).ok();
     let may_be_missing = budget.map_or(0, |budget| i64::from(budget.max_unavailable));
     let live = || snapshot.pods.iter().filter(|pod| is_live(pod));
     let starts = |pod: &&Arc<Pod>| pod.meta.label(label::REVISION) == desired && !pod.ready;
@@ -122,7 +127,7 @@ fn is_old_one_too_many(snapshot: &Snapshot, desired: &str) -> bool {
 }
 
 /// Counts the groups that have pods but no live leader.
-fn ending_groups(pods: &[Arc<Pod>]) -> usize {
+fn terminating_groups(pods: &[Arc<Pod>]) -> usize {
     let index = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
     let all: BTreeSet<String> = pods.iter().map(index).collect();
     let live: BTreeSet<String> = pods.iter().filter(|pod| is_live(pod)).map(index).collect();
@@ -130,7 +135,7 @@ fn ending_groups(pods: &[Arc<Pod>]) -> usize {
 }
 
 /// Checks that an ungated group inherits an unowned restart count of its revision.
-fn hand_over(snapshot: &Snapshot, steps: &[Step], lifted: &[&Arc<Pod>]) -> Result<(), Violation> {
+fn hand_over(snapshot: &Snapshot, steps: &[Step], ungated: &[&Arc<Pod>]) -> Result<(), Violation> {
     let template = &snapshot.lws.spec.leader_worker_template;
     let counts = snapshot
         .lws
@@ -151,15 +156,23 @@ fn hand_over(snapshot: &Snapshot, steps: &[Step], lifted: &[&Arc<Pod>]) -> Resul
         .filter(|pod| !pod.meta.is_terminating() || pod.is_exhausted())
         .map(|pod| key(pod))
         .collect();
-    let is_handed_over = steps.iter().any(|step| step.why == Why::CountHandedOver);
-    let waiting = lifted.iter().find(|pod| {
+    let is_handed_over = steps
+        .iter()
+        .any(|step| step.reason == Reason::CountInherited);
+    let waiting = ungated.iter().find(|pod| {
         let of = format!("{}/", pod.meta.label(label::REVISION));
         let is_free = |one: &&String| one.starts_with(&of) && !owned.contains(*one);
         !counts.contains_key(&key(pod)) && counts.keys().any(|one| is_free(&one))
     });
     match waiting {
         // The same plan may have pruned the count.
-        Some(_) if steps.iter().any(|step| step.why == Why::CountsObsolete) => Ok(()),
+        Some(_)
+            if steps
+                .iter()
+                .any(|step| step.reason == Reason::CountsObsolete) =>
+        {
+            Ok(())
+        }
         Some(pod) if !is_handed_over => Err(violated(
             Invariant::RestartBudget,
             format!("{} inherits none of {counts:?}", pod.key().name),
@@ -175,19 +188,19 @@ pub(super) fn group(
     steps: &[Step],
 ) -> Result<(), Violation> {
     for step in steps {
-        if step.why == Why::WorkerSetMissing && leader.is_hash() && leader.is_gated() {
-            let text = format!("workers for {}, which is gated", leader.key());
-            return Err(violated(Invariant::ReplacementGate, text));
+        if step.reason == Reason::WorkerStsMissing && leader.is_hash() && leader.is_gated() {
+            let message = format!("workers for {}, which is gated", leader.key());
+            return Err(violated(Invariant::ReplacementGate, message));
         }
         let Intent::SetCondition { condition, .. } = &step.intent else {
             continue;
         };
-        let workers = snapshot.worker_set.as_ref();
+        let workers = snapshot.worker_sts.as_ref();
         let workers = workers.filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
         let serve = workers.is_some_and(|set| set.replicas == set.status.available);
         if condition["status"] == "True" && !serve {
-            let text = format!("{} is marked ready without its workers", leader.key());
-            return Err(violated(Invariant::GroupReadiness, text));
+            let message = format!("{} is marked ready without its workers", leader.key());
+            return Err(violated(Invariant::GroupReadiness, message));
         }
     }
     Ok(())
@@ -205,11 +218,11 @@ pub(super) fn available(snapshot: &Snapshot) -> Result<(), Violation> {
     let revisions: BTreeSet<&str> = leaders()
         .map(|pod| pod.meta.label(label::REVISION))
         .collect();
-    let is_given_up = snapshot.leaders.iter().any(|pod| pod.is_exhausted());
-    if is_given_up || revisions.len() > 1 {
+    let is_exhausted = snapshot.leaders.iter().any(|pod| pod.is_exhausted());
+    if is_exhausted || revisions.len() > 1 {
         return Err(violated(
             Invariant::AccurateStatus,
-            format!("Available with groups of {revisions:?}, exhausted: {is_given_up}"),
+            format!("Available with groups of {revisions:?}, exhausted: {is_exhausted}"),
         ));
     }
     Ok(())

@@ -8,22 +8,22 @@ use crate::invariants::{Invariant, Violation, violated};
 
 /// The desired size and the limits of a role.
 #[derive(Clone, Debug, Default)]
-pub struct Row {
+pub struct RoleLimits {
     /// The role's name.
     pub name: String,
     /// Desired replicas.
-    pub wanted: i64,
+    pub desired: i64,
     /// The resolved `maxSurge`.
     pub surge: i64,
     /// The resolved `maxUnavailable`.
     pub unavailable: i64,
     /// A pod of the target revision has been unschedulable for at least a minute.
-    pub waits: bool,
+    pub is_unschedulable: bool,
 }
 
-impl Row {
+impl RoleLimits {
     /// Creates a role that was removed from the spec.
-    pub fn gone(name: &str, unavailable: i64) -> Self {
+    pub fn removed(name: &str, unavailable: i64) -> Self {
         Self {
             name: name.to_owned(),
             unavailable,
@@ -66,9 +66,9 @@ impl Revision {
 #[derive(Clone, Debug, Default)]
 pub struct Slice {
     /// True if `scaleDownDuringRollout` is `Immediate`.
-    pub advances: bool,
+    pub is_immediate: bool,
     /// The roles.
-    pub rows: Vec<Row>,
+    pub rows: Vec<RoleLimits>,
     /// Old revisions, newest first.
     pub old: Vec<Revision>,
     /// The target revision.
@@ -102,7 +102,7 @@ fn at(list: &[i64], role: usize) -> i64 {
 
 /// Returns `counts` if `full` is positive for every non-empty role, and zeros otherwise. A revision
 /// serves only with all of its roles.
-fn if_full(sizes: &[i64], full: &[i64], counts: &[i64]) -> Vec<i64> {
+fn if_all_roles_present(sizes: &[i64], full: &[i64], counts: &[i64]) -> Vec<i64> {
     let required = || sizes.iter().zip(full).filter(|(size, _)| **size > 0);
     let is_full = required().next().is_some() && required().all(|(_, count)| *count > 0);
     let factor = i64::from(is_full);
@@ -111,14 +111,14 @@ fn if_full(sizes: &[i64], full: &[i64], counts: &[i64]) -> Vec<i64> {
 
 /// Returns each role's maximum progress: the slowest role's fraction plus one replica of the
 /// smallest role.
-fn reach(sizes: &[i64], progress: &[i64]) -> Option<Vec<i64>> {
+fn max_progress(sizes: &[i64], progress: &[i64]) -> Option<Vec<i64>> {
     let live = || sizes.iter().zip(progress).filter(|(size, _)| **size > 0);
     let smallest = live().map(|(size, _)| *size).min()?;
-    let (of, done) = live().reduce(|least, next| {
-        let is_less = next.1 * least.0 < least.1 * next.0;
-        if is_less { next } else { least }
+    let (of, done) = live().reduce(|min, next| {
+        let is_less = next.1 * min.0 < min.1 * next.0;
+        if is_less { next } else { min }
     })?;
-    let reach = |size: &i64| {
+    let max_progress = |size: &i64| {
         (size * (done * smallest + of))
             .div_euclid(of * smallest)
             .min(*size)
@@ -126,7 +126,7 @@ fn reach(sizes: &[i64], progress: &[i64]) -> Option<Vec<i64>> {
     Some(
         sizes
             .iter()
-            .map(|size| if *size > 0 { reach(size) } else { 0 })
+            .map(|size| if *size > 0 { max_progress(size) } else { 0 })
             .collect(),
     )
 }
@@ -136,8 +136,8 @@ impl Slice {
         0..self.rows.len()
     }
 
-    fn wanted(&self) -> Vec<i64> {
-        self.rows.iter().map(|row| row.wanted).collect()
+    fn desired_replicas(&self) -> Vec<i64> {
+        self.rows.iter().map(|row| row.desired).collect()
     }
 
     fn old_groups(&self, role: usize) -> i64 {
@@ -145,7 +145,11 @@ impl Slice {
     }
 
     fn target_usable(&self) -> Vec<i64> {
-        if_full(&self.wanted(), &self.new.committed, &self.new.committed)
+        if_all_roles_present(
+            &self.desired_replicas(),
+            &self.new.committed,
+            &self.new.committed,
+        )
     }
 
     /// Returns a role's largest initial size among the running old revisions.
@@ -161,8 +165,8 @@ impl Slice {
     fn is_renamed(&self, old: &Revision) -> bool {
         let sizes = || self.rows.iter().zip(&old.baseline);
         old.runs()
-            && sizes().any(|(row, size)| row.wanted == 0 && *size > 0)
-            && sizes().any(|(row, size)| row.wanted > 0 && *size == 0)
+            && sizes().any(|(row, size)| row.desired == 0 && *size > 0)
+            && sizes().any(|(row, size)| row.desired > 0 && *size == 0)
     }
 
     fn renamed(&self) -> impl Iterator<Item = &Revision> {
@@ -172,11 +176,11 @@ impl Slice {
     /// Checks whether a budget lets a role go down completely. That of a removed role counts only
     /// while new pods are unschedulable.
     fn allows_outage(&self, active: &Revision) -> bool {
-        let is_stuck = self.rows.iter().any(|row| row.waits);
+        let is_stuck = self.rows.iter().any(|row| row.is_unschedulable);
         self.rows
             .iter()
             .zip(&active.baseline)
-            .any(|(row, size)| match row.wanted {
+            .any(|(row, size)| match row.desired {
                 0 => is_stuck && (1..=row.unavailable.max(1)).contains(size),
                 desired => *size > 0 && row.unavailable >= desired,
             })
@@ -185,19 +189,21 @@ impl Slice {
     /// Returns the groups of a role that must stay ready if the budget is exceeded by `more`.
     fn floor(&self, active: &Revision, role: usize, more: i64) -> i64 {
         let row = &self.rows[role];
-        let serves = |sizes: &[i64], of: &Revision| at(&if_full(sizes, &of.raw, &of.raw), role) > 0;
-        let is_down = !serves(&self.wanted(), &self.new)
+        let serves = |sizes: &[i64], of: &Revision| {
+            at(&if_all_roles_present(sizes, &of.raw, &of.raw), role) > 0
+        };
+        let is_down = !serves(&self.desired_replicas(), &self.new)
             && !self.old.iter().any(|old| serves(&old.baseline, old));
-        if more > 0 && row.waits && is_down && self.allows_outage(active) {
+        if more > 0 && row.is_unschedulable && is_down && self.allows_outage(active) {
             let ready = self
                 .old
                 .iter()
                 .chain([&self.new])
                 .map(|of| at(&of.raw, role));
-            return ready.sum::<i64>().min(row.wanted - row.unavailable) - more;
+            return ready.sum::<i64>().min(row.desired - row.unavailable) - more;
         }
-        if row.wanted > 0 || !self.is_renamed(active) || at(&active.spec, role) == 0 {
-            let floor = row.wanted - row.unavailable;
+        if row.desired > 0 || !self.is_renamed(active) || at(&active.spec, role) == 0 {
+            let floor = row.desired - row.unavailable;
             return if floor > 1 { floor - more } else { floor };
         }
         let is_new = |role: usize| self.renamed().any(|old| at(&old.baseline, role) == 0);
@@ -205,11 +211,11 @@ impl Slice {
             self.rows
                 .iter()
                 .enumerate()
-                .filter(|(role, row)| row.wanted > 0 && is_new(*role))
+                .filter(|(role, row)| row.desired > 0 && is_new(*role))
         };
         let size = at(&active.baseline, role);
         let usable = self.target_usable();
-        let replaced = successors().map(|(role, row)| size * at(&usable, role) / row.wanted);
+        let replaced = successors().map(|(role, row)| size * at(&usable, role) / row.desired);
         let must_drain = successors().all(|(_, row)| row.surge == 0);
         size - replaced.min().unwrap_or(0) - row.unavailable.max(must_drain.into()) - more
     }
@@ -222,7 +228,7 @@ impl Slice {
         if let Some(active) = step.active.and_then(|index| self.old.get(index)) {
             self.complete(active, step)?;
             self.within_window(active, step)?;
-            let is_stuck = self.rows.iter().any(|row| row.waits);
+            let is_stuck = self.rows.iter().any(|row| row.is_unschedulable);
             let is_safe =
                 self.is_safe(active, step, 0) || (is_stuck && self.is_safe(active, step, 1));
             if !is_safe {
@@ -239,9 +245,11 @@ impl Slice {
     /// Checks that an old revision keeps all roles or none, unless a budget allows an outage.
     fn complete(&self, active: &Revision, step: &Step) -> Result<(), Violation> {
         let required = || {
-            let runs =
+            let is_running =
                 |role: &usize| at(&active.baseline, *role) > 0 && at(&active.spec, *role) > 0;
-            self.roles().filter(runs).map(|role| at(&step.left, role))
+            self.roles()
+                .filter(is_running)
+                .map(|role| at(&step.left, role))
         };
         if self.allows_outage(active)
             || required().all(|left| left == 0)
@@ -265,22 +273,22 @@ impl Slice {
             .roles()
             .map(|role| (at(&active.baseline, role) - at(&step.left, role)).max(0))
             .collect();
-        let reach = reach(&active.baseline, &gone).unwrap_or_default();
+        let reach = max_progress(&active.baseline, &gone).unwrap_or_default();
         for role in self.roles() {
             let has = at(&active.spec, role);
-            let mut least = (at(&active.baseline, role) - at(&reach, role))
+            let mut min = (at(&active.baseline, role) - at(&reach, role))
                 .max(0)
                 .min(has);
             if step.grown == self.new.spec && self.is_stalled() {
-                least = least.min(has - 1);
+                min = min.min(has - 1);
             }
-            let grows = |role| at(&self.wanted(), role) > self.serving_size(role);
-            if self.advances || self.roles().any(grows) {
+            let grows = |role| at(&self.desired_replicas(), role) > self.serving_size(role);
+            if self.is_immediate || self.roles().any(grows) {
                 let row = self.rows.get(role).cloned().unwrap_or_default();
                 let all = self.old_groups(role) + at(&self.new.spec, role);
-                least = least.min(has - (all - row.wanted - row.surge).max(0));
+                min = min.min(has - (all - row.desired - row.surge).max(0));
             }
-            if at(&step.left, role) < least {
+            if at(&step.left, role) < min {
                 return Err(violated(
                     Invariant::RolesAdvanceTogether,
                     format!("role {role} drains too far ahead: {step:?} of {self:?}"),
@@ -300,7 +308,7 @@ impl Slice {
             *groups = (*groups - active.lost(step, role)).max(0);
         }
         let target = Revision {
-            baseline: self.wanted(),
+            baseline: self.desired_replicas(),
             ..self.new.clone()
         };
         let parked = self.old.iter().filter(|old| old.name != active.name);
@@ -308,10 +316,14 @@ impl Slice {
         self.rows.iter().enumerate().all(|(role, row)| {
             let counted = || {
                 all.iter()
-                    .filter(|of| row.wanted > 0 || self.is_renamed(of))
+                    .filter(|of| row.desired > 0 || self.is_renamed(of))
             };
-            let usable =
-                |of: &Revision, part: Part| at(&if_full(&of.baseline, part(of), part(of)), role);
+            let usable = |of: &Revision, part: Part| {
+                at(
+                    &if_all_roles_present(&of.baseline, part(of), part(of)),
+                    role,
+                )
+            };
             let ready = |part: Part| counted().map(|of| at(part(of), role)).sum::<i64>();
             let serving = |part: Part| counted().map(|of| usable(of, part)).sum::<i64>();
             let floor = self.floor(active, role, more);
@@ -335,7 +347,7 @@ impl Slice {
             let is_trim = self.serving_size(role) == 0
                 && self.renamed().next().is_some()
                 && at(&self.target_usable(), role) == 0;
-            let may_shrink = is_trim || (self.advances && has > row.wanted);
+            let may_shrink = is_trim || (self.is_immediate && has > row.desired);
             if gets < has && (drains || !may_shrink) {
                 return Err(violated(
                     Invariant::RolesAdvanceTogether,
@@ -354,15 +366,15 @@ impl Slice {
                 .iter()
                 .filter(|old| active.is_none_or(|active| active.name == old.name));
             let baseline = all.map(|old| at(&old.baseline, role)).max().unwrap_or(0);
-            let base = if self.advances {
-                row.wanted
+            let base = if self.is_immediate {
+                row.desired
             } else {
-                baseline.max(row.wanted)
+                baseline.max(row.desired)
             };
             let old = self.old_groups(role);
             let may_bootstrap = !drains && (has == 0 || self.is_target_ready());
             let highest = (base + row.surge).max(old + has) + i64::from(may_bootstrap);
-            if old + gets > highest || gets > row.wanted {
+            if old + gets > highest || gets > row.desired {
                 return Err(violated(
                     Invariant::RoleBudgets,
                     format!(
@@ -382,7 +394,7 @@ impl Slice {
     /// Checks whether waiting for the target's groups cannot move the rollout on.
     fn is_stalled(&self) -> bool {
         let mut roles = self.rows.iter().zip(&self.new.spec);
-        self.is_target_ready() || roles.any(|(row, groups)| row.wanted > 0 && *groups == 0)
+        self.is_target_ready() || roles.any(|(row, groups)| row.desired > 0 && *groups == 0)
     }
 
     /// Checks that a step goes below a role's budget only because of unschedulable pods.
@@ -392,14 +404,14 @@ impl Slice {
             let ready = self.old.iter().map(committed).sum::<i64>() + committed(&self.new);
             let taken = active.lost(step, role);
             let left = ready - taken.min(committed(active));
-            let kept = row.wanted - row.unavailable;
+            let kept = row.desired - row.unavailable;
             if ready < kept { 0 } else { kept - left }
         });
         let deepest = depths.max().unwrap_or(0);
         if deepest <= 0 {
             return Ok(());
         }
-        if self.rows.iter().any(|row| row.waits) {
+        if self.rows.iter().any(|row| row.is_unschedulable) {
             Ok(())
         } else {
             Err(violated(

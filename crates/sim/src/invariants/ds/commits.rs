@@ -2,14 +2,14 @@
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
 use lws_core::controllers::disaggregatedset::Snapshot;
-use lws_core::plan::Why;
+use lws_core::plan::Reason;
 use serde_json::Value;
 
-use super::decisions::holds;
+use super::decisions::is_condition_true;
 use super::history::History;
 use super::read;
 use crate::actors::{annotation, child_lws, controller, is_ready, label, number, uid};
-use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, str_at};
 use crate::invariants::{Invariant, Violation, WriteContext, violated};
 
 /// Annotations of children that the controller writes.
@@ -29,42 +29,42 @@ pub fn check_commit(
     history: &mut History,
     commit: &Commit,
     context: &WriteContext,
-    keeps: bool,
+    strict_budgets: bool,
 ) -> Result<(), Violation> {
-    let is_ours = commit.by.starts_with("lws");
+    let by_manager = commit.by.starts_with("lws");
     if commit.key.kind == Kind::DisaggregatedSet {
-        set(history, commit, is_ours)?;
+        set(history, commit, by_manager)?;
     }
     if commit.key.kind == Kind::PersistentVolumeClaim {
         crate::invariants::claims::check_deletion(store, commit)?;
     }
     leader_stops_first(store, history, commit)?;
-    let Some(seen) = context.seen_roles.as_deref().filter(|_| is_ours) else {
-        learn(history, commit, is_ours);
+    let Some(observed) = context.ds_snapshot.as_deref().filter(|_| by_manager) else {
+        record(history, commit, by_manager);
         return Ok(());
     };
     let is_adoption = commit.before.as_ref().is_some_and(|before| {
         controller(before).is_none()
             && controller(&commit.object).is_some()
-            && label(before, labels::NAME) == &*seen.set.key().name
+            && label(before, labels::NAME) == &*observed.ds.key().name
             && before["spec"] == commit.object["spec"]
     });
     if is_adoption {
         return Ok(());
     }
-    owned(seen, commit, context)?;
+    owned(observed, commit, context)?;
     match (commit.key.kind, &commit.before) {
-        (Kind::LeaderWorkerSet, None) => born(store, history, commit, seen)?,
+        (Kind::LeaderWorkerSet, None) => check_creation(store, history, commit, observed)?,
         (Kind::LeaderWorkerSet, Some(before))
             if commit.change == Change::Deleted
                 || (is_terminating(&commit.object) && !is_terminating(before)) =>
         {
-            ended(history, before, context, seen)?;
+            check_deletion(history, before, context, observed)?;
         }
         (Kind::LeaderWorkerSet, Some(before)) => {
-            changed(history, commit, before, seen)?;
-            if keeps && history.was_available {
-                kept(store, seen)?;
+            check_update(history, commit, before, observed)?;
+            if strict_budgets && history.was_available {
+                check_ready_groups(store, observed)?;
             }
         }
         (Kind::RoleScaler, Some(before)) if before["spec"] != commit.object["spec"] => {
@@ -102,17 +102,17 @@ fn leader_stops_first(store: &Store, history: &History, commit: &Commit) -> Resu
 }
 
 /// Records disruptions by other actors, which relax some checks.
-fn learn(history: &mut History, commit: &Commit, is_ours: bool) {
+fn record(history: &mut History, commit: &Commit, by_manager: bool) {
     let is_child = commit.key.kind == Kind::LeaderWorkerSet;
-    let people = matches!(commit.by, "user" | "chaos");
+    let by_user = matches!(commit.by, "user" | "chaos");
     let is_below = matches!(
         commit.key.kind,
         Kind::Pod | Kind::StatefulSet | Kind::LeaderWorkerSet
     );
-    if people && is_below {
+    if by_user && is_below {
         history.disturbed = true;
     }
-    if people && is_child && !is_ours {
+    if by_user && is_child && !by_manager {
         history.tampered.insert(uid(&commit.object).to_owned());
     }
     if let Some(before) = &commit.before
@@ -126,14 +126,14 @@ fn learn(history: &mut History, commit: &Commit, is_ours: bool) {
 }
 
 /// Checks a write to the DisaggregatedSet itself.
-fn set(history: &mut History, commit: &Commit, is_ours: bool) -> Result<(), Violation> {
+fn set(history: &mut History, commit: &Commit, by_manager: bool) -> Result<(), Violation> {
     let new = &commit.object;
-    history.learn(new);
-    history.was_available |= holds(new, "Available");
+    history.record(new);
+    history.was_available |= is_condition_true(new, "Available");
     let Some(old) = &commit.before else {
         return Ok(());
     };
-    if is_ours
+    if by_manager
         && (old["spec"] != new["spec"] || old["metadata"]["labels"] != new["metadata"]["labels"])
     {
         return Err(violated(
@@ -172,7 +172,7 @@ fn set(history: &mut History, commit: &Commit, is_ours: bool) -> Result<(), Viol
             ));
         }
     }
-    if holds(new, "Available") && holds(new, "Progressing") {
+    if is_condition_true(new, "Available") && is_condition_true(new, "Progressing") {
         return Err(violated(
             Invariant::AccurateStatus,
             "both Available and Progressing",
@@ -182,26 +182,28 @@ fn set(history: &mut History, commit: &Commit, is_ours: bool) -> Result<(), Viol
 }
 
 /// Checks that the manager writes only to owned objects, with the planned UID.
-fn owned(seen: &Snapshot, commit: &Commit, context: &WriteContext) -> Result<(), Violation> {
+fn owned(observed: &Snapshot, commit: &Commit, context: &WriteContext) -> Result<(), Violation> {
     let object = commit.before.as_ref().unwrap_or(&commit.object);
-    let set = seen.set.meta.uid.as_str();
-    if let Some(decided) = context
-        .decided
+    let set = observed.ds.meta.uid.as_str();
+    if let Some(planned_uid) = context
+        .planned_uid
         .as_deref()
-        .filter(|decided| *decided != uid(object))
+        .filter(|planned_uid| *planned_uid != uid(object))
     {
         return Err(violated(
             Invariant::Preconditions,
-            format!("{} was deleted as {decided}", commit.key),
+            format!("{} was deleted as {planned_uid}", commit.key),
         ));
     }
-    let is_ours = match commit.key.kind {
+    let is_owned = match commit.key.kind {
         Kind::DisaggregatedSet => uid(object) == set,
-        Kind::Pod => child_lws::is_below(object),
-        Kind::PersistentVolumeClaim if controller(object).is_none() => child_lws::is_below(object),
+        Kind::Pod => child_lws::is_descendant(object),
+        Kind::PersistentVolumeClaim if controller(object).is_none() => {
+            child_lws::is_descendant(object)
+        }
         _ => controller(object).is_some_and(|owner| owner["uid"] == set),
     };
-    if is_ours {
+    if is_owned {
         Ok(())
     } else {
         Err(violated(
@@ -220,13 +222,13 @@ fn slice(child: &Value) -> u32 {
 }
 
 /// Checks the name, uniqueness and revision of a new child.
-fn born(
+fn check_creation(
     store: &Store,
     history: &mut History,
     commit: &Commit,
-    seen: &Snapshot,
+    observed: &Snapshot,
 ) -> Result<(), Violation> {
-    let (child, set) = (&commit.object, &seen.set);
+    let (child, set) = (&commit.object, &observed.ds);
     let part = |name: &str| label(child, name).to_owned();
     let role = part(labels::ROLE);
     let name = format!(
@@ -236,7 +238,7 @@ fn born(
         revision(child)
     );
     let slices = u32::try_from(set.spec.slices()).unwrap_or_default();
-    let is_role = set.spec.roles.iter().any(|wanted| wanted.name == role);
+    let is_role = set.spec.roles.iter().any(|desired| desired.name == role);
     if *commit.key.name != *name || !is_role || slice(child) >= slices {
         return Err(violated(
             Invariant::ChildCreation,
@@ -258,20 +260,24 @@ fn born(
             format!("{} is a duplicate", commit.key),
         ));
     }
-    named(history, child, seen)
+    check_revision(history, child, observed)
 }
 
 /// Checks that a new child has the target revision, which is the spec's hash or an existing
 /// revision, and that hashes and templates correspond one to one.
-fn named(history: &mut History, child: &Value, seen: &Snapshot) -> Result<(), Violation> {
+fn check_revision(
+    history: &mut History,
+    child: &Value,
+    observed: &Snapshot,
+) -> Result<(), Violation> {
     let (name, role) = (revision(child), label(child, labels::ROLE));
-    let (set, target) = (seen.set.meta.uid.as_str().to_owned(), &seen.target);
-    let id = (set.clone(), seen.set.meta.generation);
+    let (set, target) = (observed.ds.meta.uid.as_str().to_owned(), &observed.target);
+    let id = (set.clone(), observed.ds.meta.generation);
     let content = history.contents.get(&id).cloned().unwrap_or_default();
     history
-        .made_for
+        .created_from
         .insert(uid(child).to_owned(), content.clone());
-    let mut there = seen.children.list.iter();
+    let mut there = observed.children.list.iter();
     let is_known = name == target.hash || there.any(|child| child.revision() == name);
     if name != target.revision || !is_known {
         return Err(violated(
@@ -279,8 +285,8 @@ fn named(history: &mut History, child: &Value, seen: &Snapshot) -> Result<(), Vi
             format!("{name} is not the target revision"),
         ));
     }
-    let wants: Vec<(String, Value)> = serde_json::from_str(&content).unwrap_or_default();
-    let template = wants.into_iter().find(|(wanted, _)| wanted == role);
+    let expected: Vec<(String, Value)> = serde_json::from_str(&content).unwrap_or_default();
+    let template = expected.into_iter().find(|(desired, _)| desired == role);
     let of_name = (set.clone(), name.to_owned(), role.to_owned());
     let template = template.map_or(Value::Null, |(_, template)| template);
     let first = history.templates.entry(of_name);
@@ -299,33 +305,33 @@ fn named(history: &mut History, child: &Value, seen: &Snapshot) -> Result<(), Vi
         .filter(|entry| of_hash(*entry))
         .count();
     if hash != target.hash || stands_for > 1 {
-        let text = format!("{} and {hash} both identify {content}", target.hash);
-        return Err(violated(Invariant::ChildCreation, text));
+        let message = format!("{} and {hash} both identify {content}", target.hash);
+        return Err(violated(Invariant::ChildCreation, message));
     }
     Ok(())
 }
 
 /// Checks that a deleted child was drained or belonged to a removed slice.
-fn ended(
+fn check_deletion(
     history: &History,
     before: &Value,
     context: &WriteContext,
-    seen: &Snapshot,
+    observed: &Snapshot,
 ) -> Result<(), Violation> {
-    let name = text(before, "/metadata/name").unwrap_or_default();
-    match context.why {
-        Some(Why::RevisionDrained) => {
-            let is_meddled = history.tampered.contains(uid(before));
+    let name = str_at(before, "/metadata/name").unwrap_or_default();
+    match context.reason {
+        Some(Reason::RevisionDrained) => {
+            let is_tampered = history.tampered.contains(uid(before));
             let groups = number(before, "/spec/replicas");
-            if revision(before) == seen.target.revision || (groups > 0 && !is_meddled) {
+            if revision(before) == observed.target.revision || (groups > 0 && !is_tampered) {
                 return Err(violated(
                     Invariant::DrainBeforeDelete,
                     format!("{name} is deleted with {groups} groups"),
                 ));
             }
         }
-        Some(Why::SliceRemoved) => {
-            let slices = u32::try_from(seen.set.spec.slices()).unwrap_or_default();
+        Some(Reason::SliceRemoved) => {
+            let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
             if slice(before) < slices {
                 return Err(violated(
                     Invariant::SliceIsolation,
@@ -333,10 +339,10 @@ fn ended(
                 ));
             }
         }
-        why => {
+        reason => {
             return Err(violated(
                 Invariant::DrainBeforeDelete,
-                format!("{name} is deleted because of {why:?}"),
+                format!("{name} is deleted because of {reason:?}"),
             ));
         }
     }
@@ -344,51 +350,51 @@ fn ended(
 }
 
 /// Checks an update of a child: its fields, its precondition and the direction of scaling.
-fn changed(
+fn check_update(
     history: &History,
     commit: &Commit,
     before: &Value,
-    seen: &Snapshot,
+    observed: &Snapshot,
 ) -> Result<(), Violation> {
     let (key, child) = (&commit.key, &*commit.object);
-    if bare(before) != bare(child) {
+    if immutable_fields(before) != immutable_fields(child) {
         return Err(violated(
             Invariant::ChildTemplateUnchanged,
             format!("an immutable field of {key} changed"),
         ));
     }
     let groups = |child: &Value| number(child, "/spec/replicas");
-    let is_old = revision(child) != seen.target.revision;
-    let rolls = read::is_rolling(seen, slice(child));
+    let is_old = revision(child) != observed.target.revision;
+    let rolls = read::is_rolling(observed, slice(child));
     let rises = groups(child) > groups(before);
     let falls = groups(child) < groups(before);
-    let advances =
-        seen.set.spec.scale_down_policy() == lws_api::disaggregatedset::ScaleDownPolicy::Immediate;
+    let is_immediate = observed.ds.spec.scale_down_policy()
+        == lws_api::disaggregatedset::ScaleDownPolicy::Immediate;
     // A rename may trim its new roles under either policy.
-    let is_new_role = !seen.children.in_slice(slice(child)).any(|old| {
-        old.revision() != seen.target.revision
+    let is_new_role = !observed.children.in_slice(slice(child)).any(|old| {
+        old.revision() != observed.target.revision
             && old.role() == label(child, labels::ROLE)
             && old.replicas() > 0
             && !old.is_terminating()
     });
-    let was_seen = seen.children.list.iter().any(|seen| {
-        *seen.lws.meta.resource_version
-            == *text(before, "/metadata/resourceVersion").unwrap_or_default()
+    let was_seen = observed.children.list.iter().any(|observed| {
+        *observed.lws.meta.resource_version
+            == *str_at(before, "/metadata/resourceVersion").unwrap_or_default()
     });
     if !was_seen {
-        let text = format!("{key} was patched from a stale snapshot");
-        return Err(violated(Invariant::Preconditions, text));
+        let message = format!("{key} was patched from a stale snapshot");
+        return Err(violated(Invariant::Preconditions, message));
     }
     if (is_old && rises)
-        || (!is_old && rolls && falls && !advances && !is_new_role && !has_sub_roles(child))
+        || (!is_old && rolls && falls && !is_immediate && !is_new_role && !has_sub_roles(child))
     {
         return Err(violated(
             Invariant::RolesAdvanceTogether,
             format!("{key} changed from {} to {}", groups(before), groups(child)),
         ));
     }
-    baseline(history, key, before, child, seen)?;
-    divided(key, child)
+    baseline(history, key, before, child, observed)?;
+    check_sub_role_sum(key, child)
 }
 
 fn has_sub_roles(child: &Value) -> bool {
@@ -396,7 +402,7 @@ fn has_sub_roles(child: &Value) -> bool {
 }
 
 /// Returns a child without the fields that may change.
-fn bare(child: &Value) -> Value {
+fn immutable_fields(child: &Value) -> Value {
     let mut bare = child.clone();
     if let Some(spec) = bare["spec"].as_object_mut() {
         spec.remove("replicas");
@@ -422,13 +428,13 @@ fn baseline(
     key: &Key,
     before: &Value,
     child: &Value,
-    seen: &Snapshot,
+    observed: &Snapshot,
 ) -> Result<(), Violation> {
     let size = |child: &Value| {
-        let text = annotation(child, annotations::INITIAL_REPLICAS);
-        text.parse::<u32>().ok().map(i64::from)
+        let message = annotation(child, annotations::INITIAL_REPLICAS);
+        message.parse::<u32>().ok().map(i64::from)
     };
-    let is_old = revision(child) != seen.target.revision;
+    let is_old = revision(child) != observed.target.revision;
     let role = label(child, labels::ROLE);
     if is_old && size(before).is_some() && size(before) != size(child) && !has_sub_roles(child) {
         return Err(violated(
@@ -441,9 +447,9 @@ fn baseline(
         ));
     }
     let is_scaled = history.scaled.contains(role);
-    let of_set = seen.set.meta.uid.as_str().to_owned();
+    let of_set = observed.ds.meta.uid.as_str().to_owned();
     let content = history
-        .made_for
+        .created_from
         .get(uid(child))
         .cloned()
         .unwrap_or_default();
@@ -460,25 +466,26 @@ fn baseline(
 }
 
 /// Checks that the sub-role counts add up to the replicas.
-fn divided(key: &Key, child: &Value) -> Result<(), Violation> {
-    let text = annotation(child, annotations::SUBROLE_REPLICAS);
-    let Ok(counts) = serde_json::from_str::<std::collections::BTreeMap<String, i64>>(text) else {
+fn check_sub_role_sum(key: &Key, child: &Value) -> Result<(), Violation> {
+    let message = annotation(child, annotations::SUBROLE_REPLICAS);
+    let Ok(counts) = serde_json::from_str::<std::collections::BTreeMap<String, i64>>(message)
+    else {
         return Ok(());
     };
     let groups = number(child, "/spec/replicas");
     if counts.values().sum::<i64>() != groups {
         return Err(violated(
             Invariant::RoleReplicas,
-            format!("{key} has {groups} groups, divided as {text}"),
+            format!("{key} has {groups} groups, divided as {message}"),
         ));
     }
     Ok(())
 }
 
 /// Checks `maxUnavailable` against the stored pods instead of the snapshot.
-fn kept(store: &Store, seen: &Snapshot) -> Result<(), Violation> {
-    for (role, unavailable) in read::budgets(seen) {
-        for slice in 0..seen.set.spec.slices() {
+fn check_ready_groups(store: &Store, observed: &Snapshot) -> Result<(), Violation> {
+    for (role, unavailable) in read::budgets(observed) {
+        for slice in 0..observed.ds.spec.slices() {
             let slice = slice.to_string();
             let children = store.list(Kind::LeaderWorkerSet).filter(|(_, child)| {
                 label(child, labels::ROLE) == role.name && label(child, labels::SLICE) == slice
@@ -494,12 +501,12 @@ fn kept(store: &Store, seen: &Snapshot) -> Result<(), Violation> {
                         .count()
                 })
                 .sum();
-            let wanted = read::desired(seen, role).unwrap_or(0);
-            if i64::try_from(ready).unwrap_or(0) < wanted - unavailable {
+            let desired = read::desired(observed, role).unwrap_or(0);
+            if i64::try_from(ready).unwrap_or(0) < desired - unavailable {
                 return Err(violated(
                     Invariant::RoleBudgets,
                     format!(
-                        "{ready} ready groups of {} in slice {slice}, desired {wanted}, budget {unavailable}",
+                        "{ready} ready groups of {} in slice {slice}, desired {desired}, budget {unavailable}",
                         role.name
                     ),
                 ));

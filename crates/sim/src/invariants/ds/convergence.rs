@@ -6,12 +6,12 @@ use std::sync::Arc;
 use lws_api::names::{ds_annotation as annotations, ds_label as labels, label as names};
 use serde_json::Value;
 
-use super::decisions::holds;
+use super::decisions::is_condition_true;
 use super::history::{self, History};
 use crate::actors::ds_user;
 use crate::actors::kubelet::BROKEN;
 use crate::actors::{annotation, controller, is_ready, label, number, uid};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 use crate::invariants::{Invariant, Violation, violated};
 
 const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
@@ -81,8 +81,8 @@ impl Converged<'_> {
         self.updated_pods_match_the_spec()?;
         self.whole_revisions()?;
         let is_stopped = self.is_broken();
-        if is_stopped || (may_stall && !holds(self.set, "Available")) {
-            return self.stopped_in_time();
+        if is_stopped || (may_stall && !is_condition_true(self.set, "Available")) {
+            return self.check_stalled();
         }
         for slice in self.slices() {
             for role in self.roles() {
@@ -130,7 +130,7 @@ impl Converged<'_> {
     }
 
     fn of_role(&self, slice: &str, role: &Value) -> Vec<Child<'_>> {
-        let name = text(role, "/name").unwrap_or_default();
+        let name = str_at(role, "/name").unwrap_or_default();
         let is_of_role = |child: &Child<'_>| {
             label(child.object, labels::ROLE) == name && label(child.object, labels::SLICE) == slice
         };
@@ -138,40 +138,42 @@ impl Converged<'_> {
     }
 
     /// Returns whether a child was created from the current templates.
-    fn is_of_target(&self, child: &Child<'_>) -> bool {
-        let made_for = self.history.made_for.get(uid(child.object));
-        made_for.is_some_and(|content| *content == history::content(self.set))
+    fn has_target_revision(&self, child: &Child<'_>) -> bool {
+        let created_from = self.history.created_from.get(uid(child.object));
+        created_from.is_some_and(|content| *content == history::content(self.set))
     }
 
     /// Returns whether a role with replicas has an image that never becomes ready.
     fn is_broken(&self) -> bool {
         let mut broken = self
             .roles()
-            .filter(|role| text(role, IMAGE) == Some(BROKEN));
+            .filter(|role| str_at(role, IMAGE) == Some(BROKEN));
         broken.any(|role| {
             let mut slices = self.slices();
-            slices.any(|slice| self.wanted_beside_old(&slice, role) != 0)
+            slices.any(|slice| self.effective_replicas(&slice, role) != 0)
         })
     }
 
     /// Returns a role's effective replicas. With `Deferred`, an externally scaled role does not
     /// shrink while old groups exist, so its broken groups stall the rollout even if the scaler is
     /// at 0.
-    fn wanted_beside_old(&self, slice: &str, role: &Value) -> i64 {
-        let wanted = self.wanted(role);
+    fn effective_replicas(&self, slice: &str, role: &Value) -> i64 {
+        let desired = self.desired_replicas(role);
         let is_external = role["scaling"]["mode"] == "External";
         if !is_external
             || self.set["spec"]["scalingPolicy"]["scaleDownDuringRollout"] == "Immediate"
         {
-            return wanted;
+            return desired;
         }
         let groups = |child: &Child<'_>| number(child.object, "/spec/replicas");
-        let of_role = self.of_role(slice, role);
-        let (new, old): (Vec<_>, Vec<_>) = of_role.iter().partition(|of| self.is_of_target(of));
+        let role_children = self.of_role(slice, role);
+        let (new, old): (Vec<_>, Vec<_>) = role_children
+            .iter()
+            .partition(|of| self.has_target_revision(of));
         if old.into_iter().map(groups).sum::<i64>() > 0 {
-            wanted.max(new.into_iter().map(groups).sum())
+            desired.max(new.into_iter().map(groups).sum())
         } else {
-            wanted
+            desired
         }
     }
 
@@ -183,8 +185,8 @@ impl Converged<'_> {
             .collect()
     }
 
-    fn wanted(&self, role: &Value) -> i64 {
-        let name = text(role, "/name").unwrap_or_default();
+    fn desired_replicas(&self, role: &Value) -> i64 {
+        let name = str_at(role, "/name").unwrap_or_default();
         if let Some(all) = role["subRoles"].as_array() {
             return all
                 .iter()
@@ -203,13 +205,16 @@ impl Converged<'_> {
 
     /// Checks that a role has one up-to-date child whose desired groups are all ready.
     fn role(&self, slice: &str, role: &Value) -> Result<(), Violation> {
-        let name = text(role, "/name").unwrap_or_default();
-        let wanted = self.wanted(role);
-        let of_role = self.of_role(slice, role);
-        let [child] = of_role.as_slice() else {
+        let name = str_at(role, "/name").unwrap_or_default();
+        let desired = self.desired_replicas(role);
+        let role_children = self.of_role(slice, role);
+        let [child] = role_children.as_slice() else {
             return Err(violated(
                 Invariant::Converges,
-                format!("{} children of {name} in slice {slice}", of_role.len()),
+                format!(
+                    "{} children of {name} in slice {slice}",
+                    role_children.len()
+                ),
             ));
         };
         let groups = number(child.object, "/spec/replicas");
@@ -222,17 +227,17 @@ impl Converged<'_> {
         let is_right = i64::try_from(ready) == Ok(groups)
             && pods.len() == ready
             && intended == groups.to_string();
-        if groups != wanted || !is_right {
+        if groups != desired || !is_right {
             return Err(violated(
                 Invariant::Converges,
                 format!(
-                    "{} has {groups} groups, {ready} of {} ready, initial {intended}, desired {wanted}",
+                    "{} has {groups} groups, {ready} of {} ready, initial {intended}, desired {desired}",
                     child.key,
                     pods.len()
                 ),
             ));
         }
-        if text(role, IMAGE) != text(child.object, IMAGE) {
+        if str_at(role, IMAGE) != str_at(child.object, IMAGE) {
             return Err(violated(
                 Invariant::Converges,
                 format!("{} has an outdated template", child.key),
@@ -254,17 +259,17 @@ impl Converged<'_> {
             ));
         }
         for sub_role in role["subRoles"].as_array().into_iter().flatten() {
-            let name = text(sub_role, "/name").unwrap_or_default();
-            let wanted = sub_role["replicas"].as_i64().unwrap_or(1);
+            let name = str_at(sub_role, "/name").unwrap_or_default();
+            let desired = sub_role["replicas"].as_i64().unwrap_or(1);
             let found = pods
                 .iter()
                 .filter(|pod| label(pod, labels::SUBROLE) == name)
                 .count();
-            if i64::try_from(found) != Ok(wanted) {
+            if i64::try_from(found) != Ok(desired) {
                 return Err(violated(
                     Invariant::RoleReplicas,
                     format!(
-                        "{found} groups of {} belong to {name}, expected {wanted}",
+                        "{found} groups of {} belong to {name}, expected {desired}",
                         child.key
                     ),
                 ));
@@ -279,13 +284,13 @@ impl Converged<'_> {
             .children()
             .map(|child| label(child.object, labels::REVISION))
             .collect();
-        let wanted = self.roles().count()
+        let desired = self.roles().count()
             * usize::try_from(number(self.set, "/spec/slices").max(1)).unwrap_or(0);
         let found = self.children().count();
-        if revisions.len() > 1 || found != wanted {
+        if revisions.len() > 1 || found != desired {
             return Err(violated(
                 Invariant::Converges,
-                format!("{found} children of {wanted}, revisions {revisions:?}"),
+                format!("{found} children of {desired}, revisions {revisions:?}"),
             ));
         }
         Ok(())
@@ -298,10 +303,10 @@ impl Converged<'_> {
         }
         let mut kinds = BTreeSet::new();
         for child in self.children() {
-            let meant = annotation(child.object, annotations::INITIAL_REPLICAS);
+            let initial = annotation(child.object, annotations::INITIAL_REPLICAS);
             let slice = label(child.object, labels::SLICE);
-            let runs = number(child.object, "/spec/replicas") > 0;
-            if meant == "0" || self.is_of_target(&child) {
+            let current_replicas = number(child.object, "/spec/replicas") > 0;
+            if initial == "0" || self.has_target_revision(&child) {
                 continue;
             }
             let of = (label(child.object, labels::REVISION), slice);
@@ -309,8 +314,8 @@ impl Converged<'_> {
             if self.has_ready_group(of) {
                 continue;
             }
-            kinds.insert((of, runs));
-            if kinds.contains(&(of, !runs)) {
+            kinds.insert((of, current_replicas));
+            if kinds.contains(&(of, !current_replicas)) {
                 return Err(violated(
                     Invariant::WholeRevisions,
                     format!("{} has only some of its roles", child.key),
@@ -328,8 +333,8 @@ impl Converged<'_> {
     }
 
     /// Checks that a stalled rollout is not Available. Its budgets were checked at each step.
-    fn stopped_in_time(&self) -> Result<(), Violation> {
-        if holds(self.set, "Available") && self.is_broken() {
+    fn check_stalled(&self) -> Result<(), Violation> {
+        if is_condition_true(self.set, "Available") && self.is_broken() {
             return Err(violated(
                 Invariant::AccurateStatus,
                 "available without a ready group",
@@ -343,29 +348,29 @@ impl Converged<'_> {
         let external = self
             .roles()
             .filter(|role| role["scaling"]["mode"] == "External");
-        let wanted: BTreeSet<String> = external
-            .filter_map(|role| Some(format!("{}-{}", ds_user::NAME, text(role, "/name")?)))
+        let desired: BTreeSet<String> = external
+            .filter_map(|role| Some(format!("{}-{}", ds_user::NAME, str_at(role, "/name")?)))
             .collect();
         let all = self.store.list(Kind::RoleScaler);
         let found: BTreeSet<String> = all
             .filter(|(_, scaler)| controller(scaler).is_some())
             .map(|(key, _)| key.name.to_string())
             .collect();
-        if wanted != found {
+        if desired != found {
             return Err(violated(
                 Invariant::RoleReplicas,
-                format!("scalers {found:?}, expected {wanted:?}"),
+                format!("scalers {found:?}, expected {desired:?}"),
             ));
         }
         for (key, scaler) in self.store.list(Kind::RoleScaler) {
-            let (wanted, told) = (
+            let (desired, reported) = (
                 number(scaler, "/spec/replicas"),
                 number(scaler, "/status/replicas"),
             );
-            if wanted != told {
+            if desired != reported {
                 return Err(violated(
                     Invariant::RoleReplicas,
-                    format!("{key} reports {told} groups of {wanted}"),
+                    format!("{key} reports {reported} groups of {desired}"),
                 ));
             }
         }
@@ -375,7 +380,7 @@ impl Converged<'_> {
     fn status(&self) -> Result<(), Violation> {
         let is_current = number(self.set, "/status/observedGeneration")
             == number(self.set, "/metadata/generation");
-        let is_true = |kind| holds(self.set, kind);
+        let is_true = |kind| is_condition_true(self.set, kind);
         let is_done = ["Available", "MinimumReplicasAvailable"]
             .into_iter()
             .all(is_true);

@@ -5,39 +5,40 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use lws_core::controllers::disaggregatedset::Snapshot;
 use lws_core::controllers::disaggregatedset::children::Child;
-use lws_core::plan::{Intent, Step, Subresource, Why};
+use lws_core::plan::{Intent, Reason, Step, Subresource};
 use serde_json::{Value, json};
 
 use super::{budget, read};
-use crate::apiserver::text;
+use crate::apiserver::str_at;
 use crate::invariants::{Invariant, Violation, violated};
 
 /// Checks planned steps, including status writes.
-pub fn check_decision(seen: &Snapshot, steps: &[Step], at: Timestamp) -> Result<(), Violation> {
-    if seen.set.meta.is_terminating() && !steps.is_empty() {
+pub fn check_decision(observed: &Snapshot, steps: &[Step], at: Timestamp) -> Result<(), Violation> {
+    if observed.ds.meta.is_terminating() && !steps.is_empty() {
         return Err(violated(
             Invariant::NoCreateWhileTerminating,
             "the plan writes for a terminating DisaggregatedSet",
         ));
     }
     // Adoption changes only owner references, which the commit check verifies.
-    let is_adoption = |step: &Step| matches!(step.why, Why::OwnerCheck | Why::OrphanAdopted);
+    let is_adoption =
+        |step: &Step| matches!(step.reason, Reason::OwnerCheck | Reason::OrphanAdopted);
     if !steps.is_empty() && steps.iter().all(is_adoption) {
         return Ok(());
     }
-    stays_in_slice(seen, steps)?;
-    resolved(seen, steps)?;
-    let slices = u32::try_from(seen.set.spec.slices()).unwrap_or_default();
+    stays_in_slice(observed, steps)?;
+    resolved(observed, steps)?;
+    let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
     for slice in 0..slices {
-        let of_slice = InSlice::of(seen, slice, steps);
-        if read::is_rolling(seen, slice) {
-            of_slice.rolls(at)?;
+        let of_slice = SlicePlan::new(observed, slice, steps);
+        if read::is_rolling(observed, slice) {
+            of_slice.check_rollout_step(at)?;
         } else {
-            of_slice.follows()?;
+            of_slice.check_scaling()?;
         }
     }
     let mut status = steps.iter().filter_map(status_of_set);
-    status.try_for_each(|body| tells_the_truth(seen, body))
+    status.try_for_each(|body| check_status(observed, body))
 }
 
 fn replicas(step: &Step) -> Option<i64> {
@@ -47,25 +48,29 @@ fn replicas(step: &Step) -> Option<i64> {
     }
 }
 
-fn child_of<'a>(seen: &'a Snapshot, step: &Step) -> Option<&'a Child> {
+fn child_of<'a>(observed: &'a Snapshot, step: &Step) -> Option<&'a Child> {
     let name = &step.intent.target().key.name;
-    seen.children.list.iter().find(|child| child.name() == name)
+    observed
+        .children
+        .list
+        .iter()
+        .find(|child| child.name() == name)
 }
 
 /// Checks that a slice's steps affect only its children and that only surplus slices are removed.
-fn stays_in_slice(seen: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
-    let slices = u32::try_from(seen.set.spec.slices()).unwrap_or_default();
+fn stays_in_slice(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+    let slices = u32::try_from(observed.ds.spec.slices()).unwrap_or_default();
     for step in steps {
-        let Some(child) = child_of(seen, step) else {
+        let Some(child) = child_of(observed, step) else {
             continue;
         };
-        let is_removed = step.why == Why::SliceRemoved;
-        let is_foreign = step.part > 0 && step.part != child.slice + 1;
+        let is_removed = step.reason == Reason::SliceRemoved;
+        let is_foreign = step.batch > 0 && step.batch != child.slice + 1;
         if is_foreign || is_removed != (child.slice >= slices) {
             let name = child.name();
             return Err(violated(
                 Invariant::SliceIsolation,
-                format!("{:?} of {name}, slices {slices}", step.why),
+                format!("{:?} of {name}, slices {slices}", step.reason),
             ));
         }
     }
@@ -73,36 +78,36 @@ fn stays_in_slice(seen: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
 }
 
 /// Checks that no child changes while a role's desired replicas are unknown.
-fn resolved(seen: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
-    let mut roles = seen.set.spec.roles.iter();
-    let is_open = roles.any(|role| read::desired(seen, role).is_none());
+fn resolved(observed: &Snapshot, steps: &[Step]) -> Result<(), Violation> {
+    let mut roles = observed.ds.spec.roles.iter();
+    let is_open = roles.any(|role| read::desired(observed, role).is_none());
     let changes = |step: &&Step| {
         matches!(
-            step.why,
-            Why::ChildMissing | Why::ChildRolled | Why::RevisionDrained
+            step.reason,
+            Reason::ChildMissing | Reason::ChildRolled | Reason::RevisionDrained
         ) || replicas(step).is_some()
     };
     match steps.iter().find(changes).filter(|_| is_open) {
         Some(step) => Err(violated(
             Invariant::RoleReplicas,
-            format!("{:?} while desired replicas are unknown", step.why),
+            format!("{:?} while desired replicas are unknown", step.reason),
         )),
         None => Ok(()),
     }
 }
 
 /// The planned steps of one slice.
-struct InSlice<'a> {
+struct SlicePlan<'a> {
     seen: &'a Snapshot,
     slice: u32,
     steps: Vec<&'a Step>,
 }
 
-impl<'a> InSlice<'a> {
-    fn of(seen: &'a Snapshot, slice: u32, steps: &'a [Step]) -> Self {
-        let steps = steps.iter().filter(|step| step.part == slice + 1);
+impl<'a> SlicePlan<'a> {
+    fn new(observed: &'a Snapshot, slice: u32, steps: &'a [Step]) -> Self {
+        let steps = steps.iter().filter(|step| step.batch == slice + 1);
         Self {
-            seen,
+            seen: observed,
             slice,
             steps: steps.collect(),
         }
@@ -118,16 +123,17 @@ impl<'a> InSlice<'a> {
     }
 
     /// Checks that outside a rollout, children are scaled directly to their desired replicas.
-    fn follows(&self) -> Result<(), Violation> {
+    fn check_scaling(&self) -> Result<(), Violation> {
         for (name, (child, groups)) in self.changes() {
-            let mut roles = self.seen.set.spec.roles.iter();
+            let mut roles = self.seen.ds.spec.roles.iter();
             let role = roles.find(|role| role.name == child.role());
-            let wanted = role.and_then(|role| read::desired(self.seen, role));
-            let is_divided = role.is_some_and(|role| role.is_partitioned()) || child.is_divided();
-            if !is_divided && wanted != Some(groups) {
+            let desired = role.and_then(|role| read::desired(self.seen, role));
+            let has_sub_roles =
+                role.is_some_and(|role| role.has_sub_roles()) || child.has_sub_role_state();
+            if !has_sub_roles && desired != Some(groups) {
                 return Err(violated(
                     Invariant::RoleReplicas,
-                    format!("{name} gets {groups} groups of {wanted:?}"),
+                    format!("{name} gets {groups} groups of {desired:?}"),
                 ));
             }
         }
@@ -135,15 +141,15 @@ impl<'a> InSlice<'a> {
     }
 
     /// Checks a rollout step.
-    fn rolls(&self, at: Timestamp) -> Result<(), Violation> {
-        self.starts_at_nothing()?;
-        self.cleans_up()?;
+    fn check_rollout_step(&self, at: Timestamp) -> Result<(), Violation> {
+        self.starts_empty()?;
+        self.check_cleanup()?;
         let changes = self.changes();
         if changes.is_empty() {
             return Ok(());
         }
         let Some(slice) = read::slice(self.seen, self.slice, at) else {
-            return self.only_divided(&changes);
+            return self.check_unmodeled_slice(&changes);
         };
         let of = |revision: &budget::Revision, role: usize| {
             let row = slice.rows.get(role).map(|row| row.name.as_str());
@@ -190,13 +196,16 @@ impl<'a> InSlice<'a> {
 
     /// Checks that an incompletely observed slice is not scaled. Slices with sub-roles are exempt,
     /// because the oracle does not model them.
-    fn only_divided(&self, changes: &BTreeMap<&str, (&Child, i64)>) -> Result<(), Violation> {
-        let mut roles = self.seen.set.spec.roles.iter();
+    fn check_unmodeled_slice(
+        &self,
+        changes: &BTreeMap<&str, (&Child, i64)>,
+    ) -> Result<(), Violation> {
+        let mut roles = self.seen.ds.spec.roles.iter();
         let mut children = self.seen.children.in_slice(self.slice);
-        let is_divided =
-            roles.any(|role| role.is_partitioned()) || children.any(|child| child.is_divided());
+        let has_sub_roles = roles.any(|role| role.has_sub_roles())
+            || children.any(|child| child.has_sub_role_state());
         match changes.values().next() {
-            Some((child, groups)) if !is_divided => Err(violated(
+            Some((child, groups)) if !has_sub_roles => Err(violated(
                 Invariant::RoleBudgets,
                 format!(
                     "{} gets {groups} groups despite incomplete observations",
@@ -207,7 +216,7 @@ impl<'a> InSlice<'a> {
         }
     }
 
-    fn starts_at_nothing(&self) -> Result<(), Violation> {
+    fn starts_empty(&self) -> Result<(), Violation> {
         for step in &self.steps {
             if let Intent::Create { body, target, .. } = &step.intent
                 && body.pointer("/spec/replicas") != Some(&json!(0))
@@ -223,11 +232,11 @@ impl<'a> InSlice<'a> {
     }
 
     /// Checks that only fully drained revisions are deleted, the last one when the target is ready.
-    fn cleans_up(&self) -> Result<(), Violation> {
+    fn check_cleanup(&self) -> Result<(), Violation> {
         let deleted: BTreeSet<&str> = self
             .steps
             .iter()
-            .filter(|step| step.why == Why::RevisionDrained)
+            .filter(|step| step.reason == Reason::RevisionDrained)
             .map(|step| &*step.intent.target().key.name)
             .collect();
         if deleted.is_empty() {
@@ -240,13 +249,13 @@ impl<'a> InSlice<'a> {
             .filter(|child| child.revision() != self.seen.target.revision)
             .filter(|child| !child.is_terminating())
             .collect();
-        let goes = |child: &&&Child| deleted.contains(&**child.name());
-        for child in old.iter().filter(goes) {
+        let is_affected = |child: &&&Child| deleted.contains(&**child.name());
+        for child in old.iter().filter(is_affected) {
             let of_revision = || {
                 old.iter()
                     .filter(|other| other.revision() == child.revision())
             };
-            if of_revision().any(|other| other.replicas() > 0 || !goes(&other)) {
+            if of_revision().any(|other| other.replicas() > 0 || !is_affected(&other)) {
                 let name = child.name();
                 return Err(violated(
                     Invariant::DrainBeforeDelete,
@@ -254,7 +263,7 @@ impl<'a> InSlice<'a> {
                 ));
             }
         }
-        let is_last = old.iter().all(|child| goes(&child));
+        let is_last = old.iter().all(|child| is_affected(&child));
         if is_last && !self.is_complete() {
             return Err(violated(
                 Invariant::DrainBeforeDelete,
@@ -267,17 +276,17 @@ impl<'a> InSlice<'a> {
     /// Returns whether all desired groups of the target revision are ready.
     fn is_complete(&self) -> bool {
         let target = &self.seen.target.revision;
-        self.seen.set.spec.roles.iter().all(|role| {
+        self.seen.ds.spec.roles.iter().all(|role| {
             let mut children = self.seen.children.in_slice(self.slice);
             let child = children.find(|child| {
                 child.revision() == target && child.role() == role.name && !child.is_terminating()
             });
-            let seen = child.and_then(|child| self.seen.observations.get(child.name()));
-            let ready = seen
-                .and_then(|seen| seen.as_ref().ok())
-                .map(|seen| seen.committed());
-            let wanted = read::desired(self.seen, role).unwrap_or(0);
-            wanted == 0 || ready.is_some_and(|ready| i64::from(ready) >= wanted)
+            let observed = child.and_then(|child| self.seen.observations.get(child.name()));
+            let ready = observed
+                .and_then(|observed| observed.as_ref().ok())
+                .map(|observed| observed.committed());
+            let desired = read::desired(self.seen, role).unwrap_or(0);
+            desired == 0 || ready.is_some_and(|ready| i64::from(ready) >= desired)
         })
     }
 }
@@ -298,39 +307,39 @@ fn status_of_set(step: &Step) -> Option<&Value> {
 }
 
 /// Checks the status counts and conditions against the children in the snapshot.
-fn tells_the_truth(seen: &Snapshot, body: &Value) -> Result<(), Violation> {
-    let told = body
+fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
+    let reported = body
         .pointer("/status/roleStatuses")
         .and_then(Value::as_array);
-    let told: Vec<&Value> = told.into_iter().flatten().collect();
-    let slices = i64::from(seen.set.spec.slices());
+    let reported: Vec<&Value> = reported.into_iter().flatten().collect();
+    let slices = i64::from(observed.ds.spec.slices());
     let mut is_available = true;
-    for role in seen
-        .set
+    for role in observed
+        .ds
         .spec
         .roles
         .iter()
-        .filter(|role| !role.is_partitioned())
+        .filter(|role| !role.has_sub_roles())
     {
-        let of_role = |part: fn(&Child) -> i32, revision: Option<&str>| -> i64 {
-            let children = seen.children.list.iter();
+        let role_children = |part: fn(&Child) -> i32, revision: Option<&str>| -> i64 {
+            let children = observed.children.list.iter();
             children
                 .filter(|child| child.role() == role.name)
                 .filter(|child| revision.is_none_or(|revision| child.revision() == revision))
                 .map(|child| i64::from(part(child)))
                 .sum()
         };
-        let desired = read::desired(seen, role).map(|wanted| wanted * slices);
-        let target = Some(seen.target.revision.as_str());
-        let replicas = of_role(|child| child.lws.status.replicas, None);
-        let ready = of_role(|child| child.lws.status.ready_replicas, None);
-        let updated = of_role(|child| child.lws.status.updated_replicas, target);
+        let desired = read::desired(observed, role).map(|wanted| wanted * slices);
+        let target = Some(observed.target.revision.as_str());
+        let replicas = role_children(|child| child.lws.status.replicas, None);
+        let ready = role_children(|child| child.lws.status.ready_replicas, None);
+        let updated = role_children(|child| child.lws.status.updated_replicas, target);
         is_available &= [replicas, ready, updated]
             .iter()
             .all(|count| Some(*count) == desired);
-        let entry = told
+        let entry = reported
             .iter()
-            .find(|entry| text(entry, "/name") == Some(&role.name));
+            .find(|entry| str_at(entry, "/name") == Some(&role.name));
         let entry = entry.copied().unwrap_or(&Value::Null);
         let numbers = [
             ("desiredReplicas", desired.unwrap_or(0)),
@@ -350,9 +359,14 @@ fn tells_the_truth(seen: &Snapshot, body: &Value) -> Result<(), Violation> {
             }
         }
     }
-    let is_divided = seen.set.spec.roles.iter().any(|role| role.is_partitioned());
-    let claims = holds(body, "Available");
-    let child_fails = seen
+    let has_sub_roles = observed
+        .ds
+        .spec
+        .roles
+        .iter()
+        .any(|role| role.has_sub_roles());
+    let claims = is_condition_true(body, "Available");
+    let child_fails = observed
         .children
         .list
         .iter()
@@ -360,11 +374,11 @@ fn tells_the_truth(seen: &Snapshot, body: &Value) -> Result<(), Violation> {
         .any(|condition| {
             matches!(&*condition.type_, "Stalled" | "ReplicaFailure") && condition.status == "True"
         });
-    let blocks_helm = holds(body, "Reconciling") != holds(body, "Stalled");
+    let blocks_helm = is_condition_true(body, "Reconciling") != is_condition_true(body, "Stalled");
     if claims && !is_available
         || !claims && !blocks_helm
-        || claims == holds(body, "Progressing")
-        || (is_available && !claims && !is_divided && !child_fails)
+        || claims == is_condition_true(body, "Progressing")
+        || (is_available && !claims && !has_sub_roles && !child_fails)
     {
         return Err(violated(
             Invariant::AccurateStatus,
@@ -375,7 +389,7 @@ fn tells_the_truth(seen: &Snapshot, body: &Value) -> Result<(), Violation> {
 }
 
 /// Returns whether a condition is True in an object or a patch.
-pub fn holds(object: &Value, kind: &str) -> bool {
+pub fn is_condition_true(object: &Value, kind: &str) -> bool {
     let conditions = object
         .pointer("/status/conditions")
         .and_then(Value::as_array);

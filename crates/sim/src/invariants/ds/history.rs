@@ -6,7 +6,7 @@ use lws_core::controllers::disaggregatedset::Snapshot;
 use serde_json::{Value, json};
 
 use crate::actors::{number, uid};
-use crate::apiserver::text;
+use crate::apiserver::str_at;
 
 /// The `spec.replicas` of each child, by revision and role.
 pub type Row = BTreeMap<(String, String), i64>;
@@ -25,7 +25,7 @@ pub struct History {
     /// Roles that ever had a scaler or sub-roles.
     pub scaled: BTreeSet<String>,
     /// The content that each child was created from, by child UID.
-    pub made_for: BTreeMap<String, String>,
+    pub created_from: BTreeMap<String, String>,
     /// UIDs of the children that a user edited.
     pub tampered: BTreeSet<String>,
     /// Another actor removed a ready group or edited a child.
@@ -38,11 +38,11 @@ pub struct History {
 
 impl History {
     /// Records a spec.
-    pub fn learn(&mut self, set: &Value) {
+    pub fn record(&mut self, set: &Value) {
         let content = content(set);
         let id = (uid(set).to_owned(), number(set, "/metadata/generation"));
         for role in set["spec"]["roles"].as_array().into_iter().flatten() {
-            let name = text(role, "/name").unwrap_or_default().to_owned();
+            let name = str_at(role, "/name").unwrap_or_default().to_owned();
             if role.get("scaling").is_some() || role.get("subRoles").is_some() {
                 self.scaled.insert(name.clone());
             }
@@ -54,8 +54,8 @@ impl History {
     }
 
     /// Records the replica counts in a snapshot.
-    pub fn look(&mut self, seen: &Snapshot) {
-        let children = seen.children.list.iter();
+    pub fn record_snapshot(&mut self, observed: &Snapshot) {
+        let children = observed.children.list.iter();
         let row: Row = children
             .map(|child| {
                 let key = (child.revision().to_owned(), child.role().to_owned());
@@ -72,11 +72,11 @@ impl History {
 /// and rollout strategy.
 pub fn content(set: &Value) -> String {
     let roles = set["spec"]["roles"].as_array();
-    let mut wants: Vec<(String, Value)> = roles
+    let mut expected: Vec<(String, Value)> = roles
         .into_iter()
         .flatten()
         .map(|role| {
-            let name = text(role, "/name").unwrap_or_default().to_owned();
+            let name = str_at(role, "/name").unwrap_or_default().to_owned();
             let mut spec = role["spec"].clone();
             if let Some(members) = spec.as_object_mut() {
                 members.remove("replicas");
@@ -85,6 +85,6 @@ pub fn content(set: &Value) -> String {
             (name, spec)
         })
         .collect();
-    wants.sort_by(|(one, _), (other, _)| one.cmp(other));
-    json!(wants).to_string()
+    expected.sort_by(|(one, _), (other, _)| one.cmp(other));
+    json!(expected).to_string()
 }

@@ -8,32 +8,32 @@ use lws_api::disaggregatedset::{Role, ScaleDownPolicy, ScalingMode};
 use lws_core::controllers::disaggregatedset::Snapshot;
 use lws_core::controllers::disaggregatedset::children::Child;
 
-use super::budget::{Revision, Row, Slice};
+use super::budget::{Revision, RoleLimits, Slice};
 
 /// The time after which an unschedulable pod allows a rollout to exceed its budget.
 const UNSCHEDULABLE: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns a role's desired replicas per slice, or `None` while a scaler is missing.
-pub fn desired(seen: &Snapshot, role: &Role) -> Option<i64> {
-    if role.is_partitioned() {
+pub fn desired(observed: &Snapshot, role: &Role) -> Option<i64> {
+    if role.has_sub_roles() {
         let children = role.sub_roles().iter();
         let counts = children.map(|child| match child.scaling_mode() {
             ScalingMode::Static => Some(i64::from(child.replicas())),
-            ScalingMode::External => scaled(seen, &role.name, &child.name),
+            ScalingMode::External => scaled(observed, &role.name, &child.name),
         });
         return counts.sum();
     }
     match role.scaling_mode() {
         ScalingMode::Static => Some(role.spec.as_ref().map_or(1, |spec| spec.replicas().into())),
-        ScalingMode::External => scaled(seen, &role.name, ""),
+        ScalingMode::External => scaled(observed, &role.name, ""),
     }
 }
 
-fn scaled(seen: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
-    let scaler = seen.scalers.iter().find(|scaler| {
-        scaler.meta.is_controlled_by(&seen.set.meta.uid)
+fn scaled(observed: &Snapshot, role: &str, sub_role: &str) -> Option<i64> {
+    let scaler = observed.scalers.iter().find(|scaler| {
+        scaler.meta.is_controlled_by(&observed.ds.meta.uid)
             && !scaler.meta.is_terminating()
-            && scaler.drives() == (role, sub_role)
+            && scaler.target() == (role, sub_role)
     });
     scaler.map(|scaler| scaler.replicas.into())
 }
@@ -48,8 +48,8 @@ fn limits(role: &Role, replicas: i64) -> (i64, i64) {
     let of = |value: Option<&IntOrString>, missing: i64, rest: i64| match value {
         None => missing,
         Some(IntOrString::Int(number)) => i64::from(*number),
-        Some(IntOrString::String(text)) => {
-            let percent: i64 = text.trim_end_matches('%').parse().unwrap_or(0);
+        Some(IntOrString::String(message)) => {
+            let percent: i64 = message.trim_end_matches('%').parse().unwrap_or(0);
             (replicas * percent + rest) / 100
         }
     };
@@ -63,9 +63,9 @@ fn limits(role: &Role, replicas: i64) -> (i64, i64) {
 }
 
 /// Returns the non-terminating children of a slice, by revision and role.
-fn by_revision(seen: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str, &Child>> {
+fn by_revision(observed: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str, &Child>> {
     let mut all: BTreeMap<&str, BTreeMap<&str, &Child>> = BTreeMap::new();
-    let children = seen.children.list.iter();
+    let children = observed.children.list.iter();
     for child in children.filter(|child| child.slice == slice && !child.is_terminating()) {
         let of_revision = all.entry(child.revision()).or_default();
         of_revision.insert(child.role(), child);
@@ -74,16 +74,20 @@ fn by_revision(seen: &Snapshot, slice: u32) -> BTreeMap<&str, BTreeMap<&str, &Ch
 }
 
 /// Returns whether a slice has children of an old revision.
-pub fn is_rolling(seen: &Snapshot, slice: u32) -> bool {
-    let revisions = by_revision(seen, slice);
-    revisions.keys().any(|name| *name != seen.target.revision)
+pub fn is_rolling(observed: &Snapshot, slice: u32) -> bool {
+    let revisions = by_revision(observed, slice);
+    revisions
+        .keys()
+        .any(|name| *name != observed.target.revision)
 }
 
 /// Returns the oracle's input, or `None` for a slice with sub-roles or incomplete observations.
-pub fn slice(seen: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
-    let spec = &seen.set.spec;
-    let mut revisions = by_revision(seen, slice);
-    let target = revisions.remove(&*seen.target.revision).unwrap_or_default();
+pub fn slice(observed: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
+    let spec = &observed.ds.spec;
+    let mut revisions = by_revision(observed, slice);
+    let target = revisions
+        .remove(&*observed.target.revision)
+        .unwrap_or_default();
     let current = spec.roles.iter().map(|role| role.name.as_str());
     let mut names: Vec<&str> = current.collect();
     let mut gone: Vec<&str> = revisions
@@ -94,21 +98,21 @@ pub fn slice(seen: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
     gone.sort_unstable();
     gone.dedup();
     names.extend(gone);
-    let is_divided = |child: &&Child| child.is_divided();
+    let has_sub_roles = |child: &&Child| child.has_sub_role_state();
     let mut all = revisions.values().flat_map(BTreeMap::values).copied();
-    if spec.roles.iter().any(Role::is_partitioned) || all.any(|child| is_divided(&child)) {
+    if spec.roles.iter().any(Role::has_sub_roles) || all.any(|child| has_sub_roles(&child)) {
         return None;
     }
     let old: Option<Vec<Revision>> = revisions
         .iter()
-        .map(|(name, of)| revision(seen, name, of, &names))
+        .map(|(name, of)| revision(observed, name, of, &names))
         .collect();
     let mut old = old?;
     old.sort_by(|a, b| (b.created, &a.name).cmp(&(a.created, &b.name)));
-    let new = revision(seen, &seen.target.revision, &target, &names)?;
+    let new = revision(observed, &observed.target.revision, &target, &names)?;
     let is_coupled = spec.scale_down_policy() == ScaleDownPolicy::Deferred;
-    let recorded = seen
-        .set
+    let recorded = observed
+        .ds
         .meta
         .annotation(lws_api::names::ds_annotation::MAX_UNAVAILABLE);
     let recorded: serde_json::Value = serde_json::from_str(recorded).unwrap_or_default();
@@ -116,42 +120,47 @@ pub fn slice(seen: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
     for (index, name) in names.iter().enumerate() {
         let role = spec.roles.iter().find(|role| role.name == **name);
         let Some(role) = role else {
-            rows.push(Row::gone(name, recorded[*name].as_i64().unwrap_or(1)));
+            rows.push(RoleLimits::removed(
+                name,
+                recorded[*name].as_i64().unwrap_or(1),
+            ));
             continue;
         };
-        let mut wanted = desired(seen, role)?;
+        let mut wanted = desired(observed, role)?;
         let (surge, unavailable) = limits(role, wanted);
         let old_groups: i64 = old.iter().filter_map(|old| old.spec.get(index)).sum();
         if is_coupled && role.scaling_mode() == ScalingMode::External && old_groups > 0 {
             wanted = wanted.max(new.spec.get(index).copied().unwrap_or(0));
         }
-        rows.push(Row {
+        rows.push(RoleLimits {
             name: (*name).to_owned(),
-            wanted,
+            desired: wanted,
             surge,
             unavailable,
-            waits: target.get(name).is_some_and(|child| waits(seen, child, at)),
+            is_unschedulable: target
+                .get(name)
+                .is_some_and(|child| is_unschedulable(observed, child, at)),
         });
     }
     Some(Slice {
-        advances: !is_coupled,
+        is_immediate: !is_coupled,
         rows,
         old,
         new,
     })
 }
 
-fn waits(seen: &Snapshot, child: &Child, at: Timestamp) -> bool {
-    let seen = seen
+fn is_unschedulable(observed: &Snapshot, child: &Child, at: Timestamp) -> bool {
+    let observed = observed
         .observations
         .get(child.name())
-        .and_then(|seen| seen.as_ref().ok());
-    let since = seen.and_then(|seen| seen.unschedulable_since);
+        .and_then(|observed| observed.as_ref().ok());
+    let since = observed.and_then(|observed| observed.unschedulable_since);
     since.is_some_and(|since| at.duration_since(since) >= UNSCHEDULABLE)
 }
 
 fn revision(
-    seen: &Snapshot,
+    observed: &Snapshot,
     name: &str,
     children: &BTreeMap<&str, &Child>,
     roles: &[&str],
@@ -160,7 +169,7 @@ fn revision(
         name: name.to_owned(),
         created: children
             .values()
-            .filter_map(|child| child.lws.meta.created)
+            .filter_map(|child| child.lws.meta.creation_timestamp)
             .max(),
         ..Revision::default()
     };
@@ -177,9 +186,9 @@ fn revision(
             }
             continue;
         };
-        let observation = seen.observations.get(child.name())?.as_ref().ok()?;
+        let observation = observed.observations.get(child.name())?.as_ref().ok()?;
         let spec = i64::from(child.replicas());
-        if i64::from(observation.raw()) < told(child) {
+        if i64::from(observation.ready()) < reported_ready(child) {
             return None;
         }
         let initial = child.initial_replicas().map_or(spec, i64::from);
@@ -190,23 +199,23 @@ fn revision(
                 .unready_tail(child.lws.spec.group_identity())
                 .into(),
         );
-        revision.raw.push(observation.raw().into());
+        revision.raw.push(observation.ready().into());
         revision.committed.push(observation.committed().into());
     }
     Some(revision)
 }
 
 /// Returns the ready groups in a child's status, minus those that a scale-down may remove.
-fn told(child: &Child) -> i64 {
-    let (status, wanted) = (&child.lws.status, i64::from(child.replicas()));
-    let leaving = (i64::from(status.replicas) - wanted).max(0);
-    wanted.min((i64::from(status.ready_replicas) - leaving).max(0))
+fn reported_ready(child: &Child) -> i64 {
+    let (status, desired) = (&child.lws.status, i64::from(child.replicas()));
+    let leaving = (i64::from(status.replicas) - desired).max(0);
+    desired.min((i64::from(status.ready_replicas) - leaving).max(0))
 }
 
 /// Returns each role with its `maxUnavailable`.
-pub fn budgets(seen: &Snapshot) -> impl Iterator<Item = (&Role, i64)> {
-    seen.set.spec.roles.iter().map(|role| {
-        let wanted = desired(seen, role).unwrap_or(0);
+pub fn budgets(observed: &Snapshot) -> impl Iterator<Item = (&Role, i64)> {
+    observed.ds.spec.roles.iter().map(|role| {
+        let wanted = desired(observed, role).unwrap_or(0);
         (role, limits(role, wanted).1)
     })
 }

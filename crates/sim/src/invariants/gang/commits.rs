@@ -1,12 +1,12 @@
 //! Gang scheduling invariants that are checked after every write.
 
 use lws_api::names::label as labels;
-use lws_core::plan::Why;
+use lws_core::plan::Reason;
 use serde_json::Value;
 
 use super::History;
 use super::read::{Level, group_of_workers, is_leader, level, size_of};
-use crate::actors::scheduler::{group_of, is_live, least, members, node_of};
+use crate::actors::scheduler::{is_live, members, min_count, node_name, pod_group_name};
 use crate::actors::{controller, label, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
 use crate::invariants;
@@ -20,36 +20,40 @@ pub fn check_commit(
     commit: &Commit,
     context: &WriteContext,
 ) -> Result<(), Violation> {
-    learn(history, commit);
-    let ours = commit.by.starts_with("lws");
+    record(history, commit);
+    let by_manager = commit.by.starts_with("lws");
     match commit.key.kind {
-        Kind::LeaderWorkerSet => stays(commit),
-        Kind::Pod if commit.change == Change::Added => joined(store, history, known, commit),
-        Kind::Pod if context.why == Some(Why::GateLifted) => lifted(store, history, commit),
-        Kind::Pod => never_alone(store, history, commit),
-        Kind::PodGroup if ours && context.decided.is_some() => {
-            let seen = context.pods_seen;
-            unneeded(store, history, commit, seen)
+        Kind::LeaderWorkerSet => check_level_unchanged(commit),
+        Kind::Pod if commit.change == Change::Added => {
+            check_membership(store, history, known, commit)
         }
-        Kind::PodGroup if ours => counted(store, commit),
+        Kind::Pod if context.reason == Some(Reason::GateRemoved) => {
+            check_ungating(store, history, commit)
+        }
+        Kind::Pod => check_pod_group_exists(store, history, commit),
+        Kind::PodGroup if by_manager && context.planned_uid.is_some() => {
+            let seen = context.pod_watch_version;
+            check_unreferenced(store, history, commit, seen)
+        }
+        Kind::PodGroup if by_manager => check_min_count(store, commit),
         _ => Ok(()),
     }
 }
 
-fn learn(history: &mut History, commit: &Commit) {
+fn record(history: &mut History, commit: &Commit) {
     let id = uid(&commit.object);
     match commit.key.kind {
         Kind::Pod if commit.change == Change::Added => {
-            history.born.insert(id.to_owned(), commit.version);
+            history.created_at.insert(id.to_owned(), commit.version);
         }
         Kind::PodGroup => {
             history.names.insert(commit.key.name.to_string());
             let before = commit.before.as_ref();
-            let ends = is_terminating(&commit.object) || commit.change == Change::Deleted;
+            let terminates = is_terminating(&commit.object) || commit.change == Change::Deleted;
             let was_live = before.is_some_and(|group| !is_terminating(group));
-            if was_live && ends && !commit.by.starts_with("lws") {
+            if was_live && terminates && !commit.by.starts_with("lws") {
                 let name = commit.key.name.to_string();
-                history.ended_by_others.insert(id.to_owned(), name);
+                history.deleted_externally.insert(id.to_owned(), name);
             }
         }
         _ => {}
@@ -57,7 +61,7 @@ fn learn(history: &mut History, commit: &Commit) {
 }
 
 /// Checks that the scheduling level of a non-terminating LeaderWorkerSet never changes.
-fn stays(commit: &Commit) -> Result<(), Violation> {
+fn check_level_unchanged(commit: &Commit) -> Result<(), Violation> {
     let before = commit.before.as_deref();
     let changes = |before: &&Value| level(before) != level(&commit.object);
     match before.filter(|before| !is_terminating(before) && changes(before)) {
@@ -75,24 +79,24 @@ fn set_of<'a>(store: &'a Store, pod: &Value, namespace: &str) -> Option<&'a Valu
 }
 
 /// Checks that a new pod references its own group's PodGroup, which no other group uses.
-fn joined(
+fn check_membership(
     store: &Store,
     history: &mut History,
     known: &invariants::History,
     commit: &Commit,
 ) -> Result<(), Violation> {
     let pod = &commit.object;
-    let asked = set_of(store, pod, &commit.key.namespace).and_then(level);
-    let Some(level) = asked.filter(|_| controller(pod).is_some()) else {
+    let requested = set_of(store, pod, &commit.key.namespace).and_then(level);
+    let Some(level) = requested.filter(|_| controller(pod).is_some()) else {
         return Ok(());
     };
-    let Some(group) = group_of(pod) else {
+    let Some(group) = pod_group_name(pod) else {
         return Err(violated(
             Invariant::GangMembership,
             format!("{} references no PodGroup", commit.key),
         ));
     };
-    if level == Level::Set {
+    if level == Level::GangLws {
         return Ok(());
     }
     if is_leader(pod) {
@@ -112,7 +116,7 @@ fn joined(
     let leader = pods.find(|other| leader.as_deref() == Some(uid(other)));
     let of_leader = leader.map(|leader| match level {
         Level::Role => group_of_workers(leader),
-        Level::Set | Level::Group => group_of(leader).map(str::to_owned),
+        Level::GangLws | Level::Group => pod_group_name(leader).map(str::to_owned),
     });
     match of_leader {
         Some(of_leader) if of_leader.as_deref() != Some(group) => Err(violated(
@@ -124,11 +128,14 @@ fn joined(
 }
 
 /// Checks that a leader is ungated only after its PodGroups exist and its predecessors are deleted.
-fn lifted(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
+fn check_ungating(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
     let leader = &commit.object;
-    let asked = set_of(store, leader, &commit.key.namespace).and_then(level);
-    let mut groups: Vec<String> = group_of(leader).map(str::to_owned).into_iter().collect();
-    if asked == Some(Level::Role) && size_of(leader) > 1 {
+    let requested = set_of(store, leader, &commit.key.namespace).and_then(level);
+    let mut groups: Vec<String> = pod_group_name(leader)
+        .map(str::to_owned)
+        .into_iter()
+        .collect();
+    if requested == Some(Level::Role) && size_of(leader) > 1 {
         groups.extend(group_of_workers(leader));
     }
     if let Some(missing) = groups.iter().find(|name| !history.names.contains(*name)) {
@@ -137,7 +144,7 @@ fn lifted(store: &Store, history: &History, commit: &Commit) -> Result<(), Viola
             format!("{} is ungated before {missing} exists", commit.key),
         ));
     }
-    let born = |pod: &Value| history.born.get(uid(pod)).copied().unwrap_or(0);
+    let created_at = |pod: &Value| history.created_at.get(uid(pod)).copied().unwrap_or(0);
     let of_index = |pod: &Value| {
         let same = |name| label(pod, name) == label(leader, name);
         same(labels::NAME) && same(labels::GROUP_INDEX)
@@ -145,12 +152,12 @@ fn lifted(store: &Store, history: &History, commit: &Commit) -> Result<(), Viola
     // In a gang of the whole set, an orphan shares the leader's PodGroup and is adopted.
     let is_adoptable = |pod: &Value| {
         let orphaned = |c: &Commit| uid(&c.object) == uid(pod) && controller(&c.object).is_none();
-        group_of(pod) == group_of(leader) && store.log().iter().any(orphaned)
+        pod_group_name(pod) == pod_group_name(leader) && store.log().iter().any(orphaned)
     };
     let older = store.list(Kind::Pod).find(|(key, pod)| {
         key.namespace == commit.key.namespace
             && of_index(pod)
-            && born(pod) < born(leader)
+            && created_at(pod) < created_at(leader)
             && !is_adoptable(pod)
     });
     match older {
@@ -163,14 +170,23 @@ fn lifted(store: &Store, history: &History, commit: &Commit) -> Result<(), Viola
 }
 
 /// Checks that a bound pod's PodGroup exists, unless another actor deleted it.
-fn never_alone(store: &Store, history: &History, commit: &Commit) -> Result<(), Violation> {
+fn check_pod_group_exists(
+    store: &Store,
+    history: &History,
+    commit: &Commit,
+) -> Result<(), Violation> {
     let pod = &commit.object;
-    let runs = commit.change == Change::Modified && node_of(pod).is_some() && is_live(pod);
-    let Some(group) = group_of(pod).filter(|_| runs && !is_terminating(pod)) else {
+    let current_replicas =
+        commit.change == Change::Modified && node_name(pod).is_some() && is_live(pod);
+    let Some(group) = pod_group_name(pod).filter(|_| current_replicas && !is_terminating(pod))
+    else {
         return Ok(());
     };
     let key = Key::new(Kind::PodGroup, &commit.key.namespace, group);
-    let is_excused = history.ended_by_others.values().any(|name| name == group);
+    let is_excused = history
+        .deleted_externally
+        .values()
+        .any(|name| name == group);
     match store.get(&key) {
         Some(_) => Ok(()),
         None if is_excused => Ok(()),
@@ -182,9 +198,19 @@ fn never_alone(store: &Store, history: &History, commit: &Commit) -> Result<(), 
 }
 
 /// Checks that no pod in the manager's cache references a PodGroup that it deletes.
-fn unneeded(store: &Store, history: &History, commit: &Commit, seen: u64) -> Result<(), Violation> {
+fn check_unreferenced(
+    store: &Store,
+    history: &History,
+    commit: &Commit,
+    seen: u64,
+) -> Result<(), Violation> {
     let (namespace, name) = (&commit.key.namespace, &commit.key.name);
-    let is_known = |pod: &Value| history.born.get(uid(pod)).is_some_and(|born| *born <= seen);
+    let is_known = |pod: &Value| {
+        history
+            .created_at
+            .get(uid(pod))
+            .is_some_and(|created_at| *created_at <= seen)
+    };
     match members(store, namespace, name).find(|(_, pod)| is_known(pod)) {
         Some((pod, _)) => Err(violated(
             Invariant::PodGroupLifetime,
@@ -195,30 +221,30 @@ fn unneeded(store: &Store, history: &History, commit: &Commit, seen: u64) -> Res
 }
 
 /// Checks that `minCount` matches the size of the PodGroup's own group.
-fn counted(store: &Store, commit: &Commit) -> Result<(), Violation> {
+fn check_min_count(store: &Store, commit: &Commit) -> Result<(), Violation> {
     let (group, name) = (&commit.object, Some(&*commit.key.name));
     let leaders = store.list(Kind::Pod).map(|(_, pod)| pod);
     let mut leaders = leaders.filter(|pod| is_leader(pod));
     let role = label(group, labels::ROLE);
     let leader = leaders.find(|leader| match role {
         "worker" => group_of_workers(leader).as_deref() == name,
-        _ => group_of(leader) == name,
+        _ => pod_group_name(leader) == name,
     });
     let is_whole = label(group, labels::SCHEDULING_LEVEL) == "lws";
-    let (Some(leader), Some(has)) = (leader.filter(|_| !is_whole), least(group)) else {
+    let (Some(leader), Some(has)) = (leader.filter(|_| !is_whole), min_count(group)) else {
         return Ok(());
     };
-    let wants = match role {
+    let expected = match role {
         "leader" => 1,
         "worker" => size_of(leader) - 1,
         _ => size_of(leader),
     };
-    if has == wants {
+    if has == expected {
         Ok(())
     } else {
         Err(violated(
             Invariant::GangMembership,
-            format!("{} has minCount {has}, expected {wants}", commit.key),
+            format!("{} has minCount {has}, expected {expected}", commit.key),
         ))
     }
 }

@@ -8,11 +8,13 @@ use serde_json::Value;
 
 use super::History;
 use super::read::{
-    Level, group_of_workers, is_constrained, is_leader, level, size_of, templates, whole,
+    Level, group_of_workers, is_constrained, is_leader, level, size_of, templates, total_min_count,
 };
-use crate::actors::scheduler::{group_of, is_live, least, members, node_of, places};
+use crate::actors::scheduler::{
+    is_live, members, min_count, node_name, pod_capacity, pod_group_name,
+};
 use crate::actors::{annotation, controller, is_ready, label, number, owners, uid};
-use crate::apiserver::{Key, Kind, Store, is_terminating, text};
+use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 use crate::invariants::{self, Invariant, Violation, violated};
 
 /// Checks a converged cluster. `leading` holds the indexes of the active managers.
@@ -22,10 +24,10 @@ pub fn check_converged(
     known: &invariants::History,
     leading: &BTreeSet<usize>,
 ) -> Result<(), Violation> {
-    whole_or_not_at_all(store, history)?;
+    check_no_partial_gang(store, history)?;
     let mut is_stuck = false;
     for (key, lws) in store.list(Kind::LeaderWorkerSet) {
-        let set = Set {
+        let set = GangLws {
             store,
             history,
             key,
@@ -47,13 +49,13 @@ pub fn check_converged(
 }
 
 /// Checks that no gang was scheduled partially.
-fn whole_or_not_at_all(store: &Store, history: &History) -> Result<(), Violation> {
+fn check_no_partial_gang(store: &Store, history: &History) -> Result<(), Violation> {
     for (key, group) in store.list(Kind::PodGroup) {
         let pods = members(store, &key.namespace, &key.name);
-        let bound = pods.filter(|(_, pod)| node_of(pod).is_some()).count();
+        let bound = pods.filter(|(_, pod)| node_name(pod).is_some()).count();
         let bound = i64::try_from(bound).unwrap_or(i64::MAX);
         let was_whole = history.placed.contains(uid(group));
-        if (1..least(group).unwrap_or(1)).contains(&bound) && !was_whole {
+        if (1..min_count(group).unwrap_or(1)).contains(&bound) && !was_whole {
             return Err(violated(
                 Invariant::GangMembership,
                 format!("{key} is bound in part"),
@@ -64,14 +66,14 @@ fn whole_or_not_at_all(store: &Store, history: &History) -> Result<(), Violation
 }
 
 /// A gang-scheduled LeaderWorkerSet.
-struct Set<'a> {
+struct GangLws<'a> {
     store: &'a Store,
     history: &'a History,
     key: &'a Key,
     lws: &'a Value,
 }
 
-impl Set<'_> {
+impl GangLws<'_> {
     /// Checks the scheduling objects, and returns whether another actor blocks a group.
     fn check(&self) -> Result<bool, Violation> {
         let workload = self.workload()?;
@@ -80,9 +82,12 @@ impl Set<'_> {
             is_blocked |= self.pod(pod, workload)?;
         }
         self.no_others()?;
-        let is_held = self.is_held_whole() || self.live_leaders().any(|one| self.is_held(one));
-        self.condition(is_held)?;
-        is_blocked |= is_held;
+        let has_terminating_pod_group = self.is_single_pod_group_terminating()
+            || self
+                .live_leaders()
+                .any(|one| self.has_terminating_pod_group(one));
+        self.condition(has_terminating_pod_group)?;
+        is_blocked |= has_terminating_pod_group;
         if !is_blocked {
             for leader in self.live_leaders().filter(|pod| controller(pod).is_some()) {
                 is_blocked |= self.group(leader)?;
@@ -109,7 +114,7 @@ impl Set<'_> {
     }
 
     /// Returns the size of a gang of the whole set, which excludes exhausted groups.
-    fn whole(&self) -> i64 {
+    fn total_min_count(&self) -> i64 {
         let groups: Vec<i64> = self.live_leaders().map(|leader| size_of(leader)).collect();
         let exhausted: i64 = self
             .labelled()
@@ -117,7 +122,7 @@ impl Set<'_> {
             .sum();
         let mut lws = self.lws.clone();
         lws["spec"]["replicas"] = (number(self.lws, "/spec/replicas") - exhausted).into();
-        whole(&lws, &groups)
+        total_min_count(&lws, &groups)
     }
 
     /// Returns the leaders of exhausted groups, whose PodGroups the controller does not repair.
@@ -131,7 +136,7 @@ impl Set<'_> {
             .filter(|pod| is_leader(pod) && !is_terminating(pod))
     }
 
-    fn is_mine(&self, object: &Value) -> bool {
+    fn is_owned(&self, object: &Value) -> bool {
         controller(object).is_some_and(|owner| owner["uid"] == uid(self.lws))
     }
 
@@ -143,28 +148,31 @@ impl Set<'_> {
     /// Returns the only Workload after checking its `minCount` values.
     fn workload(&self) -> Result<&Value, Violation> {
         let all = self.store.list(Kind::Workload);
-        let mine: Vec<_> = all.filter(|(_, object)| self.is_mine(object)).collect();
-        let [(key, workload)] = mine[..] else {
+        let owned: Vec<_> = all.filter(|(_, object)| self.is_owned(object)).collect();
+        let [(key, workload)] = owned[..] else {
             return Err(violated(
                 Invariant::SchedulingObjects,
-                format!("{} Workloads", mine.len()),
+                format!("{} Workloads", owned.len()),
             ));
         };
         let size = number(self.lws, "/spec/leaderWorkerTemplate/size");
-        let wanted = templates(self.lws, size, self.whole());
+        let desired = templates(self.lws, size, self.total_min_count());
         let stored = workload["spec"]["podGroupTemplates"].as_array();
         let stored: Vec<_> = stored
             .into_iter()
             .flatten()
             .map(|template| {
                 let count = &template["schedulingPolicy"]["gang"]["minCount"];
-                (text(template, "/name").unwrap_or_default(), count.as_i64())
+                (
+                    str_at(template, "/name").unwrap_or_default(),
+                    count.as_i64(),
+                )
             })
             .collect();
-        if stored != wanted {
+        if stored != desired {
             return Err(violated(
                 Invariant::SchedulingObjects,
-                format!("{key} has {stored:?} instead of {wanted:?}"),
+                format!("{key} has {stored:?} instead of {desired:?}"),
             ));
         }
         Ok(workload)
@@ -172,7 +180,7 @@ impl Set<'_> {
 
     /// Checks a pod's PodGroup, and returns whether it is blocked by another actor's deletion.
     fn pod(&self, pod: &Value, workload: &Value) -> Result<bool, Violation> {
-        let name = group_of(pod).unwrap_or_default();
+        let name = pod_group_name(pod).unwrap_or_default();
         let Some(group) = self.group_named(name) else {
             if is_live(pod) && !is_terminating(pod) {
                 return Err(violated(
@@ -183,7 +191,7 @@ impl Set<'_> {
             return Ok(false);
         };
         if is_terminating(group) {
-            return if self.history.ended_by_others.contains_key(uid(group)) {
+            return if self.history.deleted_externally.contains_key(uid(group)) {
                 Ok(true)
             } else {
                 Err(violated(
@@ -199,10 +207,10 @@ impl Set<'_> {
         }
         // The controller stops reconciling a group at its first terminating PodGroup.
         let mut leaders = self.live_leaders();
-        if leaders.any(|one| is_of_group(one) && self.is_held(one)) {
+        if leaders.any(|one| is_of_group(one) && self.has_terminating_pod_group(one)) {
             return Ok(true);
         }
-        if !self.is_mine(group) || owners(group).all(|owner| owner["uid"] != uid(workload)) {
+        if !self.is_owned(group) || owners(group).all(|owner| owner["uid"] != uid(workload)) {
             return Err(violated(
                 Invariant::SchedulingObjects,
                 format!("PodGroup {name} lacks an owner"),
@@ -217,21 +225,21 @@ impl Set<'_> {
     /// Checks the `minCount` of a leader's PodGroups.
     fn counts(&self, leader: &Value) -> Result<(), Violation> {
         let size = size_of(leader);
-        for (template, wanted) in templates(self.lws, size, self.whole()) {
+        for (template, desired) in templates(self.lws, size, self.total_min_count()) {
             let name = match template {
                 "worker" if size < 2 => continue,
                 "worker" => group_of_workers(leader),
-                _ => group_of(leader).map(str::to_owned),
+                _ => pod_group_name(leader).map(str::to_owned),
             };
             let name = name.unwrap_or_default();
             let stored = self.group_named(&name);
             let Some(group) = stored.filter(|group| !is_terminating(group)) else {
                 continue;
             };
-            if least(group) != wanted {
+            if min_count(group) != desired {
                 return Err(violated(
                     Invariant::SchedulingObjects,
-                    format!("PodGroup {name}: {:?} of {wanted:?}", least(group)),
+                    format!("PodGroup {name}: {:?} of {desired:?}", min_count(group)),
                 ));
             }
         }
@@ -247,12 +255,13 @@ impl Set<'_> {
                     .filter_map(|leader| group_of_workers(leader))
                     .collect()
             }
-            Some(Level::Set | Level::Group) | None => BTreeSet::new(),
+            Some(Level::GangLws | Level::Group) | None => BTreeSet::new(),
         };
-        let of_set = level(self.lws) == Some(Level::Set) && number(self.lws, "/spec/replicas") > 0;
+        let of_set =
+            level(self.lws) == Some(Level::GangLws) && number(self.lws, "/spec/replicas") > 0;
         let stray = self.store.list(Kind::PodGroup).find(|(key, group)| {
-            let names_it = |pod: &Arc<Value>| group_of(pod) == Some(&*key.name);
-            self.is_mine(group)
+            let names_it = |pod: &Arc<Value>| pod_group_name(pod) == Some(&*key.name);
+            self.is_owned(group)
                 && label(group, labels::NAME) == &*self.key.name
                 && !self.labelled().any(names_it)
                 && !of_workers.contains(&*key.name)
@@ -268,45 +277,50 @@ impl Set<'_> {
     }
 
     /// Returns whether a PodGroup of the leader or its workers is terminating.
-    fn is_held(&self, leader: &Value) -> bool {
-        let ends = |name: &str| {
+    fn has_terminating_pod_group(&self, leader: &Value) -> bool {
+        let terminates = |name: &str| {
             let group = self.group_named(name);
             group.is_some_and(|group| is_terminating(group))
         };
         let of_workers = match level(self.lws) {
             Some(Level::Role) => group_of_workers(leader),
-            Some(Level::Set | Level::Group) | None => None,
+            Some(Level::GangLws | Level::Group) | None => None,
         };
-        group_of(leader).is_some_and(ends) || of_workers.is_some_and(|name| ends(&name))
+        pod_group_name(leader).is_some_and(terminates)
+            || of_workers.is_some_and(|name| terminates(&name))
     }
 
     /// Returns whether the single PodGroup of this LeaderWorkerSet is terminating. An orphaned pod
     /// can keep it in that state even if no leader exists.
-    fn is_held_whole(&self) -> bool {
-        let of_set = level(self.lws) == Some(Level::Set) && number(self.lws, "/spec/replicas") > 0;
-        let names_mine = |pod: &Value| {
-            let group = group_of(pod).and_then(|name| self.group_named(name));
-            group.is_some_and(|group| self.is_mine(group))
+    fn is_single_pod_group_terminating(&self) -> bool {
+        let of_set =
+            level(self.lws) == Some(Level::GangLws) && number(self.lws, "/spec/replicas") > 0;
+        let references_owned = |pod: &Value| {
+            let group = pod_group_name(pod).and_then(|name| self.group_named(name));
+            group.is_some_and(|group| self.is_owned(group))
         };
         let mut pods = self.labelled();
-        of_set && pods.any(|pod| is_live(pod) && names_mine(pod) && self.is_held(pod))
+        of_set
+            && pods.any(|pod| {
+                is_live(pod) && references_owned(pod) && self.has_terminating_pod_group(pod)
+            })
     }
 
     /// Checks the `WorkloadSchedulingCreated` condition.
-    fn condition(&self, is_held: bool) -> Result<(), Violation> {
+    fn condition(&self, has_terminating_pod_group: bool) -> Result<(), Violation> {
         let conditions = self.lws["status"]["conditions"].as_array();
         let found = conditions
             .into_iter()
             .flatten()
             .find(|condition| condition["type"] == "WorkloadSchedulingCreated");
-        let wanted = if is_held {
+        let desired = if has_terminating_pod_group {
             ("False", "PodGroupCleanupBlocked")
         } else {
             ("True", "SchedulingPrerequisitesCreated")
         };
         let is_right = found.is_some_and(|condition| {
-            condition["status"] == wanted.0
-                && condition["reason"] == wanted.1
+            condition["status"] == desired.0
+                && condition["reason"] == desired.1
                 && condition["observedGeneration"] == self.lws["metadata"]["generation"]
         });
         if is_right {
@@ -314,14 +328,14 @@ impl Set<'_> {
         } else {
             Err(violated(
                 Invariant::AccurateStatus,
-                format!("condition {found:?} instead of {wanted:?}"),
+                format!("condition {found:?} instead of {desired:?}"),
             ))
         }
     }
 
     /// Checks that a group is ungated and complete. Returns true if an orphan keeps it gated.
     fn group(&self, leader: &Value) -> Result<bool, Violation> {
-        let name = text(leader, "/metadata/name").unwrap_or_default();
+        let name = str_at(leader, "/metadata/name").unwrap_or_default();
         let gates = leader["spec"]["schedulingGates"].as_array();
         let is_gated = |gate: &Value| gate["name"] == REPLACEMENT_GATE;
         let group = label(leader, labels::GROUP_INDEX);
@@ -345,8 +359,8 @@ impl Set<'_> {
             .filter(|pod| label(pod, labels::GROUP_INDEX) == group)
             .count();
         if !is_excused && i64::try_from(pods) != Ok(size_of(leader)) {
-            let text = format!("group of {name} has {pods} pods of {}", size_of(leader));
-            return Err(violated(Invariant::Converges, text));
+            let message = format!("group of {name} has {pods} pods of {}", size_of(leader));
+            return Err(violated(Invariant::Converges, message));
         }
         Ok(false)
     }
@@ -359,11 +373,11 @@ impl Set<'_> {
     fn has_room(&self) -> bool {
         let taken = |node: &str| {
             let pods = self.store.list(Kind::Pod);
-            let here = pods.filter(|(_, pod)| is_live(pod) && node_of(pod) == Some(node));
+            let here = pods.filter(|(_, pod)| is_live(pod) && node_name(pod) == Some(node));
             i64::try_from(here.count()).unwrap_or(i64::MAX)
         };
         let nodes = self.store.list(Kind::Node);
-        let rooms = nodes.map(|(key, node)| places(node).max(taken(&key.name)));
+        let rooms = nodes.map(|(key, node)| pod_capacity(node).max(taken(&key.name)));
         let room = if is_constrained(self.lws) {
             rooms.min().unwrap_or(0)
         } else {

@@ -3,14 +3,14 @@
 use lws_api::names::{annotation as names, label as labels};
 use serde_json::Value;
 
-use crate::actors::scheduler::group_of;
+use crate::actors::scheduler::pod_group_name;
 use crate::actors::{annotation, label, number};
 
 /// The scope of a PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// The whole LeaderWorkerSet.
-    Set,
+    GangLws,
     /// A group.
     Group,
     /// Either the leader or the workers of a group.
@@ -27,7 +27,7 @@ pub fn level(lws: &Value) -> Option<Level> {
         "disruptionMode",
     ];
     if has(scheduling, &own) {
-        Some(Level::Set)
+        Some(Level::GangLws)
     } else if has(&scheduling["replica"], &["leader", "worker"]) {
         Some(Level::Role)
     } else {
@@ -39,11 +39,11 @@ pub fn level(lws: &Value) -> Option<Level> {
 pub fn is_gang(lws: &Value, template: &str) -> bool {
     let scheduling = &lws["spec"]["scheduling"];
     let replica = &scheduling["replica"];
-    let asks = |of: &Value| of["schedulingPolicy"].get("gang").is_some();
+    let has_gang_policy = |of: &Value| of["schedulingPolicy"].get("gang").is_some();
     match template {
-        "lws" => asks(scheduling),
-        "replica" => asks(replica) || replica.get("schedulingPolicy").is_none(),
-        role => asks(&replica[role]),
+        "lws" => has_gang_policy(scheduling),
+        "replica" => has_gang_policy(replica) || replica.get("schedulingPolicy").is_none(),
+        role => has_gang_policy(&replica[role]),
     }
 }
 
@@ -61,17 +61,17 @@ pub fn is_constrained(lws: &Value) -> bool {
 
 /// Returns the expected Workload templates and their `minCount`, for `size` pods per group and
 /// `whole` pods in total.
-pub fn templates(lws: &Value, size: i64, whole: i64) -> Vec<(&'static str, Option<i64>)> {
+pub fn templates(lws: &Value, size: i64, total_min_count: i64) -> Vec<(&'static str, Option<i64>)> {
     let all: &[(&'static str, i64)] = match level(lws) {
         None => &[],
-        Some(Level::Set) => &[("lws", whole)],
+        Some(Level::GangLws) => &[("lws", total_min_count)],
         Some(Level::Group) => &[("replica", size)],
         Some(Level::Role) => &[("leader", 1), ("worker", size - 1)],
     };
-    let least = |(name, count): &(&'static str, i64)| {
+    let min = |(name, count): &(&'static str, i64)| {
         (*name, is_gang(lws, name).then_some((*count).max(1)))
     };
-    all.iter().map(least).collect()
+    all.iter().map(min).collect()
 }
 
 /// Returns the group size recorded on a leader.
@@ -85,15 +85,15 @@ pub fn is_leader(pod: &Value) -> bool {
 }
 
 /// Returns the total number of pods that is guaranteed during a resize, given the current sizes.
-pub fn whole(lws: &Value, groups: &[i64]) -> i64 {
-    let wanted = number(lws, "/spec/replicas");
+pub fn total_min_count(lws: &Value, groups: &[i64]) -> i64 {
+    let desired = number(lws, "/spec/replicas");
     let size = number(lws, "/spec/leaderWorkerTemplate/size");
-    let mut sure: Vec<i64> = groups.iter().map(|group| size.min(*group)).collect();
-    sure.sort_unstable();
-    let smallest = sure.first().copied().unwrap_or(size);
+    let mut guaranteed: Vec<i64> = groups.iter().map(|group| size.min(*group)).collect();
+    guaranteed.sort_unstable();
+    let smallest = guaranteed.first().copied().unwrap_or(size);
     let mut sum = 0;
-    for number in 0..usize::try_from(wanted).unwrap_or(0) {
-        sum += sure.get(number).copied().unwrap_or(smallest);
+    for number in 0..usize::try_from(desired).unwrap_or(0) {
+        sum += guaranteed.get(number).copied().unwrap_or(smallest);
     }
     sum.max(1)
 }
@@ -103,7 +103,7 @@ pub fn group_of_workers(leader: &Value) -> Option<String> {
     let group = label(leader, labels::GROUP_INDEX);
     let revision = label(leader, labels::REVISION);
     let of_leader = format!("-{group}-leader-{revision}");
-    let workload = group_of(leader)?.strip_suffix(&of_leader)?;
+    let workload = pod_group_name(leader)?.strip_suffix(&of_leader)?;
     Some(format!("{workload}-{group}-worker-{revision}"))
 }
 
@@ -130,7 +130,7 @@ mod tests {
         );
         assert_eq!(
             of(json!({"schedulingConstraints": {}})),
-            (Some(Level::Set), vec![("lws", None)])
+            (Some(Level::GangLws), vec![("lws", None)])
         );
         assert_eq!(
             of(json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}}}})),
@@ -155,10 +155,14 @@ mod tests {
             (2, 2, &[2, 3], 4),
             (0, 3, &[3], 1),
         ];
-        for (replicas, size, groups, sure) in table {
+        for (replicas, size, groups, guaranteed) in table {
             let lws =
                 json!({"spec": {"replicas": replicas, "leaderWorkerTemplate": {"size": size}}});
-            assert_eq!(whole(&lws, groups), sure, "{replicas} × {size}, {groups:?}");
+            assert_eq!(
+                total_min_count(&lws, groups),
+                guaranteed,
+                "{replicas} × {size}, {groups:?}"
+            );
         }
     }
 }

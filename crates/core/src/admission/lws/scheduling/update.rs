@@ -17,7 +17,7 @@ pub(super) fn check(
     let Some(previous) = &old.spec.scheduling else {
         return errors.forbidden(PATH, "cannot be added to an existing LeaderWorkerSet");
     };
-    let is_same_level = Level::of(previous) == Level::of(scheduling);
+    let is_same_level = Level::from_spec(previous) == Level::from_spec(scheduling);
     if !is_same_level {
         errors.forbidden(
             PATH,

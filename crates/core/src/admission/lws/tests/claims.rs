@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{Environment, create, template, update, validate};
+use super::{Capabilities, create, template, update, validate};
 
 fn with_claim(patch: Value) -> Value {
     let mut claim = json!({"metadata": {"name": "data"}, "spec": {
@@ -58,9 +58,10 @@ fn denies_an_unknown_retention_value_unless_it_is_stored() {
 
 #[test]
 fn warns_of_claim_fields_without_effect() {
-    let set = with_claim(json!({"metadata": {"namespace": "other"}, "status": {"phase": "Bound"}}));
+    let manifest =
+        with_claim(json!({"metadata": {"namespace": "other"}, "status": {"phase": "Bound"}}));
     assert_eq!(
-        validate(&set, None, &Environment::default())
+        validate(&manifest, None, &Capabilities::default())
             .warnings()
             .len(),
         2

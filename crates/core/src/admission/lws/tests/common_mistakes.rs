@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{rollout, template, validate};
-use crate::model::Environment;
+use crate::model::Capabilities;
 
 #[test]
 fn explains_invalid_rollout_budgets() {
@@ -35,7 +35,7 @@ fn explains_invalid_rollout_budgets() {
     ] {
         let mut object = rollout(json!({"maxUnavailable": unavailable, "maxSurge": surge}));
         object["spec"]["replicas"] = replicas.into();
-        let errors = validate(&object, None, &Environment::default());
+        let errors = validate(&object, None, &Capabilities::default());
         let message = errors.to_string();
         assert_eq!(errors.is_empty(), part.is_none(), "{object}: {message}");
         if let Some(part) = part {
@@ -53,7 +53,7 @@ fn long_name_causes_a_warning_and_then_a_denial() {
     let named = |name: String| {
         let mut object = template(json!({"size": 2}));
         object["metadata"]["name"] = name.into();
-        validate(&object, None, &Environment::default())
+        validate(&object, None, &Capabilities::default())
     };
     let fits = named("n".repeat(50));
     assert!(fits.is_empty() && fits.warnings().is_empty());

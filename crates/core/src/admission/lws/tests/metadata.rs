@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::{create, lws, validate};
-use crate::model::Environment;
+use crate::model::Capabilities;
 
 fn with(metadata: Value) -> Value {
     lws(json!({"metadata": metadata}))
@@ -98,7 +98,7 @@ fn warns_of_a_name_too_long_for_the_highest_index() {
                 "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": 1, "maxSurge": surge}},
             },
         }));
-        let errors = validate(&object, None, &Environment::default());
+        let errors = validate(&object, None, &Capabilities::default());
         assert!(errors.is_empty());
         let case = format!(
             "{length} {replicas} {size} {surge}: {:?}",

@@ -31,13 +31,17 @@ fn placement_keys_must_be_valid_and_consistent() {
         ),
         (Value::Null, "a b", Some(annotation_path.as_str())),
     ] {
-        let set = lws(json!({
+        let manifest = lws(json!({
             "metadata": {"annotations": {EXCLUSIVE_TOPOLOGY: annotated}},
             "spec": {"placementPolicy": policy, "leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 1}}},
         }));
         let expected = denied.map(|path| format!("{path}: Invalid value"));
-        assert_eq!(create(&set), expected.as_slice(), "{policy} {annotated}");
-        let warnings = validate(&set, None, &native()).warnings().len();
+        assert_eq!(
+            create(&manifest),
+            expected.as_slice(),
+            "{policy} {annotated}"
+        );
+        let warnings = validate(&manifest, None, &native()).warnings().len();
         assert_eq!(warnings, usize::from(!annotated.is_empty()));
     }
     assert_eq!(
@@ -49,12 +53,16 @@ fn placement_keys_must_be_valid_and_consistent() {
 #[test]
 fn placement_field_conflicts_with_gangs_and_kueue_topology() {
     let gang = json!({"replica": {"schedulingPolicy": {"gang": {}}}});
-    let set = spec(json!({"placementPolicy": exclusive("rack"), "scheduling": gang}));
-    assert_eq!(create_in(&set, &native()), ["spec.scheduling: Forbidden"]);
+    let manifest = spec(json!({"placementPolicy": exclusive("rack"), "scheduling": gang}));
+    assert_eq!(
+        create_in(&manifest, &native()),
+        ["spec.scheduling: Forbidden"]
+    );
     let key = "kueue.x-k8s.io/podset-required-topology";
-    let mut set = template(json!({"workerTemplate": {"metadata": {"annotations": {key: "rack"}}}}));
-    set["spec"]["placementPolicy"] = exclusive("rack");
-    assert!(validate(&set, None, &native()).warnings()[0].contains(key));
+    let mut manifest =
+        template(json!({"workerTemplate": {"metadata": {"annotations": {key: "rack"}}}}));
+    manifest["spec"]["placementPolicy"] = exclusive("rack");
+    assert!(validate(&manifest, None, &native()).warnings()[0].contains(key));
 }
 
 #[test]
@@ -79,15 +87,16 @@ fn templates_that_yield_no_group_are_denied_but_stored_ones_scale() {
         annotated(EXCLUSIVE_TOPOLOGY, "a b"),
     ] {
         for name in ["leaderTemplate", "workerTemplate"] {
-            let set = spec(json!({"groupIdentity": identity, "leaderWorkerTemplate": {name: pod}}));
-            let actual = create(&set);
+            let manifest =
+                spec(json!({"groupIdentity": identity, "leaderWorkerTemplate": {name: pod}}));
+            let actual = create(&manifest);
             assert!(
                 actual.len() == 1 && actual[0].contains(path),
                 "{path}: {actual:?}"
             );
-            let mut scaled = set.clone();
+            let mut scaled = manifest.clone();
             scaled["spec"]["replicas"] = 0.into();
-            assert!(update(&set, &scaled).is_empty(), "{path}");
+            assert!(update(&manifest, &scaled).is_empty(), "{path}");
         }
     }
 }

@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use super::{create_in, native, spec, summaries, validate};
 use crate::model::fixture::volcano;
-use crate::model::{Environment, ServedKinds};
+use crate::model::{Capabilities, ServedKinds};
 
 const SCHEDULING: &str = "spec.scheduling";
 const TEMPLATE_NAME: &str = "metadata.annotations[scheduling.k8s.io/group-template-name]";
@@ -33,36 +33,36 @@ fn at(path: &str, kind: &str) -> String {
 
 #[test]
 fn requires_feature_gate_provider_and_served_kinds() {
-    let none = Environment::default();
+    let none = Capabilities::default();
     let object = gang(json!({}));
     let unserved = ServedKinds::default();
-    for (environment, expected) in [
+    for (capabilities, expected) in [
         (native(), vec![]),
         (volcano(), vec![]),
         (none, vec!["Forbidden"]),
         (
-            Environment {
+            Capabilities {
                 workload_aware_scheduling: false,
                 ..native()
             },
             vec!["Forbidden"],
         ),
         (
-            Environment {
+            Capabilities {
                 scheduler_provider: None,
                 ..native()
             },
             vec!["Required value"],
         ),
         (
-            Environment {
+            Capabilities {
                 served: unserved,
                 ..native()
             },
             vec!["Forbidden", "Forbidden"],
         ),
         (
-            Environment {
+            Capabilities {
                 served: ServedKinds {
                     workload: true,
                     pod_group: false,
@@ -72,7 +72,7 @@ fn requires_feature_gate_provider_and_served_kinds() {
             vec!["Forbidden"],
         ),
         (
-            Environment {
+            Capabilities {
                 served: unserved,
                 ..volcano()
             },
@@ -81,9 +81,9 @@ fn requires_feature_gate_provider_and_served_kinds() {
     ] {
         let expected: Vec<_> = expected.into_iter().map(|kind| at("", kind)).collect();
         assert_eq!(
-            create_in(&object, &environment),
+            create_in(&object, &capabilities),
             expected,
-            "{environment:?}"
+            "{capabilities:?}"
         );
     }
     let ambiguous = gang(json!({"schedulingPolicy": {}, "replica": {}}));

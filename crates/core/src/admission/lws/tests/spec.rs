@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::{create, create_in, lws, rollout, spec, template};
-use crate::model::Environment;
+use crate::model::Capabilities;
 
 const TEMPLATE: &str = "spec.leaderWorkerTemplate";
 const UNAVAILABLE: &str =
@@ -42,7 +42,7 @@ fn validates_replicas_and_size() {
     }
     let object = sized(1_000_000, 2148);
     let message =
-        crate::admission::lws::validate(&object, None, &Environment::default()).to_string();
+        crate::admission::lws::validate(&object, None, &Capabilities::default()).to_string();
     assert!(
         message.contains("2148000000") && message.contains("2147483647"),
         "{message}"
@@ -216,7 +216,7 @@ fn validates_restart_budget_and_backoff() {
 fn explains_invalid_restart_settings() {
     let message = |fields: Value| {
         let object = template(fields);
-        crate::admission::lws::validate(&object, None, &Environment::default()).to_string()
+        crate::admission::lws::validate(&object, None, &Capabilities::default()).to_string()
     };
     let recreates = "only supported when restartPolicy recreates the group";
     for (fields, expected) in [
@@ -298,7 +298,7 @@ fn validates_identity_and_its_policies() {
         ),
     ] {
         assert_eq!(
-            create_in(&object, &Environment::default()),
+            create_in(&object, &Capabilities::default()),
             expected,
             "{case}"
         );

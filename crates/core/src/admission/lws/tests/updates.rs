@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::super::mutate;
-use super::{Environment, lws, native, rollout, spec, template, update, validate};
+use super::{Capabilities, lws, native, rollout, spec, template, update, validate};
 
 const SUBGROUP: &str = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize: Invalid value";
 
@@ -95,14 +95,14 @@ fn subgroup_size_is_immutable() {
     let message = validate(
         &subgroups(4, 2),
         Some(&subgroups(4, 1)),
-        &Environment::default(),
+        &Capabilities::default(),
     )
     .to_string();
     assert!(message.ends_with("2: field is immutable"), "{message}");
     let message = validate(
         &template(json!({"size": 4})),
         Some(&subgroups(4, 2)),
-        &Environment::default(),
+        &Capabilities::default(),
     )
     .to_string();
     assert!(
@@ -132,7 +132,7 @@ fn denies_removing_the_subdomain_policy() {
 fn identity_is_immutable() {
     let (hash, ordinal) = (spec(json!({"groupIdentity": "Hash"})), spec(json!({})));
     for (old, new) in [(&hash, &ordinal), (&ordinal, &hash)] {
-        let message = validate(new, Some(old), &Environment::default()).to_string();
+        let message = validate(new, Some(old), &Capabilities::default()).to_string();
         let value = &new["spec"]["groupIdentity"];
         assert_eq!(
             message,
@@ -235,7 +235,7 @@ fn reapplying_the_stored_spec_changes_nothing() {
 #[test]
 fn subgroup_may_span_the_whole_group() {
     assert!(update(&subgroups(4, 4), &with_image(subgroups(4, 4), "other")).is_empty());
-    assert!(validate(&subgroups(4, 4), None, &Environment::default()).is_empty());
+    assert!(validate(&subgroups(4, 4), None, &Capabilities::default()).is_empty());
 }
 
 #[test]

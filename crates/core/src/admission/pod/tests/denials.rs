@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::Pod;
-use crate::model::{Environment, SchedulerProvider};
+use crate::model::{Capabilities, SchedulerProvider};
 
 fn with_tpus(pod: Pod) -> Pod {
     pod.containers(json!([{"name": "c", "resources": {"limits": {"google.com/tpu": "4"}}}]))
@@ -20,7 +20,7 @@ fn without_label(pod: Pod, key: &str) -> Pod {
 fn denial_names_the_pod_and_the_invalid_value() {
     let leader = || Pod::leader("demo-0", 4);
     let worker = || Pod::worker("demo-0-1", 4);
-    for (pod, told) in [
+    for (pod, expected) in [
         (
             leader().without_annotation("size"),
             "leaderworkerset.sigs.k8s.io/size is missing",
@@ -67,13 +67,13 @@ fn denial_names_the_pod_and_the_invalid_value() {
         let name = pod.value["metadata"]["name"].to_string();
         let denied = pod.admit().unwrap_err().to_string();
         assert!(
-            denied.contains(told) && denied.contains(&name),
-            "{told}: {denied}"
+            denied.contains(expected) && denied.contains(&name),
+            "{expected}: {denied}"
         );
     }
-    let native = Environment {
+    let native = Capabilities {
         scheduler_provider: Some(SchedulerProvider::Kubernetes),
-        ..Environment::default()
+        ..Capabilities::default()
     };
     let denied = leader()
         .annotation("workload-aware-scheduling", "all")

@@ -119,7 +119,7 @@ fn mutation_is_idempotent() {
         random: 1,
     };
     assert_eq!(
-        super::mutate(&request, &super::Environment::default()),
+        super::mutate(&request, &super::Capabilities::default()),
         Ok(None)
     );
 }

@@ -1,15 +1,15 @@
 use serde_json::Value;
 
 use super::Pod;
-use crate::model::{Environment, SchedulerProvider};
+use crate::model::{Capabilities, SchedulerProvider};
 
 const GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 const WORKLOAD: &str = "vllm-68d7549f75";
 
-fn with(provider: SchedulerProvider) -> Environment {
-    Environment {
+fn with(provider: SchedulerProvider) -> Capabilities {
+    Capabilities {
         scheduler_provider: Some(provider),
-        ..Environment::default()
+        ..Capabilities::default()
     }
 }
 
@@ -39,7 +39,7 @@ fn pod_group_name_depends_on_level_and_role() {
             .unwrap();
         let name = format!("{workload}-{suffix}").replace("<key>", pod.label("group-key"));
         assert_eq!(
-            pod.text("/spec/schedulingGroup/podGroupName"),
+            pod.str_at("/spec/schedulingGroup/podGroupName"),
             name,
             "{mode}"
         );
@@ -60,7 +60,7 @@ fn ordinal_leader_gets_a_random_workload_suffix() {
         assert_eq!(leader.gates(), [GATE], "{mode}");
         assert!(
             leader
-                .text("/spec/schedulingGroup/podGroupName")
+                .str_at("/spec/schedulingGroup/podGroupName")
                 .starts_with(&format!("{base}.{part}-0-"))
         );
     }
@@ -109,7 +109,7 @@ fn workload_name_defaults_to_the_lws_name() {
     let pod = native(Pod::worker("vllm-0-1", 2), "lws", "")
         .admit_in(&with(SchedulerProvider::Kubernetes))
         .unwrap();
-    assert_eq!(pod.text("/spec/schedulingGroup/podGroupName"), "vllm-lws");
+    assert_eq!(pod.str_at("/spec/schedulingGroup/podGroupName"), "vllm-lws");
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn long_names_are_truncated_before_the_suffix() {
     let pod = native(Pod::worker("vllm-0-1", 2), "lws", &"w".repeat(300));
     let pod = pod.admit_in(&with(SchedulerProvider::Kubernetes)).unwrap();
     assert_eq!(
-        pod.text("/spec/schedulingGroup/podGroupName"),
+        pod.str_at("/spec/schedulingGroup/podGroupName"),
         format!("{}-lws", "w".repeat(249))
     );
 }

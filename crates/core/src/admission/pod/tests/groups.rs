@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use super::{Pod, mutate};
 use crate::admission::pod::{Denial, Request};
-use crate::model::Environment;
+use crate::model::Capabilities;
 use crate::model::identity::{group_key, subgroup_key};
 
 #[test]
@@ -28,7 +28,7 @@ fn unrelated_pod_is_unchanged() {
         namespace: "default",
         random: 0,
     };
-    assert_eq!(mutate(&request, &Environment::default()), Ok(None));
+    assert_eq!(mutate(&request, &Capabilities::default()), Ok(None));
 }
 
 #[test]
@@ -65,14 +65,17 @@ fn unique_subdomain_is_the_leader_hostname() {
         .annotation("subdomainPolicy", "UniquePerReplica")
         .admit()
         .unwrap();
-    assert_eq!(ordinal.text("/spec/subdomain"), "test-sample-1");
+    assert_eq!(ordinal.str_at("/spec/subdomain"), "test-sample-1");
     let hash = Pod::hash_leader(2)
         .annotation("subdomainPolicy", "UniquePerReplica")
         .admit()
         .unwrap();
-    assert_eq!(hash.text("/spec/subdomain"), hash.text("/spec/hostname"));
+    assert_eq!(
+        hash.str_at("/spec/subdomain"),
+        hash.str_at("/spec/hostname")
+    );
     let shared = Pod::leader("test-sample-1", 2).admit().unwrap();
-    assert_eq!(shared.text("/spec/subdomain"), "demo");
+    assert_eq!(shared.str_at("/spec/subdomain"), "demo");
 }
 
 #[test]
@@ -85,7 +88,7 @@ fn hash_leader_gets_key_hostname_and_gate() {
     let key = pod.label("group-key").to_owned();
     assert_eq!(key.len(), 40);
     assert_eq!(pod.label("group-index"), key);
-    assert_eq!(pod.text("/spec/hostname"), format!("demo-{}", &key[..8]));
+    assert_eq!(pod.str_at("/spec/hostname"), format!("demo-{}", &key[..8]));
     assert_eq!(pod.gates(), ["custom", gate]);
     assert_eq!(
         pod.annotation("controller.kubernetes.io/pod-deletion-cost"),
@@ -98,7 +101,7 @@ fn hash_leader_gets_key_hostname_and_gate() {
         .annotation("controller.kubernetes.io/pod-deletion-cost", "7")
         .admit()
         .unwrap();
-    assert_eq!(own.text("/spec/hostname"), "mine");
+    assert_eq!(own.str_at("/spec/hostname"), "mine");
     assert_eq!(own.gates(), [gate]);
     assert_eq!(
         own.annotation("controller.kubernetes.io/pod-deletion-cost"),

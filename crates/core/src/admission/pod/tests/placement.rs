@@ -70,10 +70,10 @@ fn user_terms_are_preserved() {
             terms(&pod, "podAntiAffinity").len(),
         );
         assert_eq!(found, (together, apart), "{affinity}");
-        for member in ["nodeAffinity", "podAffinity/preferred"] {
+        for field in ["nodeAffinity", "podAffinity/preferred"] {
             assert_eq!(
-                pod.value.pointer(&format!("/spec/affinity/{member}")),
-                affinity.pointer(&format!("/{member}"))
+                pod.value.pointer(&format!("/spec/affinity/{field}")),
+                affinity.pointer(&format!("/{field}"))
             );
         }
     }

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 
 use super::{PREFIX, Request, mutate};
-use crate::model::{Environment, SchedulerProvider};
+use crate::model::{Capabilities, SchedulerProvider};
 
 fn any_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
@@ -20,7 +20,7 @@ fn any_json() -> impl Strategy<Value = Value> {
         prop_oneof![
             vec(inner.clone(), 0..4).prop_map(Value::from),
             btree_map("[a-z/~]{0,4}", inner, 0..4)
-                .prop_map(|members| Value::Object(Map::from_iter(members))),
+                .prop_map(|entries| Value::Object(Map::from_iter(entries))),
         ]
     })
 }
@@ -33,7 +33,7 @@ fn scalar_or_junk() -> impl Strategy<Value = Value> {
 }
 
 /// Generates an object with any subset of these fields and arbitrary values.
-fn members(names: &'static [&'static str], prefix: &'static str) -> impl Strategy<Value = Value> {
+fn fields(names: &'static [&'static str], prefix: &'static str) -> impl Strategy<Value = Value> {
     vec(proptest::option::of(scalar_or_junk()), names.len()).prop_map(move |values| {
         let present = names
             .iter()
@@ -77,8 +77,8 @@ fn any_pod() -> impl Strategy<Value = Value> {
         any_json().prop_map(|terms| json!({"podAffinity": terms}))
     ];
     let parts = (
-        members(LABELS, PREFIX),
-        members(ANNOTATIONS, PREFIX),
+        fields(LABELS, PREFIX),
+        fields(ANNOTATIONS, PREFIX),
         scalar_or_junk(),
         containers,
         affinity,
@@ -92,15 +92,15 @@ fn any_pod() -> impl Strategy<Value = Value> {
     })
 }
 
-fn any_environment() -> impl Strategy<Value = Environment> {
+fn any_capabilities() -> impl Strategy<Value = Capabilities> {
     let provider = prop_oneof![
         Just(None),
         Just(Some(SchedulerProvider::Kubernetes)),
         Just(Some(SchedulerProvider::Volcano)),
     ];
-    provider.prop_map(|scheduler_provider| Environment {
+    provider.prop_map(|scheduler_provider| Capabilities {
         scheduler_provider,
-        ..Environment::default()
+        ..Capabilities::default()
     })
 }
 
@@ -108,19 +108,19 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn arbitrary_json_is_admitted_unchanged(pod in any_json(), environment in any_environment(), random in any::<u128>()) {
+    fn arbitrary_json_is_admitted_unchanged(pod in any_json(), capabilities in any_capabilities(), random in any::<u128>()) {
         let request = Request { pod: &pod, namespace: "default", random };
-        prop_assert_eq!(mutate(&request, &environment), Ok(None));
+        prop_assert_eq!(mutate(&request, &capabilities), Ok(None));
     }
 
     #[test]
     fn any_pod_is_denied_or_gets_a_valid_patch(
         pod in any_pod(),
-        environment in any_environment(),
+        capabilities in any_capabilities(),
         random in any::<u128>(),
     ) {
         let request = Request { pod: &pod, namespace: "default", random };
-        if let Ok(Some(patch)) = mutate(&request, &environment) {
+        if let Ok(Some(patch)) = mutate(&request, &capabilities) {
             let mut patched = pod.clone();
             json_patch::patch(&mut patched, &patch).unwrap();
             prop_assert_ne!(patched, pod);

@@ -20,11 +20,11 @@ fn tpu(pod: Pod) -> Pod {
 }
 
 fn hosts(base: &str, domain: &str, members: impl Iterator<Item = u32>) -> Vec<String> {
-    let host = |member| {
-        if member == 0 {
+    let host = |index| {
+        if index == 0 {
             format!("{base}.{domain}")
         } else {
-            format!("{base}-{member}.{domain}")
+            format!("{base}-{index}.{domain}")
         }
     };
     members.map(host).collect()
@@ -46,12 +46,17 @@ fn assert_slice(pod: &Admitted, hosts: &[String], id: &str, name: &str, port: &s
 fn slice_spans_the_group_without_subgroups() {
     let leader = |name, size| tpu(Pod::leader(name, size)).subdomain("default");
     let worker = |name, size| tpu(Pod::worker(name, size)).subdomain("default");
-    let lr = |pod: Pod| pod.annotation("leader-requests-tpus", "true");
+    let with_tpu_leader = |pod: Pod| pod.annotation("leader-requests-tpus", "true");
     let (zero, one) = ("test-sample-0", "test-sample-1");
     for (pod, base, members, id) in [
         (leader(zero, 2), zero, 0..=1, "0"),
-        (lr(leader(zero, 2)), zero, 0..=1, "0"),
-        (lr(worker("test-sample-0-1", 2)), zero, 0..=1, "1"),
+        (with_tpu_leader(leader(zero, 2)), zero, 0..=1, "0"),
+        (
+            with_tpu_leader(worker("test-sample-0-1", 2)),
+            zero,
+            0..=1,
+            "1",
+        ),
         (worker("test-sample-0-1", 2), zero, 1..=1, "0"),
         (worker("test-sample-1-3", 5), one, 1..=4, "2"),
     ] {
@@ -317,13 +322,13 @@ fn pods_of_one_slice_agree_on_hosts() {
             .annotation("subgroup-size", "1")
             .annotation("subgroup-policy-type", "LeaderWorker")
     };
-    let lr = |pod: Pod| pod.annotation("leader-requests-tpus", "true");
-    for (pod, member) in [
+    let with_tpu_leader = |pod: Pod| pod.annotation("leader-requests-tpus", "true");
+    for (pod, index) in [
         (a(Pod::leader("demo-0", 3)), 0),
-        (lr(a(Pod::worker("demo-0-1", 3))), 1),
-        (lr(a(Pod::worker("demo-0-2", 3))), 2),
+        (with_tpu_leader(a(Pod::worker("demo-0-1", 3))), 1),
+        (with_tpu_leader(a(Pod::worker("demo-0-2", 3))), 2),
     ] {
-        let expected = hosts("demo-0", "demo", member..=member);
+        let expected = hosts("demo-0", "demo", index..=index);
         assert_slice(&pod.admit().unwrap(), &expected, "0", "demo-0", "8476");
     }
     let b = |name: &str, env: Value| {
@@ -352,7 +357,7 @@ fn pods_of_one_slice_agree_on_hosts() {
 #[test]
 fn hash_hosts_derive_from_the_leader_hostname() {
     let pod = tpu(Pod::hash_leader(2)).admit().unwrap();
-    let host = pod.text("/spec/hostname").to_owned();
+    let host = pod.str_at("/spec/hostname").to_owned();
     assert_slice(&pod, &hosts(&host, "demo", 0..=1), "0", &host, "8476");
 }
 

@@ -3,25 +3,25 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use lws_api::names::ds_label;
 
-use super::Pass;
+use super::PlanBuilder;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::model::Kind;
-use crate::plan::events::{Action, Notice};
+use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::resources::{child_lws, role_scaler};
 
-impl Pass<'_> {
+impl PlanBuilder<'_> {
     /// Adopts the orphans whose names match their labels, and returns whether there are any.
     ///
     /// Nothing else may be planned until then, because their groups and targets are not counted.
     pub(super) fn adopt_orphans(&mut self) -> bool {
-        let (set, snapshot) = (self.set(), self.snapshot);
-        let name = &set.key().name;
-        let owner = || controller_reference(Kind::DisaggregatedSet, &set.meta);
+        let (ds, snapshot) = (self.ds(), self.snapshot);
+        let name = &ds.key().name;
+        let owner = || controller_reference(Kind::DisaggregatedSet, &ds.meta);
         let children = snapshot
             .orphans
             .iter()
-            .filter_map(Child::of)
+            .filter_map(Child::from_lws)
             .filter(|child| {
                 let pods = &child.lws.spec.leader_worker_template.worker_template;
                 pods.label(ds_label::NAME) == Some(&**name)
@@ -39,7 +39,7 @@ impl Pass<'_> {
             .scalers
             .iter()
             .filter(|scaler| {
-                let (role, sub_role) = scaler.drives();
+                let (role, sub_role) = scaler.target();
                 let sub_role = Some(sub_role).filter(|name| !name.is_empty());
                 scaler.meta.is_adoptable()
                     && *scaler.key().name == role_scaler::name(name, role, sub_role)
@@ -49,12 +49,12 @@ impl Pass<'_> {
         if steps.is_empty() {
             return false;
         }
-        self.push(check_owner(Kind::DisaggregatedSet, &set.meta));
+        self.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
         for step in steps {
             let target = step.intent.target();
             let message = format!("Failed to adopt {} {}", target.kind.name(), target.key.name);
-            self.push(step.or_else(Notice::warning(
-                set,
+            self.push(step.event_on_failure(Event::warning(
+                ds,
                 "FailedUpdate",
                 Action::Update,
                 message,

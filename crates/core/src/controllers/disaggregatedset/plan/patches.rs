@@ -8,49 +8,49 @@ use serde_json::{Value, json};
 
 use crate::controllers::disaggregatedset::children::Child;
 use crate::model::Kind;
-use crate::plan::events::Notice;
-use crate::plan::{Intent, Step, Why};
+use crate::plan::events::Event;
+use crate::plan::{Intent, Reason, Step};
 
 /// Pending patches, in the order in which the children were first changed.
 #[derive(Default)]
 pub(super) struct Patches<'a> {
     order: Vec<&'a Child>,
-    by_name: BTreeMap<Arc<str>, Draft>,
+    by_name: BTreeMap<Arc<str>, PendingPatch>,
 }
 
-struct Draft {
+struct PendingPatch {
     body: Value,
-    why: Why,
-    notices: Vec<Notice>,
+    reason: Reason,
+    events: Vec<Event>,
 }
 
 impl<'a> Patches<'a> {
     /// Merges `body` into the patch of `child`. The patch keeps its first reason.
-    pub fn merge(&mut self, child: &'a Child, body: &Value, why: Why) {
-        let draft = self.by_name.entry(child.name().clone()).or_insert_with(|| {
+    pub fn merge(&mut self, child: &'a Child, body: &Value, reason: Reason) {
+        let patch = self.by_name.entry(child.name().clone()).or_insert_with(|| {
             self.order.push(child);
-            Draft {
+            PendingPatch {
                 body: json!({}),
-                why,
-                notices: Vec::new(),
+                reason,
+                events: Vec::new(),
             }
         });
-        merge_keeping_nulls(&mut draft.body, body);
+        merge_keeping_nulls(&mut patch.body, body);
     }
 
     /// Sets an annotation of `child`.
-    pub fn annotate(&mut self, child: &'a Child, key: &str, value: &str, why: Why) {
+    pub fn annotate(&mut self, child: &'a Child, key: &str, value: &str, reason: Reason) {
         self.merge(
             child,
             &json!({"metadata": {"annotations": {key: value}}}),
-            why,
+            reason,
         );
     }
 
     /// Adds an event to emit if the patch of `child` succeeds.
-    pub fn tell(&mut self, child: &Child, notice: Notice) {
-        if let Some(draft) = self.by_name.get_mut(child.name()) {
-            draft.notices.push(notice);
+    pub fn add_event(&mut self, child: &Child, event: Event) {
+        if let Some(patch) = self.by_name.get_mut(child.name()) {
+            patch.events.push(event);
         }
     }
 
@@ -60,10 +60,14 @@ impl<'a> Patches<'a> {
         order
             .into_iter()
             .filter_map(|child| {
-                let Draft { body, why, notices } = self.by_name.remove(child.name())?;
+                let PendingPatch {
+                    body,
+                    reason,
+                    events,
+                } = self.by_name.remove(child.name())?;
                 let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &child.lws.meta, body);
-                let mut step = Step::new(why, intent);
-                step.on_success = notices;
+                let mut step = Step::new(reason, intent);
+                step.on_success = events;
                 Some(step)
             })
             .collect()
@@ -74,11 +78,11 @@ impl<'a> Patches<'a> {
 fn merge_keeping_nulls(into: &mut Value, from: &Value) {
     match (into, from) {
         (Value::Object(into), Value::Object(from)) => {
-            for (name, member) in from {
+            for (name, field) in from {
                 match into.get_mut(name) {
-                    Some(known) => merge_keeping_nulls(known, member),
+                    Some(known) => merge_keeping_nulls(known, field),
                     None => {
-                        into.insert(name.clone(), member.clone());
+                        into.insert(name.clone(), field.clone());
                     }
                 }
             }

@@ -11,26 +11,28 @@ use lws_api::names::ds_annotation;
 use serde_json::{Map, Value, json};
 
 use super::patches::Patches;
-use super::{Pass, UNFINISHED_WAIT, controller, delete};
+use super::{IN_PROGRESS_REQUEUE, PlanBuilder, controller, delete};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
-use crate::controllers::disaggregatedset::slice::{Act, Event, Fault, Ready, Rest, Scale, Slice};
-use crate::controllers::disaggregatedset::targets::{Budget, RoleTarget};
+use crate::controllers::disaggregatedset::slice::{
+    OnFailure, Readiness, Scale, Slice, SliceAction, SliceError, SliceEvent,
+};
+use crate::controllers::disaggregatedset::targets::{RoleTarget, RolloutLimits};
 use crate::controllers::disaggregatedset::{events, slice};
 use crate::model::{Kind, Target};
 use crate::plan::batch::CreateBatch;
-use crate::plan::events::Notice;
-use crate::plan::{Accept, IfFailed, Intent, PlanError, Step, Why};
+use crate::plan::events::Event;
+use crate::plan::{Intent, OnAlreadyExists, OnError, PlanError, Reason, Step};
 use crate::resources::child_lws;
-use crate::resources::child_lws::{ChildSet, budget_patch};
+use crate::resources::child_lws::{ChildLws, budget_patch};
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
-const UNSCHEDULABLE: SignedDuration = SignedDuration::from_secs(60);
+const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
-impl<'a> Pass<'a> {
+impl<'a> PlanBuilder<'a> {
     /// Plans each slice independently, so that a failed write does not affect other slices.
     pub(super) fn plan_slices(&mut self, targets: &[RoleTarget], now: Timestamp) {
-        let max_unavailable = Arc::new(MaxUnavailable::recorded(self.set()));
+        let max_unavailable = Arc::new(MaxUnavailable::recorded(self.ds()));
         let mut batch = CreateBatch::default();
         for slice in self
             .snapshot
@@ -38,44 +40,51 @@ impl<'a> Pass<'a> {
             .slices_to_reconcile(self.snapshot.slices())
         {
             let children: Vec<&Child> = self.snapshot.children.in_slice(slice).collect();
-            let mut asked = slice::pass(&Slice {
-                policy: self.set().spec.scale_down_policy(),
+            let mut slice_plan = slice::plan(&Slice {
+                policy: self.ds().spec.scale_down_policy(),
                 revision: self.snapshot.target.revision.as_str().into(),
                 roles: targets.to_vec(),
                 max_unavailable: max_unavailable.clone(),
-                children: children.iter().map(|child| self.seen(child, now)).collect(),
+                children: children
+                    .iter()
+                    .map(|child| self.summarize(child, now))
+                    .collect(),
             });
             // Batches consist of whole slices, because a slice serves only with all its roles.
             if batch.is_full() {
-                asked.defer_creates();
+                slice_plan.defer_creates();
             }
-            if let Some(fault) = asked.faults.iter().find(|it| !matches!(it, Fault::Step(_))) {
+            if let Some(error) = slice_plan
+                .errors
+                .iter()
+                .find(|it| !matches!(it, SliceError::Step(_)))
+            {
                 self.invalid_children
-                    .get_or_insert_with(|| format!("Slice {slice}: {fault}"));
+                    .get_or_insert_with(|| format!("Slice {slice}: {error}"));
             }
-            if asked.is_unfinished {
-                self.plan.wake_after = Some(UNFINISHED_WAIT);
+            if slice_plan.needs_requeue {
+                self.plan.requeue_after = Some(IN_PROGRESS_REQUEUE);
             }
-            let faults = asked.faults.iter().map(|fault| PlanError {
-                message: format!("slice {slice}: {fault}"),
+            let errors = slice_plan.errors.iter().map(|error| PlanError {
+                message: format!("slice {slice}: {error}"),
                 retry_after: None,
             });
-            self.plan.errors.extend(faults);
-            let told: Vec<Notice> = asked
+            self.plan.errors.extend(errors);
+            let events: Vec<Event> = slice_plan
                 .events
                 .iter()
-                .map(|event| self.notice(slice, event))
+                .map(|event| self.build_event(slice, event))
                 .collect();
-            self.plan.notices.extend(told);
-            if asked
+            self.plan.events.extend(events);
+            if slice_plan
                 .events
                 .iter()
-                .any(|event| matches!(event, Event::DrainBlocked { .. }))
+                .any(|event| matches!(event, SliceEvent::DrainBlocked { .. }))
             {
                 self.blocked.push(slice);
             }
             let first = self.plan.steps.len();
-            let mut slice = SlicePlan {
+            let mut slice = SliceWrites {
                 slice,
                 targets,
                 by_name: children
@@ -85,45 +94,45 @@ impl<'a> Pass<'a> {
                 patches: Patches::default(),
                 others: Vec::new(),
             };
-            for act in asked.acts {
-                self.take(act, &mut slice);
+            for action in slice_plan.actions {
+                self.add_action(action, &mut slice);
             }
-            self.keep_live(&mut slice);
+            self.sync_in_place_fields(&mut slice);
             self.plan.steps.extend(slice.patches.into_steps());
             self.plan.steps.extend(slice.others);
             let part = slice.slice + 1;
             for step in self.plan.steps.iter_mut().skip(first) {
                 batch.record(step);
-                step.part = part;
-                step.if_failed = match asked.on_failure {
-                    Rest::GoesOn => IfFailed::Continue,
-                    Rest::IsLeft => IfFailed::LeavePart,
+                step.batch = part;
+                step.on_error = match slice_plan.on_failure {
+                    OnFailure::Continue => OnError::Continue,
+                    OnFailure::SkipRemaining => OnError::SkipBatch,
                 };
             }
         }
     }
 
-    fn seen(&self, child: &Child, now: Timestamp) -> slice::Child {
+    fn summarize(&self, child: &Child, now: Timestamp) -> slice::Child {
         let observation = self.snapshot.observation(child);
-        let waits = observation.and_then(|seen| seen.unschedulable_since);
-        let known = observation.filter(|seen| !seen.is_behind);
-        let ready = known.map(|seen| Ready {
-            raw: seen.raw().into(),
+        let unschedulable_since = observation.and_then(|seen| seen.unschedulable_since);
+        let known = observation.filter(|seen| !seen.is_stale);
+        let ready = known.map(|seen| Readiness {
+            ready: seen.ready().into(),
             committed: seen.committed().into(),
             unready: seen.unready().into(),
             unready_tail: seen.unready_tail(child.lws.spec.group_identity()).into(),
             is_unscheduled: seen.is_unscheduled(),
         });
         slice::Child {
-            has_unschedulable_pod: waits
-                .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE),
-            routing: self.routing(child),
-            ..child.for_executor(ready)
+            has_unschedulable_pod: unschedulable_since
+                .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT),
+            sub_role_state: self.sub_role_state(child),
+            ..child.summary(ready)
         }
     }
 
-    fn notice(&self, slice: u32, event: &Event) -> Notice {
-        let set = self.set();
+    fn build_event(&self, slice: u32, event: &SliceEvent) -> Event {
+        let ds = self.ds();
         let revision = &self.snapshot.target.revision;
         let child = |name: &Arc<str>| {
             self.snapshot
@@ -132,9 +141,9 @@ impl<'a> Pass<'a> {
                 .find(|child| child.name() == name)
         };
         match event {
-            Event::Started => events::rollout_started(set, slice, revision),
-            Event::Completed => events::rollout_completed(set, slice, revision),
-            Event::InitialReplicasMissing {
+            SliceEvent::Started => events::rollout_started(ds, slice, revision),
+            SliceEvent::Completed => events::rollout_completed(ds, slice, revision),
+            SliceEvent::InitialReplicasMissing {
                 child: name,
                 replicas,
             } => {
@@ -145,24 +154,24 @@ impl<'a> Pass<'a> {
                         .annotations
                         .get(ds_annotation::INITIAL_REPLICAS)
                 });
-                events::initial_replicas_missing(set, name, annotation, *replicas)
+                events::initial_replicas_missing(ds, name, annotation, *replicas)
             }
-            Event::BootstrapSurge { roles } => events::bootstrap_surge(set, slice, roles),
-            Event::AvailabilityFallback { revision, roles } => {
-                events::availability_fallback(set, slice, revision, roles)
+            SliceEvent::BootstrapSurge { roles } => events::bootstrap_surge(ds, slice, roles),
+            SliceEvent::AvailabilityFallback { revision, roles } => {
+                events::availability_fallback(ds, slice, revision, roles)
             }
-            Event::DrainBlocked { reason } => events::drain_blocked(set, slice, reason),
+            SliceEvent::DrainBlocked { reason } => events::drain_blocked(ds, slice, reason),
         }
     }
 
-    fn take(&mut self, act: Act, slice: &mut SlicePlan<'a, '_>) {
-        match act {
-            Act::Create {
+    fn add_action(&mut self, action: SliceAction, slice: &mut SliceWrites<'a, '_>) {
+        match action {
+            SliceAction::Create {
                 role,
-                starting,
-                intended,
+                replicas: starting,
+                initial_replicas: intended,
             } => self.create(&role, starting, intended, slice),
-            Act::Update {
+            SliceAction::Update {
                 child,
                 initial,
                 replicas,
@@ -171,66 +180,72 @@ impl<'a> Pass<'a> {
                     self.update(child, initial, replicas, slice);
                 }
             }
-            Act::Route {
+            SliceAction::SyncSubRoles {
                 child,
                 step,
-                is_told,
+                emits_event,
             } => {
                 if let Some(child) = slice.by_name.get(&child).copied() {
-                    self.divide(child, &step, is_told, slice);
+                    self.add_sub_role_writes(child, &step, emits_event, slice);
                 }
             }
-            Act::Delete { child } => {
+            SliceAction::Delete { child } => {
                 if let Some(child) = slice
                     .by_name
                     .get(&child)
                     .filter(|child| !child.is_terminating())
                     .filter(|child| !self.snapshot.claims.block_deletion(child))
                 {
-                    let notice = events::deleted_drained(self.set(), child);
+                    let event = events::deleted_drained(self.ds(), child);
                     slice
                         .others
-                        .push(delete(child, Why::RevisionDrained, notice));
+                        .push(delete(child, Reason::RevisionDrained, event));
                 }
             }
         }
     }
 
-    fn create(&mut self, name: &str, starting: u64, intended: u64, slice: &mut SlicePlan<'a, '_>) {
-        let (set, target) = (self.set(), &self.snapshot.target);
-        let Some((role, wanted)) = slice.role(self, name) else {
+    fn create(
+        &mut self,
+        name: &str,
+        starting: u64,
+        intended: u64,
+        slice: &mut SliceWrites<'a, '_>,
+    ) {
+        let (ds, target) = (self.ds(), &self.snapshot.target);
+        let Some((role, desired)) = slice.role(self, name) else {
             return;
         };
-        let child = child_lws::name(&set.key().name, slice.slice, &target.revision, &role.name);
-        if let Some(other) = self.snapshot.occupied.get(child.as_str()) {
-            return self.is_blocked_by(other);
+        let child = child_lws::name(&ds.key().name, slice.slice, &target.revision, &role.name);
+        if let Some(other) = self.snapshot.name_conflicts.get(child.as_str()) {
+            return self.report_name_conflict(other);
         }
-        let body = child_lws::child_set(&ChildSet {
-            set,
+        let body = child_lws::child_lws(&ChildLws {
+            ds,
             role,
             slice: slice.slice,
             revision: &target.revision,
             content_hash: &target.hash,
-            replicas: groups(starting),
-            initial_replicas: groups(intended),
-            budget: budget(Some((role, wanted))),
+            replicas: saturating_u32(starting),
+            initial_replicas: saturating_u32(intended),
+            budget: resolve_limits(Some((role, desired))),
         });
         let intent = Intent::Create {
             target: Target {
                 kind: Kind::LeaderWorkerSet,
-                key: set.key().sibling(&child),
+                key: ds.key().sibling(&child),
             },
             body: Arc::new(body),
-            accept: Accept::Controlled {
-                by: controller(set),
-                foreign: events::foreign_child(set, &child),
+            on_already_exists: OnAlreadyExists::AcceptIfControlled {
+                controller: controller(ds),
+                foreign: events::foreign_child(ds, &child),
             },
-            claim: false,
+            upgrade_managed_fields: false,
         };
-        let failed = events::child_not_created(set, &child);
+        let failed = events::child_not_created(ds, &child);
         slice
             .others
-            .push(Step::new(Why::ChildMissing, intent).or_else(failed));
+            .push(Step::new(Reason::ChildMissing, intent).event_on_failure(failed));
     }
 
     fn update(
@@ -238,15 +253,15 @@ impl<'a> Pass<'a> {
         child: &'a Child,
         initial: Option<u64>,
         replicas: Option<Scale>,
-        slice: &mut SlicePlan<'a, '_>,
+        slice: &mut SliceWrites<'a, '_>,
     ) {
-        let why = why(replicas);
+        let reason = patch_reason(replicas);
         if let Some(initial) = initial {
             slice.patches.annotate(
                 child,
                 ds_annotation::INITIAL_REPLICAS,
                 &initial.to_string(),
-                why,
+                reason,
             );
         }
         if let Some(scale) = replicas {
@@ -255,25 +270,25 @@ impl<'a> Pass<'a> {
     }
 
     /// Patches the replicas of `child`, with an event if the change is a rollout step.
-    pub(super) fn scale(&self, child: &'a Child, scale: Scale, slice: &mut SlicePlan<'a, '_>) {
-        let why = why(Some(scale));
+    pub(super) fn scale(&self, child: &'a Child, scale: Scale, slice: &mut SliceWrites<'a, '_>) {
+        let reason = patch_reason(Some(scale));
         slice
             .patches
-            .merge(child, &json!({"spec": {"replicas": scale.to}}), why);
-        if scale.is_told {
+            .merge(child, &json!({"spec": {"replicas": scale.to}}), reason);
+        if scale.emits_event {
             slice
                 .patches
-                .tell(child, events::scaling(self.set(), child, scale.to));
+                .add_event(child, events::scaling(self.ds(), child, scale.to));
         }
         // A percentage can round to 0 at the new size, and admission rejects two limits of 0.
         if has_percentages(&child.lws.spec) {
-            let body = budget_patch(budget(slice.role(self, child.role())));
-            slice.patches.merge(child, &body, why);
+            let body = budget_patch(resolve_limits(slice.role(self, child.role())));
+            slice.patches.merge(child, &body, reason);
         }
     }
 
     /// Copies the fields that need no rollout from each role to its children.
-    fn keep_live(&self, slice: &mut SlicePlan<'a, '_>) {
+    fn sync_in_place_fields(&self, slice: &mut SliceWrites<'a, '_>) {
         let children: Vec<&Child> = slice
             .by_name
             .values()
@@ -282,28 +297,28 @@ impl<'a> Pass<'a> {
             .collect();
         for child in children {
             let role = self
-                .set()
+                .ds()
                 .spec
                 .roles
                 .iter()
                 .find(|role| role.name == child.role());
             if let Some(spec) = role.and_then(|role| role.spec.as_ref())
-                && let Some(body) = live_difference(spec, &child.lws.spec)
+                && let Some(body) = in_place_patch(spec, &child.lws.spec)
             {
-                slice.patches.merge(child, &body, Why::ChildDiffers);
+                slice.patches.merge(child, &body, Reason::ChildDiffers);
             }
             if child.revision() == self.snapshot.target.revision
                 && let Some((role, desired)) = slice.role(self, child.role())
-                && let Some(body) = budget_difference(role, desired, &child.lws.spec)
+                && let Some(body) = limits_patch_if_changed(role, desired, &child.lws.spec)
             {
-                slice.patches.merge(child, &body, Why::ChildDiffers);
+                slice.patches.merge(child, &body, Reason::ChildDiffers);
             }
         }
     }
 }
 
 /// The writes of one slice.
-pub(super) struct SlicePlan<'a, 'b> {
+pub(super) struct SliceWrites<'a, 'b> {
     slice: u32,
     targets: &'b [RoleTarget],
     by_name: BTreeMap<Arc<str>, &'a Child>,
@@ -312,11 +327,11 @@ pub(super) struct SlicePlan<'a, 'b> {
     pub others: Vec<Step>,
 }
 
-impl SlicePlan<'_, '_> {
+impl SliceWrites<'_, '_> {
     /// Returns a role of the spec and its desired replicas.
-    fn role<'a>(&self, pass: &Pass<'a>, name: &str) -> Option<(&'a Role, u64)> {
-        let role = pass
-            .set()
+    fn role<'a>(&self, builder: &PlanBuilder<'a>, name: &str) -> Option<(&'a Role, u64)> {
+        let role = builder
+            .ds()
             .spec
             .roles
             .iter()
@@ -326,28 +341,35 @@ impl SlicePlan<'_, '_> {
     }
 }
 
-fn why(replicas: Option<Scale>) -> Why {
-    if replicas.is_some_and(|scale| scale.is_told) {
-        Why::ChildRolled
+fn patch_reason(replicas: Option<Scale>) -> Reason {
+    if replicas.is_some_and(|scale| scale.emits_event) {
+        Reason::ChildRolled
     } else {
-        Why::ChildDiffers
+        Reason::ChildDiffers
     }
 }
 
 /// Resolves `(maxSurge, maxUnavailable)` for a role and its desired replicas. A removed role
 /// (`None`) gets the defaults.
-fn budget(role: Option<(&Role, u64)>) -> (u32, u32) {
-    let Budget { surge, unavailable } = role.map_or(Budget::DEFAULT, |(role, wanted)| {
-        Budget::of(role.spec.as_ref(), wanted)
+fn resolve_limits(role: Option<(&Role, u64)>) -> (u32, u32) {
+    let RolloutLimits {
+        max_surge: surge,
+        max_unavailable: unavailable,
+    } = role.map_or(RolloutLimits::DEFAULT, |(role, desired)| {
+        RolloutLimits::resolve(role.spec.as_ref(), desired)
     });
-    (groups(surge), groups(unavailable))
+    (saturating_u32(surge), saturating_u32(unavailable))
 }
 
 /// Returns the patch that gives a child the rollout limits of its role, if they differ. They are
 /// written as integers, which are valid at any size of the child.
-fn budget_difference(role: &Role, desired: u64, child: &LeaderWorkerSetSpec) -> Option<Value> {
+fn limits_patch_if_changed(
+    role: &Role,
+    desired: u64,
+    child: &LeaderWorkerSetSpec,
+) -> Option<Value> {
     let limits = |spec: &LeaderWorkerSetSpec| json!([spec.max_surge(), spec.max_unavailable()]);
-    let resolved = budget(Some((role, desired)));
+    let resolved = resolve_limits(Some((role, desired)));
     let is_current = [limits(role.spec.as_ref()?), json!(resolved)].contains(&limits(child));
     (!is_current).then(|| budget_patch(resolved))
 }
@@ -358,33 +380,33 @@ fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
         .any(|limit| matches!(limit, IntOrString::String(_)))
 }
 
-fn groups(number: u64) -> u32 {
+fn saturating_u32(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
 /// Returns the patch for the fields that take effect without a rollout, if they differ.
-fn live_difference(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Option<Value> {
-    let (wanted, found) = (&role.leader_worker_template, &child.leader_worker_template);
+fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Option<Value> {
+    let (desired, current) = (&role.leader_worker_template, &child.leader_worker_template);
     // Admission rejects restart settings on an old child whose policy never recreates groups.
-    let recreates = found.recreates_groups();
+    let recreates = current.recreates_groups();
     let mut template = Map::new();
-    if recreates && wanted.max_group_restarts != found.max_group_restarts {
+    if recreates && desired.max_group_restarts != current.max_group_restarts {
         template.insert(
             "maxGroupRestarts".to_owned(),
-            json!(wanted.max_group_restarts),
+            json!(desired.max_group_restarts),
         );
     }
     let backoff = |backoff: &Option<RestartBackoff>| {
         backoff
             .as_ref()
-            .map(|of| (of.base_seconds(), of.cap_seconds()))
+            .map(|settings| (settings.base_seconds(), settings.cap_seconds()))
     };
-    if recreates && backoff(&wanted.restart_backoff) != backoff(&found.restart_backoff) {
-        let members = wanted
+    if recreates && backoff(&desired.restart_backoff) != backoff(&current.restart_backoff) {
+        let fields = desired
             .restart_backoff
             .as_ref()
-            .map(|of| json!({"baseSeconds": of.base_seconds(), "capSeconds": of.cap_seconds()}));
-        template.insert("restartBackoff".to_owned(), members.unwrap_or_default());
+            .map(|settings| json!({"baseSeconds": settings.base_seconds(), "capSeconds": settings.cap_seconds()}));
+        template.insert("restartBackoff".to_owned(), fields.unwrap_or_default());
     }
     let mut spec = Map::new();
     if !template.is_empty() {

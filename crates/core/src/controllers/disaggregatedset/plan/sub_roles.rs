@@ -3,45 +3,50 @@
 use lws_api::names::{annotation, ds_annotation, ds_label};
 use serde_json::{Map, Value, json};
 
-use super::Pass;
+use super::PlanBuilder;
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::plan::slices::SlicePlan;
+use crate::controllers::disaggregatedset::plan::slices::SliceWrites;
 use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 use crate::controllers::disaggregatedset::slice::Scale;
-use crate::controllers::disaggregatedset::sub_roles::{Counts, CountsError, Move, Routing, Write};
+use crate::controllers::disaggregatedset::sub_roles::{
+    ChildPatch, Counts, CountsError, SubRoleState, SyncStep,
+};
 use crate::model::{Kind, Pod};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
-use crate::plan::{Intent, Step, Why};
+use crate::plan::{Intent, Reason, Step};
 
 /// The deletion cost of a leader that its ReplicaSet should remove first.
 const LOWEST_COST: &str = "-2147483648";
 
-impl<'a> Pass<'a> {
+impl<'a> PlanBuilder<'a> {
     /// Reads the sub-role state of `child`. Returns `None` if it neither has nor needs any.
-    pub(super) fn routing(&self, child: &Child) -> Option<Result<Routing, CountsError>> {
-        if !self.snapshot.has_sub_roles(child) && !child.is_divided() {
+    pub(super) fn sub_role_state(
+        &self,
+        child: &Child,
+    ) -> Option<Result<SubRoleState, CountsError>> {
+        if !self.snapshot.has_sub_roles(child) && !child.has_sub_role_state() {
             return None;
         }
-        let unseen = Observation::default();
-        let seen = self.snapshot.observation(child).unwrap_or(&unseen);
-        Some(Routing::of(child, seen))
+        let empty = Observation::default();
+        let observation = self.snapshot.observation(child).unwrap_or(&empty);
+        Some(SubRoleState::new(child, observation))
     }
 
     /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.
-    pub(super) fn divide(
+    pub(super) fn add_sub_role_writes(
         &self,
         child: &'a Child,
-        step: &Move,
-        is_told: bool,
-        slice: &mut SlicePlan<'a, '_>,
+        step: &SyncStep,
+        emits_event: bool,
+        slice: &mut SliceWrites<'a, '_>,
     ) {
-        if let Some(seen) = self.snapshot.observation(child) {
-            let changed = Routing::keyed(child, seen).filter(|(key, _)| {
-                step.relabelled.contains_key(key) || step.marks.contains_key(key)
+        if let Some(observation) = self.snapshot.observation(child) {
+            let changed = SubRoleState::keyed(child, observation).filter(|(key, _)| {
+                step.relabeled.contains_key(key) || step.marks.contains_key(key)
             });
             for (key, group) in changed.take(BATCH_SIZE) {
-                if let Some(to) = step.relabelled.get(&key) {
+                if let Some(to) = step.relabeled.get(&key) {
                     slice.others.extend(label(group, to.as_deref()));
                 }
                 if let Some(is_surplus) = step.marks.get(&key) {
@@ -59,13 +64,13 @@ impl<'a> Pass<'a> {
         }
         let Some(write) = &step.write else { return };
         let counts = json!({"metadata": {"annotations": annotations(child, write)}});
-        slice.patches.merge(child, &counts, Why::ChildDiffers);
+        slice.patches.merge(child, &counts, Reason::ChildDiffers);
         let from = child.replicas().into();
         if write.replicas != from {
             let scale = Scale {
                 from,
                 to: write.replicas,
-                is_told,
+                emits_event,
             };
             self.scale(child, scale, slice);
         }
@@ -109,27 +114,30 @@ fn unmark(leader: &Pod) -> Value {
 
 fn patch(pod: &Pod, metadata: Value) -> Step {
     let intent = Intent::patch_unchanged(Kind::Pod, &pod.meta, json!({"metadata": metadata}));
-    Step::new(Why::GroupReassigned, intent)
+    Step::new(Reason::GroupReassigned, intent)
 }
 
 /// Returns the changed annotations, with null for those to remove.
-fn annotations(child: &Child, write: &Write) -> Map<String, Value> {
-    let Write {
+fn annotations(child: &Child, write: &ChildPatch) -> Map<String, Value> {
+    let ChildPatch {
         replicas: _,
         initial,
-        issued,
+        current_counts,
         baseline,
         plan,
         ready_floor,
     } = write;
-    let text = |counts: &Option<_>| counts.as_ref().map(Counts::to_json);
-    let wanted = [
+    let json_value = |counts: &Option<_>| counts.as_ref().map(Counts::to_json);
+    let desired = [
         (
             ds_annotation::INITIAL_REPLICAS,
             initial.map(|number| number.to_string()),
         ),
-        (ds_annotation::SUBROLE_REPLICAS, text(issued)),
-        (ds_annotation::INITIAL_SUBROLE_REPLICAS, text(baseline)),
+        (ds_annotation::SUBROLE_REPLICAS, json_value(current_counts)),
+        (
+            ds_annotation::INITIAL_SUBROLE_REPLICAS,
+            json_value(baseline),
+        ),
         (
             ds_annotation::SUBROLE_PLAN,
             plan.as_ref()
@@ -137,11 +145,11 @@ fn annotations(child: &Child, write: &Write) -> Map<String, Value> {
         ),
         (ds_annotation::SUBROLE_SCALE_PLAN, None),
     ];
-    let found = &child.lws.meta.annotations;
-    wanted
+    let current = &child.lws.meta.annotations;
+    desired
         .into_iter()
-        .filter(|(key, text)| found.get(key) != text.as_deref())
-        .map(|(key, text)| (key.to_owned(), json!(text)))
+        .filter(|(key, json_value)| current.get(key) != json_value.as_deref())
+        .map(|(key, json_value)| (key.to_owned(), json!(json_value)))
         .collect()
 }
 

@@ -7,28 +7,28 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_label;
 use serde::Deserialize;
 
-use super::Pass;
+use super::PlanBuilder;
 use crate::model::Lws;
-use crate::plan::{Intent, Step, Why};
+use crate::plan::{Intent, Reason, Step};
 use crate::resources::dry_run;
 
-impl Pass<'_> {
+impl PlanBuilder<'_> {
     /// Inserts dry runs before the first new child. Returns the recorded rejection, if it applies.
     pub(super) fn check_templates(&mut self) -> Option<String> {
-        let (set, revision) = (self.set(), self.snapshot.target.revision.as_str());
+        let (ds, revision) = (self.ds(), self.snapshot.target.revision.as_str());
         let mut children = self.snapshot.children.list.iter();
-        if dry_run::is_skipped(&set.meta) || children.all(|child| child.revision() == revision) {
+        if dry_run::is_skipped(&ds.meta) || children.all(|child| child.revision() == revision) {
             return None;
         }
         let steps = &mut self.plan.steps;
         let first = steps.iter().position(creates_child)?;
-        let rejection = dry_run::recorded(&set.meta, &set.status.conditions, revision);
+        let rejection = dry_run::recorded(&ds.meta, &ds.status.conditions, revision);
         if rejection.is_some() {
             // Do not poll, and do not announce the start of the rollout again.
-            self.plan.wake_after = None;
+            self.plan.requeue_after = None;
             self.plan
-                .notices
-                .retain(|notice| notice.reason != "RollingUpdateStarted");
+                .events
+                .retain(|event| event.reason != "RollingUpdateStarted");
         }
         if rejection.as_deref().is_some_and(dry_run::is_permanent) {
             steps.retain(|step| !creates_child(step));
@@ -48,7 +48,7 @@ impl Pass<'_> {
 }
 
 fn creates_child(step: &Step) -> bool {
-    step.why == Why::ChildMissing
+    step.reason == Reason::ChildMissing
 }
 
 fn created_child(step: &Step) -> Option<Lws> {

@@ -3,7 +3,7 @@
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::rename::Rename;
-use super::{Groups, Role, Rollout, Share};
+use super::{Groups, OldRole, Role, Rollout};
 
 /// A revision with an entry for every role.
 #[derive(Clone, Debug)]
@@ -15,18 +15,20 @@ pub(crate) struct Revision {
 }
 
 impl Revision {
-    fn old(shares: &[Share], roles: usize) -> Self {
-        let shares = (0..roles).map(|role| shares.get(role).copied().unwrap_or_default());
-        let (baselines, groups) = shares.map(|share| (share.baseline(), share.groups)).unzip();
+    fn old(old_roles: &[OldRole], roles: usize) -> Self {
+        let old_roles = (0..roles).map(|role| old_roles.get(role).copied().unwrap_or_default());
+        let (baselines, groups) = old_roles
+            .map(|old_role| (old_role.baseline(), old_role.groups))
+            .unzip();
         Self { baselines, groups }
     }
 
     fn has_replicas(&self) -> bool {
-        self.groups.iter().any(|groups| groups.spec > 0)
+        self.groups.iter().any(|groups| groups.replicas > 0)
     }
 
     /// Returns the counts, or zeros if a required role has none: such a revision cannot serve.
-    pub fn usable(&self, count: fn(&Groups) -> u64) -> impl Iterator<Item = u64> {
+    pub fn serving(&self, count: fn(&Groups) -> u64) -> impl Iterator<Item = u64> {
         let required = self.groups.iter().zip(&self.baselines);
         let mut required = required.filter(|(_, size)| **size > 0).peekable();
         let serves = required.peek().is_some() && required.all(|(groups, _)| count(groups) > 0);
@@ -47,7 +49,7 @@ impl Revision {
 impl Rollout {
     pub(crate) fn old_revisions(&self) -> Vec<Revision> {
         let old = self.old.iter();
-        old.map(|shares| Revision::old(shares, self.roles.len()))
+        old.map(|old_roles| Revision::old(old_roles, self.roles.len()))
             .collect()
     }
 
@@ -61,7 +63,7 @@ impl Rollout {
 
 /// One role. The *active* revision is the one to drain; the other old ones are *parked*.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Row {
+pub(crate) struct RoleBounds {
     /// Desired size, `maxSurge` and `maxUnavailable`.
     pub role: Role,
     /// Intended size in the active revision.
@@ -71,25 +73,25 @@ pub(crate) struct Row {
     /// Groups of the target.
     pub target: Groups,
     /// Replicas of all old revisions.
-    pub old_spec: u64,
+    pub old_replicas: u64,
     /// Committed serving groups of the active revision.
-    pub active_usable: u64,
+    pub active_serving: u64,
     /// Committed serving groups of the parked revisions.
-    pub parked_usable: u64,
+    pub parked_serving: u64,
     /// Committed serving groups of the target.
-    pub target_usable: u64,
+    pub target_serving: u64,
     /// Serving groups of all revisions, including those that are terminating.
-    pub observed: u64,
+    pub total_serving: u64,
     /// Committed groups outside the active revision, whether or not their revision serves.
-    pub own_replacement: u64,
+    pub committed_elsewhere: u64,
     /// Ready groups of all revisions, whether or not their revision serves.
-    pub own_observed: u64,
+    pub total_ready: u64,
     /// Largest intended size among the old revisions that have replicas.
     pub old_size: u64,
     /// Intended size of a role that a rename replaces; 0 for other roles.
     pub replaced_size: u64,
     /// Replicas that a rename has yet to drain.
-    pub replaced_spec: u64,
+    pub replaced_replicas: u64,
     /// The role is a new name in a rename.
     pub is_successor: bool,
     /// The size that `maxSurge` is added to.
@@ -98,28 +100,28 @@ pub(crate) struct Row {
     pub floor: u64,
 }
 
-impl Row {
+impl RoleBounds {
     /// Returns the serving groups outside the active revision.
-    pub fn replacement(&self) -> u64 {
-        self.parked_usable + self.target_usable
+    pub fn serving_elsewhere(&self) -> u64 {
+        self.parked_serving + self.target_serving
     }
 
     /// Returns the replicas of all revisions.
-    pub fn all_spec(&self) -> u64 {
-        self.old_spec + self.target.spec
+    pub fn total_replicas(&self) -> u64 {
+        self.old_replicas + self.target.replicas
     }
 
     /// Returns the most replicas that `maxSurge` allows over all revisions.
     pub fn ceiling(&self) -> u64 {
-        self.surge_base + self.role.surge
+        self.surge_base + self.role.max_surge
     }
 }
 
 /// The bounds of all roles, for one choice of the active revision.
 #[derive(Clone, Debug)]
-pub(crate) struct View {
+pub(crate) struct Bounds {
     /// One per role.
-    pub rows: Vec<Row>,
+    pub rows: Vec<RoleBounds>,
     /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
     pub allows_outage: bool,
     /// Replicas above a role's ceiling may drain ahead of the other roles.
@@ -128,78 +130,78 @@ pub(crate) struct View {
     pub rename: Option<Rename>,
 }
 
-impl View {
+impl Bounds {
     /// Computes the bounds for draining the old revision at index `active`, if any.
-    pub fn of(rollout: &Rollout, active: Option<usize>) -> Self {
+    pub fn new(rollout: &Rollout, active: Option<usize>) -> Self {
         let mut parked = rollout.old_revisions();
         let active = active.filter(|index| *index < parked.len()).map_or_else(
             || Revision::old(&[], rollout.roles.len()),
             |index| parked.remove(index),
         );
-        let mut view = Self::sum(rollout, &active, &parked, &rollout.target_revision());
+        let mut bounds = Self::sum(rollout, &active, &parked, &rollout.target_revision());
         // Without surge, a role with one group can only be replaced by stopping that group, and the
         // revision with it. A maxUnavailable that covers the whole role permits this.
-        view.allows_outage = view
+        bounds.allows_outage = bounds
             .rows
             .iter()
             .any(|row| row.baseline > 0 && row.role.allows_outage());
-        view.set_ceilings(rollout.policy);
+        bounds.set_ceilings(rollout.policy);
         let old = parked.iter().chain([&active]);
         let renamed = old.filter(|revision| revision.is_renamed(&rollout.roles));
-        view.rename = Rename::detect(&mut view.rows, renamed);
-        if let Some(rename) = view.rename.filter(|_| active.is_renamed(&rollout.roles)) {
-            for row in view.rows.iter_mut().filter(|row| row.replaced_size > 0) {
+        bounds.rename = Rename::detect(&mut bounds.rows, renamed);
+        if let Some(rename) = bounds.rename.filter(|_| active.is_renamed(&rollout.roles)) {
+            for row in bounds.rows.iter_mut().filter(|row| row.replaced_size > 0) {
                 row.floor = rename.floor(row);
             }
         }
-        view
+        bounds
     }
 
     /// Computes the bounds for shrinking the target. It takes the place of the active revision, so
     /// that the availability rules of a drain apply to it.
-    pub fn of_target(rollout: &Rollout) -> Self {
+    pub fn for_target(rollout: &Rollout) -> Self {
         let nothing = Revision::old(&[], rollout.roles.len());
         let parked = rollout.old_revisions();
-        let mut view = Self::sum(rollout, &rollout.target_revision(), &parked, &nothing);
-        let forward = Self::of(rollout, None).rows;
-        for (row, successor) in view.rows.iter_mut().zip(&forward) {
+        let mut bounds = Self::sum(rollout, &rollout.target_revision(), &parked, &nothing);
+        let forward = Self::new(rollout, None).rows;
+        for (row, successor) in bounds.rows.iter_mut().zip(&forward) {
             if successor.is_successor {
                 row.floor = row.floor.max(Rename::successor_floor(successor, &forward));
             }
         }
-        view
+        bounds
     }
 
     /// Returns how many groups of a role may drain regardless of the other roles' progress.
-    pub fn excess(&self, row: &Row) -> u64 {
+    pub fn excess(&self, row: &RoleBounds) -> u64 {
         if self.releases_excess && row.role.desired > 0 {
-            row.all_spec().saturating_sub(row.ceiling())
+            row.total_replicas().saturating_sub(row.ceiling())
         } else {
             0
         }
     }
 
     fn sum(rollout: &Rollout, active: &Revision, parked: &[Revision], target: &Revision) -> Self {
-        let raw = |groups: &Groups| groups.raw;
+        let ready = |groups: &Groups| groups.ready;
         let committed = |groups: &Groups| groups.committed;
         let groups = active.groups.iter().zip(&target.groups);
         let rows = rollout
             .roles
             .iter()
             .zip(groups)
-            .map(|(role, (active, target))| Row {
+            .map(|(role, (active, target))| RoleBounds {
                 role: *role,
                 active: *active,
                 target: *target,
                 // Based on the desired size, so that old groups keep serving during a scale-up.
-                floor: role.desired.saturating_sub(role.unavailable),
-                ..Row::default()
+                floor: role.desired.saturating_sub(role.max_unavailable),
+                ..RoleBounds::default()
             });
-        let mut rows: Vec<Row> = rows.collect();
-        let sizes = active.baselines.iter().zip(active.usable(committed));
-        for (row, (baseline, usable)) in rows.iter_mut().zip(sizes) {
+        let mut rows: Vec<RoleBounds> = rows.collect();
+        let sizes = active.baselines.iter().zip(active.serving(committed));
+        for (row, (baseline, serving)) in rows.iter_mut().zip(sizes) {
             row.baseline = *baseline;
-            row.active_usable = usable;
+            row.active_serving = serving;
         }
         for revision in parked
             .iter()
@@ -211,44 +213,49 @@ impl View {
                 .zip(&revision.groups)
                 .zip(&revision.baselines)
             {
-                row.old_spec += groups.spec;
+                row.old_replicas += groups.replicas;
                 row.old_size = row.old_size.max(*size);
             }
         }
-        let mut add = |field: fn(&mut Row) -> &mut u64, of: &Revision, counts: Vec<u64>| {
-            // A removed role counts only in revisions in which a successor replaces it.
-            let is_renamed = of.is_renamed(&rollout.roles);
-            for (row, count) in rows.iter_mut().zip(counts) {
-                if row.role.desired > 0 || is_renamed {
-                    *field(row) += count;
+        let mut add =
+            |field: fn(&mut RoleBounds) -> &mut u64, total: &Revision, counts: Vec<u64>| {
+                // A removed role counts only in revisions in which a successor replaces it.
+                let is_renamed = total.is_renamed(&rollout.roles);
+                for (row, count) in rows.iter_mut().zip(counts) {
+                    if row.role.desired > 0 || is_renamed {
+                        *field(row) += count;
+                    }
                 }
-            }
-        };
+            };
         add(
-            |row| &mut row.target_usable,
+            |row| &mut row.target_serving,
             target,
-            target.usable(committed).collect(),
+            target.serving(committed).collect(),
         );
-        for of in parked {
+        for total in parked {
             add(
-                |row| &mut row.parked_usable,
-                of,
-                of.usable(committed).collect(),
+                |row| &mut row.parked_serving,
+                total,
+                total.serving(committed).collect(),
             );
         }
-        for of in parked.iter().chain([target]) {
+        for total in parked.iter().chain([target]) {
             add(
-                |row| &mut row.own_replacement,
-                of,
-                of.groups.iter().map(committed).collect(),
+                |row| &mut row.committed_elsewhere,
+                total,
+                total.groups.iter().map(committed).collect(),
             );
         }
-        for of in parked.iter().chain([active, target]) {
-            add(|row| &mut row.observed, of, of.usable(raw).collect());
+        for total in parked.iter().chain([active, target]) {
             add(
-                |row| &mut row.own_observed,
-                of,
-                of.groups.iter().map(raw).collect(),
+                |row| &mut row.total_serving,
+                total,
+                total.serving(ready).collect(),
+            );
+            add(
+                |row| &mut row.total_ready,
+                total,
+                total.groups.iter().map(ready).collect(),
             );
         }
         Self {
@@ -266,7 +273,7 @@ impl View {
         for row in &mut self.rows {
             // Without surge the cluster may be full, and then the role that grows needs the
             // capacity of the role that shrinks.
-            row.surge_base = if is_immediate || (grows && row.role.surge == 0) {
+            row.surge_base = if is_immediate || (grows && row.role.max_surge == 0) {
                 row.role.desired
             } else {
                 row.baseline.max(row.role.desired)

@@ -3,9 +3,9 @@
 //! The checks inspect the resulting counts, so a bug in choosing a step causes a reconcile error
 //! instead of an outage. The terms are defined in the parent module.
 
-use super::bounds::{Row, View};
+use super::bounds::{Bounds, RoleBounds};
 use super::window::Window;
-use super::{Kind, Rollout, Step, drain, scale_down, scale_up, step};
+use super::{Rollout, Step, StepKind, drain, scale_down, scale_up, step};
 
 /// An invariant that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,9 +28,9 @@ pub enum Violation {
     /// A role drops below its floor.
     #[error("a role exceeds maxUnavailable")]
     Availability,
-    /// The changes are not allowed for the step's [`Kind`].
+    /// The changes are not allowed for the step's [`StepKind`].
     #[error("the changes do not match the kind of step")]
-    Marker,
+    WrongKind,
 }
 
 /// Validates `step` against the state that it was planned from.
@@ -38,59 +38,64 @@ pub enum Violation {
 /// # Errors
 /// Returns the first invariant that the step breaks.
 pub fn check(rollout: &Rollout, step: &Step) -> Result<(), Violation> {
-    let mut view = View::of(rollout, step.active);
-    if step.kind == Kind::Fallback {
-        step::lower_floors(&mut view);
+    let mut bounds = Bounds::new(rollout, step.active);
+    if step.kind == StepKind::Fallback {
+        step::lower_floors(&mut bounds);
     }
-    let roles = view.rows.len();
+    let roles = bounds.rows.len();
     let has_old = step.old.len() == roles || step.active.is_none() && step.old.is_empty();
     if !has_old || step.target.len() != roles {
         return Err(Violation::Direction);
     }
-    let judged = Judged {
+    let checker = Checker {
         rollout,
         step,
-        view: &view,
+        bounds: &bounds,
     };
     let rules = [
-        (Violation::Empty, judged.changes()),
-        (Violation::Direction, judged.keeps_direction()),
-        (Violation::Ceiling, judged.keeps_ceiling()),
-        (Violation::Window, judged.keeps_window()),
-        (Violation::Completeness, judged.keeps_complete()),
-        (Violation::Availability, judged.keeps_available()),
-        (Violation::Marker, judged.is_what_it_says()),
+        (Violation::Empty, checker.changes()),
+        (Violation::Direction, checker.keeps_direction()),
+        (Violation::Ceiling, checker.keeps_ceiling()),
+        (Violation::Window, checker.keeps_window()),
+        (Violation::Completeness, checker.keeps_complete()),
+        (Violation::Availability, checker.keeps_available()),
+        (Violation::WrongKind, checker.matches_kind()),
     ];
     let broken = rules.into_iter().find(|(_, holds)| !holds);
     broken.map_or(Ok(()), |(violation, _)| Err(violation))
 }
 
-struct Judged<'a> {
+struct Checker<'a> {
     rollout: &'a Rollout,
     step: &'a Step,
-    view: &'a View,
+    bounds: &'a Bounds,
 }
 
-impl Judged<'_> {
+impl Checker<'_> {
     /// Pairs each role with its next count in the active revision.
-    fn old(&self) -> impl Iterator<Item = (&Row, u64)> {
-        self.view.rows.iter().zip(self.step.old.iter().copied())
+    fn old(&self) -> impl Iterator<Item = (&RoleBounds, u64)> {
+        self.bounds.rows.iter().zip(self.step.old.iter().copied())
     }
 
-    fn target(&self) -> impl Iterator<Item = (&Row, u64)> {
-        self.view.rows.iter().zip(self.step.target.iter().copied())
+    fn target(&self) -> impl Iterator<Item = (&RoleBounds, u64)> {
+        self.bounds
+            .rows
+            .iter()
+            .zip(self.step.target.iter().copied())
     }
 
     fn drains(&self) -> bool {
-        self.old().any(|(row, count)| count < row.active.spec)
+        self.old().any(|(row, count)| count < row.active.replicas)
     }
 
     fn grows(&self) -> bool {
-        self.target().any(|(row, count)| count > row.target.spec)
+        self.target()
+            .any(|(row, count)| count > row.target.replicas)
     }
 
     fn shrinks(&self) -> bool {
-        self.target().any(|(row, count)| count < row.target.spec)
+        self.target()
+            .any(|(row, count)| count < row.target.replicas)
     }
 
     fn changes(&self) -> bool {
@@ -100,79 +105,85 @@ impl Judged<'_> {
     /// Checks that old revisions only shrink, and that the target shrinks only as far as permitted.
     /// They never shrink together, because each would rely on the other's ready groups.
     fn keeps_direction(&self) -> bool {
-        let keeps = |(row, count): (&Row, u64)| {
+        let keeps = |(row, count): (&RoleBounds, u64)| {
             let lowest = scale_down::scaled_down(self.rollout.policy, row)
-                .min(scale_down::trimmed(self.view, row));
-            count >= row.target.spec || (!self.drains() && count >= lowest)
+                .min(scale_down::trimmed(self.bounds, row));
+            count >= row.target.replicas || (!self.drains() && count >= lowest)
         };
-        self.old().all(|(row, count)| count <= row.active.spec) && self.target().all(keeps)
+        self.old().all(|(row, count)| count <= row.active.replicas) && self.target().all(keeps)
     }
 
     fn keeps_ceiling(&self) -> bool {
-        let extra = u64::from(self.step.kind == Kind::Bootstrap);
-        let keeps = |(row, count): (&Row, u64)| {
-            let highest = row.ceiling().max(row.all_spec()) + extra;
-            count <= row.target.spec || row.old_spec + count <= highest
+        let extra = u64::from(self.step.kind == StepKind::Bootstrap);
+        let keeps = |(row, count): (&RoleBounds, u64)| {
+            let highest = row.ceiling().max(row.total_replicas()) + extra;
+            count <= row.target.replicas || row.old_replicas + count <= highest
         };
         self.target().all(keeps)
     }
 
     fn keeps_window(&self) -> bool {
-        let phase = |(row, count): (&Row, u64)| {
-            let progress = count.max(row.target.spec);
-            (scale_up::phase_target(self.view, row), progress)
+        let phase = |(row, count): (&RoleBounds, u64)| {
+            let progress = count.max(row.target.replicas);
+            (scale_up::needed_replicas(self.bounds, row), progress)
         };
         let sizes: Vec<(u64, u64)> = self.target().map(phase).collect();
-        let window = Window::over(sizes.iter().copied());
+        let window = Window::new(sizes.iter().copied());
         let mut grown = self.target().zip(&sizes);
-        let is_within = self.step.kind == Kind::GrowOnly
+        let is_within = self.step.kind == StepKind::GrowOnly
             || grown.all(|((row, count), (size, _))| {
-                count <= row.target.spec || window.is_some_and(|of| count <= of.reach(*size))
+                count <= row.target.replicas
+                    || window.is_some_and(|range| count <= range.max_progress(*size))
             });
         let drained =
-            |(row, count): (&Row, u64)| (row.baseline, row.baseline.saturating_sub(count));
-        let window = Window::over(self.old().map(drained));
+            |(row, count): (&RoleBounds, u64)| (row.baseline, row.baseline.saturating_sub(count));
+        let window = Window::new(self.old().map(drained));
         let mut old = self.old();
         is_within && old.all(|(row, count)| count >= self.lowest_in(window, row))
     }
 
-    fn lowest_in(&self, window: Option<Window>, row: &Row) -> u64 {
-        let reach = window.map_or(0, |window| window.reach(row.baseline));
-        let held = row.baseline.saturating_sub(reach).min(row.active.spec);
+    fn lowest_in(&self, window: Option<Window>, row: &RoleBounds) -> u64 {
+        let max_progress = window.map_or(0, |window| window.max_progress(row.baseline));
+        let held = row
+            .baseline
+            .saturating_sub(max_progress)
+            .min(row.active.replicas);
         let ahead = self
-            .view
+            .bounds
             .excess(row)
-            .max((self.step.kind == Kind::Release).into());
-        held.min(row.active.spec.saturating_sub(ahead))
+            .max((self.step.kind == StepKind::Release).into());
+        held.min(row.active.replicas.saturating_sub(ahead))
     }
 
     fn keeps_complete(&self) -> bool {
         let left = || {
-            let required = |row: &Row| row.baseline > 0 && row.active.spec > 0;
+            let required = |row: &RoleBounds| row.baseline > 0 && row.active.replicas > 0;
             self.old().filter(move |(row, _)| required(row))
         };
-        self.view.allows_outage
+        self.bounds.allows_outage
             || left().all(|(_, count)| count == 0)
             || left().all(|(_, count)| count > 0)
     }
 
     fn keeps_available(&self) -> bool {
-        let keeps_old = self.step.old.is_empty() || drain::is_safe(self.view, &self.step.old);
-        let shrunk = self.target().map(|(row, count)| count.min(row.target.spec));
+        let keeps_old = self.step.old.is_empty() || drain::is_safe(self.bounds, &self.step.old);
+        let shrunk = self
+            .target()
+            .map(|(row, count)| count.min(row.target.replicas));
         let shrunk: Vec<u64> = shrunk.collect();
-        let as_active = View::of_target(self.rollout);
+        let as_active = Bounds::for_target(self.rollout);
         keeps_old && (!self.shrinks() || drain::is_safe(&as_active, &shrunk))
     }
 
-    fn is_what_it_says(&self) -> bool {
-        let has_old = self.view.rows.iter().any(|row| row.old_spec > 0);
-        let makes_room = || step::makes_room(self.view, &self.step.old);
+    fn matches_kind(&self) -> bool {
+        let has_old = self.bounds.rows.iter().any(|row| row.old_replicas > 0);
+        let helps_scheduling = || step::frees_capacity(self.bounds, &self.step.old);
         match self.step.kind {
-            Kind::Ordinary => true,
-            Kind::Release => !self.grows() && !self.shrinks(),
-            Kind::Bootstrap => !self.drains() && !self.shrinks(),
-            Kind::Fallback => !self.grows() && !self.shrinks() && makes_room(),
-            Kind::GrowOnly => !has_old,
+            StepKind::Ordinary => true,
+            StepKind::Release => !self.grows() && !self.shrinks(),
+            StepKind::Bootstrap => !self.drains() && !self.shrinks(),
+            StepKind::Fallback => !self.grows() && !self.shrinks() && helps_scheduling(),
+            StepKind::GrowOnly => !has_old,
         }
     }
 }

@@ -4,7 +4,7 @@
 //! they are coupled by fractions: removed roles drain as the successors become ready, and the
 //! successors grow as the removed roles drain.
 
-use super::bounds::{Revision, Row};
+use super::bounds::{Revision, RoleBounds};
 use super::window::{Progress, Window};
 
 /// The state of a rename.
@@ -25,7 +25,7 @@ impl Rename {
     ///
     /// Returns `None` if nothing is left to replace.
     pub fn detect<'a>(
-        rows: &mut [Row],
+        rows: &mut [RoleBounds],
         renamed: impl Iterator<Item = &'a Revision>,
     ) -> Option<Self> {
         for revision in renamed {
@@ -36,7 +36,7 @@ impl Rename {
             {
                 if row.role.desired == 0 {
                     row.replaced_size = row.replaced_size.max(*size);
-                    row.replaced_spec += groups.spec;
+                    row.replaced_replicas += groups.replicas;
                 } else if *size == 0 {
                     row.is_successor = true;
                 }
@@ -45,18 +45,18 @@ impl Rename {
         resolve_budgets(rows);
         let successors = rows.iter().filter(|row| row.is_successor);
         let ready =
-            Window::over(successors.map(|row| (row.role.desired, row.target_usable)))?.least;
-        let drained = |row: &Row| row.replaced_size.saturating_sub(row.replaced_spec);
+            Window::new(successors.map(|row| (row.role.desired, row.target_serving)))?.slowest;
+        let drained = |row: &RoleBounds| row.replaced_size.saturating_sub(row.replaced_replicas);
         let rename = Self {
             ready,
-            drained: Window::over(rows.iter().map(|row| (row.replaced_size, drained(row))))?.least,
+            drained: Window::new(rows.iter().map(|row| (row.replaced_size, drained(row))))?.slowest,
             has_drained: rows.iter().any(|row| drained(row) > 0),
             is_total: rows
                 .iter()
                 .all(|row| row.is_successor || row.role.desired == 0),
         };
-        let has_replicas = rows.iter().any(|row| row.replaced_spec > 0);
-        (has_replicas && ready.done < ready.of).then_some(rename)
+        let has_replicas = rows.iter().any(|row| row.replaced_replicas > 0);
+        (has_replicas && ready.done < ready.total).then_some(rename)
     }
 
     /// Checks whether the target serves.
@@ -66,41 +66,41 @@ impl Rename {
 
     /// Returns the share of `size` that serving successors account for.
     pub fn replaced(self, size: u64) -> u64 {
-        size * self.ready.done / self.ready.of
+        size * self.ready.done / self.ready.total
     }
 
     /// Returns the groups of a removed role that must stay available.
-    pub fn floor(self, row: &Row) -> u64 {
+    pub fn floor(self, row: &RoleBounds) -> u64 {
         let unreplaced = row.replaced_size - self.replaced(row.replaced_size);
-        unreplaced.saturating_sub(row.role.unavailable)
+        unreplaced.saturating_sub(row.role.max_unavailable)
     }
 
     /// Returns the replicas of a successor that the freed capacity and its surge allow.
-    pub fn room(self, row: &Row) -> u64 {
-        let freed = (row.role.desired * self.drained.done).div_ceil(self.drained.of);
-        (freed + row.role.surge).max(self.has_drained.into())
+    pub fn headroom(self, row: &RoleBounds) -> u64 {
+        let freed = (row.role.desired * self.drained.done).div_ceil(self.drained.total);
+        (freed + row.role.max_surge).max(self.has_drained.into())
     }
 
     /// Returns the replicas that a successor may grow to.
-    pub fn limit(self, row: &Row) -> u64 {
+    pub fn limit(self, row: &RoleBounds) -> u64 {
         if !self.is_serving() {
             // One role must not take the capacity that the first group of another needs.
-            self.room(row).min(1)
+            self.headroom(row).min(1)
         } else if self.is_total {
             // Rounding can stop the drain, so the next fraction must stay within reach.
-            self.room(row).max(self.replaced(row.role.desired) + 1)
+            self.headroom(row).max(self.replaced(row.role.desired) + 1)
         } else {
-            self.room(row)
+            self.headroom(row)
         }
     }
 
     /// Returns the ready groups of a successor that earlier drains relied on, at least one.
-    pub fn successor_floor(successor: &Row, rows: &[Row]) -> u64 {
+    pub fn successor_floor(successor: &RoleBounds, rows: &[RoleBounds]) -> u64 {
         let removed = rows.iter().filter(|row| row.replaced_size > 0);
         let needed = removed.map(|row| {
             let missing = row
                 .replaced_size
-                .saturating_sub(row.role.unavailable + row.parked_usable);
+                .saturating_sub(row.role.max_unavailable + row.parked_serving);
             (successor.role.desired * missing).div_ceil(row.replaced_size)
         });
         needed.fold(1, u64::max)
@@ -108,16 +108,16 @@ impl Rename {
 }
 
 /// Adjusts the last `maxUnavailable` of the removed roles to the limits of their successors.
-fn resolve_budgets(rows: &mut [Row]) {
+fn resolve_budgets(rows: &mut [RoleBounds]) {
     let successors = || rows.iter().filter(|row| row.is_successor);
-    let forbids_loss = successors().all(|row| row.role.unavailable == 0);
-    let forbids_surge = successors().all(|row| row.role.surge == 0);
+    let forbids_loss = successors().all(|row| row.role.max_unavailable == 0);
+    let forbids_surge = successors().all(|row| row.role.max_surge == 0);
     for row in rows.iter_mut().filter(|row| row.replaced_size > 0) {
         if forbids_loss {
-            row.role.unavailable = 0;
+            row.role.max_unavailable = 0;
         } else if forbids_surge {
             // Without surge, the successors can start only after an old group has stopped.
-            row.role.unavailable = row.role.unavailable.max(1);
+            row.role.max_unavailable = row.role.max_unavailable.max(1);
         }
     }
 }

@@ -2,77 +2,85 @@
 //!
 //! The terms are defined in the parent module.
 
-use super::bounds::{Row, View};
+use super::bounds::{Bounds, RoleBounds};
 use super::window::Window;
 
 /// The upper bounds for one role of the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Limit {
     /// Replicas needed to replace the active revision.
-    pub phase: u64,
+    pub needed: u64,
     /// Replicas that the ceiling and the limit on starting groups allow.
-    pub hard: u64,
+    pub allowed: u64,
 }
 
 /// Returns the limits of each role.
-pub(super) fn limits(view: &View) -> Vec<Limit> {
-    let largest = view.rows.iter().map(size).max().unwrap_or_default();
-    let limit = |row: &Row| Limit {
-        phase: phase_target(view, row),
-        hard: hard_limit(view, row, largest),
+pub(super) fn limits(bounds: &Bounds) -> Vec<Limit> {
+    let largest = bounds.rows.iter().map(size).max().unwrap_or_default();
+    let limit = |row: &RoleBounds| Limit {
+        needed: needed_replicas(bounds, row),
+        allowed: allowed_replicas(bounds, row, largest),
     };
-    view.rows.iter().map(limit).collect()
+    bounds.rows.iter().map(limit).collect()
 }
 
 /// Returns the next replicas of the target, never fewer than it has.
 ///
 /// The window holds every role close to the most constrained one, so that no role takes capacity
 /// for groups that the others cannot match.
-pub(super) fn within(view: &View, limits: &[Limit]) -> Vec<u64> {
-    let proposal = |limit: &Limit| limit.phase.min(limit.hard);
-    let window = Window::over(limits.iter().map(|limit| (limit.phase, proposal(limit))));
-    let grown = view.rows.iter().zip(limits).map(|(row, limit)| {
-        let reach = window.map_or(u64::MAX, |window| window.reach(limit.phase));
-        proposal(limit).min(reach).max(row.target.spec)
+pub(super) fn next_replicas(bounds: &Bounds, limits: &[Limit]) -> Vec<u64> {
+    let proposal = |limit: &Limit| limit.needed.min(limit.allowed);
+    let window = Window::new(limits.iter().map(|limit| (limit.needed, proposal(limit))));
+    let grown = bounds.rows.iter().zip(limits).map(|(row, limit)| {
+        let max_progress = window.map_or(u64::MAX, |window| window.max_progress(limit.needed));
+        proposal(limit).min(max_progress).max(row.target.replicas)
     });
     grown.collect()
 }
 
-fn size(row: &Row) -> u64 {
+fn size(row: &RoleBounds) -> u64 {
     row.baseline.max(row.role.desired)
 }
 
 /// Returns the size that the target needs to replace the active revision, at least one group.
-pub(super) fn phase_target(view: &View, row: &Row) -> u64 {
+pub(super) fn needed_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
     // Only the target's groups replace a renamed role, so parked ones do not help there.
-    let parked = if view.rename.is_some() {
+    let parked = if bounds.rename.is_some() {
         0
     } else {
-        row.parked_usable
+        row.parked_serving
     };
     let needed = desired.saturating_sub(parked);
-    needed.max(desired.min(1)).max(row.target.spec)
+    needed.max(desired.min(1)).max(row.target.replicas)
 }
 
-fn hard_limit(view: &View, row: &Row, largest: u64) -> u64 {
+fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     // Old replicas count as observed, not as they will be after this step's drain, which may fail.
-    let room = row.ceiling().saturating_sub(row.old_spec);
+    let headroom = row.ceiling().saturating_sub(row.old_replicas);
     // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
-    let pending = pending(size(row), row.role.surge + row.role.unavailable, largest);
-    let paced = match view.rename.filter(|_| row.is_successor) {
+    let starting = max_starting(
+        size(row),
+        row.role.max_surge + row.role.max_unavailable,
+        largest,
+    );
+    let paced = match bounds.rename.filter(|_| row.is_successor) {
         Some(rename) => rename
             .limit(row)
-            .min(rename.replaced(row.role.desired) + pending),
-        None if row.old_spec > 0 => row.target.committed + pending,
-        None => room,
+            .min(rename.replaced(row.role.desired) + starting),
+        None if row.old_replicas > 0 => row.target.committed + starting,
+        None => headroom,
     };
-    row.role.desired.min(room).min(paced).max(row.target.spec)
+    row.role
+        .desired
+        .min(headroom)
+        .min(paced)
+        .max(row.target.replicas)
 }
 
 /// Returns how many groups of a role may be starting at a time. The largest role gets its whole
 /// `budget` (`maxSurge + maxUnavailable`), and smaller roles a proportional part.
-fn pending(size: u64, budget: u64, largest: u64) -> u64 {
+fn max_starting(size: u64, budget: u64, largest: u64) -> u64 {
     if largest == 0 {
         return 0;
     }
@@ -85,7 +93,7 @@ mod tests {
 
     #[test]
     fn starting_groups_are_proportional_to_role_size() {
-        for (sizes, budget, expected) in [
+        for (sizes, limits, expected) in [
             ([8, 4], 4, [4, 2]),
             ([3, 7], 1, [1, 1]),
             ([1, 5], 1, [1, 1]),
@@ -94,8 +102,8 @@ mod tests {
             ([0, 0], 4, [0, 0]),
         ] {
             let largest = sizes.into_iter().max().unwrap();
-            let all = sizes.map(|size| pending(size, budget, largest));
-            assert_eq!(all, expected, "{sizes:?} with {budget}");
+            let all = sizes.map(|size| max_starting(size, limits, largest));
+            assert_eq!(all, expected, "{sizes:?} with {limits}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
-use super::{Kind, Rollout, Share, Step, step};
+use super::{OldRole, Rollout, Step, StepKind, step};
 
 /// The planner's result for one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,11 +38,15 @@ pub fn decide(rollout: &Rollout) -> Decision {
 /// Revisions without a ready group come first, because removing them costs no availability. Then
 /// newer ones precede older ones, which keeps the longest-running revision for a rollback.
 fn candidates(rollout: &Rollout) -> Vec<usize> {
-    let has_ready = |share: &Share| share.groups.raw > 0;
+    let has_ready = |old_role: &OldRole| old_role.groups.ready > 0;
     let old = rollout.old.iter().enumerate();
-    let with_replicas = old.filter(|(_, shares)| shares.iter().any(|share| share.groups.spec > 0));
+    let with_replicas = old.filter(|(_, old_roles)| {
+        old_roles
+            .iter()
+            .any(|old_role| old_role.groups.replicas > 0)
+    });
     let (ready, unready): (Vec<_>, Vec<_>) =
-        with_replicas.partition(|(_, shares)| shares.iter().any(has_ready));
+        with_replicas.partition(|(_, old_roles)| old_roles.iter().any(has_ready));
     unready
         .into_iter()
         .chain(ready)
@@ -62,8 +66,8 @@ fn select(rollout: &Rollout, candidates: &[usize]) -> Option<Step> {
             None => {}
         }
     }
-    let first = |offer: fn(&Rollout, usize) -> Option<Step>| {
-        candidates.iter().find_map(|active| offer(rollout, *active))
+    let first = |build: fn(&Rollout, usize) -> Option<Step>| {
+        candidates.iter().find_map(|active| build(rollout, *active))
     };
     shrinking
         .or_else(|| first(step::trim))
@@ -74,15 +78,15 @@ fn select(rollout: &Rollout, candidates: &[usize]) -> Option<Step> {
 
 fn shrinks_target(rollout: &Rollout, step: &Step) -> bool {
     let mut target = rollout.roles.iter().zip(&step.target);
-    target.any(|(role, count)| *count < role.target.spec)
+    target.any(|(role, count)| *count < role.target.replicas)
 }
 
 /// Checks whether the target has its final size. Under `Deferred`, surplus groups are removed after
 /// the rollout.
 fn has_final_counts(rollout: &Rollout) -> bool {
     rollout.roles.iter().all(|role| match rollout.policy {
-        ScaleDownPolicy::Deferred => role.target.spec >= role.desired,
-        ScaleDownPolicy::Immediate => role.target.spec == role.desired,
+        ScaleDownPolicy::Deferred => role.target.replicas >= role.desired,
+        ScaleDownPolicy::Immediate => role.target.replicas == role.desired,
     })
 }
 
@@ -96,11 +100,11 @@ fn is_ready(rollout: &Rollout) -> bool {
 fn converge(rollout: &Rollout) -> Option<Step> {
     match rollout.policy {
         ScaleDownPolicy::Deferred => Some(Step {
-            kind: Kind::GrowOnly,
+            kind: StepKind::GrowOnly,
             active: None,
             old: Vec::new(),
             target: (rollout.roles.iter())
-                .map(|role| role.desired.max(role.target.spec))
+                .map(|role| role.desired.max(role.target.replicas))
                 .collect(),
         }),
         ScaleDownPolicy::Immediate => step::ordinary(rollout, None),

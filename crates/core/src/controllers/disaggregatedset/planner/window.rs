@@ -10,12 +10,13 @@ pub(super) struct Progress {
     /// Groups created or drained so far.
     pub done: u64,
     /// Size of the role, above 0.
-    pub of: u64,
+    pub total: u64,
 }
 
 impl Progress {
     fn is_behind(self, other: Self) -> bool {
-        u128::from(self.done) * u128::from(other.of) < u128::from(other.done) * u128::from(self.of)
+        u128::from(self.done) * u128::from(other.total)
+            < u128::from(other.done) * u128::from(self.total)
     }
 }
 
@@ -23,24 +24,24 @@ impl Progress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
     /// The least advanced role.
-    pub least: Progress,
+    pub slowest: Progress,
     smallest: u64,
 }
 
 impl Window {
     /// Builds the window from each role's `(size, progress)`. Returns `None` if all sizes are 0.
-    pub fn over(roles: impl Iterator<Item = (u64, u64)>) -> Option<Self> {
+    pub fn new(roles: impl Iterator<Item = (u64, u64)>) -> Option<Self> {
         roles
             .filter(|(size, _)| *size > 0)
-            .map(|(of, done)| Self {
-                least: Progress { done, of },
-                smallest: of,
+            .map(|(total, done)| Self {
+                slowest: Progress { done, total },
+                smallest: total,
             })
             .reduce(|window, next| Self {
-                least: if next.least.is_behind(window.least) {
-                    next.least
+                slowest: if next.slowest.is_behind(window.slowest) {
+                    next.slowest
                 } else {
-                    window.least
+                    window.slowest
                 },
                 smallest: window.smallest.min(next.smallest),
             })
@@ -49,13 +50,13 @@ impl Window {
     /// Returns the most groups that a role of `size` may have created or drained.
     ///
     /// With sizes 8 and 4 and the slowest role at 1/4, both may reach 2/4: 4 and 2 groups.
-    pub fn reach(self, size: u64) -> u64 {
-        let Progress { done, of } = self.least;
-        let (wide, done, of) = (u128::from(size), u128::from(done), u128::from(of));
+    pub fn max_progress(self, size: u64) -> u64 {
+        let Progress { done, total } = self.slowest;
+        let (wide, done, total) = (u128::from(size), u128::from(done), u128::from(total));
         let smallest = u128::from(self.smallest);
         // size * (done / total + 1 / smallest), rounded down once. The products exceed 64 bits.
-        let reach = (wide * done * smallest + wide * of) / (of * smallest);
-        u64::try_from(reach).map_or(size, |reach| reach.min(size))
+        let max_progress = (wide * done * smallest + wide * total) / (total * smallest);
+        u64::try_from(max_progress).map_or(size, |max_progress| max_progress.min(size))
     }
 }
 
@@ -76,25 +77,30 @@ mod tests {
             (&[0, 0], &[0, 0], &[]),
         ];
         for (sizes, progress, expected) in rows {
-            let window = Window::over(sizes.iter().copied().zip(progress.iter().copied()));
-            let reach: Vec<u64> = window
-                .map(|window| sizes.iter().map(|size| window.reach(*size)).collect())
+            let window = Window::new(sizes.iter().copied().zip(progress.iter().copied()));
+            let max_progress: Vec<u64> = window
+                .map(|window| {
+                    sizes
+                        .iter()
+                        .map(|size| window.max_progress(*size))
+                        .collect()
+                })
                 .unwrap_or_default();
-            assert_eq!(reach, expected, "{sizes:?} at {progress:?}");
+            assert_eq!(max_progress, expected, "{sizes:?} at {progress:?}");
         }
     }
 
     #[test]
     fn first_role_wins_ties() {
-        let window = Window::over([(3, 0), (7, 0)].into_iter()).unwrap();
-        assert_eq!(window.least, Progress { done: 0, of: 3 });
+        let window = Window::new([(3, 0), (7, 0)].into_iter()).unwrap();
+        assert_eq!(window.slowest, Progress { done: 0, total: 3 });
         assert_eq!(window.smallest, 3);
     }
 
     #[test]
     fn largest_replica_counts_do_not_overflow() {
-        let most = u64::from(i32::MAX.unsigned_abs());
-        let window = Window::over([(most, most - 1), (most, most)].into_iter()).unwrap();
-        assert_eq!(window.reach(most), most);
+        let max = u64::from(i32::MAX.unsigned_abs());
+        let window = Window::new([(max, max - 1), (max, max)].into_iter()).unwrap();
+        assert_eq!(window.max_progress(max), max);
     }
 }

@@ -9,7 +9,7 @@ use crate::cache::Change;
 use crate::model::wire;
 
 /// A child named `c` and a cache with its workloads and pods.
-struct World {
+struct Fixture {
     cache: Cache,
     child: Lws,
 }
@@ -21,40 +21,40 @@ fn metadata(name: &str, owner: &str) -> Value {
         "ownerReferences": [{"apiVersion": "v", "kind": "k", "name": owner, "uid": format!("{owner}-uid"), "controller": true}]})
 }
 
-impl World {
+impl Fixture {
     /// Builds a child and its leader StatefulSet, each with the given replicas.
-    fn new(replicas: i32, taken: i32) -> Self {
-        Self::with(replicas, taken, json!({}), json!({}))
+    fn new(replicas: i32, sts_replicas: i32) -> Self {
+        Self::with(replicas, sts_replicas, json!({}), json!({}))
     }
 
-    fn with(replicas: i32, taken: i32, child: Value, leader_set: Value) -> Self {
-        let mut set = json!({"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
+    fn with(replicas: i32, sts_replicas: i32, child: Value, leader_sts: Value) -> Self {
+        let mut lws = json!({"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
             "metadata": metadata("c", "ds"), "status": {"observedGeneration": 3},
             "spec": {"replicas": replicas, "leaderWorkerTemplate": {"workerTemplate": {}}}});
-        json_patch::merge(&mut set, &child);
-        let child: Lws = serde_json::from_value::<LeaderWorkerSet>(set)
+        json_patch::merge(&mut lws, &child);
+        let child: Lws = serde_json::from_value::<LeaderWorkerSet>(lws)
             .unwrap()
             .into();
-        let mut world = Self {
+        let mut fixture = Self {
             cache: Cache::default(),
             child,
         };
-        world.add_set("c", "c", taken, taken, leader_set);
-        world
+        fixture.add_sts("c", "c", sts_replicas, sts_replicas, leader_sts);
+        fixture
     }
 
-    fn add_set(&mut self, name: &str, owner: &str, replicas: i32, available: i32, patch: Value) {
+    fn add_sts(&mut self, name: &str, owner: &str, replicas: i32, available: i32, patch: Value) {
         let mut metadata = metadata(name, owner);
         if name == "c" {
             metadata["uid"] = json!("leaders-uid");
         } else {
             metadata["uid"] = json!(format!("{name}-set-uid"));
         }
-        let mut set = json!({"metadata": metadata, "spec": {"replicas": replicas},
+        let mut sts = json!({"metadata": metadata, "spec": {"replicas": replicas},
             "status": {"observedGeneration": 3, "availableReplicas": available, "replicas": replicas}});
-        json_patch::merge(&mut set, &patch);
-        let set: wire::StatefulSet = serde_json::from_value(set).unwrap();
-        self.cache.apply_stateful_sets(Change::Applied(set.into()));
+        json_patch::merge(&mut sts, &patch);
+        let sts: wire::StatefulSet = serde_json::from_value(sts).unwrap();
+        self.cache.apply_stateful_sets(Change::Applied(sts.into()));
     }
 
     fn add_pod(&mut self, name: &str, owner: &str, is_ready: bool, patch: Value) {
@@ -79,14 +79,14 @@ impl World {
     }
 
     fn counts(&self) -> (u32, u32) {
-        let seen = observe(&self.child, &self.cache).unwrap();
-        (seen.raw(), seen.committed())
+        let observation = observe(&self.child, &self.cache).unwrap();
+        (observation.ready(), observation.committed())
     }
 }
 
 #[test]
 fn groups_being_scaled_away_are_ready_but_not_committed() {
-    for (what, wanted, taken, leaders, counts) in [
+    for (case, desired, sts_replicas, leaders, counts) in [
         ("steady state", 4, 4, "RRRR", (4, 4)),
         ("raised, not acknowledged", 5, 4, "RRRR", (4, 0)),
         ("lowered, with a surge group", 3, 4, "RRRR", (4, 3)),
@@ -110,9 +110,11 @@ fn groups_being_scaled_away_are_ready_but_not_committed() {
         ("scaled to zero", 0, 0, "TT", (2, 0)),
     ] {
         assert_eq!(
-            World::new(wanted, taken).leaders(leaders).counts(),
+            Fixture::new(desired, sts_replicas)
+                .leaders(leaders)
+                .counts(),
             counts,
-            "{what}"
+            "{case}"
         );
     }
 }
@@ -120,9 +122,10 @@ fn groups_being_scaled_away_are_ready_but_not_committed() {
 #[test]
 fn unready_tail_follows_the_scale_down_order_of_the_identity() {
     for (leaders, ordinal, hash) in [("RRR", 0, 0), ("RRr", 1, 1), ("rRR", 0, 1), ("rR", 1, 2)] {
-        let world = World::new(3, 3).leaders(leaders);
-        let seen = observe(&world.child, &world.cache).unwrap();
-        let tails = [GroupIdentity::Ordinal, GroupIdentity::Hash].map(|of| seen.unready_tail(of));
+        let fixture = Fixture::new(3, 3).leaders(leaders);
+        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        let tails = [GroupIdentity::Ordinal, GroupIdentity::Hash]
+            .map(|identity| observation.unready_tail(identity));
         assert_eq!(tails, [ordinal, hash], "{leaders}");
     }
 }
@@ -137,14 +140,18 @@ fn exceeded_quota_counts_as_lack_of_capacity() {
             "type": REPLICA_FAILURE, "status": "True", "reason": "FailedCreate",
             "message": message, "lastTransitionTime": "2026-01-01T00:00:00Z",
         });
-        let world = World::with(
+        let fixture = Fixture::with(
             1,
             1,
             json!({"status": {"conditions": [failure]}}),
             json!({}),
         );
-        let seen = observe(&world.child, &world.cache).unwrap();
-        assert_eq!(seen.unschedulable_since.is_some(), expected, "{message}");
+        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        assert_eq!(
+            observation.unschedulable_since.is_some(),
+            expected,
+            "{message}"
+        );
     }
 }
 
@@ -166,31 +173,35 @@ fn child_is_unscheduled_only_if_all_pods_exist_and_wait() {
             false,
         ),
     ] {
-        let mut world = World::new(replicas, replicas).leaders("r");
-        world.add_pod("c-1", "leaders", false, last_pod.clone());
-        let seen = observe(&world.child, &world.cache).unwrap();
-        assert_eq!(seen.is_unscheduled(), expected, "{replicas}, {last_pod}");
+        let mut fixture = Fixture::new(replicas, replicas).leaders("r");
+        fixture.add_pod("c-1", "leaders", false, last_pod.clone());
+        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        assert_eq!(
+            observation.is_unscheduled(),
+            expected,
+            "{replicas}, {last_pod}"
+        );
     }
 }
 
 #[test]
 fn terminating_or_unobserved_workload_commits_no_groups() {
-    let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let behind = json!({"status": {"observedGeneration": 2}});
-    for (child, leader_set) in [
-        (gone.clone(), json!({})),
+    for (child, leader_sts) in [
+        (terminating.clone(), json!({})),
         (behind.clone(), json!({})),
-        (json!({}), gone),
+        (json!({}), terminating),
         (json!({}), behind),
     ] {
-        let world = World::with(2, 2, child.clone(), leader_set.clone()).leaders("RR");
-        assert_eq!(world.counts(), (2, 0), "{child} {leader_set}");
+        let fixture = Fixture::with(2, 2, child.clone(), leader_sts.clone()).leaders("RR");
+        assert_eq!(fixture.counts(), (2, 0), "{child} {leader_sts}");
     }
 }
 
 #[test]
 fn fewer_ready_groups_than_in_the_status_means_stale() {
-    for (what, wanted, replicas, ready, leaders, is_behind) in [
+    for (case, desired, replicas, ready, leaders, is_stale) in [
         ("matches the status", 3, 3, 3, "RRR", false),
         ("no pod seen yet", 3, 3, 3, "", true),
         ("one seen before it was Ready", 3, 3, 3, "RRr", true),
@@ -201,19 +212,19 @@ fn fewer_ready_groups_than_in_the_status_means_stale() {
         ("one too many that may be a Ready one", 3, 4, 3, "RR", false),
     ] {
         let status = json!({"status": {"replicas": replicas, "readyReplicas": ready}});
-        let world = World::with(wanted, wanted, status, json!({})).leaders(leaders);
-        let seen = observe(&world.child, &world.cache).unwrap();
-        assert_eq!(seen.is_behind, is_behind, "{what}");
+        let fixture = Fixture::with(desired, desired, status, json!({})).leaders(leaders);
+        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        assert_eq!(observation.is_stale, is_stale, "{case}");
     }
 }
 
 #[test]
 fn missing_leader_stateful_set_means_stale_if_groups_are_ready() {
     let behind = |ready: i32| {
-        let mut child = World::new(2, 2).child;
+        let mut child = Fixture::new(2, 2).child;
         child.status.replicas = 2;
         child.status.ready_replicas = ready;
-        observe(&child, &Cache::default()).unwrap().is_behind
+        observe(&child, &Cache::default()).unwrap().is_stale
     };
     assert_eq!((behind(0), behind(2)), (false, true));
 }
@@ -222,50 +233,50 @@ fn missing_leader_stateful_set_means_stale_if_groups_are_ready() {
 fn foreign_objects_do_not_count() {
     let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
     assert_eq!(
-        World::with(2, 2, json!({}), foreign.clone())
+        Fixture::with(2, 2, json!({}), foreign.clone())
             .leaders("RR")
             .counts(),
         (0, 0)
     );
-    let mut world = World::new(2, 2).leaders("R");
-    world.add_pod("c-1", "leaders", true, foreign);
-    assert_eq!(world.counts(), (1, 1));
+    let mut fixture = Fixture::new(2, 2).leaders("R");
+    fixture.add_pod("c-1", "leaders", true, foreign);
+    assert_eq!(fixture.counts(), (1, 1));
 }
 
 #[test]
 fn leader_without_a_valid_size_is_an_error() {
     for size in [json!(null), json!("0"), json!("x")] {
-        let mut world = World::new(1, 1);
-        world.add_pod(
+        let mut fixture = Fixture::new(1, 1);
+        fixture.add_pod(
             "c-0",
             "leaders",
             true,
             json!({"metadata": {"annotations": {annotation::SIZE: size}}}),
         );
-        let error = observe(&world.child, &world.cache).unwrap_err();
+        let error = observe(&fixture.child, &fixture.cache).unwrap_err();
         assert_eq!(error, "leader pod ns/c-0 has no valid size annotation");
     }
 }
 
 /// Builds a group of 3 pods, with a merge patch for its worker StatefulSet.
-fn group_of_three(worker_set: Value, is_last_ready: bool) -> World {
-    let mut world = World::new(1, 1);
-    world.add_pod(
+fn group_of_three(worker_sts: Value, is_last_ready: bool) -> Fixture {
+    let mut fixture = Fixture::new(1, 1);
+    fixture.add_pod(
         "c-0",
         "leaders",
         true,
         json!({"metadata": {"annotations": {annotation::SIZE: "3"}}}),
     );
-    world.add_set("c-0", "c-0", 2, 2, worker_set);
+    fixture.add_sts("c-0", "c-0", 2, 2, worker_sts);
     for (name, is_ready) in [("c-0-1", true), ("c-0-2", is_last_ready)] {
-        world.add_pod(
+        fixture.add_pod(
             name,
             "c-0-set",
             is_ready,
             json!({"metadata": {"labels": {label::WORKER_INDEX: "1"}}}),
         );
     }
-    world
+    fixture
 }
 
 #[test]
@@ -296,11 +307,11 @@ fn group_is_ready_only_with_all_workers() {
 
 #[test]
 fn group_with_exhausted_restart_budget_is_not_committed() {
-    let mut world = World::new(1, 1);
+    let mut fixture = Fixture::new(1, 1);
     let exhausted =
         json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}});
-    world.add_pod("c-0", "leaders", true, exhausted);
-    assert_eq!(world.counts(), (1, 0));
+    fixture.add_pod("c-0", "leaders", true, exhausted);
+    assert_eq!(fixture.counts(), (1, 0));
 }
 
 #[test]
@@ -309,9 +320,9 @@ fn only_pending_pods_rejected_by_the_scheduler_are_unschedulable() {
         let condition = json!({"type": "PodScheduled", "status": "False", "reason": reason, "lastTransitionTime": "2026-01-01T00:00:00Z"});
         let mut pod = json!({"status": {"phase": phase, "conditions": [condition]}});
         json_patch::merge(&mut pod, &patch);
-        let mut world = World::new(1, 1);
-        world.add_pod("c-0", "leaders", false, pod);
-        observe(&world.child, &world.cache)
+        let mut fixture = Fixture::new(1, 1);
+        fixture.add_pod("c-0", "leaders", false, pod);
+        observe(&fixture.child, &fixture.cache)
             .unwrap()
             .unschedulable_since
             .is_some()
@@ -328,8 +339,8 @@ fn only_pending_pods_rejected_by_the_scheduler_are_unschedulable() {
 
 #[test]
 fn sub_role_requires_the_same_label_on_all_pods() {
-    let world = |leader: &str, workers: [&str; 2]| {
-        let mut world = group_of_three(json!({}), true);
+    let fixture = |leader: &str, workers: [&str; 2]| {
+        let mut fixture = group_of_three(json!({}), true);
         for (name, owner, sub_role) in [
             ("c-0", "leaders", leader),
             ("c-0-1", "c-0-set", workers[0]),
@@ -340,44 +351,45 @@ fn sub_role_requires_the_same_label_on_all_pods() {
                 "annotations": {annotation::SIZE: "3"},
                 "labels": {ds_label::SUBROLE: sub_role, label::WORKER_INDEX: index},
             }});
-            world.add_pod(name, owner, true, patch);
+            fixture.add_pod(name, owner, true, patch);
         }
-        let seen = observe(&world.child, &world.cache).unwrap();
-        seen.groups[0].sub_role().map(str::to_owned)
+        let observation = observe(&fixture.child, &fixture.cache).unwrap();
+        observation.groups[0].sub_role().map(str::to_owned)
     };
-    assert_eq!(world("a", ["a", "a"]).as_deref(), Some("a"));
-    assert_eq!(world("a", ["a", "b"]), None);
-    assert_eq!(world("", ["", ""]), None);
+    assert_eq!(fixture("a", ["a", "a"]).as_deref(), Some("a"));
+    assert_eq!(fixture("a", ["a", "b"]), None);
+    assert_eq!(fixture("", ["", ""]), None);
 }
 
 /// Builds a Hash child with its Deployment and ReplicaSets, given as `(name, replicas)`.
-fn hash(replicas: i32, deployment: Value, sets: &[(&str, i32)]) -> World {
+fn hash(replicas: i32, deployment: Value, replica_sets: &[(&str, i32)]) -> Fixture {
     let identity = json!({"spec": {"groupIdentity": "Hash"}});
-    let mut world = World::with(replicas, replicas, identity, json!({}));
+    let mut fixture = Fixture::with(replicas, replicas, identity, json!({}));
     let mut object = json!({"metadata": metadata("c", "c"),
         "spec": {"replicas": replicas, "selector": {}, "template": {}}, "status": {"observedGeneration": 3}});
     object["metadata"]["uid"] = json!("deployment-uid");
     json_patch::merge(&mut object, &deployment);
     let deployment: wire::Deployment = serde_json::from_value(object).unwrap();
     let change = Change::Applied(deployment.into());
-    world.cache.apply_deployments(change);
-    for (name, replicas) in sets {
-        world.add_replica_set(name, *replicas, json!({}));
+    fixture.cache.apply_deployments(change);
+    for (name, replicas) in replica_sets {
+        fixture.add_replica_set(name, *replicas, json!({}));
     }
-    world
+    fixture
 }
 
-impl World {
+impl Fixture {
     fn add_replica_set(&mut self, name: &str, replicas: i32, patch: Value) {
         let mut object = json!({"metadata": metadata(name, "deployment"), "spec": {"replicas": replicas, "selector": {}},
             "status": {"observedGeneration": 3, "replicas": replicas}});
         json_patch::merge(&mut object, &patch);
-        let set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
-        self.cache.apply_replica_sets(Change::Applied(set.into()));
+        let replica_set: wire::ReplicaSet = serde_json::from_value(object).unwrap();
+        self.cache
+            .apply_replica_sets(Change::Applied(replica_set.into()));
     }
 
-    /// Adds leaders to a ReplicaSet as in [`World::leaders`]; `F` is a failed pod.
-    fn leaders_of(mut self, set: &str, states: &str) -> Self {
+    /// Adds leaders to a ReplicaSet as in [`Fixture::leaders`]; `F` is a failed pod.
+    fn leaders_of(mut self, replica_set: &str, states: &str) -> Self {
         for (index, state) in states.chars().enumerate() {
             let patch = match state {
                 'T' => json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
@@ -385,7 +397,12 @@ impl World {
                 _ => json!({}),
             };
             let is_ready = !matches!(state, 'r' | 'F');
-            self.add_pod(&format!("{set}-{index}"), set, is_ready, patch);
+            self.add_pod(
+                &format!("{replica_set}-{index}"),
+                replica_set,
+                is_ready,
+                patch,
+            );
         }
         self
     }
@@ -393,7 +410,7 @@ impl World {
 
 #[test]
 fn hash_surplus_is_counted_per_replica_set() {
-    for (what, replicas, sets, counts) in [
+    for (case, replicas, replica_sets, counts) in [
         ("steady state", 3, vec![("c-a", 3, "RRR")], (3, 3)),
         ("one is not Ready", 3, vec![("c-a", 3, "RRr")], (2, 2)),
         ("one too many", 2, vec![("c-a", 2, "RRR")], (3, 2)),
@@ -413,44 +430,47 @@ fn hash_surplus_is_counted_per_replica_set() {
         ),
         ("not acknowledged", 2, vec![("c-a", 3, "RRR")], (3, 0)),
     ] {
-        let sizes: Vec<_> = sets.iter().map(|(set, size, _)| (*set, *size)).collect();
-        let mut world = hash(replicas, json!({}), &sizes);
-        for (set, _, states) in sets {
-            world = world.leaders_of(set, states);
+        let sizes: Vec<_> = replica_sets
+            .iter()
+            .map(|(replica_set, size, _)| (*replica_set, *size))
+            .collect();
+        let mut fixture = hash(replicas, json!({}), &sizes);
+        for (replica_set, _, states) in replica_sets {
+            fixture = fixture.leaders_of(replica_set, states);
         }
-        assert_eq!(world.counts(), counts, "{what}");
+        assert_eq!(fixture.counts(), counts, "{case}");
     }
 }
 
 #[test]
 fn terminating_or_unobserved_deployment_commits_no_groups() {
-    let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
     let behind = json!({"status": {"observedGeneration": 2}});
     let fewer = json!({"spec": {"replicas": 1}});
-    for deployment in [gone, behind.clone(), fewer] {
-        let world = hash(2, deployment.clone(), &[("c-a", 2)]).leaders_of("c-a", "RR");
-        assert_eq!(world.counts(), (2, 0), "{deployment}");
+    for deployment in [terminating, behind.clone(), fewer] {
+        let fixture = hash(2, deployment.clone(), &[("c-a", 2)]).leaders_of("c-a", "RR");
+        assert_eq!(fixture.counts(), (2, 0), "{deployment}");
     }
-    let mut world = hash(2, json!({}), &[]);
-    world.add_replica_set("c-a", 2, behind);
-    assert_eq!(world.leaders_of("c-a", "RR").counts(), (2, 0));
+    let mut fixture = hash(2, json!({}), &[]);
+    fixture.add_replica_set("c-a", 2, behind);
+    assert_eq!(fixture.leaders_of("c-a", "RR").counts(), (2, 0));
 }
 
 #[test]
 fn foreign_hash_workloads_do_not_count() {
     let foreign = json!({"metadata": {"ownerReferences": [{"apiVersion": "v", "kind": "k", "name": "x", "uid": "x", "controller": true}]}});
-    let world = hash(1, foreign.clone(), &[("c-a", 1)]).leaders_of("c-a", "R");
-    assert_eq!(world.counts(), (0, 0));
-    let mut world = hash(1, json!({}), &[("c-a", 1)]);
-    world.add_replica_set("c-b", 1, foreign);
-    let world = world.leaders_of("c-a", "R").leaders_of("c-b", "R");
-    assert_eq!(world.counts(), (1, 1));
+    let fixture = hash(1, foreign.clone(), &[("c-a", 1)]).leaders_of("c-a", "R");
+    assert_eq!(fixture.counts(), (0, 0));
+    let mut fixture = hash(1, json!({}), &[("c-a", 1)]);
+    fixture.add_replica_set("c-b", 1, foreign);
+    let fixture = fixture.leaders_of("c-a", "R").leaders_of("c-b", "R");
+    assert_eq!(fixture.counts(), (1, 1));
 }
 
 #[test]
 fn huge_group_size_costs_only_the_existing_pods() {
-    let mut world = World::new(1, 1);
+    let mut fixture = Fixture::new(1, 1);
     let size = json!({"metadata": {"annotations": {annotation::SIZE: i32::MAX.to_string()}}});
-    world.add_pod("c-0", "leaders", true, size);
-    assert_eq!(world.counts(), (0, 0));
+    fixture.add_pod("c-0", "leaders", true, size);
+    assert_eq!(fixture.counts(), (0, 0));
 }

@@ -18,22 +18,22 @@ pub(super) enum Workload<'a> {
 
 impl<'a> Workload<'a> {
     /// Finds the workload. Returns `None` if it is missing or not controlled by `child`.
-    pub fn of(child: &Lws, cache: &'a Cache) -> Option<Self> {
+    pub fn find(child: &Lws, cache: &'a Cache) -> Option<Self> {
         match child.spec.group_identity() {
             GroupIdentity::Ordinal => {
-                let set = cache.stateful_set(child.key())?;
-                let is_own = set.meta.is_controlled_by(&child.meta.uid);
-                is_own.then_some(Self::Ordinal(set))
+                let owner = cache.stateful_set(child.key())?;
+                let is_owned = owner.meta.is_controlled_by(&child.meta.uid);
+                is_owned.then_some(Self::Ordinal(owner))
             }
             GroupIdentity::Hash => {
                 let deployment = cache.deployment(child.key())?;
-                let mut sets: Vec<_> = cache
+                let mut replica_sets: Vec<_> = cache
                     .replica_sets_of(deployment.key())
-                    .filter(|set| set.meta.is_controlled_by(&deployment.meta.uid))
+                    .filter(|owner| owner.meta.is_controlled_by(&deployment.meta.uid))
                     .collect();
-                sets.sort_by(|a, b| a.meta.uid.cmp(&b.meta.uid));
-                let is_own = deployment.meta.is_controlled_by(&child.meta.uid);
-                is_own.then_some(Self::Hash(deployment, sets))
+                replica_sets.sort_by(|a, b| a.meta.uid.cmp(&b.meta.uid));
+                let is_owned = deployment.meta.is_controlled_by(&child.meta.uid);
+                is_owned.then_some(Self::Hash(deployment, replica_sets))
             }
         }
     }
@@ -41,8 +41,8 @@ impl<'a> Workload<'a> {
     /// Checks whether the workload controls `leader`.
     pub fn controls(&self, leader: &Pod) -> bool {
         match self {
-            Self::Ordinal(set) => leader.meta.is_controlled_by(&set.meta.uid),
-            Self::Hash(_, sets) => owner_index(sets, leader).is_some(),
+            Self::Ordinal(owner) => leader.meta.is_controlled_by(&owner.meta.uid),
+            Self::Hash(_, replica_sets) => owner_index(replica_sets, leader).is_some(),
         }
     }
 
@@ -50,23 +50,26 @@ impl<'a> Workload<'a> {
     ///
     /// A StatefulSet may have more replicas for as long as the child surges. Surge groups have the
     /// highest ordinals and are removed first, so the other groups can still be relied on.
-    pub fn has_taken_up(&self, replicas: u32) -> bool {
-        let is_wanted = |number: i64| number == i64::from(replicas);
+    pub fn has_observed_replicas(&self, replicas: u32) -> bool {
+        let is_desired = |number: i64| number == i64::from(replicas);
         match self {
-            Self::Ordinal(set) => {
-                !set.meta.is_terminating()
-                    && i64::from(set.replicas) >= i64::from(replicas)
-                    && has_observed(set)
+            Self::Ordinal(owner) => {
+                !owner.meta.is_terminating()
+                    && i64::from(owner.replicas) >= i64::from(replicas)
+                    && has_observed(owner)
             }
-            Self::Hash(deployment, sets) => {
+            Self::Hash(deployment, replica_sets) => {
                 let has_observed =
-                    |set: &&Arc<ReplicaSet>| set.observed_generation >= set.meta.generation;
-                let sum = sets.iter().map(|set| i64::from(set.replicas)).sum();
+                    |owner: &&Arc<ReplicaSet>| owner.observed_generation >= owner.meta.generation;
+                let sum = replica_sets
+                    .iter()
+                    .map(|owner| i64::from(owner.replicas))
+                    .sum();
                 !deployment.meta.is_terminating()
-                    && is_wanted(deployment.replicas.into())
+                    && is_desired(deployment.replicas.into())
                     && deployment.status.observed_generation >= deployment.meta.generation
-                    && sets.iter().all(has_observed)
-                    && is_wanted(sum)
+                    && replica_sets.iter().all(has_observed)
+                    && is_desired(sum)
             }
         }
     }
@@ -79,34 +82,39 @@ impl<'a> Workload<'a> {
         match self {
             Self::Ordinal(_) => {
                 for group in groups {
-                    group.is_staying &= group.ordinal.is_some_and(|ordinal| ordinal < replicas);
+                    group.is_retained &= group.ordinal.is_some_and(|ordinal| ordinal < replicas);
                 }
             }
-            Self::Hash(_, sets) => mark_excess(sets, groups),
+            Self::Hash(_, replica_sets) => mark_excess(replica_sets, groups),
         }
     }
 }
 
-fn owner_index(sets: &[&Arc<ReplicaSet>], leader: &Pod) -> Option<usize> {
-    let uid = &leader.meta.owner.as_ref()?.uid;
-    sets.binary_search_by_key(&uid, |set| &set.meta.uid).ok()
+fn owner_index(replica_sets: &[&Arc<ReplicaSet>], leader: &Pod) -> Option<usize> {
+    let uid = &leader.meta.controller_ref.as_ref()?.uid;
+    replica_sets
+        .binary_search_by_key(&uid, |owner| &owner.meta.uid)
+        .ok()
 }
 
-fn mark_excess(sets: &[&Arc<ReplicaSet>], groups: &mut [Group]) {
-    let mut by_owner: Vec<Vec<&mut Group>> = sets.iter().map(|_| Vec::new()).collect();
+fn mark_excess(replica_sets: &[&Arc<ReplicaSet>], groups: &mut [Group]) {
+    let mut by_owner: Vec<Vec<&mut Group>> = replica_sets.iter().map(|_| Vec::new()).collect();
     for group in groups {
-        if let Some(owned) = owner_index(sets, &group.leader).and_then(|i| by_owner.get_mut(i)) {
+        if let Some(owned) =
+            owner_index(replica_sets, &group.leader).and_then(|i| by_owner.get_mut(i))
+        {
             owned.push(group);
         }
     }
-    for (set, owned) in sets.iter().zip(by_owner) {
+    for (replica_set, owned) in replica_sets.iter().zip(by_owner) {
         let active = owned.iter().filter(|group| group.is_active()).count();
-        let excess = active.saturating_sub(usize::try_from(set.replicas).unwrap_or_default());
+        let excess =
+            active.saturating_sub(usize::try_from(replica_set.replicas).unwrap_or_default());
         let relied_on = owned
             .into_iter()
-            .filter(|group| group.is_ready && group.is_staying);
+            .filter(|group| group.is_ready && group.is_retained);
         for group in relied_on.take(excess) {
-            group.is_staying = false;
+            group.is_retained = false;
         }
     }
 }

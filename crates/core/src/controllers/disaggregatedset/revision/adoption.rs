@@ -7,46 +7,49 @@ use lws_api::names::{annotation, ds_label};
 use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::Child;
-use crate::model::{Ds, Pairs};
+use crate::model::{CompactMap, Ds};
 use crate::resources::affinity;
 use crate::resources::child_lws::{APP_LABEL, default_app, is_injected};
 use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
 use crate::revision::normalize;
 
 /// Prefix of the keys that the controller of DisaggregatedSets writes.
-const OURS: &str = "disaggregatedset.x-k8s.io/";
+const MANAGED_PREFIX: &str = "disaggregatedset.x-k8s.io/";
 
 /// Counts the tolerated differences between `child` and `role`. Returns `None` if pods of the child
 /// would not match the role.
 ///
 /// A label or annotation that only an upstream child has was either added by a webhook or removed
 /// from the role. It is tolerated unless the spec `is_edited` since upstream reconciled it.
-pub(super) fn distance(set: &Ds, role: &Role, child: &Child, is_edited: bool) -> Option<usize> {
+pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> Option<usize> {
     let annotations = role
         .metadata
         .as_ref()
         .and_then(|metadata| metadata.annotations.as_ref());
     let spec = &role.spec.clone()?.with_effective_placement(annotations);
-    let app = default_app(&set.key().name, child.slice, child.role());
+    let app = default_app(&ds.key().name, child.slice, child.role());
     // Upstream overwrites the user's `app` label, so its children do not show that value.
     let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
-    let strip = |spec| stripped(canonical_spec(spec), set, child.slice, &app, drops_app);
-    let mut found = strip(&child.lws.spec);
+    let strip = |spec| stripped(canonical_spec(spec), ds, child.slice, &app, drops_app);
+    let mut current = strip(&child.lws.spec);
     if child.content_hash().is_some() {
-        return (strip(spec) == found && has_same_metadata(role, child, &app)).then_some(0);
+        return (strip(spec) == current && has_same_metadata(role, child, &app)).then_some(0);
     }
     let mut desired = strip(spec);
-    if super::is_legacy(set) && !is_edited {
-        (desired, found) = (template_only(desired), template_only(found));
+    if super::is_legacy(ds) && !is_edited {
+        (desired, current) = (template_only(desired), template_only(current));
     } else if !has_metadata(role, child, drops_app) {
         return None;
     }
-    let (of_role, of_child) = (take_pairs(&mut desired), take_pairs(&mut found));
-    if normalize(&desired) != normalize(&found) || !of_role.is_subset(&of_child) {
+    let (role_metadata, child_metadata) = (
+        take_template_metadata(&mut desired),
+        take_template_metadata(&mut current),
+    );
+    if normalize(&desired) != normalize(&current) || !role_metadata.is_subset(&child_metadata) {
         return None;
     }
-    let on_pods: Vec<&str> = of_child
-        .difference(&of_role)
+    let on_pods: Vec<&str> = child_metadata
+        .difference(&role_metadata)
         .map(|(_, key, _)| key.as_str())
         .collect();
     let on_child = extra_metadata(role, child);
@@ -58,12 +61,12 @@ pub(super) fn distance(set: &Ds, role: &Role, child: &Child, is_edited: bool) ->
         return None;
     }
     // These fields are part of upstream's revision, so they identify the one it was rolling to.
-    let (desired, found) = (
+    let (desired, current) = (
         &spec.leader_worker_template,
         &child.lws.spec.leader_worker_template,
     );
-    let restarts_differ = desired.max_group_restarts != found.max_group_restarts
-        || desired.restart_backoff != found.restart_backoff;
+    let restarts_differ = desired.max_group_restarts != current.max_group_restarts
+        || desired.restart_backoff != current.restart_backoff;
     Some(on_pods.len() + on_child.len() + usize::from(restarts_differ))
 }
 
@@ -75,22 +78,23 @@ fn is_added_by_kueue(key: &str) -> bool {
 
 /// Lists the label and annotation keys of a child that come from neither its role nor a manager.
 fn extra_metadata<'a>(role: &Role, child: &'a Child) -> Vec<&'a str> {
-    let of_role: BTreeSet<_> = labels(role).into_iter().chain(annotations(role)).collect();
+    let role_metadata: BTreeSet<_> = labels(role).into_iter().chain(annotations(role)).collect();
     let meta = &child.lws.meta;
     let pairs = meta.labels.iter().chain(meta.annotations.iter());
     pairs
-        .filter(|pair| !of_role.contains(pair))
+        .filter(|pair| !role_metadata.contains(pair))
         .map(|(key, _)| key)
         .filter(|key| {
-            !key.starts_with(OURS) && !key.starts_with("leaderworkerset.sigs.k8s.io/group-restart-")
+            !key.starts_with(MANAGED_PREFIX)
+                && !key.starts_with("leaderworkerset.sigs.k8s.io/group-restart-")
         })
         .collect()
 }
 
 /// Removes the labels, environment variables and affinity that the controller injects.
-fn stripped(mut spec: Value, set: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
+fn stripped(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
     for template in templates(&mut spec) {
-        affinity::remove_from(template, &set.key().name, slice);
+        affinity::remove_from(template, &ds.key().name, slice);
         if let Some(labels) = template
             .pointer_mut("/metadata/labels")
             .and_then(Value::as_object_mut)
@@ -121,14 +125,14 @@ fn drop_variables(container: &mut Value) {
 }
 
 fn template_only(mut spec: Value) -> Value {
-    if let Some(members) = spec.as_object_mut() {
-        members.retain(|name, _| name == "leaderWorkerTemplate");
+    if let Some(fields) = spec.as_object_mut() {
+        fields.retain(|name, _| name == "leaderWorkerTemplate");
     }
     spec
 }
 
 /// Removes the pod templates' labels and annotations and returns each path, key and value.
-fn take_pairs(spec: &mut Value) -> BTreeSet<(String, String, String)> {
+fn take_template_metadata(spec: &mut Value) -> BTreeSet<(String, String, String)> {
     let mut taken = BTreeSet::new();
     for template in ["leaderTemplate", "workerTemplate"] {
         for kind in ["labels", "annotations"] {
@@ -149,16 +153,16 @@ fn take_pairs(spec: &mut Value) -> BTreeSet<(String, String, String)> {
 fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
     let is_users = |&(key, value): &(&str, &str)| {
         (key, value) != (APP_LABEL, app)
-            && !key.starts_with(OURS)
+            && !key.starts_with(MANAGED_PREFIX)
             && key != annotation::GROUP_RESTART_COUNTS
             && key != annotation::GROUP_RESTART_CHARGED_LEADERS
             // Placement is compared in the spec, whether it comes from a field or an annotation.
             && key != annotation::EXCLUSIVE_TOPOLOGY
             && key != annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY
     };
-    let same = |wanted: Vec<(&str, &str)>, found: &Pairs| {
-        let found = found.iter().filter(is_users);
-        found.eq(wanted.into_iter().filter(is_users))
+    let same = |desired: Vec<(&str, &str)>, current: &CompactMap| {
+        let current = current.iter().filter(is_users);
+        current.eq(desired.into_iter().filter(is_users))
     };
     same(labels(role), &child.lws.meta.labels)
         && same(annotations(role), &child.lws.meta.annotations)
@@ -168,11 +172,11 @@ fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
 
 /// Checks that the child has all of the role's labels and annotations, except managed ones.
 fn has_metadata(role: &Role, child: &Child, drops_app: bool) -> bool {
-    let has = |wanted: Vec<(&str, &str)>, found: &Pairs| {
-        wanted.into_iter().all(|(key, value)| {
-            key.starts_with(OURS)
+    let has = |desired: Vec<(&str, &str)>, current: &CompactMap| {
+        desired.into_iter().all(|(key, value)| {
+            key.starts_with(MANAGED_PREFIX)
                 || (drops_app && key == APP_LABEL)
-                || found.get(key) == Some(value)
+                || current.get(key) == Some(value)
         })
     };
     has(labels(role), &child.lws.meta.labels) && has(annotations(role), &child.lws.meta.annotations)

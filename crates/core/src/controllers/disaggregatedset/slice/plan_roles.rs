@@ -6,18 +6,18 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::revisions::{ByRole, Revisions};
-use super::{Child, Ready, Slice};
+use super::{Child, Readiness, Slice};
 use crate::controllers::disaggregatedset::planner;
-use crate::controllers::disaggregatedset::planner::{Groups, Share};
-use crate::controllers::disaggregatedset::sub_roles::{Counts, Routing};
-use crate::controllers::disaggregatedset::targets::{Budget, LeafKey, LeafTarget};
+use crate::controllers::disaggregatedset::planner::{Groups, OldRole};
+use crate::controllers::disaggregatedset::sub_roles::{Counts, SubRoleState};
+use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RolloutLimits};
 
 /// A role or sub-role, which the planner treats alike.
 pub(super) struct PlanRole<'a> {
     pub key: LeafKey,
     /// Desired replicas; 0 if it was removed from the spec.
     pub desired: u64,
-    pub budget: Budget,
+    pub limits: RolloutLimits,
     /// The child of the target revision.
     pub target: Option<&'a Child>,
 }
@@ -30,37 +30,37 @@ pub(super) fn plan_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<Pl
         let target = revisions.target.get(&role.role).copied();
         roles.extend(role.leaves.iter().map(|leaf| PlanRole {
             key: leaf.key.clone(),
-            desired: wanted(slice, revisions, leaf),
-            budget: leaf.budget,
+            desired: desired_replicas(slice, revisions, leaf),
+            limits: leaf.limits,
             target,
         }));
         let counts = role.counts();
         let known: BTreeSet<&Arc<str>> = counts.iter().map(|(name, _)| name).collect();
-        let gone = sub_roles(revisions, &role.role).into_iter();
-        let gone = gone.filter(|name| !known.contains(name));
-        roles.extend(gone.map(|name| PlanRole::gone(slice, &role.role, Some(name), target)));
-        if !counts.is_empty() && has_undivided(revisions, &role.role) {
-            roles.push(PlanRole::gone(slice, &role.role, None, None));
+        let removed = sub_roles(revisions, &role.role).into_iter();
+        let removed = removed.filter(|name| !known.contains(name));
+        roles.extend(removed.map(|name| PlanRole::removed(slice, &role.role, Some(name), target)));
+        if !counts.is_empty() && has_child_without_sub_roles(revisions, &role.role) {
+            roles.push(PlanRole::removed(slice, &role.role, None, None));
         }
     }
     let known: BTreeSet<&Arc<str>> = slice.roles.iter().map(|role| &role.role).collect();
     let old = revisions.old.iter().flat_map(|old| old.by_role.keys());
-    let gone: BTreeSet<&Arc<str>> = old.copied().filter(|role| !known.contains(role)).collect();
-    for role in gone {
-        if has_undivided(revisions, role) {
-            roles.push(PlanRole::gone(slice, role, None, None));
+    let removed: BTreeSet<&Arc<str>> = old.copied().filter(|role| !known.contains(role)).collect();
+    for role in removed {
+        if has_child_without_sub_roles(revisions, role) {
+            roles.push(PlanRole::removed(slice, role, None, None));
         }
-        let shares = sub_roles(revisions, role).into_iter();
-        roles.extend(shares.map(|name| PlanRole::gone(slice, role, Some(name), None)));
+        let names = sub_roles(revisions, role).into_iter();
+        roles.extend(names.map(|name| PlanRole::removed(slice, role, Some(name), None)));
     }
     roles
 }
 
 /// Checks whether an old child of `role` has no sub-roles. It drains as a separate planner role.
-fn has_undivided(revisions: &Revisions<'_>, role: &Arc<str>) -> bool {
+fn has_child_without_sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> bool {
     let old = revisions.old.iter();
     let mut children = old.filter_map(|old| old.by_role.get(role));
-    children.any(|child| child.routing.is_none())
+    children.any(|child| child.sub_role_state.is_none())
 }
 
 /// Returns the sub-roles recorded on any child of `role`.
@@ -69,21 +69,21 @@ fn sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> BTreeSet<Arc<str>> {
     let children = all
         .chain([&revisions.target])
         .filter_map(|by_role| by_role.get(role));
-    let issued = children.filter_map(|child| child.issued());
-    issued
+    let current_counts = children.filter_map(|child| child.current_counts());
+    current_counts
         .flat_map(|counts| counts.iter().map(|(name, _)| name.clone()))
         .collect()
 }
 
-fn wanted(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
+fn desired_replicas(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
     let has = |by_role: &ByRole<'_>| {
         let child = by_role.get(&leaf.key.role);
-        child.map_or(0, |child| child.spec_of(leaf.key.sub_role.as_ref()))
+        child.map_or(0, |child| child.replicas_of(leaf.key.sub_role.as_ref()))
     };
     match slice.policy {
         ScaleDownPolicy::Deferred if leaf.is_external => {
             let old = revisions.old.iter().map(|old| has(&old.by_role)).sum();
-            planner::wanted_beside_old(leaf.replicas, has(&revisions.target), old)
+            planner::deferred_replicas(leaf.replicas, has(&revisions.target), old)
         }
         ScaleDownPolicy::Deferred | ScaleDownPolicy::Immediate => leaf.replicas,
     }
@@ -91,7 +91,7 @@ fn wanted(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
 
 impl<'a> PlanRole<'a> {
     /// Builds the entry for a role or sub-role that was removed from the spec.
-    fn gone(
+    fn removed(
         slice: &Slice,
         role: &Arc<str>,
         sub_role: Option<Arc<str>>,
@@ -103,7 +103,7 @@ impl<'a> PlanRole<'a> {
         };
         Self {
             desired: 0,
-            budget: slice.max_unavailable.budget(&key),
+            limits: slice.max_unavailable.limits(&key),
             key,
             target,
         }
@@ -118,24 +118,24 @@ impl<'a> PlanRole<'a> {
         let waits = self.target.is_some_and(|child| child.has_unschedulable_pod);
         Some(planner::Role {
             desired: self.desired,
-            surge: self.budget.surge,
-            unavailable: self.budget.unavailable,
-            is_unschedulable: waits && target.spec > target.committed,
+            max_surge: self.limits.max_surge,
+            max_unavailable: self.limits.max_unavailable,
+            is_unschedulable: waits && target.replicas > target.committed,
             is_unscheduled: self
                 .target
-                .and_then(|child| child.ready)
+                .and_then(|child| child.readiness)
                 .is_some_and(|ready| ready.is_unscheduled),
             target,
         })
     }
 
     /// Returns the planner's input for an old revision, or `None` while readiness is unknown.
-    pub fn share(&self, by_role: &ByRole<'_>) -> Option<Share> {
+    pub fn old_role(&self, by_role: &ByRole<'_>) -> Option<OldRole> {
         let Some(child) = by_role.get(&self.key.role) else {
-            return Some(Share::default());
+            return Some(OldRole::default());
         };
         let sub_role = self.key.sub_role.as_ref();
-        Some(Share {
+        Some(OldRole {
             initial: child.initial_of(sub_role),
             groups: child.groups_of(sub_role)?,
         })
@@ -143,80 +143,84 @@ impl<'a> PlanRole<'a> {
 }
 
 impl Child {
-    pub(super) fn divided(&self) -> Option<&Routing> {
-        self.routing.as_ref()?.as_ref().ok()
+    pub(super) fn valid_sub_role_state(&self) -> Option<&SubRoleState> {
+        self.sub_role_state.as_ref()?.as_ref().ok()
     }
 
-    fn issued(&self) -> Option<&Counts> {
-        self.divided()?.issued.as_ref()
+    fn current_counts(&self) -> Option<&Counts> {
+        self.valid_sub_role_state()?.current_counts.as_ref()
     }
 
     /// Returns the replicas of each sub-role, or of the role if it has none.
-    pub(crate) fn shares(&self) -> Vec<(LeafKey, u64)> {
+    pub(crate) fn replicas_by_leaf(&self) -> Vec<(LeafKey, u64)> {
         let key = |sub_role| LeafKey {
             role: self.role.clone(),
             sub_role,
         };
-        match self.issued() {
+        match self.current_counts() {
             Some(counts) => {
                 let counts = counts.iter();
                 counts
                     .map(|(name, groups)| (key(Some(name.clone())), groups))
                     .collect()
             }
-            None => vec![(key(None), self.spec)],
+            None => vec![(key(None), self.replicas)],
         }
     }
 
     /// Returns the replicas of a sub-role, or for `None` those that belong to no sub-role.
-    pub(super) fn spec_of(&self, sub_role: Option<&Arc<str>>) -> u64 {
-        match (sub_role, self.issued()) {
+    pub(super) fn replicas_of(&self, sub_role: Option<&Arc<str>>) -> u64 {
+        match (sub_role, self.current_counts()) {
             (Some(name), Some(counts)) => counts.get(name),
-            (None, None) => self.spec,
+            (None, None) => self.replicas,
             (Some(_), None) | (None, Some(_)) => 0,
         }
     }
 
     fn initial_of(&self, sub_role: Option<&Arc<str>>) -> u64 {
-        let baseline = self.divided().and_then(|routing| routing.baseline.as_ref());
+        let baseline = self
+            .valid_sub_role_state()
+            .and_then(|sub_role_state| sub_role_state.baseline.as_ref());
         match (sub_role, baseline) {
             (Some(name), Some(counts)) => counts.get(name),
-            (None, None) => self.initial.unwrap_or(self.spec),
+            (None, None) => self.initial.unwrap_or(self.replicas),
             (Some(_), None) | (None, Some(_)) => 0,
         }
     }
 
     /// Returns the group counts, or `None` while readiness is unknown.
     fn groups_of(&self, sub_role: Option<&Arc<str>>) -> Option<Groups> {
-        let ready = self.ready?;
-        let spec = self.spec_of(sub_role);
-        let (raw, committed, unready) = match (sub_role, self.divided()) {
-            (Some(name), Some(routing)) => {
-                let (raw, committed) = routing.ready(name);
+        let ready = self.readiness?;
+        let spec = self.replicas_of(sub_role);
+        let (raw, committed, unready) = match (sub_role, self.valid_sub_role_state()) {
+            (Some(name), Some(sub_role_state)) => {
+                let (raw, committed) = sub_role_state.ready(name);
                 (
                     raw,
                     committed,
                     spec.saturating_sub(committed).min(ready.unready),
                 )
             }
-            (None, None) => (ready.raw, ready.committed, ready.unready),
+            (None, None) => (ready.ready, ready.committed, ready.unready),
             (Some(_), None) | (None, Some(_)) => (0, 0, 0),
         };
         Some(Groups {
-            spec,
-            raw,
+            replicas: spec,
+            ready: raw,
             committed: committed.min(spec),
             unready: unready.min(spec),
             unready_tail: self.unready_tail_of(sub_role, ready).min(spec),
         })
     }
 
-    /// Returns a lower bound for a sub-role's part of [`Ready::unready_tail`].
-    fn unready_tail_of(&self, sub_role: Option<&Arc<str>>, ready: Ready) -> u64 {
-        let Some((name, routing)) = sub_role.zip(self.divided()) else {
+    /// Returns a lower bound for a sub-role's part of [`Readiness::unready_tail`].
+    fn unready_tail_of(&self, sub_role: Option<&Arc<str>>, ready: Readiness) -> u64 {
+        let Some((name, sub_role_state)) = sub_role.zip(self.valid_sub_role_state()) else {
             return ready.unready_tail;
         };
-        let unready = self.spec_of(sub_role).saturating_sub(routing.ready(name).0);
+        let unready = self
+            .replicas_of(sub_role)
+            .saturating_sub(sub_role_state.ready(name).0);
         // The unready groups outside the tail may all belong to this sub-role.
         unready.saturating_sub(ready.unready.saturating_sub(ready.unready_tail))
     }

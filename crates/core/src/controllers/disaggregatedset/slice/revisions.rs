@@ -13,11 +13,11 @@ pub(super) struct Revisions<'a> {
     /// Children of the target revision, including terminating ones.
     pub target: ByRole<'a>,
     /// The old revisions, newest first.
-    pub old: Vec<Old<'a>>,
+    pub old: Vec<OldRevision<'a>>,
 }
 
 /// An old revision. Children that are terminating are ignored.
-pub(super) struct Old<'a> {
+pub(super) struct OldRevision<'a> {
     /// The revision label.
     pub revision: &'a Arc<str>,
     /// The newest child of each role.
@@ -26,16 +26,16 @@ pub(super) struct Old<'a> {
     pub children: Vec<&'a Child>,
 }
 
-impl Old<'_> {
+impl OldRevision<'_> {
     /// Checks whether every role has 0 replicas.
     pub fn is_drained(&self) -> bool {
-        self.by_role.values().all(|child| child.spec == 0)
+        self.by_role.values().all(|child| child.replicas == 0)
     }
 }
 
 impl<'a> Revisions<'a> {
     /// Groups the children. Old revisions are ordered by their newest child and then by name.
-    pub fn of(slice: &'a Slice) -> Self {
+    pub fn new(slice: &'a Slice) -> Self {
         let mut target = Vec::new();
         let mut old: BTreeMap<&Arc<str>, Vec<&Child>> = BTreeMap::new();
         for child in &slice.children {
@@ -45,15 +45,15 @@ impl<'a> Revisions<'a> {
                 old.entry(&child.revision).or_default().push(child);
             }
         }
-        let mut old: Vec<Old<'_>> = old
+        let mut old: Vec<OldRevision<'_>> = old
             .into_iter()
-            .map(|(revision, children)| Old {
+            .map(|(revision, children)| OldRevision {
                 revision,
                 by_role: by_role(&children),
                 children,
             })
             .collect();
-        let age = |old: &Old<'a>| {
+        let age = |old: &OldRevision<'a>| {
             let created = old.children.iter().map(|child| child.created).max();
             (created, std::cmp::Reverse(old.revision))
         };

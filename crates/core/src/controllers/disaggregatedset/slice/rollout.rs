@@ -6,12 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::plan_roles::{PlanRole, plan_roles};
-use super::revisions::{ByRole, Old, Revisions};
-use super::sub_roles::{Routed, route};
-use super::{Act, Child, Event, Fault, Pass, Rest, Scale, Slice, sub_role_drain};
+use super::revisions::{ByRole, OldRevision, Revisions};
+use super::sub_roles::{SyncAction, sync_sub_roles};
+use super::{
+    Child, OnFailure, Scale, Slice, SliceAction, SliceError, SliceEvent, SlicePlan, sub_role_drain,
+};
 use crate::controllers::disaggregatedset::planner;
-use crate::controllers::disaggregatedset::planner::{Decision, Groups, Kind, Rollout, Step};
-use crate::controllers::disaggregatedset::sub_roles::{Ask, Counts};
+use crate::controllers::disaggregatedset::planner::{Decision, Groups, Rollout, Step, StepKind};
+use crate::controllers::disaggregatedset::sub_roles::{Counts, SyncRequest};
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
 
 /// The reason while the readiness of a child is not known.
@@ -21,143 +23,145 @@ const PENDING: &str = "waiting for observation";
 ///
 /// Planning is quadratic in both numbers, and a user can raise them by creating LeaderWorkerSets
 /// with the set's owner reference. A spec has at most 320 sub-roles.
-fn check_size(revisions: usize, roles: usize) -> Result<(), Fault> {
+fn check_size(revisions: usize, roles: usize) -> Result<(), SliceError> {
     if revisions > 128 || roles > 1024 || revisions * roles > 16_384 {
-        return Err(Fault::TooLarge { revisions, roles });
+        return Err(SliceError::TooLarge { revisions, roles });
     }
     Ok(())
 }
 
 /// Plans one reconcile of a slice that has children of an old revision.
-pub(super) fn pass(slice: &Slice) -> Pass {
-    let transition = Transition {
+pub(super) fn plan(slice: &Slice) -> SlicePlan {
+    let slice_rollout = SliceRollout {
         slice,
-        revisions: Revisions::of(slice),
+        revisions: Revisions::new(slice),
     };
-    let mut draft = Draft::default();
-    transition.repair_baselines(&mut draft);
-    if !transition.complete_target(&mut draft) {
-        return draft.unfinished(Rest::GoesOn);
+    let mut builder = PlanBuilder::default();
+    slice_rollout.repair_baselines(&mut builder);
+    if !slice_rollout.ensure_target_children(&mut builder) {
+        return builder.unfinished(OnFailure::Continue);
     }
-    let roles = plan_roles(slice, &transition.revisions);
-    if let Err(fault) = check_size(transition.revisions.old.len(), roles.len()) {
-        draft.faults.push(fault);
-        transition.clean_up(false, &mut draft);
-        return draft.finished();
+    let roles = plan_roles(slice, &slice_rollout.revisions);
+    if let Err(error) = check_size(slice_rollout.revisions.old.len(), roles.len()) {
+        builder.errors.push(error);
+        slice_rollout.clean_up(false, &mut builder);
+        return builder.finished();
     }
-    if !transition.settle_divisions(&roles, &mut draft) {
-        return draft.unfinished(Rest::IsLeft);
+    if !slice_rollout.converge_sub_roles(&roles, &mut builder) {
+        return builder.unfinished(OnFailure::SkipRemaining);
     }
-    transition.follow_targets(&roles, &mut draft);
-    let Some(rollout) = transition.rollout(&roles) else {
-        draft.blocked(PENDING);
-        return draft.unfinished(Rest::IsLeft);
+    slice_rollout.update_target_baselines(&roles, &mut builder);
+    let Some(rollout) = slice_rollout.rollout(&roles) else {
+        builder.blocked(PENDING);
+        return builder.unfinished(OnFailure::SkipRemaining);
     };
     let decision = planner::decide(&rollout);
     let is_complete = decision == Decision::Complete;
     match decision {
-        Decision::Complete => draft.events.push(Event::Completed),
+        Decision::Complete => builder.events.push(SliceEvent::Completed),
         Decision::Settling => {}
-        Decision::Blocked => draft.blocked(&transition.waited_for(&roles, &rollout)),
+        Decision::Blocked => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
         Decision::Step(step) => match planner::check(&rollout, &step) {
             Ok(()) => {
-                match sub_role_drain::protect(step, &rollout, &roles, &transition.revisions) {
-                    Some(step) => transition.apply(&step, &roles, &mut draft),
-                    None => draft.blocked(&transition.waited_for(&roles, &rollout)),
+                match sub_role_drain::protect(step, &rollout, &roles, &slice_rollout.revisions) {
+                    Some(step) => slice_rollout.apply(&step, &roles, &mut builder),
+                    None => builder.blocked(&slice_rollout.blocked_message(&roles, &rollout)),
                 }
             }
-            Err(violation) => draft.faults.push(violation.into()),
+            Err(violation) => builder.errors.push(violation.into()),
         },
     }
-    transition.clean_up(is_complete, &mut draft);
+    slice_rollout.clean_up(is_complete, &mut builder);
     if is_complete {
-        draft.finished()
+        builder.finished()
     } else {
-        draft.unfinished(Rest::IsLeft)
+        builder.unfinished(OnFailure::SkipRemaining)
     }
 }
 
 /// Returns the planner's roles and its input, which is `None` while readiness is unknown.
-pub(crate) fn rollout_of(slice: &Slice) -> (Vec<LeafKey>, Option<Rollout>) {
-    let transition = Transition {
+pub(crate) fn planner_input(slice: &Slice) -> (Vec<LeafKey>, Option<Rollout>) {
+    let slice_rollout = SliceRollout {
         slice,
-        revisions: Revisions::of(slice),
+        revisions: Revisions::new(slice),
     };
-    let roles = plan_roles(slice, &transition.revisions);
-    let rollout = transition.rollout(&roles);
+    let roles = plan_roles(slice, &slice_rollout.revisions);
+    let rollout = slice_rollout.rollout(&roles);
     (roles.into_iter().map(|role| role.key).collect(), rollout)
 }
 
 #[derive(Default)]
-struct Draft {
+struct PlanBuilder {
     /// Baselines to write, by child name. Scaling a child moves its entry into the same patch.
     baselines: BTreeMap<Arc<str>, u64>,
-    acts: Vec<Act>,
-    events: Vec<Event>,
-    faults: Vec<Fault>,
+    actions: Vec<SliceAction>,
+    events: Vec<SliceEvent>,
+    errors: Vec<SliceError>,
 }
 
-impl Draft {
+impl PlanBuilder {
     fn blocked(&mut self, reason: &str) {
         let reason = reason.to_owned();
-        self.events.push(Event::DrainBlocked { reason });
+        self.events.push(SliceEvent::DrainBlocked { reason });
     }
 
     fn scale(&mut self, child: &Child, to: u64) {
         let replicas = Scale {
-            from: child.spec,
+            from: child.replicas,
             to,
-            is_told: true,
+            emits_event: true,
         };
-        self.acts.push(Act::Update {
+        self.actions.push(SliceAction::Update {
             child: child.name.clone(),
             initial: self.baselines.remove(&child.name),
             replicas: Some(replicas),
         });
     }
 
-    fn unfinished(self, on_failure: Rest) -> Pass {
-        self.pass(on_failure, true)
+    fn unfinished(self, on_failure: OnFailure) -> SlicePlan {
+        self.build(on_failure, true)
     }
 
-    fn finished(self) -> Pass {
-        self.pass(Rest::IsLeft, false)
+    fn finished(self) -> SlicePlan {
+        self.build(OnFailure::SkipRemaining, false)
     }
 
     /// Orders baselines first, so that a crash cannot leave replicas ahead of a stale baseline.
-    fn pass(self, on_failure: Rest, is_unfinished: bool) -> Pass {
+    fn build(self, on_failure: OnFailure, needs_requeue: bool) -> SlicePlan {
         let baselines = self.baselines.into_iter();
-        let baselines = baselines.map(|(child, replicas)| Act::Update {
+        let baselines = baselines.map(|(child, replicas)| SliceAction::Update {
             child,
             initial: Some(replicas),
             replicas: None,
         });
-        Pass {
-            acts: baselines.chain(self.acts).collect(),
+        SlicePlan {
+            actions: baselines.chain(self.actions).collect(),
             on_failure,
             events: self.events,
-            is_unfinished,
-            faults: self.faults,
+            needs_requeue,
+            errors: self.errors,
         }
     }
 }
 
-struct Transition<'a> {
+struct SliceRollout<'a> {
     slice: &'a Slice,
     revisions: Revisions<'a>,
 }
 
-impl Transition<'_> {
+impl SliceRollout<'_> {
     /// Replaces an old child's missing or invalid baseline with its current replicas. The sub-role
     /// sync does this for children with sub-roles.
-    fn repair_baselines(&self, draft: &mut Draft) {
+    fn repair_baselines(&self, builder: &mut PlanBuilder) {
         let old = self.revisions.old.iter();
         let children = old.flat_map(|old| &old.children);
-        for child in children.filter(|child| child.initial.is_none() && child.routing.is_none()) {
-            draft.baselines.insert(child.name.clone(), child.spec);
-            draft.events.push(Event::InitialReplicasMissing {
+        for child in
+            children.filter(|child| child.initial.is_none() && child.sub_role_state.is_none())
+        {
+            builder.baselines.insert(child.name.clone(), child.replicas);
+            builder.events.push(SliceEvent::InitialReplicasMissing {
                 child: child.name.clone(),
-                replicas: child.spec,
+                replicas: child.replicas,
             });
         }
     }
@@ -165,46 +169,52 @@ impl Transition<'_> {
     /// Creates the missing target children with 0 replicas, and returns whether all exist already.
     ///
     /// Nothing is drained until then, so a rejected create costs no capacity.
-    fn complete_target(&self, draft: &mut Draft) -> bool {
+    fn ensure_target_children(&self, builder: &mut PlanBuilder) -> bool {
         let found = &self.revisions.target;
         let missing = self.slice.roles.iter();
         let missing = missing.filter(|target| !found.contains_key(&target.role));
-        draft.acts.extend(missing.map(|target| Act::Create {
-            role: target.role.clone(),
-            starting: 0,
-            intended: target.replicas,
-        }));
-        if found.is_empty() && !draft.acts.is_empty() {
-            draft.events.push(Event::Started);
+        builder
+            .actions
+            .extend(missing.map(|target| SliceAction::Create {
+                role: target.role.clone(),
+                replicas: 0,
+                initial_replicas: target.replicas,
+            }));
+        if found.is_empty() && !builder.actions.is_empty() {
+            builder.events.push(SliceEvent::Started);
         }
-        draft.acts.is_empty() && !found.values().any(|child| child.is_terminating)
+        builder.actions.is_empty() && !found.values().any(|child| child.is_terminating)
     }
 
     /// Syncs the sub-role labels, and returns whether they all match the recorded counts. Until
     /// they do, readiness per sub-role is not reliable enough to plan a step.
-    fn settle_divisions(&self, roles: &[PlanRole<'_>], draft: &mut Draft) -> bool {
+    fn converge_sub_roles(&self, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) -> bool {
         let old = self.revisions.old.iter().flat_map(|old| &old.by_role);
         let old = old.map(|(_, child)| (child, None, None));
         let target = self.revisions.target.iter().map(|(role, child)| {
             let baseline = counts(roles, role, roles.iter().map(|planned| planned.desired));
-            let is_divided = !baseline.is_empty();
-            (child, self.membership(role), is_divided.then_some(baseline))
+            let has_sub_role_state = !baseline.is_empty();
+            (
+                child,
+                self.spec_counts(role),
+                has_sub_role_state.then_some(baseline),
+            )
         });
         let mut is_settled = true;
-        for (child, membership, baseline) in old.chain(target) {
-            let ask = Ask {
-                membership,
+        for (child, spec_counts, baseline) in old.chain(target) {
+            let request = SyncRequest {
+                spec_counts,
                 baseline,
-                ..Ask::default()
+                ..SyncRequest::default()
             };
-            match route(child, &ask, true) {
-                Routed::Undivided | Routed::Settled => continue,
-                Routed::Waits(Some(act)) => draft.acts.push(act),
-                Routed::Waits(None) => draft.blocked(&format!(
+            match sync_sub_roles(child, &request, true) {
+                SyncAction::NoSubRoles | SyncAction::Converged => continue,
+                SyncAction::InProgress(Some(action)) => builder.actions.push(action),
+                SyncAction::InProgress(None) => builder.blocked(&format!(
                     "waiting for {} to reach its replica count",
                     child.name
                 )),
-                Routed::Faulty(fault) => draft.faults.push(fault),
+                SyncAction::Invalid(error) => builder.errors.push(error),
             }
             is_settled = false;
         }
@@ -212,7 +222,7 @@ impl Transition<'_> {
     }
 
     /// Returns the desired sub-role counts, or `None` for a removed role.
-    fn membership(&self, role: &str) -> Option<Counts> {
+    fn spec_counts(&self, role: &str) -> Option<Counts> {
         let mut roles = self.slice.roles.iter();
         roles
             .find(|target| *target.role == *role)
@@ -221,13 +231,13 @@ impl Transition<'_> {
 
     /// Keeps the target's baselines at the desired replicas. If another update interrupts the
     /// rollout, they are the only record of this revision's full size.
-    fn follow_targets(&self, roles: &[PlanRole<'_>], draft: &mut Draft) {
+    fn update_target_baselines(&self, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) {
         let children = self.revisions.target.iter();
-        for (role, child) in children.filter(|(_, child)| child.routing.is_none()) {
-            let of_role = roles.iter().filter(|planned| planned.key.role == **role);
-            let wanted = of_role.map(|planned| planned.desired).sum();
-            if child.initial != Some(wanted) {
-                draft.baselines.insert(child.name.clone(), wanted);
+        for (role, child) in children.filter(|(_, child)| child.sub_role_state.is_none()) {
+            let matching = roles.iter().filter(|planned| planned.key.role == **role);
+            let desired = matching.map(|planned| planned.desired).sum();
+            if child.initial != Some(desired) {
+                builder.baselines.insert(child.name.clone(), desired);
             }
         }
     }
@@ -235,7 +245,12 @@ impl Transition<'_> {
     /// Builds the planner's input. Returns `None` while any child's readiness is unknown.
     fn rollout(&self, roles: &[PlanRole<'_>]) -> Option<Rollout> {
         let planned = roles.iter().map(PlanRole::planned);
-        let share = |old: &Old<'_>| roles.iter().map(|role| role.share(&old.by_role)).collect();
+        let share = |old: &OldRevision<'_>| {
+            roles
+                .iter()
+                .map(|role| role.old_role(&old.by_role))
+                .collect()
+        };
         Some(Rollout {
             policy: self.slice.policy,
             roles: planned.collect::<Option<_>>()?,
@@ -250,21 +265,25 @@ impl Transition<'_> {
 
     /// Drains the old revision, then resizes the target. With sub-roles the target comes first,
     /// because their drain takes several reconciles.
-    fn apply(&self, step: &Step, roles: &[PlanRole<'_>], draft: &mut Draft) {
+    fn apply(&self, step: &Step, roles: &[PlanRole<'_>], builder: &mut PlanBuilder) {
         let active = step.active.and_then(|index| self.revisions.old.get(index));
-        let grow =
-            |draft: &mut Draft| self.resize(roles, &self.revisions.target, &step.target, draft);
+        let grow = |builder: &mut PlanBuilder| {
+            self.resize(roles, &self.revisions.target, &step.target, builder)
+        };
         let has_sub_roles = roles.iter().any(|role| role.key.sub_role.is_some());
-        let grown = has_sub_roles.then(|| grow(draft));
-        let drained = active.map(|old| self.resize(roles, &old.by_role, &step.old, draft));
-        let grown = grown.unwrap_or_else(|| grow(draft));
-        draft.events.extend(match (step.kind, active) {
-            (Kind::Bootstrap, _) => Some(Event::BootstrapSurge { roles: grown }),
-            (Kind::Fallback, Some(old)) => Some(Event::AvailabilityFallback {
+        let grown = has_sub_roles.then(|| grow(builder));
+        let drained = active.map(|old| self.resize(roles, &old.by_role, &step.old, builder));
+        let grown = grown.unwrap_or_else(|| grow(builder));
+        builder.events.extend(match (step.kind, active) {
+            (StepKind::Bootstrap, _) => Some(SliceEvent::BootstrapSurge { roles: grown }),
+            (StepKind::Fallback, Some(old)) => Some(SliceEvent::AvailabilityFallback {
                 revision: old.revision.clone(),
                 roles: drained.unwrap_or_default(),
             }),
-            (Kind::Ordinary | Kind::Release | Kind::Fallback | Kind::GrowOnly, _) => None,
+            (
+                StepKind::Ordinary | StepKind::Release | StepKind::Fallback | StepKind::GrowOnly,
+                _,
+            ) => None,
         });
     }
 
@@ -274,47 +293,50 @@ impl Transition<'_> {
         roles: &[PlanRole<'_>],
         by_role: &ByRole<'_>,
         next: &[u64],
-        draft: &mut Draft,
+        builder: &mut PlanBuilder,
     ) -> Vec<String> {
         let mut keys = Vec::new();
-        let mut divided = BTreeSet::new();
+        let mut synced_roles = BTreeSet::new();
         for (planned, count) in roles.iter().zip(next) {
             let LeafKey { role, sub_role } = &planned.key;
             let child = by_role.get(role);
-            let Some(child) = child.filter(|child| child.spec_of(sub_role.as_ref()) != *count)
+            let Some(child) = child.filter(|child| child.replicas_of(sub_role.as_ref()) != *count)
             else {
                 continue;
             };
             keys.push(planned.key.to_string());
             if sub_role.is_none() {
-                draft.scale(child, *count);
-            } else if divided.insert(role) {
+                builder.scale(child, *count);
+            } else if synced_roles.insert(role) {
                 let next = counts(roles, role, next.iter().copied());
-                draft.acts.extend(self.divide(child, next));
+                builder.actions.extend(self.resize_sub_roles(child, next));
             }
         }
         keys
     }
 
     /// Changes all sub-role counts of a child in one action.
-    fn divide(&self, child: &Child, counts: Counts) -> Option<Act> {
-        let ask = Ask {
+    fn resize_sub_roles(&self, child: &Child, counts: Counts) -> Option<SliceAction> {
+        let request = SyncRequest {
             target: Some(counts),
-            ..Ask::default()
+            ..SyncRequest::default()
         };
-        match route(child, &ask, true) {
-            Routed::Waits(act) => act,
-            Routed::Undivided | Routed::Settled | Routed::Faulty(_) => None,
+        match sync_sub_roles(child, &request, true) {
+            SyncAction::InProgress(action) => action,
+            SyncAction::NoSubRoles | SyncAction::Converged | SyncAction::Invalid(_) => None,
         }
     }
 
     /// Describes the target's unready roles as `role: ready/replicas`.
-    fn waited_for(&self, roles: &[PlanRole<'_>], rollout: &Rollout) -> String {
+    fn blocked_message(&self, roles: &[PlanRole<'_>], rollout: &Rollout) -> String {
         let waiting = roles.iter().zip(&rollout.roles);
-        let waiting = waiting.filter(|(_, planned)| planned.target.committed < planned.target.spec);
+        let waiting =
+            waiting.filter(|(_, planned)| planned.target.committed < planned.target.replicas);
         let waiting = waiting.map(|(role, planned)| {
             let Groups {
-                spec, committed, ..
+                replicas: spec,
+                committed,
+                ..
             } = planned.target;
             format!("{}: {committed}/{spec}", role.key)
         });
@@ -327,17 +349,19 @@ impl Transition<'_> {
     }
 
     /// Deletes drained revisions.
-    fn clean_up(&self, is_complete: bool, draft: &mut Draft) {
-        let (drained, alive): (Vec<&Old<'_>>, Vec<&Old<'_>>) =
+    fn clean_up(&self, is_complete: bool, builder: &mut PlanBuilder) {
+        let (drained, alive): (Vec<&OldRevision<'_>>, Vec<&OldRevision<'_>>) =
             self.revisions.old.iter().partition(|old| old.is_drained());
         // Only an old child shows that a rollout is in progress, so one revision stays until the
         // target is ready.
         let kept = usize::from(alive.is_empty() && !is_complete);
         let obsolete = drained.into_iter().skip(kept);
         let children = obsolete.flat_map(|old| &old.children);
-        draft.acts.extend(children.map(|child| Act::Delete {
-            child: child.name.clone(),
-        }));
+        builder
+            .actions
+            .extend(children.map(|child| SliceAction::Delete {
+                child: child.name.clone(),
+            }));
     }
 }
 
@@ -348,8 +372,8 @@ pub(super) fn counts(
     numbers: impl Iterator<Item = u64>,
 ) -> Counts {
     let numbers = roles.iter().zip(numbers);
-    let of_role = numbers.filter(|(planned, _)| *planned.key.role == *role);
+    let matching = numbers.filter(|(planned, _)| *planned.key.role == *role);
     let counts =
-        of_role.filter_map(|(planned, number)| Some((planned.key.sub_role.clone()?, number)));
+        matching.filter_map(|(planned, number)| Some((planned.key.sub_role.clone()?, number)));
     counts.collect()
 }

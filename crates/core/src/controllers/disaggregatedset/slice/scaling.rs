@@ -2,65 +2,65 @@
 //! directly to its desired replicas.
 
 use super::revisions::Revisions;
-use super::sub_roles::{Routed, route};
-use super::{Act, Child, Pass, Rest, Scale, Slice};
-use crate::controllers::disaggregatedset::sub_roles::Ask;
+use super::sub_roles::{SyncAction, sync_sub_roles};
+use super::{Child, OnFailure, Scale, Slice, SliceAction, SlicePlan};
+use crate::controllers::disaggregatedset::sub_roles::SyncRequest;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
 /// Creates or scales the child of each role, in spec order.
-pub(super) fn pass(slice: &Slice) -> Pass {
-    let revisions = Revisions::of(slice);
-    let mut pass = Pass {
-        acts: Vec::new(),
-        on_failure: Rest::GoesOn,
+pub(super) fn plan(slice: &Slice) -> SlicePlan {
+    let revisions = Revisions::new(slice);
+    let mut slice_plan = SlicePlan {
+        actions: Vec::new(),
+        on_failure: OnFailure::Continue,
         events: Vec::new(),
-        is_unfinished: false,
-        faults: Vec::new(),
+        needs_requeue: false,
+        errors: Vec::new(),
     };
     for target in &slice.roles {
         match revisions.target.get(&target.role) {
-            None => pass.acts.push(Act::Create {
+            None => slice_plan.actions.push(SliceAction::Create {
                 role: target.role.clone(),
-                starting: target.replicas,
-                intended: target.replicas,
+                replicas: target.replicas,
+                initial_replicas: target.replicas,
             }),
             // The replacement needs the same name.
-            Some(child) if child.is_terminating => pass.is_unfinished = true,
-            Some(child) => follow(child, target, &mut pass),
+            Some(child) if child.is_terminating => slice_plan.needs_requeue = true,
+            Some(child) => scale_child(child, target, &mut slice_plan),
         }
     }
-    pass
+    slice_plan
 }
 
-fn follow(child: &Child, target: &RoleTarget, pass: &mut Pass) {
+fn scale_child(child: &Child, target: &RoleTarget, slice_plan: &mut SlicePlan) {
     let counts = target.counts();
-    let is_partitioned = !counts.is_empty();
-    let ask = Ask {
-        target: is_partitioned.then(|| counts.clone()),
-        baseline: is_partitioned.then(|| counts.clone()),
-        membership: Some(counts),
+    let has_sub_roles = !counts.is_empty();
+    let request = SyncRequest {
+        target: has_sub_roles.then(|| counts.clone()),
+        baseline: has_sub_roles.then(|| counts.clone()),
+        spec_counts: Some(counts),
         is_only_revision: true,
     };
-    match route(child, &ask, false) {
-        Routed::Undivided => pass.acts.extend(resize(child, target.replicas)),
-        Routed::Settled => {}
-        Routed::Waits(act) => {
-            pass.acts.extend(act);
-            pass.is_unfinished = true;
+    match sync_sub_roles(child, &request, false) {
+        SyncAction::NoSubRoles => slice_plan.actions.extend(resize(child, target.replicas)),
+        SyncAction::Converged => {}
+        SyncAction::InProgress(action) => {
+            slice_plan.actions.extend(action);
+            slice_plan.needs_requeue = true;
         }
-        Routed::Faulty(fault) => pass.faults.push(fault),
+        SyncAction::Invalid(error) => slice_plan.errors.push(error),
     }
 }
 
 /// Sets `spec.replicas` and `initial-replicas`, which the next rollout measures its drain against.
-fn resize(child: &Child, wanted: u64) -> Option<Act> {
-    let initial = (child.initial != Some(wanted)).then_some(wanted);
-    let replicas = (child.spec != wanted).then_some(Scale {
-        from: child.spec,
-        to: wanted,
-        is_told: false,
+fn resize(child: &Child, desired: u64) -> Option<SliceAction> {
+    let initial = (child.initial != Some(desired)).then_some(desired);
+    let replicas = (child.replicas != desired).then_some(Scale {
+        from: child.replicas,
+        to: desired,
+        emits_event: false,
     });
-    (initial.is_some() || replicas.is_some()).then(|| Act::Update {
+    (initial.is_some() || replicas.is_some()).then(|| SliceAction::Update {
         child: child.name.clone(),
         initial,
         replicas,

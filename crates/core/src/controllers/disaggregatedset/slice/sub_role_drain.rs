@@ -8,7 +8,7 @@ use super::Child;
 use super::plan_roles::PlanRole;
 use super::revisions::Revisions;
 use super::rollout::counts;
-use crate::controllers::disaggregatedset::planner::{Kind, Rollout, Step};
+use crate::controllers::disaggregatedset::planner::{Rollout, Step, StepKind};
 
 /// Postpones the part of `step` that would exceed another sub-role's `maxUnavailable`. Returns
 /// `None` to wait.
@@ -29,10 +29,12 @@ pub(super) fn protect(
         let Some(child) = old.by_role.get(&role.key.role) else {
             continue;
         };
-        let current = child.spec_of(role.key.sub_role.as_ref());
-        if let (Some(name), Some(routing)) = (&role.key.sub_role, child.divided()) {
-            let unhealthy = current.saturating_sub(routing.ready(name).1);
-            if *next < unhealthy && breaks_budget(child, &step, rollout, roles) {
+        let current = child.replicas_of(role.key.sub_role.as_ref());
+        if let (Some(name), Some(sub_role_state)) =
+            (&role.key.sub_role, child.valid_sub_role_state())
+        {
+            let unhealthy = current.saturating_sub(sub_role_state.ready(name).1);
+            if *next < unhealthy && exceeds_max_unavailable(child, &step, rollout, roles) {
                 *next = unhealthy;
             }
         }
@@ -42,25 +44,25 @@ pub(super) fn protect(
     let resizes = |step: &Step| {
         targets()
             .zip(&step.target)
-            .any(|(role, next)| role.target.spec != *next)
+            .any(|(role, next)| role.target.replicas != *next)
     };
     if safe == step || drains || resizes(&safe) {
         return Some(safe);
     }
     let is_surge_stuck = targets().zip(&safe.old).any(|(role, old)| {
-        role.is_unschedulable && role.target.spec + old > role.desired + role.surge
+        role.is_unschedulable && role.target.replicas + old > role.desired + role.max_surge
     });
     if is_surge_stuck {
         return Some(Step {
-            kind: Kind::Fallback,
+            kind: StepKind::Fallback,
             ..step
         });
     }
     // A group that is still starting may make the drain safe.
-    if targets().any(|role| role.target.committed < role.target.spec.min(role.desired)) {
+    if targets().any(|role| role.target.committed < role.target.replicas.min(role.desired)) {
         return None;
     }
-    safe.kind = Kind::Bootstrap;
+    safe.kind = StepKind::Bootstrap;
     for (role, next) in targets().zip(&mut safe.target) {
         *next += u64::from(*next < role.desired);
     }
@@ -68,20 +70,25 @@ pub(super) fn protect(
 }
 
 /// Returns whether `step` leaves `child` with fewer ready groups than some sub-role needs.
-fn breaks_budget(child: &Child, step: &Step, rollout: &Rollout, roles: &[PlanRole<'_>]) -> bool {
-    let Some(routing) = child.divided() else {
+fn exceeds_max_unavailable(
+    child: &Child,
+    step: &Step,
+    rollout: &Rollout,
+    roles: &[PlanRole<'_>],
+) -> bool {
+    let Some(sub_role_state) = child.valid_sub_role_state() else {
         return false;
     };
     let next = counts(roles, &child.role, step.old.iter().copied());
-    let floor = routing.floor_at(&next);
+    let floor = sub_role_state.floor_at(&next);
     let shortfall = floor
         .sum()
-        .saturating_sub(routing.healthy_candidates(&next));
+        .saturating_sub(sub_role_state.healthy_candidates(&next));
     let needed = rollout.roles.iter().map(|role| match role.desired {
         // Only the planner knows how far a removed sub-role has been replaced.
         0 => u64::MAX,
         desired => desired
-            .saturating_sub(role.unavailable)
+            .saturating_sub(role.max_unavailable)
             .saturating_sub(role.target.committed),
     });
     let needed = counts(roles, &child.role, needed);

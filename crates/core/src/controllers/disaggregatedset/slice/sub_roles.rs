@@ -1,41 +1,45 @@
 //! Converts the result of a child's sub-role sync into a slice action.
 
-use super::{Act, Child, Fault};
-use crate::controllers::disaggregatedset::sub_roles::{Ask, Move, Synced, sync};
+use super::{Child, SliceAction, SliceError};
+use crate::controllers::disaggregatedset::sub_roles::{SyncRequest, SyncResult, SyncStep, sync};
 
 /// The result of syncing one child.
-pub(super) enum Routed {
+pub(super) enum SyncAction {
     /// The child neither has nor needs sub-roles.
-    Undivided,
+    NoSubRoles,
     /// Labels and counts match the request.
-    Settled,
+    Converged,
     /// The sync is in progress, with an action unless it has to wait.
-    Waits(Option<Act>),
+    InProgress(Option<SliceAction>),
     /// The sub-role annotations are invalid.
-    Faulty(Fault),
+    Invalid(SliceError),
 }
 
 /// Plans the next sub-role change of `child`.
-pub(super) fn route(child: &Child, ask: &Ask, is_told: bool) -> Routed {
-    let synced = match &child.routing {
-        None => return Routed::Undivided,
+pub(super) fn sync_sub_roles(
+    child: &Child,
+    request: &SyncRequest,
+    emits_event: bool,
+) -> SyncAction {
+    let synced = match &child.sub_role_state {
+        None => return SyncAction::NoSubRoles,
         // The groups' labels are unknown or stale.
-        Some(_) if child.ready.is_none() => return Routed::Waits(None),
-        Some(Ok(routing)) => sync(routing, ask),
+        Some(_) if child.readiness.is_none() => return SyncAction::InProgress(None),
+        Some(Ok(sub_role_state)) => sync(sub_role_state, request),
         Some(Err(error)) => Err(*error),
     };
     match synced {
-        Ok(Synced::Undivided) => Routed::Undivided,
-        Ok(Synced::Settled) => Routed::Settled,
-        Ok(Synced::Waits(step)) => {
-            let is_empty = step == Move::default();
-            Routed::Waits((!is_empty).then(|| Act::Route {
+        Ok(SyncResult::NoSubRoles) => SyncAction::NoSubRoles,
+        Ok(SyncResult::Converged) => SyncAction::Converged,
+        Ok(SyncResult::InProgress(step)) => {
+            let is_empty = step == SyncStep::default();
+            SyncAction::InProgress((!is_empty).then(|| SliceAction::SyncSubRoles {
                 child: child.name.clone(),
                 step,
-                is_told,
+                emits_event,
             }))
         }
-        Err(error) => Routed::Faulty(Fault::Counts {
+        Err(error) => SyncAction::Invalid(SliceError::Counts {
             child: child.name.clone(),
             error,
         }),

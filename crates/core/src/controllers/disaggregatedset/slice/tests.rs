@@ -3,8 +3,8 @@
 mod sub_roles;
 
 use super::*;
-use crate::controllers::disaggregatedset::sub_roles::{Counts, RoutedGroup};
-use crate::controllers::disaggregatedset::targets::{Budget, LeafKey, LeafTarget};
+use crate::controllers::disaggregatedset::sub_roles::{Counts, LabeledGroup};
+use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RolloutLimits};
 
 fn role(name: &str, replicas: u64) -> RoleTarget {
     let role: Arc<str> = name.into();
@@ -18,9 +18,9 @@ fn role(name: &str, replicas: u64) -> RoleTarget {
             },
             replicas,
             is_external: false,
-            budget: Budget {
-                surge: 1,
-                unavailable: 0,
+            limits: RolloutLimits {
+                max_surge: 1,
+                max_unavailable: 0,
             },
         }],
     }
@@ -34,27 +34,27 @@ fn child(revision: &str, role: &str, initial: u64, spec: u64) -> Child {
         revision: revision.into(),
         created: Some(Timestamp::from_second(revision.parse().unwrap()).unwrap()),
         is_terminating: false,
-        spec,
+        replicas: spec,
         initial: Some(initial),
-        ready: Some(Ready {
-            raw: spec,
+        readiness: Some(Readiness {
+            ready: spec,
             committed: spec,
-            ..Ready::default()
+            ..Readiness::default()
         }),
         has_unschedulable_pod: false,
-        routing: None,
+        sub_role_state: None,
     }
 }
 
 /// Builds the sub-role state of a new child, whose groups have no labels yet.
-fn undivided(spec: u64, initial: u64) -> Routing {
-    let group = RoutedGroup::healthy(None);
-    Routing {
-        spec,
+fn unlabeled(spec: u64, initial: u64) -> SubRoleState {
+    let group = LabeledGroup::healthy(None);
+    SubRoleState {
+        replicas: spec,
         initial: Some(initial),
         is_observed: true,
         groups: (0..spec).map(|ordinal| (ordinal, group.clone())).collect(),
-        ..Routing::default()
+        ..SubRoleState::default()
     }
 }
 
@@ -65,67 +65,67 @@ fn slice(revision: &str, roles: &[(&str, u64)], children: Vec<Child>) -> Slice {
         revision: revision.into(),
         roles: roles
             .iter()
-            .map(|(name, wanted)| role(name, *wanted))
+            .map(|(name, desired)| role(name, *desired))
             .collect(),
         children,
     }
 }
 
-fn create(role: &str, starting: u64, intended: u64) -> Act {
-    Act::Create {
+fn create(role: &str, replicas: u64, initial_replicas: u64) -> SliceAction {
+    SliceAction::Create {
         role: role.into(),
-        starting,
-        intended,
+        replicas,
+        initial_replicas,
     }
 }
 
-fn delete(child: &str) -> Act {
+fn delete(child: &str) -> SliceAction {
     let child = child.into();
-    Act::Delete { child }
+    SliceAction::Delete { child }
 }
 
-fn baseline(child: &str, initial: u64) -> Act {
-    Act::Update {
+fn baseline(child: &str, initial: u64) -> SliceAction {
+    SliceAction::Update {
         child: child.into(),
         initial: Some(initial),
         replicas: None,
     }
 }
 
-fn scale(child: &str, from: u64, to: u64) -> Act {
-    Act::Update {
+fn scale(child: &str, from: u64, to: u64) -> SliceAction {
+    SliceAction::Update {
         child: child.into(),
         initial: None,
         replicas: Some(Scale {
             from,
             to,
-            is_told: true,
+            emits_event: true,
         }),
     }
 }
 
-fn blocked(reason: &str) -> Event {
+fn blocked(reason: &str) -> SliceEvent {
     let reason = reason.to_owned();
-    Event::DrainBlocked { reason }
+    SliceEvent::DrainBlocked { reason }
 }
 
 impl Child {
     /// Applies a sub-role step to the child.
-    fn route(&mut self, step: &Move) {
-        let routing = self.routing.as_mut().unwrap().as_mut().unwrap();
-        routing.perform(step);
-        self.spec = routing.spec;
-        self.initial = routing.initial;
+    fn sync_sub_roles(&mut self, step: &SyncStep) {
+        let sub_role_state = self.sub_role_state.as_mut().unwrap().as_mut().unwrap();
+        sub_role_state.apply(step);
+        self.replicas = sub_role_state.replicas;
+        self.initial = sub_role_state.initial;
     }
 }
 
 impl Slice {
     /// Gives a role these sub-roles and replicas.
-    fn divided(mut self, name: &str, shares: &[(&str, u64)]) -> Self {
+    fn with_sub_roles(mut self, name: &str, sub_role_sizes: &[(&str, u64)]) -> Self {
         let role = self.roles.iter_mut().find(|role| &*role.role == name);
         let role = role.unwrap();
         let whole = role.leaves.remove(0);
-        role.leaves = shares
+        role.leaves = sub_role_sizes
             .iter()
             .map(|(share, replicas)| LeafTarget {
                 key: LeafKey {
@@ -145,22 +145,22 @@ impl Slice {
     }
 
     /// Applies the actions. New groups are ready immediately.
-    fn perform(&mut self, pass: &Pass) {
-        for act in &pass.acts {
-            match act {
-                Act::Create {
+    fn apply(&mut self, slice_plan: &SlicePlan) {
+        for action in &slice_plan.actions {
+            match action {
+                SliceAction::Create {
                     role,
-                    starting,
-                    intended,
+                    replicas: starting,
+                    initial_replicas,
                 } => {
-                    let mut made = child(&self.revision, role, *intended, *starting);
-                    let mut roles = self.roles.iter().filter(|of| of.role == *role);
-                    if roles.any(|of| !of.counts().is_empty()) {
-                        made.routing = Some(Ok(undivided(*starting, *intended)));
+                    let mut created = child(&self.revision, role, *initial_replicas, *starting);
+                    let mut roles = self.roles.iter().filter(|target| target.role == *role);
+                    if roles.any(|target| !target.counts().is_empty()) {
+                        created.sub_role_state = Some(Ok(unlabeled(*starting, *initial_replicas)));
                     }
-                    self.children.push(made);
+                    self.children.push(created);
                 }
-                Act::Update {
+                SliceAction::Update {
                     child,
                     initial,
                     replicas,
@@ -168,17 +168,19 @@ impl Slice {
                     let child = self.child(child);
                     child.initial = initial.or(child.initial);
                     if let Some(scale) = replicas {
-                        assert_eq!(child.spec, scale.from);
-                        child.spec = scale.to;
-                        child.ready = Some(Ready {
-                            raw: scale.to,
+                        assert_eq!(child.replicas, scale.from);
+                        child.replicas = scale.to;
+                        child.readiness = Some(Readiness {
+                            ready: scale.to,
                             committed: scale.to,
-                            ..Ready::default()
+                            ..Readiness::default()
                         });
                     }
                 }
-                Act::Route { child, step, .. } => self.child(child).route(step),
-                Act::Delete { child } => self.children.retain(|found| found.name != *child),
+                SliceAction::SyncSubRoles { child, step, .. } => {
+                    self.child(child).sync_sub_roles(step)
+                }
+                SliceAction::Delete { child } => self.children.retain(|found| found.name != *child),
             }
         }
     }
@@ -186,22 +188,22 @@ impl Slice {
 
 #[test]
 fn creates_missing_children_at_full_size() {
-    let asked = pass(&slice("1", &[("a", 2), ("b", 0)], Vec::new()));
-    assert_eq!(asked.acts, [create("a", 2, 2), create("b", 0, 0)]);
-    assert_eq!(asked.on_failure, Rest::GoesOn);
-    assert_eq!(asked.events, []);
-    assert!(!asked.is_unfinished);
+    let slice_plan = plan(&slice("1", &[("a", 2), ("b", 0)], Vec::new()));
+    assert_eq!(slice_plan.actions, [create("a", 2, 2), create("b", 0, 0)]);
+    assert_eq!(slice_plan.on_failure, OnFailure::Continue);
+    assert_eq!(slice_plan.events, []);
+    assert!(!slice_plan.needs_requeue);
 }
 
 #[test]
 fn baseline_and_replicas_change_in_one_write() {
-    let update = |initial, replicas: Option<(u64, u64)>| Act::Update {
+    let update = |initial, replicas: Option<(u64, u64)>| SliceAction::Update {
         child: "1-a".into(),
         initial,
         replicas: replicas.map(|(from, to)| Scale {
             from,
             to,
-            is_told: false,
+            emits_event: false,
         }),
     };
     for (initial, spec, expected) in [
@@ -215,22 +217,25 @@ fn baseline_and_replicas_change_in_one_write() {
             initial,
             ..child("1", "a", 0, spec)
         };
-        let asked = pass(&slice("1", &[("a", 4)], vec![found]));
-        assert_eq!(asked.acts, expected, "{initial:?} {spec}");
+        let slice_plan = plan(&slice("1", &[("a", 4)], vec![found]));
+        assert_eq!(slice_plan.actions, expected, "{initial:?} {spec}");
     }
 }
 
 #[test]
 fn terminating_child_is_recreated_after_its_deletion() {
-    let going = Child {
+    let terminating = Child {
         is_terminating: true,
         ..child("1", "a", 4, 4)
     };
-    let mut slice = slice("1", &[("a", 4)], vec![going]);
-    let asked = pass(&slice);
-    assert_eq!((asked.acts, asked.is_unfinished), (vec![], true));
+    let mut slice = slice("1", &[("a", 4)], vec![terminating]);
+    let slice_plan = plan(&slice);
+    assert_eq!(
+        (slice_plan.actions, slice_plan.needs_requeue),
+        (vec![], true)
+    );
     slice.children.clear();
-    assert_eq!(pass(&slice).acts, [create("a", 4, 4)]);
+    assert_eq!(plan(&slice).actions, [create("a", 4, 4)]);
 }
 
 #[test]
@@ -244,16 +249,18 @@ fn newest_duplicate_child_is_used() {
         (vec![double("x", 8), double("y", 7)], "x"),
         (vec![double("x", 7), double("y", 7)], "y"),
     ] {
-        let asked = pass(&slice("1", &[("a", 2)], children));
-        let names: Vec<&str> = asked.acts.iter().filter_map(updated).collect();
+        let slice_plan = plan(&slice("1", &[("a", 2)], children));
+        let names: Vec<&str> = slice_plan.actions.iter().filter_map(updated).collect();
         assert_eq!(names, [expected]);
     }
 }
 
-fn updated(act: &Act) -> Option<&str> {
-    match act {
-        Act::Update { child, .. } => Some(child),
-        Act::Create { .. } | Act::Delete { .. } | Act::Route { .. } => None,
+fn updated(action: &SliceAction) -> Option<&str> {
+    match action {
+        SliceAction::Update { child, .. } => Some(child),
+        SliceAction::Create { .. }
+        | SliceAction::Delete { .. }
+        | SliceAction::SyncSubRoles { .. } => None,
     }
 }
 
@@ -263,26 +270,29 @@ fn rollout_creates_scales_and_deletes_children() {
     let mut slice = slice("2", &[("a", 1), ("b", 2)], old);
     let mut rows = Vec::new();
     loop {
-        let asked = pass(&slice);
-        slice.perform(&asked);
-        rows.push((asked.acts, asked.events));
-        if !asked.is_unfinished {
+        let slice_plan = plan(&slice);
+        slice.apply(&slice_plan);
+        rows.push((slice_plan.actions, slice_plan.events));
+        if !slice_plan.needs_requeue {
             break;
         }
     }
     let expected = [
         (
             vec![create("a", 0, 1), create("b", 0, 2)],
-            vec![Event::Started],
+            vec![SliceEvent::Started],
         ),
         (vec![scale("2-a", 0, 1), scale("2-b", 0, 1)], vec![]),
         (vec![scale("1-b", 2, 1)], vec![]),
         (vec![scale("2-b", 1, 2)], vec![]),
         (vec![scale("1-a", 1, 0), scale("1-b", 1, 0)], vec![]),
-        (vec![delete("1-a"), delete("1-b")], vec![Event::Completed]),
+        (
+            vec![delete("1-a"), delete("1-b")],
+            vec![SliceEvent::Completed],
+        ),
     ];
     assert_eq!(rows, expected);
-    assert_eq!(pass(&slice).acts, []);
+    assert_eq!(plan(&slice).actions, []);
 }
 
 #[test]
@@ -292,22 +302,22 @@ fn missing_baseline_is_repaired_with_an_event() {
         ..child("1", "a", 0, 3)
     };
     let target = child("2", "a", 3, 1);
-    let asked = pass(&slice("2", &[("a", 3)], vec![unset, target]));
-    let repaired = Act::Update {
+    let slice_plan = plan(&slice("2", &[("a", 3)], vec![unset, target]));
+    let repaired = SliceAction::Update {
         child: "1-a".into(),
         initial: Some(3),
         replicas: Some(Scale {
             from: 3,
             to: 2,
-            is_told: true,
+            emits_event: true,
         }),
     };
-    assert_eq!(asked.acts, [repaired]);
-    let missing = Event::InitialReplicasMissing {
+    assert_eq!(slice_plan.actions, [repaired]);
+    let missing = SliceEvent::InitialReplicasMissing {
         child: "1-a".into(),
         replicas: 3,
     };
-    assert_eq!(asked.events, [missing]);
+    assert_eq!(slice_plan.events, [missing]);
 }
 
 #[test]
@@ -317,30 +327,30 @@ fn nothing_is_scaled_until_all_target_children_exist() {
         child("1", "b", 2, 2),
         child("2", "a", 2, 0),
     ];
-    let asked = pass(&slice("2", &[("a", 2), ("b", 2)], children));
-    assert_eq!(asked.acts, [create("b", 0, 2)]);
-    assert_eq!(asked.on_failure, Rest::GoesOn);
-    assert_eq!(asked.events, []);
-    assert!(asked.is_unfinished);
+    let slice_plan = plan(&slice("2", &[("a", 2), ("b", 2)], children));
+    assert_eq!(slice_plan.actions, [create("b", 0, 2)]);
+    assert_eq!(slice_plan.on_failure, OnFailure::Continue);
+    assert_eq!(slice_plan.events, []);
+    assert!(slice_plan.needs_requeue);
 }
 
 #[test]
 fn target_baseline_follows_the_desired_replicas() {
     let children = vec![child("1", "a", 4, 4), child("2", "a", 4, 1)];
-    let asked = pass(&slice("2", &[("a", 5)], children));
-    let grown = Act::Update {
+    let slice_plan = plan(&slice("2", &[("a", 5)], children));
+    let grown = SliceAction::Update {
         child: "2-a".into(),
         initial: Some(5),
         replicas: Some(Scale {
             from: 1,
             to: 2,
-            is_told: true,
+            emits_event: true,
         }),
     };
-    assert_eq!(asked.acts, [grown]);
+    assert_eq!(slice_plan.actions, [grown]);
     let children = vec![child("1", "a", 4, 4), child("2", "a", 4, 1)];
-    let asked = pass(&slice("2", &[("a", 3)], children));
-    assert_eq!(asked.acts, [baseline("2-a", 3), scale("1-a", 4, 2)]);
+    let slice_plan = plan(&slice("2", &[("a", 3)], children));
+    assert_eq!(slice_plan.actions, [baseline("2-a", 3), scale("1-a", 4, 2)]);
 }
 
 #[test]
@@ -356,12 +366,13 @@ fn external_role_does_not_shrink_while_old_groups_exist() {
     for (old, is_external, expected) in [(1, true, None), (1, false, Some(1)), (0, true, Some(1))] {
         let mut slice = slice("2", &[("a", 1), ("b", 4)], children(old));
         slice.roles[0].leaves[0].is_external = is_external;
-        let asked = pass(&slice);
-        let written = asked.acts.iter().find_map(|act| match act {
-            Act::Update { child, initial, .. } if &**child == "2-a" => *initial,
-            Act::Update { .. } | Act::Create { .. } | Act::Delete { .. } | Act::Route { .. } => {
-                None
-            }
+        let slice_plan = plan(&slice);
+        let written = slice_plan.actions.iter().find_map(|action| match action {
+            SliceAction::Update { child, initial, .. } if &**child == "2-a" => *initial,
+            SliceAction::Update { .. }
+            | SliceAction::Create { .. }
+            | SliceAction::Delete { .. }
+            | SliceAction::SyncSubRoles { .. } => None,
         });
         assert_eq!(written, expected, "old {old}, external {is_external}");
     }
@@ -372,14 +383,14 @@ fn unknown_readiness_blocks_the_rollout() {
     let pending = |name: &str| {
         let children = vec![child("1", "a", 2, 2), child("2", "a", 2, 1)];
         let mut slice = slice("2", &[("a", 2)], children);
-        slice.child(name).ready = None;
+        slice.child(name).readiness = None;
         slice
     };
     for name in ["1-a", "2-a"] {
-        let asked = pass(&pending(name));
-        assert_eq!(asked.acts, [], "{name}");
-        assert_eq!(asked.events, [blocked("waiting for observation")]);
-        assert!(asked.is_unfinished);
+        let slice_plan = plan(&pending(name));
+        assert_eq!(slice_plan.actions, [], "{name}");
+        assert_eq!(slice_plan.events, [blocked("waiting for observation")]);
+        assert!(slice_plan.needs_requeue);
     }
 }
 
@@ -391,8 +402,8 @@ fn smaller_revision_name_drains_first_on_equal_times() {
         child("3", "a", 2, 1),
     ];
     children[1].created = children[0].created;
-    let asked = pass(&slice("3", &[("a", 2)], children));
-    assert_eq!(asked.acts, [scale("1-a", 1, 0)]);
+    let slice_plan = plan(&slice("3", &[("a", 2)], children));
+    assert_eq!(slice_plan.actions, [scale("1-a", 1, 0)]);
 }
 
 #[test]
@@ -408,12 +419,12 @@ fn blocked_rollout_names_the_unready_roles() {
         ],
     );
     for name in ["2-a", "2-b"] {
-        slice.child(name).ready = Some(Ready::default());
+        slice.child(name).readiness = Some(Readiness::default());
     }
-    let asked = pass(&slice);
-    assert_eq!(asked.acts, []);
-    assert_eq!(asked.events, [blocked("a: 0/1, b: 0/1")]);
-    assert!(asked.is_unfinished);
+    let slice_plan = plan(&slice);
+    assert_eq!(slice_plan.actions, []);
+    assert_eq!(slice_plan.events, [blocked("a: 0/1, b: 0/1")]);
+    assert!(slice_plan.needs_requeue);
 }
 
 #[test]
@@ -427,21 +438,21 @@ fn exceeding_a_limit_emits_an_event() {
     ];
     let mut bootstrap = slice("2", &roles, children);
     for role in &mut bootstrap.roles {
-        role.leaves[0].budget = Budget {
-            surge: 0,
-            unavailable: 1,
+        role.leaves[0].limits = RolloutLimits {
+            max_surge: 0,
+            max_unavailable: 1,
         };
     }
-    bootstrap.child("1-a").ready = Some(Ready {
-        raw: 1,
+    bootstrap.child("1-a").readiness = Some(Readiness {
+        ready: 1,
         committed: 1,
         unready: 1,
-        ..Ready::default()
+        ..Readiness::default()
     });
-    let asked = pass(&bootstrap);
+    let slice_plan = plan(&bootstrap);
     let roles = vec!["a".to_owned()];
-    assert_eq!(asked.acts, [scale("2-a", 0, 1)]);
-    assert_eq!(asked.events, [Event::BootstrapSurge { roles }]);
+    assert_eq!(slice_plan.actions, [scale("2-a", 0, 1)]);
+    assert_eq!(slice_plan.events, [SliceEvent::BootstrapSurge { roles }]);
 
     let children = vec![
         child("1", "a", 3, 3),
@@ -450,32 +461,32 @@ fn exceeding_a_limit_emits_an_event() {
         child("2", "b", 5, 3),
     ];
     let mut fallback = slice("2", &[("a", 3), ("b", 5)], children);
-    fallback.roles[1].leaves[0].budget = Budget {
-        surge: 0,
-        unavailable: 1,
+    fallback.roles[1].leaves[0].limits = RolloutLimits {
+        max_surge: 0,
+        max_unavailable: 1,
     };
-    fallback.child("2-a").ready = Some(Ready::default());
-    fallback.child("2-b").ready = Some(Ready {
-        raw: 2,
+    fallback.child("2-a").readiness = Some(Readiness::default());
+    fallback.child("2-b").readiness = Some(Readiness {
+        ready: 2,
         committed: 2,
-        ..Ready::default()
+        ..Readiness::default()
     });
-    assert_eq!(pass(&fallback).acts, []);
+    assert_eq!(plan(&fallback).actions, []);
     fallback.child("2-a").has_unschedulable_pod = true;
-    let asked = pass(&fallback);
-    let released = Event::AvailabilityFallback {
+    let slice_plan = plan(&fallback);
+    let released = SliceEvent::AvailabilityFallback {
         revision: "1".into(),
         roles: vec!["a".to_owned(), "b".to_owned()],
     };
-    assert_eq!(asked.acts, [scale("1-a", 3, 2), scale("1-b", 4, 3)]);
-    assert_eq!(asked.events, [released]);
+    assert_eq!(slice_plan.actions, [scale("1-a", 3, 2), scale("1-b", 4, 3)]);
+    assert_eq!(slice_plan.events, [released]);
 }
 
 #[test]
 fn rollback_reuses_existing_children() {
     let children = vec![child("1", "a", 4, 3), child("2", "a", 4, 2)];
-    let asked = pass(&slice("1", &[("a", 4)], children));
-    assert_eq!(asked.acts, [scale("2-a", 2, 1)]);
+    let slice_plan = plan(&slice("1", &[("a", 4)], children));
+    assert_eq!(slice_plan.actions, [scale("2-a", 2, 1)]);
 }
 
 #[test]
@@ -486,12 +497,12 @@ fn rollout_waits_for_a_terminating_target_child() {
         vec![child("1", "a", 2, 2), child("2", "a", 2, 1)],
     );
     slice.child("2-a").is_terminating = true;
-    let asked = pass(&slice);
-    assert_eq!((asked.acts, asked.events), (vec![], vec![]));
-    assert!(asked.is_unfinished);
+    let slice_plan = plan(&slice);
+    assert_eq!((slice_plan.actions, slice_plan.events), (vec![], vec![]));
+    assert!(slice_plan.needs_requeue);
     slice.children.pop();
-    let asked = pass(&slice);
-    assert_eq!(asked.acts, [create("a", 0, 2)]);
+    let slice_plan = plan(&slice);
+    assert_eq!(slice_plan.actions, [create("a", 0, 2)]);
 }
 
 #[test]
@@ -502,8 +513,11 @@ fn terminating_old_children_are_ignored() {
         vec![child("1", "a", 2, 0), child("2", "a", 2, 2)],
     );
     slice.child("1-a").is_terminating = true;
-    let asked = pass(&slice);
-    assert_eq!((asked.acts, asked.is_unfinished), (vec![], false));
+    let slice_plan = plan(&slice);
+    assert_eq!(
+        (slice_plan.actions, slice_plan.needs_requeue),
+        (vec![], false)
+    );
 }
 
 #[test]
@@ -523,15 +537,20 @@ fn newest_drained_revision_remains_until_completion() {
     ] {
         let mut slice = slice("4", &[("a", 2)], children(newest, target));
         if !is_ready {
-            slice.child("4-a").ready = Some(Ready::default());
+            slice.child("4-a").readiness = Some(Readiness::default());
         }
-        let asked = pass(&slice);
-        let gone = asked.acts.into_iter().filter_map(|act| match act {
-            Act::Delete { child } => Some(child.to_string()),
-            Act::Create { .. } | Act::Update { .. } | Act::Route { .. } => None,
-        });
+        let slice_plan = plan(&slice);
+        let removed = slice_plan
+            .actions
+            .into_iter()
+            .filter_map(|action| match action {
+                SliceAction::Delete { child } => Some(child.to_string()),
+                SliceAction::Create { .. }
+                | SliceAction::Update { .. }
+                | SliceAction::SyncSubRoles { .. } => None,
+            });
         assert_eq!(
-            gone.collect::<Vec<_>>(),
+            removed.collect::<Vec<_>>(),
             deleted,
             "{newest} {target} {is_ready}"
         );
@@ -550,48 +569,48 @@ fn second_update_drains_and_deletes_revisions_in_order() {
             child("2", "b", 4, 2),
         ],
     );
-    let mut passes = Vec::new();
+    let mut reconciles = Vec::new();
     loop {
-        let asked = pass(&slice);
-        slice.perform(&asked);
-        passes.push(asked.acts);
-        if !asked.is_unfinished {
+        let slice_plan = plan(&slice);
+        slice.apply(&slice_plan);
+        reconciles.push(slice_plan.actions);
+        if !slice_plan.needs_requeue {
             break;
         }
     }
     let pair = |revision: &str, from, to| {
         ["a", "b"].map(|role| scale(&format!("{revision}-{role}"), from, to))
     };
-    let gone = |revision: &str| ["a", "b"].map(|role| delete(&format!("{revision}-{role}")));
+    let removed = |revision: &str| ["a", "b"].map(|role| delete(&format!("{revision}-{role}")));
     let expected = [
         vec![create("a", 0, 4), create("b", 0, 4)],
         pair("2", 2, 1).to_vec(),
         pair("3", 0, 1).to_vec(),
         pair("2", 1, 0).to_vec(),
-        [pair("3", 1, 2), gone("2")].concat(),
+        [pair("3", 1, 2), removed("2")].concat(),
         pair("1", 3, 2).to_vec(),
         pair("3", 2, 3).to_vec(),
         pair("1", 2, 1).to_vec(),
         pair("3", 3, 4).to_vec(),
         pair("1", 1, 0).to_vec(),
-        gone("1").to_vec(),
+        removed("1").to_vec(),
     ];
-    assert_eq!(passes, expected);
+    assert_eq!(reconciles, expected);
 }
 
 fn labels(child: &Child) -> String {
-    child.divided().unwrap().labels()
+    child.valid_sub_role_state().unwrap().labels()
 }
 
-fn settle(slice: &mut Slice) -> Vec<Event> {
+fn converge_fully(slice: &mut Slice) -> Vec<SliceEvent> {
     let mut events = Vec::new();
     for _ in 0..60 {
-        let asked = pass(slice);
-        slice.perform(&asked);
-        assert_eq!(asked.faults, []);
-        let told = asked.events.into_iter();
-        events.extend(told.filter(|event| !matches!(event, Event::DrainBlocked { .. })));
-        if asked.acts.is_empty() && !asked.is_unfinished {
+        let slice_plan = plan(slice);
+        slice.apply(&slice_plan);
+        assert_eq!(slice_plan.errors, []);
+        let told = slice_plan.events.into_iter();
+        events.extend(told.filter(|event| !matches!(event, SliceEvent::DrainBlocked { .. })));
+        if slice_plan.actions.is_empty() && !slice_plan.needs_requeue {
             return events;
         }
     }
@@ -600,31 +619,34 @@ fn settle(slice: &mut Slice) -> Vec<Event> {
 
 #[test]
 fn labels_follow_the_sub_role_counts() {
-    let shares = [("x", 2), ("y", 1)];
-    let mut slice = slice("1", &[("a", 3)], Vec::new()).divided("a", &shares);
-    assert_eq!(settle(&mut slice), []);
+    let sub_role_sizes = [("x", 2), ("y", 1)];
+    let mut slice = slice("1", &[("a", 3)], Vec::new()).with_sub_roles("a", &sub_role_sizes);
+    assert_eq!(converge_fully(&mut slice), []);
     assert_eq!(labels(&slice.children[0]), "x x y");
     slice.roles[0].leaves[0].replicas = 1;
     slice.roles[0].replicas = 2;
-    assert_eq!(settle(&mut slice), []);
+    assert_eq!(converge_fully(&mut slice), []);
     let child = &slice.children[0];
     assert_eq!(
-        (child.spec, child.initial, labels(child)),
+        (child.replicas, child.initial, labels(child)),
         (2, Some(2), "x y".to_owned())
     );
 }
 
 #[test]
 fn sub_roles_roll_out_like_roles() {
-    let shares = [("x", 2), ("y", 2)];
+    let sub_role_sizes = [("x", 2), ("y", 2)];
     let roles = [("a", 4), ("b", 2)];
-    let mut slice = slice("1", &roles, Vec::new()).divided("a", &shares);
-    settle(&mut slice);
+    let mut slice = slice("1", &roles, Vec::new()).with_sub_roles("a", &sub_role_sizes);
+    converge_fully(&mut slice);
     slice.revision = "2".into();
-    assert_eq!(settle(&mut slice), [Event::Started, Event::Completed]);
+    assert_eq!(
+        converge_fully(&mut slice),
+        [SliceEvent::Started, SliceEvent::Completed]
+    );
     let names: Vec<&str> = slice.children.iter().map(|child| &*child.name).collect();
     assert_eq!(names, ["2-a", "2-b"]);
-    assert_eq!(slice.children[0].spec, 4);
+    assert_eq!(slice.children[0].replicas, 4);
     let mut sorted: Vec<String> = labels(&slice.children[0])
         .split(' ')
         .map(Into::into)
@@ -635,22 +657,22 @@ fn sub_roles_roll_out_like_roles() {
 
 #[test]
 fn sub_roles_are_removed_before_scaling() {
-    let mut slice = slice("1", &[("a", 3)], Vec::new()).divided("a", &[("x", 2), ("y", 1)]);
-    settle(&mut slice);
+    let mut slice = slice("1", &[("a", 3)], Vec::new()).with_sub_roles("a", &[("x", 2), ("y", 1)]);
+    converge_fully(&mut slice);
     slice.roles = vec![role("a", 5)];
-    let asked = pass(&slice);
-    let [Act::Route { step, .. }] = asked.acts.as_slice() else {
-        panic!("{asked:?}");
+    let slice_plan = plan(&slice);
+    let [SliceAction::SyncSubRoles { step, .. }] = slice_plan.actions.as_slice() else {
+        panic!("{slice_plan:?}");
     };
     let write = step.write.as_ref().unwrap();
     assert_eq!(
         (write.replicas, write.plan.clone()),
-        (3, Some(Counts::undivided(3)))
+        (3, Some(Counts::removal_plan(3)))
     );
-    assert!(asked.is_unfinished);
-    settle(&mut slice);
+    assert!(slice_plan.needs_requeue);
+    converge_fully(&mut slice);
     let child = &slice.children[0];
-    assert_eq!((child.spec, child.initial), (5, Some(5)));
+    assert_eq!((child.replicas, child.initial), (5, Some(5)));
 }
 
 #[test]
@@ -664,9 +686,12 @@ fn old_child_without_sub_roles_drains_as_one_role() {
         let hash = child("1", "a", 3, 3);
         let mut slice = slice("2", roles, vec![hash, child("1", "b", 2, 2)]);
         if is_current {
-            slice = slice.divided("a", &[("x", 2), ("y", 1)]);
+            slice = slice.with_sub_roles("a", &[("x", 2), ("y", 1)]);
         }
-        assert_eq!(settle(&mut slice), [Event::Started, Event::Completed]);
+        assert_eq!(
+            converge_fully(&mut slice),
+            [SliceEvent::Started, SliceEvent::Completed]
+        );
         let mut names: Vec<&str> = slice.children.iter().map(|child| &*child.name).collect();
         names.sort();
         let expected: &[&str] = if is_current {
@@ -680,24 +705,30 @@ fn old_child_without_sub_roles_drains_as_one_role() {
 
 #[test]
 fn unknown_readiness_blocks_sub_role_changes() {
-    let mut slice = slice("1", &[("a", 3)], Vec::new()).divided("a", &[("x", 2), ("y", 1)]);
-    settle(&mut slice);
-    slice.child("1-a").ready = None;
+    let mut slice = slice("1", &[("a", 3)], Vec::new()).with_sub_roles("a", &[("x", 2), ("y", 1)]);
+    converge_fully(&mut slice);
+    slice.child("1-a").readiness = None;
     slice.roles[0].leaves[0].replicas = 5;
-    let asked = pass(&slice);
-    assert_eq!((asked.acts, asked.is_unfinished), (vec![], true));
+    let slice_plan = plan(&slice);
+    assert_eq!(
+        (slice_plan.actions, slice_plan.needs_requeue),
+        (vec![], true)
+    );
 }
 
 #[test]
 fn invalid_counts_block_changes_to_the_child() {
-    let mut slice = slice("1", &[("a", 3)], Vec::new()).divided("a", &[("x", 3)]);
-    settle(&mut slice);
-    slice.children[0].routing = Some(Err(CountsError::Malformed));
+    let mut slice = slice("1", &[("a", 3)], Vec::new()).with_sub_roles("a", &[("x", 3)]);
+    converge_fully(&mut slice);
+    slice.children[0].sub_role_state = Some(Err(CountsError::Malformed));
     slice.roles[0].replicas = 5;
-    let asked = pass(&slice);
-    let fault = Fault::Counts {
+    let slice_plan = plan(&slice);
+    let error = SliceError::Counts {
         child: "1-a".into(),
         error: CountsError::Malformed,
     };
-    assert_eq!((asked.acts, asked.faults), (vec![], vec![fault]));
+    assert_eq!(
+        (slice_plan.actions, slice_plan.errors),
+        (vec![], vec![error])
+    );
 }

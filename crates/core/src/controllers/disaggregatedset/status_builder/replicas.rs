@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::{ReplicaStatus, RoleStatus};
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::snapshot::Snapshot;
 use crate::controllers::disaggregatedset::targets;
-use crate::controllers::disaggregatedset::targets::{RoleTarget, Wanted};
+use crate::controllers::disaggregatedset::targets::{DesiredRole, RoleTarget};
 
 /// Group counts of one child, or of one sub-role in it.
 #[derive(Clone, Copy, Default)]
@@ -18,7 +18,7 @@ struct Counts {
 }
 
 /// Builds the status of every role, in spec order.
-pub(super) fn role_statuses(snapshot: &Snapshot, desired: &[Wanted]) -> Vec<RoleStatus> {
+pub(super) fn role_statuses(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleStatus> {
     let serving = serving_children(snapshot, desired);
     let over_slices = |count: u64| {
         i32::try_from(count.saturating_mul(snapshot.slices().into())).unwrap_or(i32::MAX)
@@ -32,13 +32,13 @@ pub(super) fn role_statuses(snapshot: &Snapshot, desired: &[Wanted]) -> Vec<Role
                 .or_else(|| stored(snapshot, role, sub_role))
                 .unwrap_or_default()
         };
-    let roles = desired.iter().zip(budgets(snapshot, desired));
+    let roles = desired.iter().zip(targets_or_zero(snapshot, desired));
     roles
         .map(|(role, target)| {
             let minimums = target
                 .leaves
                 .iter()
-                .map(|leaf| leaf.replicas.saturating_sub(leaf.budget.unavailable));
+                .map(|leaf| leaf.replicas.saturating_sub(leaf.limits.max_unavailable));
             let sub_roles =
                 role.leaves
                     .iter()
@@ -61,7 +61,7 @@ pub(super) fn existing(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) 
 }
 
 /// Resolves the limits with unknown targets as 0, so that they do not hide the known minimums.
-fn budgets(snapshot: &Snapshot, desired: &[Wanted]) -> Vec<RoleTarget> {
+fn targets_or_zero(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleTarget> {
     let mut desired = desired.to_vec();
     for role in &mut desired {
         role.replicas.get_or_insert(0);
@@ -69,7 +69,7 @@ fn budgets(snapshot: &Snapshot, desired: &[Wanted]) -> Vec<RoleTarget> {
             leaf.replicas.get_or_insert(0);
         }
     }
-    targets::targets(&snapshot.set.spec, &desired).unwrap_or_default()
+    targets::targets(&snapshot.ds.spec, &desired).unwrap_or_default()
 }
 
 fn observed(
@@ -89,7 +89,7 @@ fn observed(
 }
 
 fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<ReplicaStatus> {
-    let mut roles = snapshot.set.status.role_statuses.iter();
+    let mut roles = snapshot.ds.status.role_statuses.iter();
     let role = roles.find(|entry| entry.total.name == role)?;
     match sub_role {
         Some(name) => role
@@ -102,7 +102,7 @@ fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<Rep
 }
 
 /// Lists the children whose slice and revision have a ready group of every required role.
-fn serving_children<'a>(snapshot: &'a Snapshot, desired: &[Wanted]) -> Vec<&'a Child> {
+fn serving_children<'a>(snapshot: &'a Snapshot, desired: &[DesiredRole]) -> Vec<&'a Child> {
     let mut revisions: BTreeMap<_, Vec<&Child>> = BTreeMap::new();
     for child in &snapshot.children.list {
         revisions

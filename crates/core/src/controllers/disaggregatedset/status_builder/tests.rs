@@ -5,17 +5,17 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::controllers::disaggregatedset::scalers::Scalers;
-use crate::controllers::disaggregatedset::targets::wanted;
+use crate::controllers::disaggregatedset::targets::desired_roles;
 use crate::controllers::disaggregatedset::tests::fixture::{
     child, ds_with, lws, patched, scaler, snapshot,
 };
-use crate::controllers::disaggregatedset::{plan, report};
+use crate::controllers::disaggregatedset::{plan, plan_status};
 use crate::plan::Intent;
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
 use crate::resources::status::ds_status_patch;
 
-const LATER: Timestamp = Timestamp::UNIX_EPOCH;
+const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
 /// Builds a child whose status has `(replicas, ready, updated)`.
 fn sized(slice: u32, revision: &str, role: &str, numbers: (i32, i32, i32)) -> Child {
@@ -43,24 +43,24 @@ fn role(name: &str, patch: Value) -> Value {
 
 /// Computes the status with `new` as the target revision.
 fn status(spec: Value, before: Value, children: Vec<Child>) -> DisaggregatedSetStatus {
-    let set = ds_with(
+    let ds = ds_with(
         "pd",
         spec,
         json!({"metadata": {"generation": 7}, "status": before}),
     );
-    let mut seen = snapshot(set, children);
-    seen.target.revision = "new".to_owned();
-    decided(&seen)
+    let mut observed = snapshot(ds, children);
+    observed.target.revision = "new".to_owned();
+    computed(&observed)
 }
 
-fn decided(seen: &Snapshot) -> DisaggregatedSetStatus {
-    let scalers = Scalers::of(&seen.set, &seen.scalers);
-    decide(
-        seen,
-        &wanted(&seen.set.spec, |leaf| scalers.replicas(leaf)),
+fn computed(observed: &Snapshot) -> DisaggregatedSetStatus {
+    let scalers = Scalers::new(&observed.ds, &observed.scalers);
+    ds_status(
+        observed,
+        &desired_roles(&observed.ds.spec, |leaf| scalers.replicas(leaf)),
         None,
         None,
-        LATER,
+        NOW,
     )
 }
 
@@ -82,7 +82,7 @@ fn is_progress(condition: &&Condition) -> bool {
     !["MinimumReplicasAvailable", RECONCILING].contains(&condition.type_.as_str())
 }
 
-fn truths(status: &DisaggregatedSetStatus) -> Vec<String> {
+fn condition_summaries(status: &DisaggregatedSetStatus) -> Vec<String> {
     let mut names: Vec<String> = status
         .conditions
         .iter()
@@ -102,7 +102,7 @@ fn truths(status: &DisaggregatedSetStatus) -> Vec<String> {
 fn available_only_when_all_counts_match_the_spec() {
     let two = || json!({"roles": [role("a", json!({}))]});
     let none = json!({"roles": [role("a", json!({"spec": {"replicas": 0}}))]});
-    for (what, spec, children, entry, condition) in [
+    for (case, spec, children, entry, condition) in [
         (
             "steady state",
             two(),
@@ -146,8 +146,8 @@ fn available_only_when_all_counts_match_the_spec() {
         ),
     ] {
         let status = status(spec, json!({}), children);
-        assert_eq!(numbers(&status), [("a".to_owned(), entry)], "{what}");
-        assert_eq!(truths(&status), [condition], "{what}");
+        assert_eq!(numbers(&status), [("a".to_owned(), entry)], "{case}");
+        assert_eq!(condition_summaries(&status), [condition], "{case}");
         assert_eq!(status.observed_generation, 7);
     }
 }
@@ -160,7 +160,7 @@ fn counts_are_summed_over_slices() {
         .collect();
     let status = status(spec, json!({}), children);
     assert_eq!(numbers(&status), [("a".to_owned(), [6, 6, 6, 6])]);
-    assert!(truths(&status)[0].starts_with("Available=True"));
+    assert!(condition_summaries(&status)[0].starts_with("Available=True"));
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn external_role_without_a_scaler_is_unresolved() {
     );
     assert_eq!(numbers(&status)[0], ("a".to_owned(), [-1, 3, 3, 3]));
     assert_eq!(
-        truths(&status),
+        condition_summaries(&status),
         ["Progressing=True ReplicaTargetsUnresolved"]
     );
     assert_eq!(
@@ -199,8 +199,8 @@ fn after(before: Value, is_available: bool) -> Vec<String> {
         json!({"conditions": before}),
         vec![sized(0, "new", "a", (ready, ready, ready))],
     );
-    let text = |condition: &Condition| {
-        let has_changed = condition.last_transition_time == Time(LATER);
+    let value = |condition: &Condition| {
+        let has_changed = condition.last_transition_time == Time(NOW);
         format!(
             "{} {} {} {} {}",
             condition.type_,
@@ -214,7 +214,7 @@ fn after(before: Value, is_available: bool) -> Vec<String> {
         .conditions
         .iter()
         .filter(is_progress)
-        .map(text)
+        .map(value)
         .collect()
 }
 
@@ -268,19 +268,19 @@ fn assignment_condition_is_removed_with_the_sub_roles() {
 #[test]
 fn scaler_status_counts_all_revisions_and_selects_leaders() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}}))]});
-    let mut seen = snapshot(
+    let mut observed = snapshot(
         ds_with("pd", spec, json!({})),
         vec![
             sized(0, "old", "a", (1, 1, 1)),
             sized(0, "new", "a", (2, 2, 2)),
         ],
     );
-    seen.scalers = vec![scaler("pd", "a", "", 2)];
+    observed.scalers = vec![scaler("pd", "a", "", 2)];
     let leaf = LeafKey {
         role: "a".into(),
         sub_role: None,
     };
-    let status = of_scaler(&seen, &leaf, &seen.scalers[0], LATER);
+    let status = scaler_status(&observed, &leaf, &observed.scalers[0], NOW);
     assert_eq!(status.replicas, 3);
     assert_eq!(
         status.selector,
@@ -295,11 +295,11 @@ fn scaler_status_counts_all_revisions_and_selects_leaders() {
         ),
         ("Ready", "True", "Bound")
     );
-    let part = LeafKey {
+    let sub_role = LeafKey {
         role: "a".into(),
         sub_role: Some("x".into()),
     };
-    assert!(selector("pd", &part).ends_with(
+    assert!(selector("pd", &sub_role).ends_with(
         ",leaderworkerset.sigs.k8s.io/worker-index=0,disaggregatedset.x-k8s.io/subrole=x"
     ));
 }
@@ -464,26 +464,27 @@ fn reports_why_a_child_or_scaler_cannot_be_created() {
         ("Static", true, "is not controlled by DisaggregatedSet pd"),
     ] {
         let spec = json!({"roles": [role("a", json!({"scaling": {"mode": mode}}))]});
-        let mut seen = snapshot(ds_with("pd", spec, json!({})), vec![]);
+        let mut observed = snapshot(ds_with("pd", spec, json!({})), vec![]);
         if is_name_taken {
-            let name = format!("pd-0-{}-a", seen.target.revision);
-            seen.occupied
+            let name = format!("pd-0-{}-a", observed.target.revision);
+            observed
+                .name_conflicts
                 .insert(name.as_str().into(), lws(&name, json!({})));
         }
-        let plan = plan(&seen, LATER);
-        let mut run = Executor::new(plan.plan.steps.clone());
-        while let Some(request) = run.next_request() {
-            run.handle_response(match request {
+        let plan = plan(&observed, NOW);
+        let mut executor = Executor::new(plan.plan.steps.clone());
+        while let Some(request) = executor.next_request() {
+            executor.handle_response(match request {
                 crate::plan::executor::Request::Create { .. } => Err(Failure {
-                    class: ErrorKind::Rejected,
+                    kind: ErrorKind::Rejected,
                     message: "exceeded quota".into(),
                     retry_after: None,
                 }),
                 _ => Ok(json!({})),
             });
         }
-        assert!(!run.outcome().stopped);
-        let steps = report(&seen, &plan, run.outcome(), LATER);
+        assert!(!executor.outcome().stopped);
+        let steps = plan_status(&observed, &plan, executor.outcome(), NOW);
         let Intent::Patch { body, .. } = &steps[0].intent else {
             panic!("{steps:?}")
         };

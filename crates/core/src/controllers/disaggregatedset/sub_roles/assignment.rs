@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Counts, RoutedGroup, Routing, stick};
+use super::{Counts, LabeledGroup, SubRoleState, assign_sticky};
 
 /// Assigns the groups that remain at `counts`, changing as few labels as `ready_floor` allows.
 ///
 /// Healthy groups are placed first, so an unhealthy group is the one that moves or is left over.
 pub(super) fn assign(
-    routing: &Routing,
+    sub_role_state: &SubRoleState,
     counts: &Counts,
     ready_floor: &Counts,
 ) -> BTreeMap<u64, Arc<str>> {
-    let (healthy, unhealthy): (Vec<_>, Vec<_>) = routing
+    let (healthy, unhealthy): (Vec<_>, Vec<_>) = sub_role_state
         .candidates(counts)
         .partition(|(_, group)| group.is_healthy());
-    let labelled = |groups: &[(u64, &RoutedGroup)], name: &str| -> u64 {
+    let labeled = |groups: &[(u64, &LabeledGroup)], name: &str| -> u64 {
         groups
             .iter()
             .map(|(_, group)| u64::from(group.sub_role.as_deref() == Some(name)))
@@ -28,11 +28,11 @@ pub(super) fn assign(
     let rounds = [
         ready_floor.map(|_, floor| floor.min(1)),
         ready_floor.clone(),
-        counts.map(|name, _| labelled(&healthy, name)),
-        counts.map(|name, count| count.saturating_sub(labelled(&unhealthy, name))),
+        counts.map(|name, _| labeled(&healthy, name)),
+        counts.map(|name, count| count.saturating_sub(labeled(&unhealthy, name))),
         counts.clone(),
     ];
-    let mut remaining = routing.healthy_candidates(counts);
+    let mut remaining = sub_role_state.healthy_candidates(counts);
     let mut shares = Counts::default();
     for limits in rounds {
         shares = counts.map(|name, count| {
@@ -49,7 +49,7 @@ pub(super) fn assign(
     let rest = counts.map(|name, count| count - shares.get(name));
     let mut assigned = BTreeMap::new();
     for (groups, counts) in [(healthy, shares), (unhealthy, rest)] {
-        let names = stick(
+        let names = assign_sticky(
             groups.iter().map(|(_, group)| group.sub_role.as_ref()),
             &counts,
         );

@@ -34,17 +34,17 @@ pub enum CountsError {
 
 impl Counts {
     /// Returns the plan that removes all sub-roles: every group is listed under the empty name.
-    pub fn undivided(spec: u64) -> Self {
-        Self([("".into(), spec)].into())
+    pub fn removal_plan(replicas: u64) -> Self {
+        Self([("".into(), replicas)].into())
     }
 
     /// Parses an annotation such as `{"long":2,"short":1}`.
-    pub fn parse(text: &str) -> Result<Self, CountsError> {
-        if text.len() > MAX_ANNOTATION_BYTES {
+    pub fn parse(value: &str) -> Result<Self, CountsError> {
+        if value.len() > MAX_ANNOTATION_BYTES {
             return Err(CountsError::TooManyNames);
         }
         let mut counts: BTreeMap<Arc<str>, u64> =
-            serde_json::from_str(text).map_err(|_| CountsError::Malformed)?;
+            serde_json::from_str(value).map_err(|_| CountsError::Malformed)?;
         if counts.len() > MAX_NAMES {
             counts.retain(|_, count| *count > 0);
             // Leave room for the names in the spec, which the next write adds back.
@@ -66,15 +66,15 @@ impl Counts {
     }
 
     /// Parses a plan annotation into its counts and, in the object form, its ready floor.
-    pub fn parse_plan(text: &str) -> Result<(Self, Option<Self>), CountsError> {
+    pub fn parse_plan(value: &str) -> Result<(Self, Option<Self>), CountsError> {
         let plan: serde_json::Value =
-            serde_json::from_str(text).map_err(|_| CountsError::Malformed)?;
+            serde_json::from_str(value).map_err(|_| CountsError::Malformed)?;
         match (plan.get("counts"), plan.get("readyFloor")) {
             (Some(counts), Some(floor)) => Ok((
                 Self::parse(&counts.to_string())?,
                 Some(Self::parse(&floor.to_string())?),
             )),
-            _ => Ok((Self::parse(text)?, None)),
+            _ => Ok((Self::parse(value)?, None)),
         }
     }
 
@@ -125,7 +125,7 @@ impl Counts {
     }
 
     /// Checks whether this is the plan that removes all sub-roles.
-    pub fn ends_division(&self) -> bool {
+    pub fn is_removal_plan(&self) -> bool {
         self.0.contains_key("")
     }
 
@@ -151,7 +151,7 @@ impl FromIterator<(Arc<str>, u64)> for Counts {
 }
 
 /// Distributes `total` groups in name order, up to each count. The first name gets any remainder.
-pub fn fit(counts: &Counts, total: u64) -> Counts {
+pub fn distribute(counts: &Counts, total: u64) -> Counts {
     let mut left = total;
     let mut fitted: BTreeMap<Arc<str>, u64> = BTreeMap::new();
     for (name, count) in counts.iter() {
@@ -167,7 +167,7 @@ pub fn fit(counts: &Counts, total: u64) -> Counts {
 
 /// Maps the current label of each group to a new one, changing as few as `counts` allows. Surplus
 /// groups get `None`.
-pub fn stick<'a>(
+pub fn assign_sticky<'a>(
     groups: impl IntoIterator<Item = Option<&'a Arc<str>>>,
     counts: &Counts,
 ) -> Vec<Option<Arc<str>>> {
@@ -205,19 +205,19 @@ mod tests {
             ([("b", 3), ("a", 1)], 2, [("a", 1), ("b", 1)]),
         ] {
             assert_eq!(
-                fit(&counts(given), total),
+                distribute(&counts(given), total),
                 counts(fitted),
                 "{given:?}, {total}"
             );
         }
-        assert_eq!(fit(&Counts::default(), 3), Counts::default());
+        assert_eq!(distribute(&Counts::default(), 3), Counts::default());
     }
 
     #[test]
     fn groups_keep_their_label_where_possible() {
         let groups: [Option<Arc<str>>; 4] =
             [Some("a".into()), Some("a".into()), Some("b".into()), None];
-        let assigned = stick(
+        let assigned = assign_sticky(
             groups.iter().map(Option::as_ref),
             &counts([("a", 1), ("b", 2), ("c", 1)]),
         );
@@ -228,13 +228,13 @@ mod tests {
     #[test]
     fn surplus_groups_get_no_label() {
         let present: Arc<str> = "gone".into();
-        let assigned = stick([Some(&present), None], &counts([("a", 1)]));
+        let assigned = assign_sticky([Some(&present), None], &counts([("a", 1)]));
         assert_eq!(assigned, [Some("a".into()), None]);
     }
 
     #[test]
     fn rejects_invalid_annotations() {
-        for (text, error) in [
+        for (value, error) in [
             ("", CountsError::Malformed),
             ("[]", CountsError::Malformed),
             (r#"{"a":-1}"#, CountsError::Malformed),
@@ -243,7 +243,7 @@ mod tests {
             (r#"{"a":2147483647,"b":1}"#, CountsError::TooMany),
             (r#"{"":1,"b":1}"#, CountsError::Mixed),
         ] {
-            assert_eq!(Counts::parse(text), Err(error), "{text}");
+            assert_eq!(Counts::parse(value), Err(error), "{value}");
         }
     }
 
@@ -251,7 +251,7 @@ mod tests {
     fn counts_round_trip_through_json() {
         for given in [
             counts([("b", 2), ("a", 0)]),
-            Counts::undivided(4),
+            Counts::removal_plan(4),
             Counts::default(),
         ] {
             assert_eq!(Counts::parse(&given.to_json()), Ok(given));

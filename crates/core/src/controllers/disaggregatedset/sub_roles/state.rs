@@ -12,13 +12,13 @@ use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 
 /// The sub-role counts and group labels of one child.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Routing {
+pub struct SubRoleState {
     /// `spec.replicas`.
-    pub spec: u64,
+    pub replicas: u64,
     /// Annotation `initial-replicas`; `None` when missing or invalid.
     pub initial: Option<u64>,
     /// Annotation `subrole-replicas`: each sub-role's part of `spec.replicas`.
-    pub issued: Option<Counts>,
+    pub current_counts: Option<Counts>,
     /// Annotation `initial-subrole-replicas`: each sub-role's full size.
     pub baseline: Option<Counts>,
     /// Annotation `subrole-plan`, or the older `subrole-scale-plan`: the counts after a scale-down
@@ -32,38 +32,38 @@ pub struct Routing {
     pub marked: BTreeSet<u64>,
     /// The child and its leader workload have observed `spec.replicas`.
     pub is_observed: bool,
-    /// The groups, by the key of [`Routing::keyed`].
-    pub groups: BTreeMap<u64, RoutedGroup>,
+    /// The groups, by the key of [`SubRoleState::keyed`].
+    pub groups: BTreeMap<u64, LabeledGroup>,
 }
 
 /// The sub-role label and health of one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RoutedGroup {
+pub struct LabeledGroup {
     /// The label of the leader, which is authoritative.
     pub sub_role: Option<Arc<str>>,
     /// All of its pods have the label of the leader.
-    pub is_coherent: bool,
+    pub has_consistent_labels: bool,
     /// All pods exist and are Running and Ready.
     pub is_ready: bool,
     /// No scale-down or deletion in flight can remove the group.
-    pub is_staying: bool,
+    pub is_retained: bool,
     /// Its leader is terminating or finished.
-    pub is_ending: bool,
+    pub is_terminating: bool,
 }
 
-impl Routing {
+impl SubRoleState {
     /// Reads the state of `child` and its observed groups.
     ///
     /// # Errors
     /// Fails if a sub-role annotation is invalid.
-    pub fn of(child: &Child, seen: &Observation) -> Result<Self, CountsError> {
+    pub fn new(child: &Child, observation: &Observation) -> Result<Self, CountsError> {
         let annotations = &child.lws.meta.annotations;
         let counts = |key| annotations.get(key).map(Counts::parse).transpose();
         let plan = annotations
             .get(ds_annotation::SUBROLE_PLAN)
             .or_else(|| annotations.get(ds_annotation::SUBROLE_SCALE_PLAN));
         let (plan, ready_floor) = plan.map(Counts::parse_plan).transpose()?.unzip();
-        let marked = Self::keyed(child, seen).filter(|(_, group)| {
+        let marked = Self::keyed(child, observation).filter(|(_, group)| {
             !group
                 .leader
                 .meta
@@ -71,17 +71,17 @@ impl Routing {
                 .is_empty()
         });
         Ok(Self {
-            spec: child.replicas().into(),
+            replicas: child.replicas().into(),
             initial: child.initial_replicas().map(Into::into),
-            issued: counts(ds_annotation::SUBROLE_REPLICAS)?,
+            current_counts: counts(ds_annotation::SUBROLE_REPLICAS)?,
             baseline: counts(ds_annotation::INITIAL_SUBROLE_REPLICAS)?,
             plan,
-            is_observed: seen.is_acknowledged,
+            is_observed: observation.is_acknowledged,
             ready_floor: ready_floor.flatten(),
             is_hash: child.lws.spec.group_identity() == GroupIdentity::Hash,
             marked: marked.map(|(key, _)| key).collect(),
-            groups: Self::keyed(child, seen)
-                .map(|(key, group)| (key, RoutedGroup::of(group, seen)))
+            groups: Self::keyed(child, observation)
+                .map(|(key, group)| (key, LabeledGroup::new(group, observation)))
                 .collect(),
         })
     }
@@ -89,31 +89,31 @@ impl Routing {
     /// Pairs each group with its key: the ordinal, or with Hash identity its position in the list.
     pub fn keyed<'a>(
         child: &'a Child,
-        seen: &'a Observation,
+        observation: &'a Observation,
     ) -> impl Iterator<Item = (u64, &'a Group)> {
-        (0..).zip(&seen.groups).filter_map(|(position, group)| {
-            match child.lws.spec.group_identity() {
+        (0..)
+            .zip(&observation.groups)
+            .filter_map(|(position, group)| match child.lws.spec.group_identity() {
                 GroupIdentity::Hash => Some((position, group)),
                 GroupIdentity::Ordinal => Some((group.ordinal?.into(), group)),
-            }
-        })
+            })
     }
 
     /// Returns how many of the current replicas remain at `counts`.
     pub(super) fn retained(&self, counts: &Counts) -> u64 {
-        self.spec.min(counts.sum())
+        self.replicas.min(counts.sum())
     }
 
     /// Lists the active groups that can remain at `counts`. A StatefulSet keeps its lowest
     /// ordinals.
-    pub(super) fn candidates(&self, counts: &Counts) -> impl Iterator<Item = (u64, &RoutedGroup)> {
+    pub(super) fn candidates(&self, counts: &Counts) -> impl Iterator<Item = (u64, &LabeledGroup)> {
         let end = if self.is_hash {
             u64::MAX
         } else {
             self.retained(counts)
         };
         let groups = self.groups.range(..end).map(|(key, group)| (*key, group));
-        groups.filter(|(_, group)| !group.is_ending)
+        groups.filter(|(_, group)| !group.is_terminating)
     }
 
     /// Counts the healthy groups that can remain at `counts`.
@@ -128,7 +128,7 @@ impl Routing {
         // A StatefulSet first removes the unready groups above its highest ready one.
         let ready = self
             .groups
-            .range(..self.spec)
+            .range(..self.replicas)
             .filter(|(_, group)| group.is_ready);
         let unready_below = (0_u64..)
             .zip(ready)
@@ -136,14 +136,17 @@ impl Routing {
             .max()
             .unwrap_or(0);
         counts.map(|name, count| {
-            let issued = self.issued.as_ref().map_or(0, |issued| issued.get(name));
+            let current_counts = self
+                .current_counts
+                .as_ref()
+                .map_or(0, |current_counts| current_counts.get(name));
             let (ready, healthy) = self.ready(name);
             let unready_above = if self.is_hash {
                 0
             } else {
-                issued.saturating_sub(ready + unready_below)
+                current_counts.saturating_sub(ready + unready_below)
             };
-            let lost = issued.saturating_sub(count + unready_above);
+            let lost = current_counts.saturating_sub(count + unready_above);
             healthy.saturating_sub(lost).min(count)
         })
     }
@@ -152,39 +155,41 @@ impl Routing {
     /// labels counts for no sub-role.
     pub fn ready(&self, sub_role: &str) -> (u64, u64) {
         let groups = self.groups.values();
-        let of_it = groups.filter(|group| {
-            group.is_coherent && group.is_ready && group.sub_role.as_deref() == Some(sub_role)
+        let matching = groups.filter(|group| {
+            group.has_consistent_labels
+                && group.is_ready
+                && group.sub_role.as_deref() == Some(sub_role)
         });
-        of_it.fold((0, 0), |(raw, committed), group| {
-            (raw + 1, committed + u64::from(group.is_staying))
+        matching.fold((0, 0), |(ready, committed), group| {
+            (ready + 1, committed + u64::from(group.is_retained))
         })
     }
 }
 
-impl RoutedGroup {
+impl LabeledGroup {
     /// Builds a ready group whose pods all have the label `sub_role`.
     pub(crate) fn healthy(sub_role: Option<Arc<str>>) -> Self {
         Self {
             sub_role,
-            is_coherent: true,
+            has_consistent_labels: true,
             is_ready: true,
-            is_staying: true,
-            is_ending: false,
+            is_retained: true,
+            is_terminating: false,
         }
     }
 
     pub(super) fn is_healthy(&self) -> bool {
-        self.is_ready && self.is_staying
+        self.is_ready && self.is_retained
     }
 
-    fn of(group: &Group, seen: &Observation) -> Self {
+    fn new(group: &Group, observation: &Observation) -> Self {
         let label = group.leader.meta.label(ds_label::SUBROLE);
         Self {
             sub_role: (!label.is_empty()).then(|| label.into()),
-            is_coherent: group.is_coherent(),
+            has_consistent_labels: group.has_consistent_labels(),
             is_ready: group.is_ready,
-            is_staying: seen.is_acknowledged && group.is_staying,
-            is_ending: !group.is_active(),
+            is_retained: observation.is_acknowledged && group.is_retained,
+            is_terminating: !group.is_active(),
         }
     }
 }
@@ -195,43 +200,49 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        acknowledged, child, labelled_group,
+        acknowledged, child, labeled_group,
     };
 
-    fn divided(annotations: Value) -> Child {
+    fn with_sub_roles(annotations: Value) -> Child {
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": 3}});
         child("pd", 0, "r", "a", patch)
     }
 
-    fn counts(text: &str) -> Option<Counts> {
-        Some(Counts::parse(text).expect("counts"))
+    fn counts(value: &str) -> Option<Counts> {
+        Some(Counts::parse(value).expect("counts"))
     }
 
     #[test]
     fn reads_counts_from_annotations() {
-        let child = divided(json!({
+        let child = with_sub_roles(json!({
             ds_annotation::INITIAL_REPLICAS: "5",
             ds_annotation::SUBROLE_REPLICAS: r#"{"x":1,"y":2}"#,
             ds_annotation::INITIAL_SUBROLE_REPLICAS: r#"{"x":2,"y":3}"#,
             ds_annotation::SUBROLE_SCALE_PLAN: r#"{"x":1,"y":1}"#,
         }));
-        let routing = Routing::of(&child, &acknowledged(3, vec![])).expect("valid annotations");
-        let expected = Routing {
-            spec: 3,
+        let sub_role_state =
+            SubRoleState::new(&child, &acknowledged(3, vec![])).expect("valid annotations");
+        let expected = SubRoleState {
+            replicas: 3,
             initial: Some(5),
-            issued: counts(r#"{"x":1,"y":2}"#),
+            current_counts: counts(r#"{"x":1,"y":2}"#),
             baseline: counts(r#"{"x":2,"y":3}"#),
             plan: counts(r#"{"x":1,"y":1}"#),
             is_observed: true,
-            ..Routing::default()
+            ..SubRoleState::default()
         };
-        assert_eq!(routing, expected);
-        let both = divided(json!({
+        assert_eq!(sub_role_state, expected);
+        let both = with_sub_roles(json!({
             ds_annotation::SUBROLE_PLAN: r#"{"x":0}"#,
             ds_annotation::SUBROLE_SCALE_PLAN: r#"{"x":1}"#,
         }));
-        let routing = Routing::of(&both, &acknowledged(3, vec![])).expect("valid annotations");
-        assert_eq!(routing.plan, counts(r#"{"x":0}"#), "the newer key wins");
+        let sub_role_state =
+            SubRoleState::new(&both, &acknowledged(3, vec![])).expect("valid annotations");
+        assert_eq!(
+            sub_role_state.plan,
+            counts(r#"{"x":0}"#),
+            "the newer key wins"
+        );
     }
 
     #[test]
@@ -242,8 +253,9 @@ mod tests {
             ds_annotation::SUBROLE_PLAN,
             ds_annotation::SUBROLE_SCALE_PLAN,
         ] {
-            let routing = Routing::of(&divided(json!({key: "x"})), &acknowledged(3, vec![]));
-            assert_eq!(routing, Err(CountsError::Malformed), "{key}");
+            let sub_role_state =
+                SubRoleState::new(&with_sub_roles(json!({key: "x"})), &acknowledged(3, vec![]));
+            assert_eq!(sub_role_state, Err(CountsError::Malformed), "{key}");
         }
     }
 
@@ -251,28 +263,33 @@ mod tests {
     fn only_ready_groups_with_consistent_labels_count() {
         let broken = Group {
             is_ready: false,
-            ..labelled_group("c", 3, &["x"])
+            ..labeled_group("c", 3, &["x"])
         };
         let leaving = Group {
-            is_staying: false,
-            ..labelled_group("c", 2, &["x"])
+            is_retained: false,
+            ..labeled_group("c", 2, &["x"])
         };
         let groups = vec![
-            labelled_group("c", 0, &["x", "x"]),
-            labelled_group("c", 1, &["x", "y"]),
+            labeled_group("c", 0, &["x", "x"]),
+            labeled_group("c", 1, &["x", "y"]),
             leaving,
             broken,
-            labelled_group("c", 4, &[""]),
+            labeled_group("c", 4, &[""]),
         ];
-        let routing = |seen: &Observation| Routing::of(&divided(json!({})), seen).expect("counts");
-        let mut seen = acknowledged(3, groups);
-        let acknowledged = routing(&seen);
+        let sub_role_state = |observation: &Observation| {
+            SubRoleState::new(&with_sub_roles(json!({})), observation).expect("counts")
+        };
+        let mut observation = acknowledged(3, groups);
+        let acknowledged = sub_role_state(&observation);
         assert_eq!(acknowledged.ready("x"), (2, 1));
         assert_eq!(acknowledged.ready("y"), (0, 0), "the leader's label counts");
         assert_eq!(acknowledged.groups[&4].sub_role, None);
-        assert!(acknowledged.groups[&4].is_coherent && !acknowledged.groups[&1].is_coherent);
-        seen.is_acknowledged = false;
-        let lowered = routing(&seen);
+        assert!(
+            acknowledged.groups[&4].has_consistent_labels
+                && !acknowledged.groups[&1].has_consistent_labels
+        );
+        observation.is_acknowledged = false;
+        let lowered = sub_role_state(&observation);
         assert_eq!(lowered.ready("x"), (2, 0), "any group may be removed");
         assert!(!lowered.is_observed);
     }

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::assignment::assign;
-use super::{Counts, CountsError, RoutedGroup, Routing, fit};
+use super::{Counts, CountsError, LabeledGroup, SubRoleState, distribute};
 
 /// The desired sub-role state of a child.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ask {
+pub struct SyncRequest {
     /// The counts in the spec. Empty if the role has no sub-roles; `None` for an old revision.
-    pub membership: Option<Counts>,
+    pub spec_counts: Option<Counts>,
     /// The counts to scale this child to.
     pub target: Option<Counts>,
     /// The full size to record for each sub-role.
@@ -25,35 +25,35 @@ pub struct Ask {
 
 /// The result of one sync step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Synced {
+pub enum SyncResult {
     /// The child neither has nor needs sub-roles.
-    Undivided,
+    NoSubRoles,
     /// The recorded counts, the labels and `spec.replicas` agree.
-    Settled,
+    Converged,
     /// The sync is in progress.
-    Waits(Move),
+    InProgress(SyncStep),
 }
 
 /// The writes of one reconcile. Empty while waiting for the leader workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Move {
+pub struct SyncStep {
     /// New labels by group key; `None` removes the label.
-    pub relabelled: BTreeMap<u64, Option<Arc<str>>>,
+    pub relabeled: BTreeMap<u64, Option<Arc<str>>>,
     /// Hash groups to mark for removal (`true`) or to unmark.
     pub marks: BTreeMap<u64, bool>,
     /// The patch of the child.
-    pub write: Option<Write>,
+    pub write: Option<ChildPatch>,
 }
 
 /// The state of a child after its patch. An annotation that is `None` is removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Write {
+pub struct ChildPatch {
     /// `spec.replicas`.
     pub replicas: u64,
     /// Annotation `initial-replicas`, the sum of the baseline.
     pub initial: Option<u64>,
     /// Annotation `subrole-replicas`.
-    pub issued: Option<Counts>,
+    pub current_counts: Option<Counts>,
     /// Annotation `initial-subrole-replicas`.
     pub baseline: Option<Counts>,
     /// Annotation `subrole-plan`.
@@ -62,11 +62,11 @@ pub struct Write {
     pub ready_floor: Option<Counts>,
 }
 
-impl From<Write> for Synced {
-    fn from(write: Write) -> Self {
-        Self::Waits(Move {
+impl From<ChildPatch> for SyncResult {
+    fn from(write: ChildPatch) -> Self {
+        Self::InProgress(SyncStep {
             write: Some(write),
-            ..Move::default()
+            ..SyncStep::default()
         })
     }
 }
@@ -76,129 +76,154 @@ impl From<Write> for Synced {
 ///
 /// # Errors
 /// Fails if the recorded counts do not add up to `spec.replicas`.
-pub fn sync(routing: &Routing, ask: &Ask) -> Result<Synced, CountsError> {
-    let is_asked = ask.membership.as_ref().is_some_and(|of| !of.is_empty());
-    let is_divided =
-        routing.issued.is_some() || routing.baseline.is_some() || routing.plan.is_some();
-    if !is_asked && !is_divided {
-        return Ok(Synced::Undivided);
+pub fn sync(
+    sub_role_state: &SubRoleState,
+    request: &SyncRequest,
+) -> Result<SyncResult, CountsError> {
+    let is_requested = request
+        .spec_counts
+        .as_ref()
+        .is_some_and(|source| !source.is_empty());
+    let has_sub_role_state = sub_role_state.current_counts.is_some()
+        || sub_role_state.baseline.is_some()
+        || sub_role_state.plan.is_some();
+    if !is_requested && !has_sub_role_state {
+        return Ok(SyncResult::NoSubRoles);
     }
-    let is_sum = |issued: &Counts| issued.sum() == routing.spec;
-    if !routing.issued.as_ref().is_none_or(is_sum) {
+    let is_sum = |current_counts: &Counts| current_counts.sum() == sub_role_state.replicas;
+    if !sub_role_state.current_counts.as_ref().is_none_or(is_sum) {
         return Err(CountsError::WrongSum);
     }
-    if let Some(plan) = &routing.plan {
-        return Ok(converge(routing, plan));
+    if let Some(plan) = &sub_role_state.plan {
+        return Ok(converge(sub_role_state, plan));
     }
-    if ask.membership.as_ref().is_some_and(Counts::is_empty) {
-        let plan = Some(Counts::undivided(routing.spec));
-        return Ok(Write {
+    if request.spec_counts.as_ref().is_some_and(Counts::is_empty) {
+        let plan = Some(Counts::removal_plan(sub_role_state.replicas));
+        return Ok(ChildPatch {
             plan,
-            ready_floor: routing.is_hash.then(Counts::default),
-            ..held(routing)
+            ready_floor: sub_role_state.is_hash.then(Counts::default),
+            ..unchanged(sub_role_state)
         }
         .into());
     }
-    let completed = completed(routing, ask)?;
-    if completed != held(routing) {
-        return Ok(completed.into());
+    let defaulted = with_defaults(sub_role_state, request)?;
+    if defaulted != unchanged(sub_role_state) {
+        return Ok(defaulted.into());
     }
-    let issued = completed.issued.clone().unwrap_or_default();
-    match converge(routing, &issued) {
-        Synced::Settled => Ok(retarget(routing, &issued, ask)),
-        waits => Ok(waits),
+    let current_counts = defaulted.current_counts.clone().unwrap_or_default();
+    match converge(sub_role_state, &current_counts) {
+        SyncResult::Converged => Ok(retarget(sub_role_state, &current_counts, request)),
+        in_progress => Ok(in_progress),
     }
 }
 
 /// Returns the patch that changes nothing.
-fn held(routing: &Routing) -> Write {
-    Write {
-        replicas: routing.spec,
-        initial: routing.initial,
-        issued: routing.issued.clone(),
-        baseline: routing.baseline.clone(),
-        plan: routing.plan.clone(),
-        ready_floor: routing.ready_floor.clone(),
+fn unchanged(sub_role_state: &SubRoleState) -> ChildPatch {
+    ChildPatch {
+        replicas: sub_role_state.replicas,
+        initial: sub_role_state.initial,
+        current_counts: sub_role_state.current_counts.clone(),
+        baseline: sub_role_state.baseline.clone(),
+        plan: sub_role_state.plan.clone(),
+        ready_floor: sub_role_state.ready_floor.clone(),
     }
 }
 
 /// Fills in missing annotations and lists new sub-roles with 0 replicas.
-fn completed(routing: &Routing, ask: &Ask) -> Result<Write, CountsError> {
-    let members = ask.membership.clone().unwrap_or_default();
-    let known = if members.is_empty() {
-        routing.baseline.clone().unwrap_or_default()
+fn with_defaults(
+    sub_role_state: &SubRoleState,
+    request: &SyncRequest,
+) -> Result<ChildPatch, CountsError> {
+    let spec_counts = request.spec_counts.clone().unwrap_or_default();
+    let known = if spec_counts.is_empty() {
+        sub_role_state.baseline.clone().unwrap_or_default()
     } else {
-        members.clone()
+        spec_counts.clone()
     };
-    let issued = match &routing.issued {
-        Some(issued) => issued.clone(),
-        None => fit(&known, routing.spec),
+    let current_counts = match &sub_role_state.current_counts {
+        Some(current_counts) => current_counts.clone(),
+        None => distribute(&known, sub_role_state.replicas),
     };
-    if issued.sum() != routing.spec {
+    if current_counts.sum() != sub_role_state.replicas {
         return Err(CountsError::WrongSum);
     }
-    let baseline = match ask.baseline.as_ref().or(routing.baseline.as_ref()) {
+    let baseline = match request
+        .baseline
+        .as_ref()
+        .or(sub_role_state.baseline.as_ref())
+    {
         Some(baseline) => baseline.clone(),
         None => {
-            let of = if routing.issued.is_some() {
-                &issued
+            let source = if sub_role_state.current_counts.is_some() {
+                &current_counts
             } else {
                 &known
             };
-            fit(of, routing.initial.unwrap_or_default().max(routing.spec))
+            distribute(
+                source,
+                sub_role_state
+                    .initial
+                    .unwrap_or_default()
+                    .max(sub_role_state.replicas),
+            )
         }
     };
-    let baseline = baseline.with_names_of(&members);
-    Ok(Write {
+    let baseline = baseline.with_names_of(&spec_counts);
+    Ok(ChildPatch {
         initial: Some(baseline.sum()),
-        issued: Some(issued.with_names_of(&members)),
+        current_counts: Some(current_counts.with_names_of(&spec_counts)),
         baseline: Some(baseline),
-        ..held(routing)
+        ..unchanged(sub_role_state)
     })
 }
 
 /// Starts a change of counts. Growth is written directly; a scale-down is recorded as a plan.
-fn retarget(routing: &Routing, issued: &Counts, ask: &Ask) -> Synced {
-    let Some(target) = &ask.target else {
-        return Synced::Settled;
+fn retarget(
+    sub_role_state: &SubRoleState,
+    current_counts: &Counts,
+    request: &SyncRequest,
+) -> SyncResult {
+    let Some(target) = &request.target else {
+        return SyncResult::Converged;
     };
-    let target = issued.map(|name, _| target.get(name));
-    if target == *issued {
-        return Synced::Settled;
+    let target = current_counts.map(|name, _| target.get(name));
+    if target == *current_counts {
+        return SyncResult::Converged;
     }
-    if !target.is_below(issued) {
-        return issue(routing, &target).into();
+    if !target.is_below(current_counts) {
+        return scale_to(sub_role_state, &target).into();
     }
-    let floor = routing.floor_at(&target);
-    let ready_floor = if routing.is_hash {
+    let floor = sub_role_state.floor_at(&target);
+    let ready_floor = if sub_role_state.is_hash {
         Some(floor)
-    } else if routing.healthy_candidates(&target) == routing.retained(&target) {
+    } else if sub_role_state.healthy_candidates(&target) == sub_role_state.retained(&target) {
         // Any assignment of healthy groups meets the floor.
         None
     } else {
         Some(floor.map(|name, floor| {
-            let keeps_one =
-                ask.is_only_revision && target.get(name) > 0 && routing.ready(name).1 > 0;
+            let keeps_one = request.is_only_revision
+                && target.get(name) > 0
+                && sub_role_state.ready(name).1 > 0;
             floor.max(keeps_one.into())
         }))
     };
-    Write {
+    ChildPatch {
         plan: Some(target),
         ready_floor,
-        ..held(routing)
+        ..unchanged(sub_role_state)
     }
     .into()
 }
 
-fn issue(routing: &Routing, counts: &Counts) -> Write {
-    Write {
+fn scale_to(sub_role_state: &SubRoleState, counts: &Counts) -> ChildPatch {
+    ChildPatch {
         replicas: counts.sum(),
-        issued: Some(counts.clone()),
-        ..held(routing)
+        current_counts: Some(counts.clone()),
+        ..unchanged(sub_role_state)
     }
 }
 
-impl Write {
+impl ChildPatch {
     fn without_plan(self) -> Self {
         Self {
             plan: None,
@@ -209,47 +234,47 @@ impl Write {
 }
 
 /// Takes one step towards `counts`: those of the plan if there is one, else the current ones.
-fn converge(routing: &Routing, counts: &Counts) -> Synced {
-    if counts.ends_division() {
-        return remove_sub_roles(routing);
+fn converge(sub_role_state: &SubRoleState, counts: &Counts) -> SyncResult {
+    if counts.is_removal_plan() {
+        return remove_sub_roles(sub_role_state);
     }
     let assigned = assign(
-        routing,
+        sub_role_state,
         counts,
-        &routing.ready_floor.clone().unwrap_or_default(),
+        &sub_role_state.ready_floor.clone().unwrap_or_default(),
     );
-    let retained = routing.retained(counts);
-    let desired = |key: u64, group: &RoutedGroup| match assigned.get(&key) {
+    let retained = sub_role_state.retained(counts);
+    let desired = |key: u64, group: &LabeledGroup| match assigned.get(&key) {
         Some(name) => Some(name.clone()),
-        None if routing.is_hash || key < retained => group.sub_role.clone(),
+        None if sub_role_state.is_hash || key < retained => group.sub_role.clone(),
         None => None,
     };
 
     // Readiness may depend on the label, so missing and mixed labels never wait.
-    let mut repairs = relabel(routing, desired);
+    let mut repairs = relabel(sub_role_state, desired);
     repairs.retain(|key, _| {
-        routing
+        sub_role_state
             .groups
             .get(key)
-            .is_some_and(|group| !group.is_coherent || group.sub_role.is_none())
+            .is_some_and(|group| !group.has_consistent_labels || group.sub_role.is_none())
     });
     if !repairs.is_empty() {
-        return waits(repairs);
+        return relabel_step(repairs);
     }
 
     // A child without groups may never get a leader workload, for example if it is invalid.
-    let is_observed = routing.is_observed || routing.groups.is_empty();
-    let is_pending = routing.issued.as_ref() != Some(counts);
-    let has_surplus = routing.candidates(counts).count() > assigned.len();
+    let is_observed = sub_role_state.is_observed || sub_role_state.groups.is_empty();
+    let is_pending = sub_role_state.current_counts.as_ref() != Some(counts);
+    let has_surplus = sub_role_state.candidates(counts).count() > assigned.len();
     if !is_observed || (has_surplus && !is_pending) {
-        return Synced::Waits(Move::default());
+        return SyncResult::InProgress(SyncStep::default());
     }
-    if is_pending && is_outdated(routing, counts) {
-        return held(routing).without_plan().into();
+    if is_pending && is_outdated(sub_role_state, counts) {
+        return unchanged(sub_role_state).without_plan().into();
     }
 
     // Move one group at a time. Groups that leave keep their label until the last move.
-    let mut changes = relabel(routing, desired);
+    let mut changes = relabel(sub_role_state, desired);
     let moves: Vec<u64> = changes
         .iter()
         .filter(|(_, to)| to.is_some())
@@ -259,54 +284,58 @@ fn converge(routing: &Routing, counts: &Counts) -> Synced {
         changes.retain(|key, _| key == first);
     }
     if !changes.is_empty() {
-        return waits(changes);
+        return relabel_step(changes);
     }
 
-    let marks: BTreeMap<u64, bool> = routing
+    let marks: BTreeMap<u64, bool> = sub_role_state
         .candidates(counts)
         .map(|(key, _)| (key, !assigned.contains_key(&key)))
-        .filter(|(key, is_surplus)| routing.marked.contains(key) != *is_surplus)
+        .filter(|(key, is_surplus)| sub_role_state.marked.contains(key) != *is_surplus)
         .collect();
     if !marks.is_empty() {
-        Synced::Waits(Move {
+        SyncResult::InProgress(SyncStep {
             marks,
-            ..Move::default()
+            ..SyncStep::default()
         })
-    } else if routing.plan.is_none() {
-        Synced::Settled
-    } else if routing.is_hash && is_pending {
+    } else if sub_role_state.plan.is_none() {
+        SyncResult::Converged
+    } else if sub_role_state.is_hash && is_pending {
         // The ReplicaSet may remove unmarked leaders. Keep the plan, whose floor guides the repair.
-        issue(routing, counts).into()
+        scale_to(sub_role_state, counts).into()
     } else {
-        issue(routing, counts).without_plan().into()
+        scale_to(sub_role_state, counts).without_plan().into()
     }
 }
 
 /// Returns whether groups that the plan relies on have failed. Such a plan is dropped and decided
 /// again, because they may never recover.
-fn is_outdated(routing: &Routing, counts: &Counts) -> bool {
-    let required = match &routing.ready_floor {
-        None => routing.retained(counts),
-        Some(floor) if routing.is_hash => floor.sum(),
+fn is_outdated(sub_role_state: &SubRoleState, counts: &Counts) -> bool {
+    let required = match &sub_role_state.ready_floor {
+        None => sub_role_state.retained(counts),
+        Some(floor) if sub_role_state.is_hash => floor.sum(),
         // An Ordinal plan has a floor only if it already accepted unhealthy groups.
         Some(_) => 0,
     };
-    routing.healthy_candidates(counts) < required
+    sub_role_state.healthy_candidates(counts) < required
 }
 
 /// Removes the labels, and then the annotations.
-fn remove_sub_roles(routing: &Routing) -> Synced {
-    let relabelled = relabel(routing, |_, _| None);
-    if !relabelled.is_empty() {
-        return waits(relabelled);
+fn remove_sub_roles(sub_role_state: &SubRoleState) -> SyncResult {
+    let relabeled = relabel(sub_role_state, |_, _| None);
+    if !relabeled.is_empty() {
+        return relabel_step(relabeled);
     }
-    Synced::Waits(Move {
-        relabelled,
-        marks: routing.marked.iter().map(|key| (*key, false)).collect(),
-        write: routing.marked.is_empty().then(|| Write {
-            issued: None,
+    SyncResult::InProgress(SyncStep {
+        relabeled,
+        marks: sub_role_state
+            .marked
+            .iter()
+            .map(|key| (*key, false))
+            .collect(),
+        write: sub_role_state.marked.is_empty().then(|| ChildPatch {
+            current_counts: None,
             baseline: None,
-            ..held(routing).without_plan()
+            ..unchanged(sub_role_state).without_plan()
         }),
     })
 }
@@ -314,21 +343,21 @@ fn remove_sub_roles(routing: &Routing) -> Synced {
 /// Lists the groups whose pods lack the `desired` label. A terminating group can only lose its
 /// label, so that it gets no new traffic.
 fn relabel(
-    routing: &Routing,
-    desired: impl Fn(u64, &RoutedGroup) -> Option<Arc<str>>,
+    sub_role_state: &SubRoleState,
+    desired: impl Fn(u64, &LabeledGroup) -> Option<Arc<str>>,
 ) -> BTreeMap<u64, Option<Arc<str>>> {
-    let changes = routing.groups.iter().filter_map(|(key, group)| {
+    let changes = sub_role_state.groups.iter().filter_map(|(key, group)| {
         let to = desired(*key, group);
-        let differs = !group.is_coherent || group.sub_role != to;
-        (differs && (!group.is_ending || to.is_none())).then_some((*key, to))
+        let differs = !group.has_consistent_labels || group.sub_role != to;
+        (differs && (!group.is_terminating || to.is_none())).then_some((*key, to))
     });
     changes.collect()
 }
 
-fn waits(relabelled: BTreeMap<u64, Option<Arc<str>>>) -> Synced {
-    Synced::Waits(Move {
-        relabelled,
-        ..Move::default()
+fn relabel_step(relabeled: BTreeMap<u64, Option<Arc<str>>>) -> SyncResult {
+    SyncResult::InProgress(SyncStep {
+        relabeled,
+        ..SyncStep::default()
     })
 }
 

@@ -12,8 +12,8 @@ fn spec(roles: Value) -> DisaggregatedSetSpec {
 fn first(role: Value, scalers: &[(&str, i32)]) -> (Option<u64>, Vec<(String, Option<u64>)>) {
     let scalers: BTreeMap<&str, i32> = scalers.iter().copied().collect();
     let spec = spec(json!([role]));
-    let mut wanted = wanted(&spec, |leaf| scalers.get(&*leaf.to_string()).copied());
-    let role = wanted.remove(0);
+    let mut desired = desired_roles(&spec, |leaf| scalers.get(&*leaf.to_string()).copied());
+    let role = desired.remove(0);
     let leaves = role.leaves.iter();
     let leaves = leaves.map(|leaf| (leaf.key.to_string(), leaf.replicas));
     (role.replicas, leaves.collect())
@@ -60,11 +60,8 @@ fn role_replicas_are_the_sum_of_its_sub_roles() {
         (Some(8), leaves(Some(7)))
     );
     assert_eq!(first(role.clone(), &[("m", 7)]), (None, leaves(None)));
-    let most = u64::from(i32::MAX.unsigned_abs());
-    assert_eq!(
-        first(role, &[("m/r", i32::MAX)]),
-        (None, leaves(Some(most)))
-    );
+    let max = u64::from(i32::MAX.unsigned_abs());
+    assert_eq!(first(role, &[("m/r", i32::MAX)]), (None, leaves(Some(max))));
 }
 
 #[test]
@@ -73,10 +70,10 @@ fn one_unresolved_role_blocks_all_targets() {
         {"name": "a", "spec": {"replicas": 2}},
         {"name": "b", "scaling": {"mode": "External"}, "spec": {}},
     ]));
-    let open = wanted(&spec, |_| None);
+    let open = desired_roles(&spec, |_| None);
     assert_eq!(unresolved(&open), ["b".into()]);
     assert_eq!(targets(&spec, &open), None);
-    let known = wanted(&spec, |_| Some(3));
+    let known = desired_roles(&spec, |_| Some(3));
     assert_eq!(unresolved(&known), []);
     let targets = targets(&spec, &known).unwrap();
     let replicas: Vec<u64> = targets.iter().map(|role| role.replicas).collect();
@@ -113,10 +110,16 @@ fn limits_are_rounded_and_never_both_zero() {
     ] {
         let spec = json!({"rolloutStrategy": {"rollingUpdateConfiguration": limits}});
         let spec: LeaderWorkerSetSpec = serde_json::from_value(spec).unwrap();
-        let Budget { surge, unavailable } = Budget::of(Some(&spec), desired);
+        let RolloutLimits {
+            max_surge: surge,
+            max_unavailable: unavailable,
+        } = RolloutLimits::resolve(Some(&spec), desired);
         assert_eq!((surge, unavailable), expected, "{limits} of {desired}");
     }
-    let Budget { surge, unavailable } = Budget::of(None, 4);
+    let RolloutLimits {
+        max_surge: surge,
+        max_unavailable: unavailable,
+    } = RolloutLimits::resolve(None, 4);
     assert_eq!((surge, unavailable), (0, 1));
 }
 
@@ -126,13 +129,13 @@ fn inherited_percentages_refer_to_the_sub_role_size() {
         json!([{"name": "m", "subRoles": [{"name": "x", "replicas": 10}, {"name": "y", "replicas": 2}],
         "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": "25%", "maxUnavailable": "25%"}}}}]),
     );
-    let targets = targets(&spec, &wanted(&spec, |_| None)).unwrap();
-    let budgets: Vec<(u64, u64)> = targets[0]
+    let targets = targets(&spec, &desired_roles(&spec, |_| None)).unwrap();
+    let limits: Vec<(u64, u64)> = targets[0]
         .leaves
         .iter()
-        .map(|leaf| (leaf.budget.surge, leaf.budget.unavailable))
+        .map(|leaf| (leaf.limits.max_surge, leaf.limits.max_unavailable))
         .collect();
-    assert_eq!(budgets, [(3, 2), (1, 0)]);
+    assert_eq!(limits, [(3, 2), (1, 0)]);
 }
 
 #[test]
@@ -154,7 +157,11 @@ fn sub_role_inherits_each_limit_separately() {
             "subRoles": [{"name": "other"}, sub_role],
             "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": limits}},
         }]));
-        let budget = targets(&spec, &wanted(&spec, |_| None)).unwrap()[0].leaves[1].budget;
-        assert_eq!((budget.surge, budget.unavailable), expected, "{sub_role}");
+        let budget = targets(&spec, &desired_roles(&spec, |_| None)).unwrap()[0].leaves[1].limits;
+        assert_eq!(
+            (budget.max_surge, budget.max_unavailable),
+            expected,
+            "{sub_role}"
+        );
     }
 }

@@ -13,10 +13,10 @@ use crate::controllers::disaggregatedset::children::{Child, Children};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 use crate::controllers::disaggregatedset::revision::Target;
-use crate::controllers::disaggregatedset::targets::{targets, wanted};
+use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
 pub(crate) use crate::model::fixture::{ds, ds_with};
 use crate::model::{Ds, Lws, Pod, RoleScaler, wire};
-use crate::resources::child_lws::{ChildSet, child_set};
+use crate::resources::child_lws::{ChildLws, child_lws};
 
 /// Builds a DisaggregatedSet with 1 prefill and 2 decode groups, and a merge patch for each role's
 /// spec. Without patches its revision is `907fa611`.
@@ -50,21 +50,21 @@ pub(crate) fn lws(name: &str, patch: Value) -> Arc<Lws> {
 }
 
 /// Builds a minimal child with a merge patch.
-pub(crate) fn child(set: &str, slice: u32, revision: &str, role: &str, patch: Value) -> Child {
-    let owner = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": set,
-        "uid": format!("{set}-uid"), "controller": true});
+pub(crate) fn child(ds: &str, slice: u32, revision: &str, role: &str, patch: Value) -> Child {
+    let owner = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": ds,
+        "uid": format!("{ds}-uid"), "controller": true});
     let labels = json!({
-        ds_label::NAME: set, ds_label::SLICE: slice.to_string(), ds_label::REVISION: revision, ds_label::ROLE: role,
+        ds_label::NAME: ds, ds_label::SLICE: slice.to_string(), ds_label::REVISION: revision, ds_label::ROLE: role,
     });
     let mut object = json!({"metadata": {"labels": labels, "ownerReferences": [owner]}});
     json_patch::merge(&mut object, &patch);
-    let lws = lws(&format!("{set}-{slice}-{revision}-{role}"), object);
+    let lws = lws(&format!("{ds}-{slice}-{revision}-{role}"), object);
     Child { lws, slice }
 }
 
 /// Builds a child as the controller creates it.
-pub(crate) fn built_child(set: &Ds, slice: u32, revision: &str, role: &str) -> Child {
-    let role = set
+pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Child {
+    let role = ds
         .spec
         .roles
         .iter()
@@ -72,8 +72,8 @@ pub(crate) fn built_child(set: &Ds, slice: u32, revision: &str, role: &str) -> C
         .expect("a role");
     let replicas = role.spec.as_ref().map_or(1, |spec| spec.replicas());
     let replicas = u32::try_from(replicas).expect("a number of groups");
-    let object = child_set(&ChildSet {
-        set,
+    let object = child_lws(&ChildLws {
+        ds,
         role,
         slice,
         revision,
@@ -93,8 +93,8 @@ pub(crate) fn built_child(set: &Ds, slice: u32, revision: &str, role: &str) -> C
 }
 
 /// Builds a child as upstream creates it, without the content hash.
-pub(crate) fn upstream_child(set: &Ds, slice: u32, revision: &str, role: &str) -> Child {
-    let child = built_child(set, slice, revision, role);
+pub(crate) fn upstream_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Child {
+    let child = built_child(ds, slice, revision, role);
     patched(
         &child,
         json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: null}}}),
@@ -104,14 +104,14 @@ pub(crate) fn upstream_child(set: &Ds, slice: u32, revision: &str, role: &str) -
 /// Applies a merge patch to a child.
 pub(crate) fn patched(child: &Child, patch: Value) -> Child {
     let meta = &child.lws.meta;
-    let pairs = |pairs: &crate::model::Pairs| -> Value {
+    let pairs = |pairs: &crate::model::CompactMap| -> Value {
         pairs
             .iter()
             .map(|(key, value)| (key.to_owned(), json!(value)))
             .collect::<serde_json::Map<_, _>>()
             .into()
     };
-    let owner = meta.owner.as_ref().map(|owner| {
+    let owner = meta.controller_ref.as_ref().map(|owner| {
         json!([{"apiVersion": owner.api_version, "kind": owner.kind, "name": &*owner.name, "uid": owner.uid.as_str(), "controller": true}])
     });
     let mut object = json!({
@@ -127,22 +127,22 @@ pub(crate) fn patched(child: &Child, patch: Value) -> Child {
 }
 
 /// Builds the scaler of a role, or of a sub-role if `sub_role` is not empty.
-pub(crate) fn scaler(set: &str, role: &str, sub_role: &str, replicas: i32) -> Arc<RoleScaler> {
+pub(crate) fn scaler(ds: &str, role: &str, sub_role: &str, replicas: i32) -> Arc<RoleScaler> {
     let name = if sub_role.is_empty() {
-        format!("{set}-{role}")
+        format!("{ds}-{role}")
     } else {
-        format!("{set}-{role}-{sub_role}")
+        format!("{ds}-{role}-{sub_role}")
     };
-    scaler_object(&name, scaler_json(set, role, sub_role, replicas))
+    scaler_object(&name, scaler_json(ds, role, sub_role, replicas))
 }
 
-fn scaler_json(set: &str, role: &str, sub_role: &str, replicas: i32) -> Value {
-    let mut labels = json!({ds_label::NAME: set, ds_label::ROLE: role});
+fn scaler_json(ds: &str, role: &str, sub_role: &str, replicas: i32) -> Value {
+    let mut labels = json!({ds_label::NAME: ds, ds_label::ROLE: role});
     if !sub_role.is_empty() {
         labels[ds_label::SUBROLE] = json!(sub_role);
     }
-    let owner = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": set,
-        "uid": format!("{set}-uid"), "controller": true});
+    let owner = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet", "name": ds,
+        "uid": format!("{ds}-uid"), "controller": true});
     json!({"metadata": {"labels": labels, "ownerReferences": [owner]}, "spec": {"replicas": replicas}})
 }
 
@@ -161,47 +161,47 @@ fn scaler_object(name: &str, patch: Value) -> Arc<RoleScaler> {
 
 /// Applies a merge patch to a scaler.
 pub(crate) fn patched_scaler(scaler: &RoleScaler, patch: Value) -> Arc<RoleScaler> {
-    let (role, sub_role) = scaler.drives();
-    let set = scaler.meta.disaggregated_set_key().expect("a set");
-    let mut object = scaler_json(&set.name, role, sub_role, scaler.replicas);
+    let (role, sub_role) = scaler.target();
+    let ds = scaler.meta.ds_key().expect("a set");
+    let mut object = scaler_json(&ds.name, role, sub_role, scaler.replicas);
     object["status"] = json!(scaler.status);
     json_patch::merge(&mut object, &patch);
     scaler_object(&scaler.key().name, object)
 }
 
 /// Adds the annotation that the first reconcile writes.
-fn with_recorded_budgets(mut set: Ds, children: &Children) -> Ds {
-    let roles = targets(&set.spec, &wanted(&set.spec, |_| Some(1))).unwrap_or_default();
-    if let Some(value) = MaxUnavailable::update(&set, &roles, children) {
+fn with_recorded_budgets(mut ds: Ds, children: &Children) -> Ds {
+    let roles = targets(&ds.spec, &desired_roles(&ds.spec, |_| Some(1))).unwrap_or_default();
+    if let Some(value) = MaxUnavailable::update(&ds, &roles, children) {
         let mut annotations = json!({ds_annotation::REVISION_HASH_VERSION: null});
-        for (key, value) in set.meta.annotations.iter() {
+        for (key, value) in ds.meta.annotations.iter() {
             annotations[key] = json!(value);
         }
         annotations[ds_annotation::MAX_UNAVAILABLE] = json!(value);
         let patch = json!({"metadata": {"annotations": annotations}});
-        set.meta.annotations = ds_with("", json!({}), patch).meta.annotations;
+        ds.meta.annotations = ds_with("", json!({}), patch).meta.annotations;
     }
-    set
+    ds
 }
 
 /// Builds a snapshot without scalers or pods.
-pub(crate) fn snapshot(set: Ds, children: Vec<Child>) -> Snapshot {
+pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
     let children = Children {
         list: children,
         without_slice: Vec::new(),
     };
-    let target = Target::of(&set, &children);
-    let set = with_recorded_budgets(set, &children);
+    let target = Target::resolve(&ds, &children);
+    let ds = with_recorded_budgets(ds, &children);
     Snapshot {
-        set: Arc::new(set),
+        ds: Arc::new(ds),
         children,
         target,
         claims: Default::default(),
-        occupied: Default::default(),
+        name_conflicts: Default::default(),
         orphans: Vec::new(),
         scalers: Vec::new(),
-        named_scalers: Default::default(),
-        told_of: Vec::new(),
+        scalers_by_name: Default::default(),
+        reported_children: Vec::new(),
         observations: Default::default(),
     }
 }
@@ -217,8 +217,8 @@ pub(crate) fn acknowledged(replicas: u32, groups: Vec<Group>) -> Observation {
 }
 
 /// Builds a ready group with one pod per sub-role label, leader first. `""` omits the label.
-pub(crate) fn labelled_group(set: &str, ordinal: u32, labels: &[&str]) -> Group {
-    let leader = format!("{set}-{ordinal}");
+pub(crate) fn labeled_group(ds: &str, ordinal: u32, labels: &[&str]) -> Group {
+    let leader = format!("{ds}-{ordinal}");
     let pods = labels.iter().enumerate().map(|(index, label)| {
         let name = if index == 0 {
             leader.clone()
@@ -240,7 +240,7 @@ pub(crate) fn labelled_group(set: &str, ordinal: u32, labels: &[&str]) -> Group 
         workers: pods.collect(),
         ordinal: Some(ordinal),
         is_ready: true,
-        is_staying: true,
+        is_retained: true,
     }
 }
 

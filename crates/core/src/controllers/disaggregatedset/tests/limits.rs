@@ -9,17 +9,19 @@ use super::fixture::{built_child, child, huge, lws, snapshot};
 use super::reconcile::body;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::sub_roles::{Counts, CountsError};
-use crate::controllers::disaggregatedset::{plan, report};
+use crate::controllers::disaggregatedset::{plan, plan_status};
 use crate::plan::outcome::Outcome;
-use crate::plan::{Step, Why};
+use crate::plan::{Reason, Step};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
 fn created(steps: &[Step]) -> Vec<Child> {
     steps
         .iter()
-        .filter(|step| step.why == Why::ChildMissing)
-        .map(|step| Child::of(&lws(&step.intent.target().key.name, body(step).clone())).unwrap())
+        .filter(|step| step.reason == Reason::ChildMissing)
+        .map(|step| {
+            Child::from_lws(&lws(&step.intent.target().key.name, body(step).clone())).unwrap()
+        })
         .collect()
 }
 
@@ -32,7 +34,7 @@ fn batch_is_limited_by_count_and_bytes() {
         )
         .plan;
         assert_eq!(created(&plan.steps).len(), expected, "{slices} slices");
-        assert!(plan.wake_after.is_some());
+        assert!(plan.requeue_after.is_some());
     }
 }
 
@@ -48,9 +50,9 @@ fn batches_create_every_child() {
 
 #[test]
 fn full_batch_does_not_delay_other_changes_in_later_slices() {
-    let set = huge(50, "a");
+    let ds = huge(50, "a");
     let old = child("pd", 49, "old", "r0", json!({}));
-    let steps = plan(&snapshot(set, vec![old.clone()]), NOW).plan.steps;
+    let steps = plan(&snapshot(ds, vec![old.clone()]), NOW).plan.steps;
     assert!(
         steps
             .iter()
@@ -60,17 +62,17 @@ fn full_batch_does_not_delay_other_changes_in_later_slices() {
 
 #[test]
 fn slice_with_too_many_revisions_is_reported_instead_of_planned() {
-    let set = huge(1, "a");
-    let revision = snapshot(set.clone(), vec![]).target.revision;
-    let current = set
+    let ds = huge(1, "a");
+    let revision = snapshot(ds.clone(), vec![]).target.revision;
+    let current = ds
         .spec
         .roles
         .iter()
-        .map(|role| built_child(&set, 0, &revision, &role.name));
+        .map(|role| built_child(&ds, 0, &revision, &role.name));
     let forged = (0..200).map(|index| format!("f{index}"));
     let forged = forged.map(|name| child("pd", 0, &name, &name, json!({})));
-    let snapshot = snapshot(set.clone(), current.chain(forged).collect());
-    let status = report(&snapshot, &plan(&snapshot, NOW), &Outcome::default(), NOW);
+    let snapshot = snapshot(ds.clone(), current.chain(forged).collect());
+    let status = plan_status(&snapshot, &plan(&snapshot, NOW), &Outcome::default(), NOW);
     let status = body(&status[0]).to_string();
     assert!(
         status.contains("InvalidChildren") && status.contains("200 old revisions"),

@@ -7,21 +7,21 @@ use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    acknowledged, built_child, child, ds, ds_with, labelled_group, lws, nginx, patched,
+    acknowledged, built_child, child, ds, ds_with, labeled_group, lws, nginx, patched,
     patched_scaler, scaler, snapshot, upstream_child,
 };
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::{SetPlan, Snapshot, plan, report};
+use crate::controllers::disaggregatedset::{DsPlan, Snapshot, plan, plan_status};
 use crate::model::Ds;
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure, Outcome};
-use crate::plan::{IfFailed, Intent, Step, Why};
+use crate::plan::{Intent, OnError, Reason, Step};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
-const OURS: &str = "907fa611";
+const HASH: &str = "907fa611";
 
-pub(super) fn planned(seen: &Snapshot) -> SetPlan {
-    plan(seen, NOW)
+pub(super) fn planned(observed: &Snapshot) -> DsPlan {
+    plan(observed, NOW)
 }
 
 /// Formats each step as `verb kind name`.
@@ -52,17 +52,13 @@ pub(super) fn body(step: &Step) -> &Value {
     }
 }
 
-pub(super) fn reasons(plan: &SetPlan) -> Vec<&'static str> {
-    plan.plan
-        .notices
-        .iter()
-        .map(|notice| notice.reason)
-        .collect()
+pub(super) fn reasons(plan: &DsPlan) -> Vec<&'static str> {
+    plan.plan.events.iter().map(|event| event.reason).collect()
 }
 
-fn both(set: &Ds, revision: &str) -> Vec<Child> {
+fn children_at(ds: &Ds, revision: &str) -> Vec<Child> {
     ["prefill", "decode"]
-        .map(|role| built_child(set, 0, revision, role))
+        .map(|role| built_child(ds, 0, revision, role))
         .to_vec()
 }
 
@@ -83,9 +79,7 @@ fn creates_children_in_spec_order() {
         "2"
     );
     assert!(
-        steps
-            .iter()
-            .all(|step| step.if_failed == IfFailed::Continue),
+        steps.iter().all(|step| step.on_error == OnError::Continue),
         "a failed role must not block the others"
     );
     assert!(
@@ -96,20 +90,20 @@ fn creates_children_in_spec_order() {
 
 #[test]
 fn hash_version_is_recorded_before_the_first_child() {
-    let mut set = nginx(json!({}), json!({}));
-    set.meta.annotations = Default::default();
-    let seen = snapshot(set, vec![]);
-    let plan = planned(&seen);
+    let mut ds = nginx(json!({}), json!({}));
+    ds.meta.annotations = Default::default();
+    let observed = snapshot(ds, vec![]);
+    let plan = planned(&observed);
     assert_eq!(
         verbs(&plan.plan.steps)[0],
         "patch DisaggregatedSet nginx-disagg"
     );
-    assert_eq!(plan.plan.steps[0].if_failed, IfFailed::Stop);
+    assert_eq!(plan.plan.steps[0].on_error, OnError::Stop);
     let mut outcome = Outcome::default();
     outcome
         .responses
         .push(Some(json!({"metadata": {"resourceVersion": "77"}})));
-    let status = report(&seen, &plan, &outcome, NOW);
+    let status = plan_status(&observed, &plan, &outcome, NOW);
     let Intent::Patch {
         resource_version, ..
     } = &status[0].intent
@@ -126,64 +120,64 @@ fn hash_version_is_recorded_before_the_first_child() {
 #[test]
 fn terminating_ds_causes_no_writes() {
     let gone = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    let seen = snapshot(
+    let observed = snapshot(
         ds_with("pd", json!({"roles": [{"name": "a", "spec": {}}]}), gone),
         vec![],
     );
-    let plan = planned(&seen);
-    assert_eq!(plan, SetPlan::default());
-    assert!(report(&seen, &plan, &Outcome::default(), NOW).is_empty());
+    let plan = planned(&observed);
+    assert_eq!(plan, DsPlan::default());
+    assert!(plan_status(&observed, &plan, &Outcome::default(), NOW).is_empty());
 }
 
 #[test]
 fn replicas_and_baseline_share_one_patch() {
-    let set = nginx(json!({"replicas": 5}), json!({}));
-    let children = both(&nginx(json!({}), json!({})), OURS);
-    let plan = planned(&snapshot(set, children));
+    let ds = nginx(json!({"replicas": 5}), json!({}));
+    let children = children_at(&nginx(json!({}), json!({})), HASH);
+    let plan = planned(&snapshot(ds, children));
     assert_eq!(
         verbs(&plan.plan.steps),
         ["patch LeaderWorkerSet nginx-disagg-0-907fa611-prefill"]
     );
-    let wanted = json!({"metadata": {"annotations": {ds_annotation::INITIAL_REPLICAS: "5"}}, "spec": {"replicas": 5}});
-    assert_eq!(*body(&plan.plan.steps[0]), wanted);
+    let expected = json!({"metadata": {"annotations": {ds_annotation::INITIAL_REPLICAS: "5"}}, "spec": {"replicas": 5}});
+    assert_eq!(*body(&plan.plan.steps[0]), expected);
 }
 
 #[test]
 fn steady_state_causes_no_requests() {
-    let set = nginx(json!({}), json!({}));
+    let ds = nginx(json!({}), json!({}));
     let ready = |child: Child, n: i32| {
         patched(
             &child,
             json!({"status": {"replicas": n, "readyReplicas": n, "updatedReplicas": n}}),
         )
     };
-    let children: Vec<Child> = both(&set, OURS)
+    let children: Vec<Child> = children_at(&ds, HASH)
         .into_iter()
         .zip([1, 2])
         .map(|(child, n)| ready(child, n))
         .collect();
-    let seen = snapshot(set, children.clone());
-    let first = planned(&seen);
-    assert!(first.plan.steps.is_empty() && first.plan.wake_after.is_none());
-    let written = report(&seen, &first, &Outcome::default(), NOW);
+    let observed = snapshot(ds, children.clone());
+    let first = planned(&observed);
+    assert!(first.plan.steps.is_empty() && first.plan.requeue_after.is_none());
+    let written = plan_status(&observed, &first, &Outcome::default(), NOW);
     let status = body(&written[0])["status"].clone();
     let settled = ds_with(
         "nginx-disagg",
-        json!(seen.set.spec),
+        json!(observed.ds.spec),
         json!({"status": status}),
     );
-    let seen = snapshot(settled, children);
-    assert!(report(&seen, &planned(&seen), &Outcome::default(), NOW).is_empty());
+    let observed = snapshot(settled, children);
+    assert!(plan_status(&observed, &planned(&observed), &Outcome::default(), NOW).is_empty());
 }
 
 #[test]
 fn adoption_precedes_all_other_writes() {
-    let set = nginx(json!({"replicas": 9}), json!({}));
+    let ds = nginx(json!({"replicas": 9}), json!({}));
     let old = nginx(json!({}), json!({}));
     let children = ["prefill", "decode"]
         .map(|role| upstream_child(&old, 0, "69150551", role))
         .to_vec();
-    let plan = planned(&snapshot(set, children));
+    let plan = planned(&snapshot(ds, children));
     assert_eq!(
         verbs(&plan.plan.steps),
         [
@@ -193,33 +187,33 @@ fn adoption_precedes_all_other_writes() {
     );
     assert_eq!(
         *body(&plan.plan.steps[0]),
-        json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: OURS}}})
+        json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: HASH}}})
     );
-    assert_eq!(plan.basis, None);
+    assert_eq!(plan.status_input, None);
 }
 
 #[test]
 fn interrupted_adoption_resumes() {
-    let set = nginx(json!({}), json!({}));
-    let children = ["prefill", "decode"].map(|role| upstream_child(&set, 0, "69150551", role));
-    let marked = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: OURS}}});
+    let ds = nginx(json!({}), json!({}));
+    let children = ["prefill", "decode"].map(|role| upstream_child(&ds, 0, "69150551", role));
+    let marked = json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: HASH}}});
     let half = vec![patched(&children[0], marked.clone()), children[1].clone()];
-    let plan = planned(&snapshot(set.clone(), half));
+    let plan = planned(&snapshot(ds.clone(), half));
     assert_eq!(
         verbs(&plan.plan.steps),
         ["patch LeaderWorkerSet nginx-disagg-0-69150551-decode"]
     );
     assert_eq!(*body(&plan.plan.steps[0]), marked);
     let whole = children.map(|child| patched(&child, marked.clone()));
-    let seen = snapshot(set, whole.to_vec());
-    assert!(!seen.target.is_adopted && seen.target.revision == "69150551");
+    let observed = snapshot(ds, whole.to_vec());
+    assert!(!observed.target.needs_adoption && observed.target.revision == "69150551");
 }
 
 #[test]
 fn removed_slices_are_deleted_in_all_revisions() {
-    let set = nginx(json!({}), json!({}));
-    let mut children = both(&set, OURS);
-    children.push(built_child(&set, 1, OURS, "decode"));
+    let ds = nginx(json!({}), json!({}));
+    let mut children = children_at(&ds, HASH);
+    children.push(built_child(&ds, 1, HASH, "decode"));
     children.push(child("nginx-disagg", 2, "old", "x", json!({})));
     children.push(child(
         "nginx-disagg",
@@ -228,7 +222,7 @@ fn removed_slices_are_deleted_in_all_revisions() {
         "y",
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
     ));
-    let plan = planned(&snapshot(set, children));
+    let plan = planned(&snapshot(ds, children));
     assert_eq!(
         verbs(&plan.plan.steps),
         [
@@ -241,24 +235,24 @@ fn removed_slices_are_deleted_in_all_revisions() {
 
 #[test]
 fn template_and_placement_of_existing_children_are_not_patched() {
-    let mut set = nginx(json!({}), json!({}));
-    let mut children = both(&set, OURS);
+    let mut ds = nginx(json!({}), json!({}));
+    let mut children = children_at(&ds, HASH);
     let edited = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"schedulerName": "mine"}}}}});
     children[0] = patched(&children[0], edited);
     let placement = json!({"type": "ExclusiveSlice", "topology": "rack"});
-    set.spec.placement_policy = serde_json::from_value(placement).expect("a placement");
-    assert!(planned(&snapshot(set, children)).plan.steps.is_empty());
+    ds.spec.placement_policy = serde_json::from_value(placement).expect("a placement");
+    assert!(planned(&snapshot(ds, children)).plan.steps.is_empty());
 }
 
 #[test]
 fn children_without_a_slice_are_ignored_with_a_warning() {
-    let set = nginx(json!({}), json!({}));
-    let mut seen = snapshot(set, vec![]);
-    seen.children.without_slice = vec!["nginx-disagg-69150551-decode".into()];
-    let plan = planned(&seen);
+    let ds = nginx(json!({}), json!({}));
+    let mut observed = snapshot(ds, vec![]);
+    observed.children.without_slice = vec!["nginx-disagg-69150551-decode".into()];
+    let plan = planned(&observed);
     assert_eq!(reasons(&plan), ["LegacyChildIgnored"]);
     assert!(
-        plan.plan.notices[0]
+        plan.plan.events[0]
             .note
             .contains("nginx-disagg-69150551-decode")
     );
@@ -268,7 +262,7 @@ fn children_without_a_slice_are_ignored_with_a_warning() {
 #[test]
 fn ignored_children_are_reported_only_when_they_change() {
     let name: Arc<str> = "nginx-disagg-69150551-decode".into();
-    for (told, found, expected, remembered) in [
+    for (reported, found, expected, remembered) in [
         (vec![], vec![], vec![], None),
         (
             vec![],
@@ -285,22 +279,24 @@ fn ignored_children_are_reported_only_when_they_change() {
         ),
         (vec![name.clone()], vec![], vec![], Some(vec![])),
     ] {
-        let mut seen = snapshot(nginx(json!({}), json!({})), vec![]);
-        seen.told_of = told;
-        seen.children.without_slice = found;
-        let plan = planned(&seen);
+        let mut observed = snapshot(nginx(json!({}), json!({})), vec![]);
+        observed.reported_children = reported;
+        observed.children.without_slice = found;
+        let plan = planned(&observed);
         assert_eq!(reasons(&plan), expected);
-        assert_eq!(plan.left_alone, remembered);
+        assert_eq!(plan.ignored_children, remembered);
     }
 }
 
 #[test]
 fn name_conflict_is_reported_and_other_roles_continue() {
-    let set = nginx(json!({}), json!({}));
-    let mut seen = snapshot(set, vec![]);
+    let ds = nginx(json!({}), json!({}));
+    let mut observed = snapshot(ds, vec![]);
     let name = "nginx-disagg-0-907fa611-prefill";
-    seen.occupied.insert(name.into(), lws(name, json!({})));
-    let plan = planned(&seen);
+    observed
+        .name_conflicts
+        .insert(name.into(), lws(name, json!({})));
+    let plan = planned(&observed);
     assert_eq!(
         verbs(&plan.plan.steps),
         ["create LeaderWorkerSet nginx-disagg-0-907fa611-decode"]
@@ -310,36 +306,36 @@ fn name_conflict_is_reported_and_other_roles_continue() {
         plan.plan.errors[0].retry_after.map(|wait| wait.as_secs()),
         Some(30)
     );
-    assert!(plan.basis.is_some(), "the status is written");
+    assert!(plan.status_input.is_some(), "the status is written");
 }
 
 #[test]
 fn restart_and_replacement_settings_are_patched_in_place() {
     let live = json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3, "restartBackoff": {"baseSeconds": 5}}});
     let (with, without) = (nginx(live, json!({})), nginx(json!({}), json!({})));
-    let plan = planned(&snapshot(with.clone(), both(&without, OURS)));
-    let wanted = json!({"spec": {"leaderWorkerTemplate": {
+    let plan = planned(&snapshot(with.clone(), children_at(&without, HASH)));
+    let expected = json!({"spec": {"leaderWorkerTemplate": {
         "maxGroupRestarts": 3, "restartBackoff": {"baseSeconds": 5, "capSeconds": 300},
     }}});
-    assert_eq!(*body(&plan.plan.steps[0]), wanted);
+    assert_eq!(*body(&plan.plan.steps[0]), expected);
     assert_eq!(plan.plan.steps.len(), 1);
-    let plan = planned(&snapshot(without, both(&with, OURS)));
+    let plan = planned(&snapshot(without, children_at(&with, HASH)));
     assert_eq!(
         *body(&plan.plan.steps[0]),
         json!({"spec": {"leaderWorkerTemplate": {"maxGroupRestarts": null, "restartBackoff": null}}})
     );
     assert!(
-        planned(&snapshot(with.clone(), both(&with, OURS)))
+        planned(&snapshot(with.clone(), children_at(&with, HASH)))
             .plan
             .steps
             .is_empty()
     );
-    let leaves_groups = nginx(
+    let never_recreates = nginx(
         json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}),
         json!({}),
     );
     assert!(
-        planned(&snapshot(with.clone(), both(&leaves_groups, OURS)))
+        planned(&snapshot(with.clone(), children_at(&never_recreates, HASH)))
             .plan
             .steps
             .is_empty(),
@@ -351,7 +347,7 @@ fn restart_and_replacement_settings_are_patched_in_place() {
     );
     let plain = nginx(json!({"groupIdentity": "Hash"}), json!({}));
     let revision = snapshot(hash.clone(), vec![]).target.hash;
-    let plan = planned(&snapshot(hash, both(&plain, &revision)));
+    let plan = planned(&snapshot(hash, children_at(&plain, &revision)));
     assert!(
         plan.plan
             .steps
@@ -361,70 +357,71 @@ fn restart_and_replacement_settings_are_patched_in_place() {
 }
 
 /// Builds a rollout with `(old, new)` ready groups per role.
-fn rolling(set: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
+fn rolling(ds: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
     let mut children = Vec::new();
     for (role, (old, new)) in ["prefill", "decode"].into_iter().zip(sizes) {
         let sized = |revision: &str, groups: i32| {
-            let child = built_child(set, 0, revision, role);
+            let child = built_child(ds, 0, revision, role);
             patched(
                 &child,
                 json!({"spec": {"replicas": groups}, "metadata": {"annotations": {ds_annotation::CONTENT_HASH: revision}}}),
             )
         };
-        children.extend([sized("old", old), sized(OURS, new)]);
+        children.extend([sized("old", old), sized(HASH, new)]);
     }
-    let mut seen = snapshot(set.clone(), children.clone());
+    let mut observed = snapshot(ds.clone(), children.clone());
     for child in children {
         let groups = (0..child.replicas())
-            .map(|ordinal| labelled_group("x", ordinal, &[""]))
+            .map(|ordinal| labeled_group("x", ordinal, &[""]))
             .collect();
         let observation = acknowledged(child.replicas(), groups);
-        seen.observations
+        observed
+            .observations
             .insert(child.name().clone(), Ok(observation));
     }
-    seen
+    observed
 }
 
 #[test]
 fn stale_cache_blocks_the_rollout() {
-    let set = nginx(json!({}), json!({}));
-    let mut seen = rolling(&set, [(1, 0), (2, 0)]);
-    let is_changed = |seen: &Snapshot| {
-        let steps = planned(seen).plan.steps;
-        steps.iter().any(|step| step.why == Why::ChildRolled)
+    let ds = nginx(json!({}), json!({}));
+    let mut observed = rolling(&ds, [(1, 0), (2, 0)]);
+    let is_changed = |observed: &Snapshot| {
+        let steps = planned(observed).plan.steps;
+        steps.iter().any(|step| step.reason == Reason::ChildRolled)
     };
-    assert!(is_changed(&seen));
-    for observation in seen.observations.values_mut().flatten().take(1) {
-        observation.is_behind = true;
+    assert!(is_changed(&observed));
+    for observation in observed.observations.values_mut().flatten().take(1) {
+        observation.is_stale = true;
     }
-    assert!(!is_changed(&seen));
-    assert_eq!(reasons(&planned(&seen)), ["RevisionDrainBlocked"]);
+    assert!(!is_changed(&observed));
+    assert_eq!(reasons(&planned(&observed)), ["RevisionDrainBlocked"]);
 }
 
 #[test]
 fn rollout_starts_with_empty_children() {
-    let set = nginx(json!({}), json!({}));
+    let ds = nginx(json!({}), json!({}));
     let old = ["prefill", "decode"].map(|role| {
-        let child = built_child(&set, 0, "old", role);
+        let child = built_child(&ds, 0, "old", role);
         patched(&child, json!({"spec": {"startupPolicy": "LeaderReady"}}))
     });
-    let plan = planned(&snapshot(set, old.to_vec()));
+    let plan = planned(&snapshot(ds, old.to_vec()));
     assert_eq!(reasons(&plan), ["RollingUpdateStarted"]);
     let created: Vec<_> = plan
         .plan
         .steps
         .iter()
-        .filter(|step| step.why == Why::ChildMissing)
+        .filter(|step| step.reason == Reason::ChildMissing)
         .map(|step| &body(step)["spec"]["replicas"])
         .collect();
     assert_eq!(created, [0, 0]);
-    assert_eq!(plan.plan.wake_after.map(|wait| wait.as_secs()), Some(1));
+    assert_eq!(plan.plan.requeue_after.map(|wait| wait.as_secs()), Some(1));
 }
 
 #[test]
 fn rollout_step_emits_scaling_events() {
-    let set = nginx(json!({}), json!({"replicas": 2}));
-    let plan = planned(&rolling(&set, [(1, 0), (2, 0)]));
+    let ds = nginx(json!({}), json!({"replicas": 2}));
+    let plan = planned(&rolling(&ds, [(1, 0), (2, 0)]));
     assert_eq!(
         verbs(&plan.plan.steps),
         [
@@ -434,17 +431,17 @@ fn rollout_step_emits_scaling_events() {
     );
     assert_eq!(body(&plan.plan.steps[1])["spec"]["replicas"], 1);
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalingDown");
-    assert_eq!(plan.plan.steps[0].if_failed, IfFailed::LeavePart);
+    assert_eq!(plan.plan.steps[0].on_error, OnError::SkipBatch);
 }
 
 #[test]
 fn unreadable_groups_block_the_rollout() {
-    let set = nginx(json!({}), json!({}));
-    let mut seen = rolling(&set, [(1, 0), (2, 0)]);
-    for observation in seen.observations.values_mut() {
+    let ds = nginx(json!({}), json!({}));
+    let mut observed = rolling(&ds, [(1, 0), (2, 0)]);
+    for observation in observed.observations.values_mut() {
         *observation = Err("leader pod ns/x has no valid size annotation".to_owned());
     }
-    let plan = planned(&seen);
+    let plan = planned(&observed);
     assert!(plan.plan.steps.is_empty());
     assert_eq!(reasons(&plan), ["RevisionDrainBlocked"]);
     assert_eq!(
@@ -455,8 +452,8 @@ fn unreadable_groups_block_the_rollout() {
 
 #[test]
 fn completion_deletes_all_old_children() {
-    let set = nginx(json!({}), json!({}));
-    let plan = planned(&rolling(&set, [(0, 1), (0, 2)]));
+    let ds = nginx(json!({}), json!({}));
+    let plan = planned(&rolling(&ds, [(0, 1), (0, 2)]));
     assert_eq!(reasons(&plan), ["RollingUpdateCompleted"]);
     assert_eq!(
         verbs(&plan.plan.steps),
@@ -469,9 +466,9 @@ fn completion_deletes_all_old_children() {
 
 #[test]
 fn drained_child_is_deleted_only_if_unchanged() {
-    let set = nginx(json!({}), json!({}));
-    let seen = rolling(&set, [(0, 1), (0, 2)]);
-    for step in planned(&seen).plan.steps {
+    let ds = nginx(json!({}), json!({}));
+    let observed = rolling(&ds, [(0, 1), (0, 2)]);
+    for step in planned(&observed).plan.steps {
         let Intent::Delete {
             target,
             resource_version,
@@ -480,7 +477,7 @@ fn drained_child_is_deleted_only_if_unchanged() {
         else {
             panic!("{step:?}");
         };
-        let mut children = seen.children.list.iter();
+        let mut children = observed.children.list.iter();
         let child = children.find(|child| *child.name() == target.key.name);
         let version = child.map(|child| child.lws.meta.resource_version.clone());
         assert_eq!(resource_version, version);
@@ -490,14 +487,14 @@ fn drained_child_is_deleted_only_if_unchanged() {
 
 #[test]
 fn scaling_replaces_percentages_with_integers() {
-    let budget = json!({"rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": {"maxSurge": "25%", "maxUnavailable": "0%"}}});
-    let set = nginx(
-        json!({"replicas": 3, "rolloutStrategy": budget["rolloutStrategy"]}),
+    let limits = json!({"rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": {"maxSurge": "25%", "maxUnavailable": "0%"}}});
+    let ds = nginx(
+        json!({"replicas": 3, "rolloutStrategy": limits["rolloutStrategy"]}),
         json!({}),
     );
-    let mut children = both(&nginx(json!({}), json!({})), OURS);
-    children[0] = patched(&children[0], json!({"spec": budget}));
-    let plan = planned(&snapshot(set, children));
+    let mut children = children_at(&nginx(json!({}), json!({})), HASH);
+    children[0] = patched(&children[0], json!({"spec": limits}));
+    let plan = planned(&snapshot(ds, children));
     assert_eq!(
         body(&plan.plan.steps[0])["spec"],
         json!({"replicas": 3, "rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}}})
@@ -507,15 +504,15 @@ fn scaling_replaces_percentages_with_integers() {
 #[test]
 fn draining_a_removed_role_replaces_its_percentages() {
     let four = json!({"replicas": 4});
-    let mut set = nginx(four.clone(), four);
-    let mut seen = rolling(&set, [(4, 0), (2, 2)]);
+    let mut ds = nginx(four.clone(), four);
+    let mut observed = rolling(&ds, [(4, 0), (2, 2)]);
     let percent = json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 0, "maxUnavailable": "25%"}}}});
-    seen.children.list[0] = patched(&seen.children.list[0], percent);
-    seen.children.list.remove(1);
-    set.spec.roles.remove(0);
-    seen.set = Arc::new(set);
-    let steps = planned(&seen).plan.steps;
-    let drained = seen.children.list[0].name();
+    observed.children.list[0] = patched(&observed.children.list[0], percent);
+    observed.children.list.remove(1);
+    ds.spec.roles.remove(0);
+    observed.ds = Arc::new(ds);
+    let steps = planned(&observed).plan.steps;
+    let drained = observed.children.list[0].name();
     let step = steps
         .iter()
         .find(|step| step.intent.target().key.name == *drained)
@@ -544,7 +541,7 @@ fn scaler_is_created_before_children_and_status() {
     );
     assert_eq!(plan.plan.steps[0].on_success[0].reason, "ScalerCreated");
     assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 1);
-    let status = report(
+    let status = plan_status(
         &snapshot(external(), vec![]),
         &plan,
         &Outcome::default(),
@@ -555,26 +552,26 @@ fn scaler_is_created_before_children_and_status() {
 
 #[test]
 fn foreign_scaler_blocks_all_children() {
-    let mut seen = snapshot(external(), vec![]);
+    let mut observed = snapshot(external(), vec![]);
     let foreign = patched_scaler(
         &scaler("pd", "a", "", 4),
         json!({"metadata": {"ownerReferences": null}}),
     );
-    seen.named_scalers.insert("pd-a".into(), foreign);
-    let plan = planned(&seen);
+    observed.scalers_by_name.insert("pd-a".into(), foreign);
+    let plan = planned(&observed);
     assert!(plan.plan.steps.is_empty());
     assert_eq!(reasons(&plan), ["ScalerConflict"]);
-    assert_eq!(plan.plan.wake_after.map(|wait| wait.as_secs()), Some(1));
-    assert!(plan.basis.is_some());
+    assert_eq!(plan.plan.requeue_after.map(|wait| wait.as_secs()), Some(1));
+    assert!(plan.status_input.is_some());
 }
 
 #[test]
 fn scaler_sets_the_replicas_and_receives_a_status() {
-    let mut seen = snapshot(external(), vec![]);
-    seen.scalers = vec![scaler("pd", "a", "", 4)];
-    let plan = planned(&seen);
+    let mut observed = snapshot(external(), vec![]);
+    observed.scalers = vec![scaler("pd", "a", "", 4)];
+    let plan = planned(&observed);
     assert_eq!(body(&plan.plan.steps[0])["spec"]["replicas"], 4);
-    let written = report(&seen, &plan, &Outcome::default(), NOW);
+    let written = plan_status(&observed, &plan, &Outcome::default(), NOW);
     assert_eq!(
         verbs(&written),
         [
@@ -590,9 +587,9 @@ fn scaler_of_a_static_role_is_deleted() {
         "pd",
         json!({"roles": [{"name": "a", "spec": {"replicas": 2, "leaderWorkerTemplate": {"workerTemplate": {}}}}]}),
     );
-    let mut seen = snapshot(set, vec![]);
-    seen.scalers = vec![scaler("pd", "a", "", 4)];
-    let plan = planned(&seen);
+    let mut observed = snapshot(set, vec![]);
+    observed.scalers = vec![scaler("pd", "a", "", 4)];
+    let plan = planned(&observed);
     assert_eq!(
         verbs(&plan.plan.steps)[0],
         "delete DisaggregatedSetRoleScaler pd-a"
@@ -608,76 +605,78 @@ fn failed_write_skips_only_the_rest_of_its_slice() {
     spec["slices"] = json!(2);
     let two = ds("nginx-disagg", spec);
     let plan = planned(&snapshot(two, vec![]));
-    let parts: Vec<_> = plan.plan.steps.iter().map(|step| step.part).collect();
+    let parts: Vec<_> = plan.plan.steps.iter().map(|step| step.batch).collect();
     assert_eq!(parts, [1, 1, 2, 2]);
     let mut steps = plan.plan.steps;
     for step in &mut steps {
-        step.if_failed = IfFailed::LeavePart;
+        step.on_error = OnError::SkipBatch;
     }
-    let mut run = Executor::new(steps);
-    let mut asked = Vec::new();
-    while let Some(request) = run.next_request() {
-        asked.push(request.target().key.name.to_string());
-        let refused = Failure {
-            class: ErrorKind::Rejected,
+    let mut executor = Executor::new(steps);
+    let mut requested = Vec::new();
+    while let Some(request) = executor.next_request() {
+        requested.push(request.target().key.name.to_string());
+        let rejected = Failure {
+            kind: ErrorKind::Rejected,
             message: "quota".into(),
             retry_after: None,
         };
-        run.handle_response(Err(refused));
+        executor.handle_response(Err(rejected));
     }
     assert_eq!(
-        asked,
+        requested,
         [
             "nginx-disagg-0-907fa611-prefill",
             "nginx-disagg-1-907fa611-prefill"
         ]
     );
-    let outcome = run.finish();
-    assert_eq!(outcome.notices[0].reason, "LWSCreateFailed");
+    let outcome = executor.finish();
+    assert_eq!(outcome.events[0].reason, "LWSCreateFailed");
     assert!(!outcome.stopped, "the status is written");
 }
 
 #[test]
 fn snapshot_contains_children_scalers_and_name_conflicts() {
     use crate::cache::{Cache, Change};
-    let set = external();
-    let key = set.key().clone();
+    let ds = external();
+    let key = ds.key().clone();
     let mut cache = Cache::default();
     assert_eq!(
         crate::controllers::disaggregatedset::observe(&key, &cache),
         None
     );
-    let hash = snapshot(set.clone(), vec![]).target.hash;
+    let hash = snapshot(ds.clone(), vec![]).target.hash;
     let larger = json!({"spec": {"leaderWorkerTemplate": {"size": 2}}});
-    let ours = child("pd", 0, "old", "a", larger);
+    let owned = child("pd", 0, "old", "a", larger);
     let foreign = lws(&format!("pd-0-{hash}-a"), json!({}));
-    let wakes = cache.apply_disaggregated_sets(Change::Applied(set));
-    assert!(
-        wakes.disaggregated_sets.contains(&key) && wakes.renewed_disaggregated_sets.contains(&key)
-    );
-    let wakes = cache.apply_sets(Change::Applied(Arc::unwrap_or_clone(ours.lws.clone())));
-    assert!(wakes.disaggregated_sets.contains(&key));
-    cache.apply_sets(Change::Applied(Arc::unwrap_or_clone(foreign)));
-    let wakes = cache.apply_scalers(Change::Applied(Arc::unwrap_or_clone(scaler(
+    let triggers = cache.apply_disaggregated_sets(Change::Applied(ds));
+    assert!(triggers.ds.contains(&key) && triggers.ds_spec_changed.contains(&key));
+    let triggers =
+        cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(owned.lws.clone())));
+    assert!(triggers.ds.contains(&key));
+    cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(foreign)));
+    let triggers = cache.apply_scalers(Change::Applied(Arc::unwrap_or_clone(scaler(
         "pd", "a", "", 1,
     ))));
-    assert!(wakes.disaggregated_sets.contains(&key));
-    let seen = crate::controllers::disaggregatedset::observe(&key, &cache).expect("a set");
-    assert_eq!(seen.children.list, [ours]);
-    assert_eq!(seen.occupied.len(), 1);
-    assert_eq!((seen.scalers.len(), seen.named_scalers.len()), (1, 1));
+    assert!(triggers.ds.contains(&key));
+    let observed = crate::controllers::disaggregatedset::observe(&key, &cache).expect("a set");
+    assert_eq!(observed.children.list, [owned]);
+    assert_eq!(observed.name_conflicts.len(), 1);
+    assert_eq!(
+        (observed.scalers.len(), observed.scalers_by_name.len()),
+        (1, 1)
+    );
 
-    let unlabelled = json!({"metadata": {"labels": {ds_label::NAME: null}}});
-    let unlabelled = child("pd", 0, &hash, "a", unlabelled).lws;
-    cache.apply_sets(Change::Applied(Arc::unwrap_or_clone(unlabelled)));
-    let seen = crate::controllers::disaggregatedset::observe(&key, &cache).expect("a set");
-    assert_eq!(seen.occupied.len(), 1);
-    let plan = planned(&seen);
+    let unlabeled = json!({"metadata": {"labels": {ds_label::NAME: null}}});
+    let unlabeled = child("pd", 0, &hash, "a", unlabeled).lws;
+    cache.apply_leader_worker_sets(Change::Applied(Arc::unwrap_or_clone(unlabeled)));
+    let observed = crate::controllers::disaggregatedset::observe(&key, &cache).expect("a set");
+    assert_eq!(observed.name_conflicts.len(), 1);
+    let plan = planned(&observed);
     assert!(
         reasons(&plan).contains(&"LWSConflict"),
         "{:?}",
         reasons(&plan)
     );
     assert!(plan.plan.errors[0].message.contains("labels"));
-    assert!(cache.all().disaggregated_sets.contains(&key));
+    assert!(cache.all_keys().ds.contains(&key));
 }

@@ -6,57 +6,57 @@ use jiff::Timestamp;
 use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
 
-use super::fixture::{acknowledged, child, ds, labelled_group, patched, snapshot};
+use super::fixture::{acknowledged, child, ds, labeled_group, patched, snapshot};
 use super::reconcile::{body, planned, reasons, verbs};
 use crate::controllers::disaggregatedset::children::Child;
-use crate::controllers::disaggregatedset::{SetPlan, Snapshot, report};
+use crate::controllers::disaggregatedset::{DsPlan, Snapshot, plan_status};
 use crate::model::Ds;
 use crate::plan::outcome::Outcome;
-use crate::plan::{IfFailed, Intent, Why};
+use crate::plan::{Intent, OnError, Reason};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
 /// Builds a DisaggregatedSet with one role and these sub-roles, which may be null.
-fn set(shares: Value, patch: Value) -> Ds {
-    let mut role = json!({"name": "a", "subRoles": shares,
+fn sample_ds(sub_roles: Value, patch: Value) -> Ds {
+    let mut role = json!({"name": "a", "subRoles": sub_roles,
         "spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": []}}}}});
     json_patch::merge(&mut role, &patch);
     ds("pd", json!({"roles": [role]}))
 }
 
-fn shares(x: u32, y: u32) -> Value {
+fn sub_role_specs(x: u32, y: u32) -> Value {
     json!([{"name": "x", "replicas": x}, {"name": "y", "replicas": y}])
 }
 
 /// Builds the child of the target revision.
-fn current(set: &Ds, replicas: u32, annotations: Value) -> Child {
-    let revision = snapshot(set.clone(), vec![]).target.hash;
+fn current(ds: &Ds, replicas: u32, annotations: Value) -> Child {
+    let revision = snapshot(ds.clone(), vec![]).target.hash;
     let marked = json!({"metadata": {"annotations": {
             ds_annotation::CONTENT_HASH: revision, ds_annotation::INITIAL_REPLICAS: replicas.to_string()}},
         "spec": {"replicas": replicas}});
-    let made = child("pd", 0, &revision, "a", marked);
-    patched(&made, json!({"metadata": {"annotations": annotations}}))
+    let created = child("pd", 0, &revision, "a", marked);
+    patched(&created, json!({"metadata": {"annotations": annotations}}))
 }
 
 /// Builds the annotations of a converged child.
-fn issued(counts: &str) -> Value {
+fn count_annotations(counts: &str) -> Value {
     json!({ds_annotation::SUBROLE_REPLICAS: counts, ds_annotation::INITIAL_SUBROLE_REPLICAS: counts})
 }
 
 /// Builds a snapshot from one string per group with one label per pod; `-` omits the label.
-fn seen(set: Ds, child: Child, groups: &[&str]) -> Snapshot {
+fn with_groups(ds: Ds, child: Child, groups: &[&str]) -> Snapshot {
     let groups = (0..).zip(groups).map(|(ordinal, labels)| {
         let labels = labels.split(' ').map(|label| label.trim_matches('-'));
-        labelled_group("c", ordinal, &labels.collect::<Vec<_>>())
+        labeled_group("c", ordinal, &labels.collect::<Vec<_>>())
     });
     let observation = acknowledged(child.replicas(), groups.collect());
     let name = child.name().clone();
-    let mut seen = snapshot(set, vec![child]);
-    seen.observations.insert(name, Ok(observation));
-    seen
+    let mut observed = snapshot(ds, vec![child]);
+    observed.observations.insert(name, Ok(observation));
+    observed
 }
 
-fn written(plan: &SetPlan) -> &Value {
+fn written(plan: &DsPlan) -> &Value {
     let [step] = plan.plan.steps.as_slice() else {
         panic!("{:?}", verbs(&plan.plan.steps));
     };
@@ -65,30 +65,30 @@ fn written(plan: &SetPlan) -> &Value {
 
 #[test]
 fn new_child_gets_counts_and_baseline_in_one_patch() {
-    let set = set(shares(2, 1), json!({}));
-    let child = current(&set, 3, json!({}));
-    let plan = planned(&seen(set, child, &["-", "-", "-"]));
+    let ds = sample_ds(sub_role_specs(2, 1), json!({}));
+    let child = current(&ds, 3, json!({}));
+    let plan = planned(&with_groups(ds, child, &["-", "-", "-"]));
     let counts = r#"{"x":2,"y":1}"#;
     assert_eq!(
         *written(&plan),
-        json!({"metadata": {"annotations": issued(counts)}})
+        json!({"metadata": {"annotations": count_annotations(counts)}})
     );
-    assert_eq!(plan.plan.wake_after.map(|wait| wait.as_secs()), Some(1));
+    assert_eq!(plan.plan.requeue_after.map(|wait| wait.as_secs()), Some(1));
 }
 
 #[test]
 fn labels_workers_first_and_skips_matching_pods() {
-    let set = set(shares(1, 1), json!({}));
-    let child = current(&set, 2, issued(r#"{"x":1,"y":1}"#));
-    let plan = planned(&seen(set, child, &["x x x", "- - y"]));
+    let ds = sample_ds(sub_role_specs(1, 1), json!({}));
+    let child = current(&ds, 2, count_annotations(r#"{"x":1,"y":1}"#));
+    let plan = planned(&with_groups(ds, child, &["x x x", "- - y"]));
     let steps = &plan.plan.steps;
     assert_eq!(verbs(steps), ["patch Pod c-1-1", "patch Pod c-1"]);
     let label = json!({"metadata": {"labels": {ds_label::SUBROLE: "y"}}});
     assert!(steps.iter().all(|step| *body(step) == label));
     assert!(
-        steps
-            .iter()
-            .all(|step| step.why == Why::GroupReassigned && step.if_failed == IfFailed::Continue)
+        steps.iter().all(
+            |step| step.reason == Reason::GroupReassigned && step.on_error == OnError::Continue
+        )
     );
     let Intent::Patch {
         uid,
@@ -107,17 +107,20 @@ fn labels_workers_first_and_skips_matching_pods() {
 /// A group can take minutes to terminate. A scale-up in that time must not send it traffic again.
 #[test]
 fn terminating_group_is_neither_labeled_nor_awaited() {
-    let set = set(shares(1, 1), json!({}));
-    let child = current(&set, 2, issued(r#"{"x":1,"y":1}"#));
+    let ds = sample_ds(sub_role_specs(1, 1), json!({}));
+    let child = current(&ds, 2, count_annotations(r#"{"x":1,"y":1}"#));
     let name = child.name().clone();
-    let told = |is_ending: bool| {
-        let mut seen = seen(set.clone(), child.clone(), &["x", "-"]);
-        let observation = seen.observations.get_mut(&name).expect("an observation");
+    let reported = |is_terminating: bool| {
+        let mut observed = with_groups(ds.clone(), child.clone(), &["x", "-"]);
+        let observation = observed
+            .observations
+            .get_mut(&name)
+            .expect("an observation");
         let group = &mut observation.as_mut().expect("readable groups").groups[1];
         let leader = Arc::make_mut(&mut group.leader);
-        leader.meta.deleted = is_ending.then_some(NOW);
-        let plan = planned(&seen);
-        let status = report(&seen, &plan, &Outcome::default(), NOW);
+        leader.meta.deletion_timestamp = is_terminating.then_some(NOW);
+        let plan = planned(&observed);
+        let status = plan_status(&observed, &plan, &Outcome::default(), NOW);
         let conditions = body(&status[0])["status"]["conditions"].clone();
         let conditions = conditions.as_array().cloned().unwrap_or_default();
         let assigned = conditions
@@ -129,27 +132,27 @@ fn terminating_group_is_neither_labeled_nor_awaited() {
         )
     };
     assert_eq!(
-        told(false),
+        reported(false),
         (vec!["patch Pod c-1".to_owned()], json!("False"))
     );
-    assert_eq!(told(true), (vec![], json!("True")));
+    assert_eq!(reported(true), (vec![], json!("True")));
 }
 
 #[test]
 fn counts_and_replicas_change_in_one_patch() {
-    let set = set(shares(2, 2), json!({}));
-    let child = current(&set, 2, issued(r#"{"x":1,"y":1}"#));
-    let budget = json!({"spec": {"rolloutStrategy": {"type": "RollingUpdate",
+    let ds = sample_ds(sub_role_specs(2, 2), json!({}));
+    let child = current(&ds, 2, count_annotations(r#"{"x":1,"y":1}"#));
+    let limits = json!({"spec": {"rolloutStrategy": {"type": "RollingUpdate",
         "rollingUpdateConfiguration": {"maxSurge": "50%", "maxUnavailable": 0}}}});
-    let plan = planned(&seen(set.clone(), child.clone(), &["x", "y"]));
+    let plan = planned(&with_groups(ds.clone(), child.clone(), &["x", "y"]));
     let counts = r#"{"x":2,"y":2}"#;
     let baseline = json!({"metadata": {"annotations": {
         ds_annotation::INITIAL_REPLICAS: "4", ds_annotation::INITIAL_SUBROLE_REPLICAS: counts}}});
     assert_eq!(*written(&plan), baseline, "the baseline is written first");
-    let mut annotations = issued(r#"{"x":1,"y":1}"#);
+    let mut annotations = count_annotations(r#"{"x":1,"y":1}"#);
     json_patch::merge(&mut annotations, &baseline["metadata"]["annotations"]);
-    let child = patched(&current(&set, 2, annotations), budget);
-    let plan = planned(&seen(set, child, &["x", "y"]));
+    let child = patched(&current(&ds, 2, annotations), limits);
+    let plan = planned(&with_groups(ds, child, &["x", "y"]));
     assert_eq!(
         *written(&plan),
         json!({"metadata": {"annotations": {ds_annotation::SUBROLE_REPLICAS: counts}},
@@ -164,23 +167,27 @@ fn counts_and_replicas_change_in_one_patch() {
 
 #[test]
 fn scale_down_records_a_plan_then_relabels_then_scales() {
-    let set = set(shares(1, 1), json!({}));
+    let ds = sample_ds(sub_role_specs(1, 1), json!({}));
     let counts = r#"{"x":2,"y":1}"#;
-    let passed = |plan: Option<&str>, groups: &[&str]| {
-        let mut annotations = issued(r#"{"x":1,"y":1}"#);
+    let reconcile = |plan: Option<&str>, groups: &[&str]| {
+        let mut annotations = count_annotations(r#"{"x":1,"y":1}"#);
         annotations[ds_annotation::SUBROLE_REPLICAS] = json!(counts);
         annotations[ds_annotation::INITIAL_REPLICAS] = json!("2");
         if let Some(plan) = plan {
             annotations[ds_annotation::SUBROLE_SCALE_PLAN] = json!(plan);
         }
-        planned(&seen(set.clone(), current(&set, 3, annotations), groups))
+        planned(&with_groups(
+            ds.clone(),
+            current(&ds, 3, annotations),
+            groups,
+        ))
     };
     let plan = r#"{"x":1,"y":1}"#;
     assert_eq!(
-        *written(&passed(None, &["x", "x", "y"])),
+        *written(&reconcile(None, &["x", "x", "y"])),
         json!({"metadata": {"annotations": {ds_annotation::SUBROLE_PLAN: plan}}})
     );
-    let next = passed(Some(plan), &["x", "x", "y"]);
+    let next = reconcile(Some(plan), &["x", "x", "y"]);
     assert_eq!(
         verbs(&next.plan.steps),
         ["patch Pod c-1", "patch Pod c-2"],
@@ -193,7 +200,7 @@ fn scale_down_records_a_plan_then_relabels_then_scales() {
         .map(|step| &body(step)["metadata"]["labels"][ds_label::SUBROLE]);
     assert_eq!(labels.collect::<Vec<_>>(), [&json!("y"), &json!(null)]);
     assert_eq!(
-        *written(&passed(Some(plan), &["x", "y", "-"])),
+        *written(&reconcile(Some(plan), &["x", "y", "-"])),
         json!({"metadata": {"annotations": {
                 ds_annotation::SUBROLE_REPLICAS: plan, ds_annotation::SUBROLE_SCALE_PLAN: null}},
             "spec": {"replicas": 2}}),
@@ -203,20 +210,28 @@ fn scale_down_records_a_plan_then_relabels_then_scales() {
 
 #[test]
 fn removing_sub_roles_clears_labels_then_annotations() {
-    let set = set(json!(null), json!({"spec": {"replicas": 2}}));
+    let ds = sample_ds(json!(null), json!({"spec": {"replicas": 2}}));
     let counts = r#"{"x":1,"y":1}"#;
-    let child = |annotations: Value| current(&set, 2, annotations);
-    let plan = planned(&seen(set.clone(), child(issued(counts)), &["x", "y"]));
+    let child = |annotations: Value| current(&ds, 2, annotations);
+    let plan = planned(&with_groups(
+        ds.clone(),
+        child(count_annotations(counts)),
+        &["x", "y"],
+    ));
     let removal = json!({ds_annotation::SUBROLE_PLAN: r#"{"":2}"#});
     assert_eq!(
         *written(&plan),
         json!({"metadata": {"annotations": removal}})
     );
-    let mut annotations = issued(counts);
+    let mut annotations = count_annotations(counts);
     json_patch::merge(&mut annotations, &removal);
-    let plan = planned(&seen(set.clone(), child(annotations.clone()), &["x", "y"]));
+    let plan = planned(&with_groups(
+        ds.clone(),
+        child(annotations.clone()),
+        &["x", "y"],
+    ));
     assert_eq!(verbs(&plan.plan.steps), ["patch Pod c-0", "patch Pod c-1"]);
-    let plan = planned(&seen(set.clone(), child(annotations), &["-", "-"]));
+    let plan = planned(&with_groups(ds.clone(), child(annotations), &["-", "-"]));
     let gone = json!({ds_annotation::SUBROLE_REPLICAS: null,
         ds_annotation::INITIAL_SUBROLE_REPLICAS: null, ds_annotation::SUBROLE_PLAN: null});
     assert_eq!(*written(&plan), json!({"metadata": {"annotations": gone}}));
@@ -225,7 +240,10 @@ fn removing_sub_roles_clears_labels_then_annotations() {
 /// Builds a rollout of sub-roles `x` and `y`, with these annotations on the old child.
 fn rolling(old: Value) -> Snapshot {
     let surge = json!({"type": "RollingUpdate", "rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}});
-    let set = set(shares(1, 1), json!({"spec": {"rolloutStrategy": surge}}));
+    let ds = sample_ds(
+        sub_role_specs(1, 1),
+        json!({"spec": {"rolloutStrategy": surge}}),
+    );
     let old = child(
         "pd",
         0,
@@ -237,64 +255,64 @@ fn rolling(old: Value) -> Snapshot {
         &old,
         json!({"metadata": {"annotations": {ds_annotation::CONTENT_HASH: "old", ds_annotation::INITIAL_REPLICAS: "2"}}}),
     );
-    let mut annotations = issued(r#"{"x":0,"y":0}"#);
+    let mut annotations = count_annotations(r#"{"x":0,"y":0}"#);
     annotations[ds_annotation::INITIAL_SUBROLE_REPLICAS] = json!(r#"{"x":1,"y":1}"#);
     annotations[ds_annotation::INITIAL_REPLICAS] = json!("2");
-    let new = current(&set, 0, annotations);
-    let mut seen = seen(set, old, &["x", "y"]);
+    let new = current(&ds, 0, annotations);
+    let mut observed = with_groups(ds, old, &["x", "y"]);
     let empty = acknowledged(0, Vec::new());
-    seen.observations.insert(new.name().clone(), Ok(empty));
-    seen.children.list.push(new.clone());
-    seen.target.revision = new.revision().to_owned();
-    seen
+    observed.observations.insert(new.name().clone(), Ok(empty));
+    observed.children.list.push(new.clone());
+    observed.target.revision = new.revision().to_owned();
+    observed
 }
 
 #[test]
 fn sub_role_rollout_emits_scaling_events() {
-    let plan = planned(&rolling(issued(r#"{"x":1,"y":1}"#)));
+    let plan = planned(&rolling(count_annotations(r#"{"x":1,"y":1}"#)));
     assert_eq!(reasons(&plan), Vec::<&str>::new());
-    let told = plan.plan.steps.iter().flat_map(|step| &step.on_success);
-    let told: Vec<_> = told.map(|notice| notice.reason).collect();
-    assert_eq!(told, ["ScalingUp"]);
+    let reported = plan.plan.steps.iter().flat_map(|step| &step.on_success);
+    let reported: Vec<_> = reported.map(|event| event.reason).collect();
+    assert_eq!(reported, ["ScalingUp"]);
 }
 
 #[test]
 fn reports_a_plan_that_waits_for_the_leader_workload() {
-    let mut annotations = issued(r#"{"x":1,"y":1}"#);
+    let mut annotations = count_annotations(r#"{"x":1,"y":1}"#);
     annotations[ds_annotation::SUBROLE_PLAN] = json!(r#"{"x":1,"y":0}"#);
-    let mut seen = rolling(annotations);
-    let old = seen.children.list[0].name().clone();
-    let observation = seen.observations.get_mut(&old).expect("an observation");
+    let mut observed = rolling(annotations);
+    let old = observed.children.list[0].name().clone();
+    let observation = observed.observations.get_mut(&old).expect("an observation");
     observation
         .as_mut()
         .expect("readable groups")
         .is_acknowledged = false;
-    let plan = planned(&seen);
+    let plan = planned(&observed);
     assert_eq!(reasons(&plan), ["RevisionDrainBlocked"]);
-    let note = plan.plan.notices[0].note.clone();
+    let note = plan.plan.events[0].note.clone();
     assert!(note.contains(&*old), "{note}");
 }
 
 #[test]
 fn unreadable_groups_are_not_relabeled() {
-    let set = set(shares(1, 1), json!({}));
-    let child = current(&set, 3, issued(r#"{"x":2,"y":1}"#));
-    let mut seen = seen(set, child, &["x", "x", "y"]);
-    for observation in seen.observations.values_mut() {
+    let ds = sample_ds(sub_role_specs(1, 1), json!({}));
+    let child = current(&ds, 3, count_annotations(r#"{"x":2,"y":1}"#));
+    let mut observed = with_groups(ds, child, &["x", "x", "y"]);
+    for observation in observed.observations.values_mut() {
         *observation = Err("leader pod ns/c-0 has no valid size annotation".to_owned());
     }
-    let plan = planned(&seen);
+    let plan = planned(&observed);
     assert!(plan.plan.steps.is_empty());
-    assert_eq!(plan.plan.wake_after.map(|wait| wait.as_secs()), Some(1));
+    assert_eq!(plan.plan.requeue_after.map(|wait| wait.as_secs()), Some(1));
     assert_eq!(plan.plan.errors.len(), 1);
 }
 
 #[test]
 fn invalid_counts_cause_an_error_and_no_writes() {
-    let set = set(shares(1, 1), json!({}));
-    let child = current(&set, 2, issued(r#"{"x":1,"y":2}"#));
+    let ds = sample_ds(sub_role_specs(1, 1), json!({}));
+    let child = current(&ds, 2, count_annotations(r#"{"x":1,"y":2}"#));
     let name = child.name().clone();
-    let plan = planned(&seen(set, child, &["x", "y"]));
+    let plan = planned(&with_groups(ds, child, &["x", "y"]));
     assert!(plan.plan.steps.is_empty());
     assert_eq!(
         plan.plan.errors[0].message,
@@ -304,17 +322,17 @@ fn invalid_counts_cause_an_error_and_no_writes() {
 
 #[test]
 fn only_the_current_child_follows_the_rollout_budget() {
-    let seen = rolling(issued(r#"{"x":1,"y":1}"#));
+    let observed = rolling(count_annotations(r#"{"x":1,"y":1}"#));
     assert_eq!(
-        written(&planned(&seen))["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"],
+        written(&planned(&observed))["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"],
         json!({"maxSurge": 1, "maxUnavailable": 0})
     );
 }
 
 #[test]
 fn converged_sub_roles_cause_no_requests() {
-    let set = set(shares(1, 1), json!({}));
-    let child = current(&set, 2, issued(r#"{"x":1,"y":1}"#));
-    let plan = planned(&seen(set, child, &["y", "x"]));
-    assert!(plan.plan.steps.is_empty() && plan.plan.wake_after.is_none());
+    let ds = sample_ds(sub_role_specs(1, 1), json!({}));
+    let child = current(&ds, 2, count_annotations(r#"{"x":1,"y":1}"#));
+    let plan = planned(&with_groups(ds, child, &["y", "x"]));
+    assert!(plan.plan.steps.is_empty() && plan.plan.requeue_after.is_none());
 }

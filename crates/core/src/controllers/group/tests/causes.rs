@@ -2,31 +2,31 @@
 
 use serde_json::{Value, json};
 
-use super::fixture::{World, restarted, time};
+use super::fixture::{Fixture, restarted, time};
 use crate::model::Kind;
 use crate::plan::{Cause, CauseEvent};
 
 /// Fails worker `x-0-1` with this status, and returns the cause as event text and as data.
 fn cause(status: Value, deleted: bool) -> (String, Cause) {
-    let mut world = World::new(json!({}));
-    world.group(0);
-    world.edit_pod("x-0-1", json!({"status": status}));
+    let mut fixture = Fixture::new(json!({}));
+    fixture.group(0);
+    fixture.edit_pod("x-0-1", json!({"status": status}));
     if deleted {
-        world.delete(Kind::Pod, "x-0-1");
+        fixture.terminate(Kind::Pod, "x-0-1");
     }
-    let done = world.run("x-0");
-    let text = done.events().first().unwrap().clone();
+    let result = fixture.reconcile("x-0");
+    let text = result.events().first().unwrap().clone();
     let text = text
         .rsplit_once(" to recreate group 0: ")
         .unwrap()
         .1
         .to_owned();
-    (text, done.plan.plan.steps[0].cause.clone().unwrap())
+    (text, result.plan.plan.steps[0].cause.clone().unwrap())
 }
 
 #[test]
 fn event_describes_the_cause() {
-    let ended = |name: &str, second: i64, code: i32, reason: &str| {
+    let terminated = |name: &str, second: i64, code: i32, reason: &str| {
         json!({"name": name, "restartCount": 2, "image": "i", "imageID": "i", "ready": true,
             "lastState": {"terminated": {"exitCode": code, "reason": reason, "finishedAt": time(second).to_string()}}})
     };
@@ -46,12 +46,12 @@ fn event_describes_the_cause() {
             "init container i exited with code 137 (OOMKilled), restart count 4",
         ),
         (
-            json!({"containerStatuses": [ended("a", 5, 1, "Error"), ended("b", 9, 0, "Completed"), ended("d", 7, 2, "Error")]}),
+            json!({"containerStatuses": [terminated("a", 5, 1, "Error"), terminated("b", 9, 0, "Completed"), terminated("d", 7, 2, "Error")]}),
             false,
             "container b exited with code 0 (Completed), restart count 2",
         ),
         (
-            json!({"containerStatuses": [ended("a", 5, 1, "")]}),
+            json!({"containerStatuses": [terminated("a", 5, 1, "")]}),
             false,
             "container a exited with code 1, restart count 2",
         ),
@@ -79,20 +79,20 @@ fn event_describes_the_cause() {
 
 #[test]
 fn cause_omits_the_node_of_an_unscheduled_pod() {
-    let mut world = World::new(json!({}));
-    world.group(0);
-    world.edit_pod("x-0-1", json!({"spec": {"nodeName": null}}));
-    world.delete(Kind::Pod, "x-0-1");
-    assert!(world.run("x-0").events()[0].ends_with(": Deleted"));
+    let mut fixture = Fixture::new(json!({}));
+    fixture.group(0);
+    fixture.edit_pod("x-0-1", json!({"spec": {"nodeName": null}}));
+    fixture.terminate(Kind::Pod, "x-0-1");
+    assert!(fixture.reconcile("x-0").events()[0].ends_with(": Deleted"));
 }
 
 #[test]
 fn deleted_pod_is_described_by_its_last_state() {
-    let mut world = World::new(json!({}));
-    world.group(0);
-    world.edit_pod("x-0-2", json!({"status": {"reason": "NodeLost"}}));
-    world.gone(Kind::Pod, "x-0-2");
-    assert!(world.run("x-0").events()[0].ends_with(
+    let mut fixture = Fixture::new(json!({}));
+    fixture.group(0);
+    fixture.edit_pod("x-0-2", json!({"status": {"reason": "NodeLost"}}));
+    fixture.remove(Kind::Pod, "x-0-2");
+    assert!(fixture.reconcile("x-0").events()[0].ends_with(
         "Worker pod x-0-2 failed, deleted leader pod x-0 to recreate group 0: NodeLost on node n"
     ));
 }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::cache::{Cache, Change};
 use crate::controllers::group::{GroupPlan, GroupSnapshot, observe, plan};
 use crate::model::{Kind, ObjectKey, Uid, VolcanoGroup, wire};
-use crate::plan::{Intent, Step, Why};
+use crate::plan::{Intent, Reason, Step};
 
 /// The Unix time of second 0.
 const START: i64 = 1_800_000_000;
@@ -32,7 +32,7 @@ pub fn key(name: &str) -> ObjectKey {
 
 /// The LeaderWorkerSet `ns/x`, with leaders `x-<i>` and workers `x-<i>-<j>`.
 #[derive(Clone, Default)]
-pub struct World {
+pub struct Fixture {
     objects: BTreeMap<(Kind, String), Value>,
     pub cache: Cache,
     pub second: i64,
@@ -41,16 +41,16 @@ pub struct World {
 }
 
 /// The plan of one reconcile.
-pub struct Done {
+pub struct Reconciled {
     pub plan: GroupPlan,
 }
 
-impl Done {
+impl Reconciled {
     /// Returns the events as `<reason>: <note>`, assuming that all steps succeed.
     pub fn events(&self) -> Vec<String> {
         self.plan
             .plan
-            .notices
+            .events
             .iter()
             .chain(
                 self.plan
@@ -76,7 +76,7 @@ impl Done {
     pub fn writes(&self) -> Vec<String> {
         let steps = self.plan.plan.steps.iter();
         steps
-            .filter(|step| step.why != Why::WorkersRecorded)
+            .filter(|step| step.reason != Reason::WorkersRecorded)
             .map(write)
             .collect()
     }
@@ -92,8 +92,8 @@ impl Done {
         self.plan.plan.steps.iter().map(is_checked).collect()
     }
 
-    pub fn wake_seconds(&self) -> Option<u64> {
-        self.plan.plan.wake_after.map(|wait| wait.as_secs())
+    pub fn requeue_seconds(&self) -> Option<u64> {
+        self.plan.plan.requeue_after.map(|wait| wait.as_secs())
     }
 }
 
@@ -110,10 +110,10 @@ fn write(step: &Step) -> String {
     format!("{verb} {} {}", target.kind.name(), target.key.name)
 }
 
-impl World {
+impl Fixture {
     /// Builds a LeaderWorkerSet without groups. `spec` is merged over 2 replicas of size 3.
     pub fn new(spec: Value) -> Self {
-        let mut world = Self {
+        let mut fixture = Self {
             second: -100,
             ..Self::default()
         };
@@ -122,17 +122,17 @@ impl World {
             "workerTemplate": {"spec": {"containers": [{"name": "c", "image": "i"}]}},
         }});
         json_patch::merge(&mut full, &spec);
-        world.put(
+        fixture.put(
             Kind::LeaderWorkerSet,
             json!({
                 "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet",
                 "metadata": {"name": "x", "uid": "set"}, "spec": full,
             }),
         );
-        world.revision(REVISION, 1);
-        world.leader_set(2, REVISION);
-        world.second = 0;
-        world
+        fixture.revision(REVISION, 1);
+        fixture.leader_sts(2, REVISION);
+        fixture.second = 0;
+        fixture
     }
 
     /// Stores the live template as the revision `revision`.
@@ -147,7 +147,7 @@ impl World {
         }));
     }
 
-    pub fn leader_set(&mut self, replicas: i32, revision: &str) {
+    pub fn leader_sts(&mut self, replicas: i32, revision: &str) {
         self.put(Kind::StatefulSet, json!({
             "metadata": {"name": "x", "uid": "leaders",
                 "labels": {label::NAME: "x", label::REVISION: revision, label::ROLE: "leader"}, "ownerReferences": owner("LeaderWorkerSet", "x", "set")},
@@ -171,7 +171,7 @@ impl World {
     }
 
     /// Adds the worker StatefulSet of the current leader and returns its UID.
-    pub fn worker_set(&mut self, index: u32) -> String {
+    pub fn worker_sts(&mut self, index: u32) -> String {
         let (name, leader) = (
             format!("x-{index}"),
             self.uid(Kind::Pod, &format!("x-{index}")),
@@ -189,9 +189,9 @@ impl World {
     pub fn worker(&mut self, index: u32, ordinal: u32, revision: &str, size: u32) {
         self.incarnations += 1;
         let (leader, name) = (format!("x-{index}"), format!("x-{index}-{ordinal}"));
-        let set = self.uid(Kind::StatefulSet, &leader);
+        let sts = self.uid(Kind::StatefulSet, &leader);
         self.put(Kind::Pod, json!({
-            "metadata": {"name": name, "uid": format!("{name}#{}", self.incarnations), "ownerReferences": owner("StatefulSet", &leader, &set),
+            "metadata": {"name": name, "uid": format!("{name}#{}", self.incarnations), "ownerReferences": owner("StatefulSet", &leader, &sts),
                 "labels": pod_labels(index, &ordinal.to_string(), revision),
                 "annotations": {annotation::SIZE: size.to_string(), annotation::LEADER_NAME: leader}},
             "spec": {"containers": [], "hostname": name, "subdomain": "x", "nodeName": "n"}, "status": running(),
@@ -200,13 +200,13 @@ impl World {
 
     /// Adds a running group of 3 pods.
     pub fn group(&mut self, index: u32) {
-        self.group_of(index, REVISION, 3);
+        self.group_with(index, REVISION, 3);
     }
 
-    pub fn group_of(&mut self, index: u32, revision: &str, size: u32) {
+    pub fn group_with(&mut self, index: u32, revision: &str, size: u32) {
         self.leader(index, revision, size);
         if size > 1 {
-            self.worker_set(index);
+            self.worker_sts(index);
         }
         for ordinal in 1..size {
             self.worker(index, ordinal, revision, size);
@@ -214,7 +214,7 @@ impl World {
     }
 
     /// Removes a group in the order of a foreground deletion.
-    pub fn end_group(&mut self, index: u32) {
+    pub fn remove_group(&mut self, index: u32) {
         let leader = format!("x-{index}");
         let workers: Vec<_> = self
             .names(Kind::Pod)
@@ -222,10 +222,10 @@ impl World {
             .filter(|name| name.starts_with(&format!("{leader}-")))
             .collect();
         for name in workers {
-            self.gone(Kind::Pod, &name);
+            self.remove(Kind::Pod, &name);
         }
-        self.gone(Kind::StatefulSet, &leader);
-        self.gone(Kind::Pod, &leader);
+        self.remove(Kind::StatefulSet, &leader);
+        self.remove(Kind::Pod, &leader);
     }
 
     pub fn names(&self, kind: Kind) -> Vec<String> {
@@ -271,7 +271,7 @@ impl World {
         }
         let name = object["metadata"]["name"].as_str().unwrap().to_owned();
         self.objects.insert((kind, name), object.clone());
-        self.show(kind, object, false);
+        self.update_cache(kind, object, false);
     }
 
     /// Merges `patch` into an object.
@@ -291,14 +291,14 @@ impl World {
     }
 
     /// Marks an object as terminating.
-    pub fn delete(&mut self, kind: Kind, name: &str) {
+    pub fn terminate(&mut self, kind: Kind, name: &str) {
         let at = time(self.second + 30).to_string();
         self.edit(kind, name, json!({"metadata": {"deletionTimestamp": at}}));
     }
 
-    pub fn gone(&mut self, kind: Kind, name: &str) {
+    pub fn remove(&mut self, kind: Kind, name: &str) {
         if let Some(object) = self.objects.remove(&(kind, name.to_owned())) {
-            self.show(kind, object, true);
+            self.update_cache(kind, object, true);
         }
     }
 
@@ -310,18 +310,19 @@ impl World {
         );
     }
 
-    fn show(&mut self, kind: Kind, object: Value, gone: bool) {
+    fn update_cache(&mut self, kind: Kind, object: Value, gone: bool) {
         match kind {
             Kind::LeaderWorkerSet => {
                 let lws: lws_api::leaderworkerset::LeaderWorkerSet =
                     serde_json::from_value(object).unwrap();
-                self.cache.apply_sets(change(lws.into(), gone));
+                self.cache
+                    .apply_leader_worker_sets(change(lws.into(), gone));
             }
             Kind::StatefulSet => {
-                let mut set = object;
-                set["spec"]["serviceName"] = json!("x");
-                let set: wire::StatefulSet = serde_json::from_value(set).unwrap();
-                self.cache.apply_stateful_sets(change(set.into(), gone));
+                let mut sts = object;
+                sts["spec"]["serviceName"] = json!("x");
+                let sts: wire::StatefulSet = serde_json::from_value(sts).unwrap();
+                self.cache.apply_stateful_sets(change(sts.into(), gone));
             }
             Kind::Deployment => {
                 let deployment: wire::Deployment = serde_json::from_value(object).unwrap();
@@ -365,14 +366,14 @@ impl World {
     }
 
     /// Plans the group of `leader` and records the planned writes.
-    pub fn run(&mut self, leader: &str) -> Done {
+    pub fn reconcile(&mut self, leader: &str) -> Reconciled {
         let now = time(self.second);
         let plan = plan(&self.snapshot(leader), now);
         for step in &plan.plan.steps {
             self.record(&step.intent);
         }
-        plan.remember(&mut self.cache, &key(leader), true, now);
-        Done { plan }
+        plan.record_outcome(&mut self.cache, &key(leader), true, now);
+        Reconciled { plan }
     }
 
     fn record(&mut self, intent: &Intent) {
@@ -405,9 +406,9 @@ impl World {
 
 /// Asserts that a reconcile has no writes, events or errors.
 #[track_caller]
-pub fn assert_nothing(done: &Done) {
+pub fn assert_no_op(result: &Reconciled) {
     assert_eq!(
-        (done.writes(), done.events(), done.errors()),
+        (result.writes(), result.events(), result.errors()),
         (vec![], vec![], vec![])
     );
 }

@@ -4,7 +4,7 @@ use lws_api::names::{BUDGET_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::fixture::{World, owner, restarted, time};
+use super::fixture::{Fixture, owner, restarted, time};
 use crate::controllers::group::{observe, plan};
 use crate::model::Kind;
 use crate::plan::Intent;
@@ -88,9 +88,9 @@ fn metadata() -> impl Strategy<Value = Value> {
         0..3,
     );
     ((name(), uid(), text()), labels, annotations, prop::option::of(controller), finalizers, any::<bool>()).prop_map(
-        |((name, uid, set), labels, annotations, controller, finalizers, terminating)| {
+        |((name, uid, lws_name), labels, annotations, controller, finalizers, terminating)| {
             let mut metadata = json!({"name": name, "uid": uid, "labels": labels, "annotations": annotations, "finalizers": finalizers});
-            metadata["labels"][label::NAME] = json!(set);
+            metadata["labels"][label::NAME] = json!(lws_name);
             metadata["ownerReferences"] = controller.map_or(Value::Null, |(kind, name, uid)| owner(kind, &name, &uid));
             metadata["deletionTimestamp"] = if terminating { json!(time(0).to_string()) } else { Value::Null };
             without_nulls(metadata)
@@ -119,7 +119,7 @@ fn stateful_set() -> impl Strategy<Value = Value> {
 }
 
 /// Generates the spec and annotations of a LeaderWorkerSet.
-fn set() -> impl Strategy<Value = (Value, Value)> {
+fn lws() -> impl Strategy<Value = (Value, Value)> {
     let number = || prop::option::of(any::<i32>());
     let policy = prop::sample::select(vec![
         "RecreateGroupOnPodRestart",
@@ -144,32 +144,32 @@ proptest! {
 
     #[test]
     fn only_owned_leaders_are_deleted(
-        (spec, annotations) in set(),
+        (spec, annotations) in lws(),
         pods in prop::collection::vec((pod(), any::<bool>()), 1..8),
-        sets in prop::collection::vec(stateful_set(), 0..4),
+        stateful_sets in prop::collection::vec(stateful_set(), 0..4),
         second in -10_i64..1000,
     ) {
-        let mut world = World::new(spec);
-        world.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": {"annotations": annotations}}));
-        world.second = second;
-        for set in sets {
-            world.put(Kind::StatefulSet, set);
+        let mut fixture = Fixture::new(spec);
+        fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": {"annotations": annotations}}));
+        fixture.second = second;
+        for sts in stateful_sets {
+            fixture.put(Kind::StatefulSet, sts);
         }
-        for (pod, vanishes) in pods {
+        for (pod, is_deleted) in pods {
             let name = pod["metadata"]["name"].as_str().unwrap().to_owned();
-            world.put(Kind::Pod, pod);
-            if vanishes {
-                world.gone(Kind::Pod, &name);
+            fixture.put(Kind::Pod, pod);
+            if is_deleted {
+                fixture.remove(Kind::Pod, &name);
             }
         }
-        for group in world.cache.all().groups {
-            let Some(snapshot) = observe(&group, &world.cache) else { continue };
+        for group in fixture.cache.all_keys().groups {
+            let Some(snapshot) = observe(&group, &fixture.cache) else { continue };
             for step in plan(&snapshot, time(second)).plan.steps {
                 prop_assert_eq!(&*step.intent.target().key.namespace, "ns");
                 if let Intent::Delete { target, .. } = &step.intent && target.kind == Kind::Pod {
-                    let owner = &world.pod(&target.key.name)["metadata"]["ownerReferences"][0]["uid"];
-                    let leader_set = world.object(Kind::StatefulSet, "x").map(|set| &set["metadata"]["uid"]);
-                    prop_assert_eq!(Some(owner), leader_set, "deleted a foreign pod");
+                    let owner = &fixture.pod(&target.key.name)["metadata"]["ownerReferences"][0]["uid"];
+                    let leader_sts = fixture.object(Kind::StatefulSet, "x").map(|sts| &sts["metadata"]["uid"]);
+                    prop_assert_eq!(Some(owner), leader_sts, "deleted a foreign pod");
                 }
             }
         }

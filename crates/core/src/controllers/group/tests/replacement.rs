@@ -3,28 +3,28 @@
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::json;
 
-use super::fixture::{World, assert_nothing, owner};
+use super::fixture::{Fixture, assert_no_op, owner};
 use crate::model::Kind;
-use crate::plan::{Intent, Propagation, Why};
+use crate::plan::{Intent, Propagation, Reason};
 
-fn group(policy: &str) -> World {
-    let mut world = World::new(json!({"podTerminationPolicy": policy}));
-    world.group(0);
-    world
+fn group(policy: &str) -> Fixture {
+    let mut fixture = Fixture::new(json!({"podTerminationPolicy": policy}));
+    fixture.group(0);
+    fixture
 }
 
-fn hint(world: &mut World, value: &str) {
-    world.annotate("x-0", annotation::POD_TERMINATION_POLICY, value);
+fn annotate_policy(fixture: &mut Fixture, value: &str) {
+    fixture.annotate("x-0", annotation::POD_TERMINATION_POLICY, value);
 }
 
 #[test]
 fn parallel_policy_deletes_the_workers_of_a_terminating_leader() {
-    let mut world = group("Parallel");
-    assert_nothing(&world.run("x-0"));
-    world.delete(Kind::Pod, "x-0");
-    let done = world.run("x-0");
-    assert_eq!(done.writes(), ["delete StatefulSet x-0"]);
-    let step = &done.plan.plan.steps[0];
+    let mut fixture = group("Parallel");
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.terminate(Kind::Pod, "x-0");
+    let result = fixture.reconcile("x-0");
+    assert_eq!(result.writes(), ["delete StatefulSet x-0"]);
+    let step = &result.plan.plan.steps[0];
     let Intent::Delete {
         uid, propagation, ..
     } = &step.intent
@@ -32,45 +32,45 @@ fn parallel_policy_deletes_the_workers_of_a_terminating_leader() {
         panic!("expected a delete")
     };
     assert_eq!(
-        (uid.as_str(), *propagation, step.why),
+        (uid.as_str(), *propagation, step.reason),
         (
             "workers of x-0#1",
             Propagation::Foreground,
-            Why::ParallelTermination
+            Reason::ParallelTermination
         )
     );
-    assert_nothing(&world.run("x-0"));
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn default_policy_leaves_workers_to_the_garbage_collector() {
-    let mut world = group("Default");
-    hint(&mut world, "Parallel");
-    world.delete(Kind::Pod, "x-0");
-    assert_nothing(&world.run("x-0"));
+    let mut fixture = group("Default");
+    annotate_policy(&mut fixture, "Parallel");
+    fixture.terminate(Kind::Pod, "x-0");
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn sts_of_another_leader_is_not_deleted() {
-    let mut world = group("Parallel");
-    world.edit(
+    let mut fixture = group("Parallel");
+    fixture.edit(
         Kind::StatefulSet,
         "x-0",
         json!({"metadata": {"ownerReferences": owner("Pod", "x-0", "another")}}),
     );
-    world.delete(Kind::Pod, "x-0");
-    assert_nothing(&world.run("x-0"));
+    fixture.terminate(Kind::Pod, "x-0");
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn leader_annotation_applies_once_the_lws_is_gone() {
     for (value, parallel) in [("Parallel", true), ("Default", false), ("", false)] {
-        let mut world = group("Default");
-        hint(&mut world, value);
-        world.delete(Kind::Pod, "x-0");
-        world.gone(Kind::LeaderWorkerSet, "x");
+        let mut fixture = group("Default");
+        annotate_policy(&mut fixture, value);
+        fixture.terminate(Kind::Pod, "x-0");
+        fixture.remove(Kind::LeaderWorkerSet, "x");
         assert_eq!(
-            world.run("x-0").writes().len(),
+            fixture.reconcile("x-0").writes().len(),
             usize::from(parallel),
             "{value}"
         );
@@ -85,13 +85,13 @@ fn spec_or_annotation_applies_while_the_lws_terminates() {
         ("Parallel", "Parallel", true),
         ("Default", "", false),
     ] {
-        let mut world = group(policy);
-        hint(&mut world, value);
-        world.delete(Kind::LeaderWorkerSet, "x");
-        assert_nothing(&world.run("x-0"));
-        world.delete(Kind::Pod, "x-0");
+        let mut fixture = group(policy);
+        annotate_policy(&mut fixture, value);
+        fixture.terminate(Kind::LeaderWorkerSet, "x");
+        assert_no_op(&fixture.reconcile("x-0"));
+        fixture.terminate(Kind::Pod, "x-0");
         assert_eq!(
-            world.run("x-0").writes().len(),
+            fixture.reconcile("x-0").writes().len(),
             usize::from(parallel),
             "{policy} {value}"
         );
@@ -100,68 +100,68 @@ fn spec_or_annotation_applies_while_the_lws_terminates() {
 
 #[test]
 fn parallel_policy_skips_exhausted_groups() {
-    let mut world = group("Parallel");
-    world.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
-    world.delete(Kind::Pod, "x-0");
-    assert_nothing(&world.run("x-0"));
-    hint(&mut world, "Parallel");
-    world.gone(Kind::LeaderWorkerSet, "x");
-    assert_nothing(&world.run("x-0"));
+    let mut fixture = group("Parallel");
+    fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
+    fixture.terminate(Kind::Pod, "x-0");
+    assert_no_op(&fixture.reconcile("x-0"));
+    annotate_policy(&mut fixture, "Parallel");
+    fixture.remove(Kind::LeaderWorkerSet, "x");
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
-fn gated() -> World {
-    let mut world = World::new(json!({"replicas": 3}));
-    world.group(0);
-    world.leader(2, "r", 3);
-    world.edit_pod("x-2", json!({"spec": {"nodeName": null, "schedulingGates": [{"name": "theirs"}, {"name": REPLACEMENT_GATE}]}}));
-    world
+fn gated() -> Fixture {
+    let mut fixture = Fixture::new(json!({"replicas": 3}));
+    fixture.group(0);
+    fixture.leader(2, "r", 3);
+    fixture.edit_pod("x-2", json!({"spec": {"nodeName": null, "schedulingGates": [{"name": "theirs"}, {"name": REPLACEMENT_GATE}]}}));
+    fixture
 }
 
 #[test]
 fn gate_is_removed_when_the_index_is_free() {
-    let mut world = gated();
-    world.delete(Kind::Pod, "x-0");
-    let done = world.run("x-2");
+    let mut fixture = gated();
+    fixture.terminate(Kind::Pod, "x-0");
+    let result = fixture.reconcile("x-2");
     assert_eq!(
-        done.writes(),
+        result.writes(),
         ["patch Pod x-2", "create StatefulSet x-2"],
         "groups of other indexes do not matter"
     );
     assert_eq!(
-        done.events()[0],
+        result.events()[0],
         "GroupReplacementAdmitted: Leader pod x-2 admitted for scheduling"
     );
     assert_eq!(
-        world.pod("x-2")["spec"]["schedulingGates"],
+        fixture.pod("x-2")["spec"]["schedulingGates"],
         json!([{"name": "theirs"}])
     );
-    assert!(done.version_checks()[0]);
+    assert!(result.version_checks()[0]);
 }
 
 #[test]
 fn gate_stays_while_the_old_group_terminates() {
-    let mut world = gated();
-    world.worker_set(2);
-    world.worker(2, 1, "r", 3);
-    world.edit_pod(
+    let mut fixture = gated();
+    fixture.worker_sts(2);
+    fixture.worker(2, 1, "r", 3);
+    fixture.edit_pod(
         "x-2-1",
         json!({"metadata": {"ownerReferences": owner("StatefulSet", "x-2", "older")}}),
     );
-    world.delete(Kind::Pod, "x-2-1");
-    world.second += 2;
-    world.gone(Kind::StatefulSet, "x-2");
-    let done = world.run("x-2");
-    assert_eq!(done.writes(), Vec::<String>::new());
+    fixture.terminate(Kind::Pod, "x-2-1");
+    fixture.second += 2;
+    fixture.remove(Kind::StatefulSet, "x-2");
+    let result = fixture.reconcile("x-2");
+    assert_eq!(result.writes(), Vec::<String>::new());
     assert_eq!(
-        done.events(),
+        result.events(),
         [
             "GroupReplacementDeferred: Leader pod x-2 waits for 1 terminating group(s) to be removed before scheduling"
         ]
     );
-    assert_eq!(done.wake_seconds(), Some(10));
-    world.gone(Kind::Pod, "x-2-1");
+    assert_eq!(result.requeue_seconds(), Some(10));
+    fixture.remove(Kind::Pod, "x-2-1");
     assert_eq!(
-        world.run("x-2").writes(),
+        fixture.reconcile("x-2").writes(),
         ["patch Pod x-2", "create StatefulSet x-2"]
     );
 }
@@ -169,32 +169,33 @@ fn gate_stays_while_the_old_group_terminates() {
 /// The old worker has the group's index, but a name that no new worker needs.
 #[test]
 fn gated_leader_gets_only_its_service() {
-    let mut world = World::new(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
-    world.leader(0, "r", 3);
-    world.edit_pod(
+    let mut fixture =
+        Fixture::new(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
+    fixture.leader(0, "r", 3);
+    fixture.edit_pod(
         "x-0",
         json!({"spec": {"subdomain": "x-0", "schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
     );
-    world.worker_set(0);
-    world.worker(0, 7, "r", 8);
-    world.second += 2;
-    world.gone(Kind::StatefulSet, "x-0");
-    assert_eq!(world.run("x-0").writes(), ["create Service x-0"]);
-    assert_eq!(world.run("x-0").wake_seconds(), Some(10));
-    world.gone(Kind::Pod, "x-0-7");
+    fixture.worker_sts(0);
+    fixture.worker(0, 7, "r", 8);
+    fixture.second += 2;
+    fixture.remove(Kind::StatefulSet, "x-0");
+    assert_eq!(fixture.reconcile("x-0").writes(), ["create Service x-0"]);
+    assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(10));
+    fixture.remove(Kind::Pod, "x-0-7");
     assert_eq!(
-        world.run("x-0").writes(),
+        fixture.reconcile("x-0").writes(),
         ["patch Pod x-0", "create StatefulSet x-0"]
     );
 }
 
 #[test]
 fn retained_group_does_not_gate_other_indexes() {
-    let mut world = gated();
-    world.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
-    world.delete(Kind::Pod, "x-0");
+    let mut fixture = gated();
+    fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
+    fixture.terminate(Kind::Pod, "x-0");
     assert_eq!(
-        world.run("x-2").writes(),
+        fixture.reconcile("x-2").writes(),
         ["patch Pod x-2", "create StatefulSet x-2"]
     );
 }
@@ -202,13 +203,13 @@ fn retained_group_does_not_gate_other_indexes() {
 #[test]
 fn gate_does_not_wait_for_workers_that_nothing_deletes() {
     for (kind, name) in [(Kind::Pod, "x-2-1"), (Kind::StatefulSet, "x-2")] {
-        let mut world = gated();
-        world.worker_set(2);
-        world.worker(2, 1, "r", 3);
-        world.edit(kind, name, json!({"metadata": {"ownerReferences": null}}));
-        world.run("x-2");
+        let mut fixture = gated();
+        fixture.worker_sts(2);
+        fixture.worker(2, 1, "r", 3);
+        fixture.edit(kind, name, json!({"metadata": {"ownerReferences": null}}));
+        fixture.reconcile("x-2");
         assert_eq!(
-            world.pod("x-2")["spec"]["schedulingGates"],
+            fixture.pod("x-2")["spec"]["schedulingGates"],
             json!([{"name": "theirs"}])
         );
     }

@@ -3,46 +3,46 @@
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{World, assert_nothing, owner};
+use super::fixture::{Fixture, assert_no_op, owner};
 use crate::model::Kind;
-use crate::plan::Why;
+use crate::plan::Reason;
 
 const FOREGROUND: &str = "foregroundDeletion";
 
-fn limited(limit: Value) -> World {
-    let mut world = World::new(json!({"leaderWorkerTemplate": {"maxGroupRestarts": limit}}));
-    world.group(0);
-    world
+fn with_budget(limit: Value) -> Fixture {
+    let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"maxGroupRestarts": limit}}));
+    fixture.group(0);
+    fixture
 }
 
-fn store_counts(world: &mut World, counts: &str) {
-    world.edit(
+fn store_counts(fixture: &mut Fixture, counts: &str) {
+    fixture.edit(
         Kind::LeaderWorkerSet,
         "x",
         json!({"metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: counts}}}),
     );
 }
 
-fn is_marked(world: &World, pod: &str) -> bool {
-    world.pod(pod)["metadata"]["annotations"][annotation::RESTART_BUDGET_EXHAUSTED] == "true"
+fn is_marked(fixture: &Fixture, pod: &str) -> bool {
+    fixture.pod(pod)["metadata"]["annotations"][annotation::RESTART_BUDGET_EXHAUSTED] == "true"
 }
 
-fn is_retained(world: &World, pod: &str) -> bool {
-    world.pod(pod)["metadata"]["finalizers"]
+fn is_retained(fixture: &Fixture, pod: &str) -> bool {
+    fixture.pod(pod)["metadata"]["finalizers"]
         .as_array()
         .is_some_and(|list| list.contains(&json!(BUDGET_FINALIZER)))
 }
 
 /// Builds an exhausted group whose leader is terminating.
-fn exhausted() -> World {
-    let mut world = limited(json!(0));
-    world.restart("x-0-1");
-    world.run("x-0");
-    world.edit_pod(
+fn exhausted() -> Fixture {
+    let mut fixture = with_budget(json!(0));
+    fixture.restart("x-0-1");
+    fixture.reconcile("x-0");
+    fixture.edit_pod(
         "x-0",
         json!({"metadata": {"finalizers": [BUDGET_FINALIZER, FOREGROUND]}}),
     );
-    world
+    fixture
 }
 
 #[test]
@@ -57,59 +57,62 @@ fn failure_is_counted_until_the_budget_is_exhausted() {
         ("RecreateGroupOnPodRestart", Value::Null, 0, true, 0, true),
     ] {
         let case = format!("{policy} {limit} {stored} {marked}");
-        let mut world = World::new(
+        let mut fixture = Fixture::new(
             json!({"leaderWorkerTemplate": {"restartPolicy": policy, "maxGroupRestarts": limit}}),
         );
-        world.group(0);
+        fixture.group(0);
         if stored > 0 {
-            store_counts(&mut world, &json!({"r/0": stored}).to_string());
+            store_counts(&mut fixture, &json!({"r/0": stored}).to_string());
         }
         if marked {
-            world.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
+            fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
         }
-        world.restart("x-0-1");
-        world.run("x-0");
-        assert!(world.is_terminating(Kind::Pod, "x-0"), "{case}");
+        fixture.restart("x-0-1");
+        fixture.reconcile("x-0");
+        assert!(fixture.is_terminating(Kind::Pod, "x-0"), "{case}");
         let counts = if count == 0 {
             Value::Null
         } else {
             json!(format!(r#"{{"r/0":{count}}}"#))
         };
-        assert_eq!(world.counts(), counts, "{case}");
-        assert_eq!(is_marked(&world, "x-0"), exhausted, "{case}");
-        assert_eq!(is_retained(&world, "x-0"), exhausted, "{case}");
+        assert_eq!(fixture.counts(), counts, "{case}");
+        assert_eq!(is_marked(&fixture, "x-0"), exhausted, "{case}");
+        assert_eq!(is_retained(&fixture, "x-0"), exhausted, "{case}");
     }
 }
 
 #[test]
 fn terminating_leader_is_neither_deleted_nor_counted() {
-    let mut world = limited(json!(1));
-    world.restart("x-0-1");
-    world.delete(Kind::Pod, "x-0");
-    assert_nothing(&world.run("x-0"));
-    assert_eq!(world.counts(), Value::Null);
+    let mut fixture = with_budget(json!(1));
+    fixture.restart("x-0-1");
+    fixture.terminate(Kind::Pod, "x-0");
+    assert_no_op(&fixture.reconcile("x-0"));
+    assert_eq!(fixture.counts(), Value::Null);
 }
 
 #[test]
 fn each_group_has_its_own_count() {
-    let mut world = limited(json!(3));
-    world.group(1);
-    world.restart("x-0-1");
-    world.restart("x-1-1");
-    world.run("x-0");
-    world.run("x-1");
-    assert_eq!(world.counts(), json!(r#"{"r/0":1,"r/1":1}"#));
+    let mut fixture = with_budget(json!(3));
+    fixture.group(1);
+    fixture.restart("x-0-1");
+    fixture.restart("x-1-1");
+    fixture.reconcile("x-0");
+    fixture.reconcile("x-1");
+    assert_eq!(fixture.counts(), json!(r#"{"r/0":1,"r/1":1}"#));
 }
 
 #[test]
 fn count_is_stored_with_a_precondition_before_the_deletion() {
-    let mut world = limited(json!(3));
-    world.restart("x-0-1");
-    let done = world.run("x-0");
-    assert_eq!(done.writes(), ["patch LeaderWorkerSet x", "delete Pod x-0"]);
-    assert_eq!(done.version_checks(), [true, false]);
+    let mut fixture = with_budget(json!(3));
+    fixture.restart("x-0-1");
+    let result = fixture.reconcile("x-0");
     assert_eq!(
-        done.plan.plan.steps[0].doing.as_deref(),
+        result.writes(),
+        ["patch LeaderWorkerSet x", "delete Pod x-0"]
+    );
+    assert_eq!(result.version_checks(), [true, false]);
+    assert_eq!(
+        result.plan.plan.steps[0].context.as_deref(),
         Some("updating group restart count for x-0")
     );
 }
@@ -121,13 +124,13 @@ fn restarts_are_counted_only_with_a_budget_or_backoff() {
         (json!({"maxGroupRestarts": 5}), true),
         (json!({"restartBackoff": {"baseSeconds": 1}}), true),
     ] {
-        let mut world = World::new(json!({"leaderWorkerTemplate": template}));
-        world.group(0);
-        world.second = 500;
-        world.restart("x-0-1");
-        world.run("x-0");
-        assert_eq!(world.counts() != Value::Null, counted, "{template}");
-        assert!(world.is_terminating(Kind::Pod, "x-0"));
+        let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": template}));
+        fixture.group(0);
+        fixture.second = 500;
+        fixture.restart("x-0-1");
+        fixture.reconcile("x-0");
+        assert_eq!(fixture.counts() != Value::Null, counted, "{template}");
+        assert!(fixture.is_terminating(Kind::Pod, "x-0"));
     }
 }
 
@@ -143,82 +146,82 @@ fn malformed_counts_block_recreation() {
             r#"reading persisted group restart count for x-0: invalid group restart count for group "r/9": must be non-negative"#,
         ),
     ] {
-        let mut world = limited(json!(1));
-        store_counts(&mut world, stored);
-        world.restart("x-0-1");
-        let done = world.run("x-0");
-        assert_eq!((done.writes(), done.errors()), (vec![], vec![error]));
+        let mut fixture = with_budget(json!(1));
+        store_counts(&mut fixture, stored);
+        fixture.restart("x-0-1");
+        let result = fixture.reconcile("x-0");
+        assert_eq!((result.writes(), result.errors()), (vec![], vec![error]));
     }
 }
 
 #[test]
 fn exhaustion_marks_then_retains_then_deletes() {
-    let mut world = limited(json!(0));
-    world.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RECOVER: "true"}, "finalizers": ["theirs/x"]}}));
-    world.edit_pod(
+    let mut fixture = with_budget(json!(0));
+    fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RECOVER: "true"}, "finalizers": ["theirs/x"]}}));
+    fixture.edit_pod(
         "x-0-2",
         json!({"metadata": {"ownerReferences": owner("StatefulSet", "other", "other")}}),
     );
-    world.edit(Kind::StatefulSet, "x-0", json!({"spec": {"replicas": 3}}));
-    world.worker(0, 3, "r", 3);
-    world.delete(Kind::Pod, "x-0-3");
-    let done = world.run("x-0");
-    assert_eq!(done.version_checks(), [true, true, false]);
+    fixture.edit(Kind::StatefulSet, "x-0", json!({"spec": {"replicas": 3}}));
+    fixture.worker(0, 3, "r", 3);
+    fixture.terminate(Kind::Pod, "x-0-3");
+    let result = fixture.reconcile("x-0");
+    assert_eq!(result.version_checks(), [true, true, false]);
     assert_eq!(
-        done.writes(),
+        result.writes(),
         ["patch Pod x-0", "patch Pod x-0-1", "delete Pod x-0"]
     );
     assert_eq!(
-        done.events(),
+        result.events(),
         [
             "ReplicaRestartBudgetExceeded: Restart budget exhausted; terminated group 0 and stopped automatic recovery"
         ]
     );
-    assert_eq!(done.plan.plan.steps[2].why, Why::BudgetExhausted);
+    assert_eq!(result.plan.plan.steps[2].reason, Reason::BudgetExhausted);
     assert_eq!(
-        done.plan.plan.steps[2]
+        result.plan.plan.steps[2]
             .cause
             .as_ref()
             .map(|cause| &*cause.pod),
         Some("x-0-3")
     );
-    let leader = &world.pod("x-0")["metadata"];
+    let leader = &fixture.pod("x-0")["metadata"];
     assert_eq!(leader["finalizers"], json!(["theirs/x", BUDGET_FINALIZER]));
     assert_eq!(
         leader["annotations"][annotation::RECOVER],
         Value::Null,
         "an earlier recovery request is discarded"
     );
-    assert!(is_retained(&world, "x-0-1"));
-    assert!(!is_retained(&world, "x-0-2"), "foreign");
-    assert!(!is_retained(&world, "x-0-3"), "terminating");
+    assert!(is_retained(&fixture, "x-0-1"));
+    assert!(!is_retained(&fixture, "x-0-2"), "foreign");
+    assert!(!is_retained(&fixture, "x-0-3"), "terminating");
 }
 
 #[test]
 fn pods_of_other_revisions_are_not_retained() {
-    let mut world = limited(json!(0));
-    world.edit_pod(
+    let mut fixture = with_budget(json!(0));
+    fixture.edit_pod(
         "x-0-2",
         json!({"metadata": {"labels": {label::REVISION: "older"}}}),
     );
-    world.restart("x-0-1");
-    world.run("x-0");
-    assert!(is_retained(&world, "x-0-1") && !is_retained(&world, "x-0-2"));
+    fixture.restart("x-0-1");
+    fixture.reconcile("x-0");
+    assert!(is_retained(&fixture, "x-0-1") && !is_retained(&fixture, "x-0-2"));
 }
 
 #[test]
 fn interrupted_exhaustion_is_resumed() {
-    let mut world = limited(json!(0));
-    world.restart("x-0-1");
-    world.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: "true"},
+    let mut fixture = with_budget(json!(0));
+    fixture.restart("x-0-1");
+    fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: "true"},
         "finalizers": [BUDGET_FINALIZER]}}));
-    let done = world.run("x-0");
+    let result = fixture.reconcile("x-0");
     assert_eq!(
-        done.writes(),
+        result.writes(),
         ["patch Pod x-0-1", "patch Pod x-0-2", "delete Pod x-0"]
     );
     assert_eq!(
-        world.pod("x-0")["metadata"]["annotations"][annotation::RECOVER],
+        fixture.pod("x-0")["metadata"]["annotations"][annotation::RECOVER],
         "true",
         "a later recovery request is kept"
     );
@@ -226,7 +229,7 @@ fn interrupted_exhaustion_is_resumed() {
 
 #[test]
 fn other_edits_do_not_release_an_exhausted_group() {
-    type Action = fn(&mut World);
+    type Action = fn(&mut Fixture);
     let actions: [(&str, Action); 7] = [
         ("raise", |w| {
             w.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 9}}))
@@ -237,48 +240,52 @@ fn other_edits_do_not_release_an_exhausted_group() {
         ("backoff", |w| {
             w.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}))
         }),
-        ("delete worker", |w| w.delete(Kind::Pod, "x-0-1")),
-        ("delete leader", |w| w.delete(Kind::Pod, "x-0")),
+        ("delete worker", |w| w.terminate(Kind::Pod, "x-0-1")),
+        ("delete leader", |w| w.terminate(Kind::Pod, "x-0")),
         ("True", |w| w.annotate("x-0", annotation::RECOVER, "True")),
         ("yes", |w| w.annotate("x-0", annotation::RECOVER, "yes")),
     ];
     for (name, act) in actions {
-        let mut world = exhausted();
-        act(&mut world);
-        let done = world.run("x-0");
-        assert_eq!((done.writes(), done.errors()), (vec![], vec![]), "{name}");
+        let mut fixture = exhausted();
+        act(&mut fixture);
+        let result = fixture.reconcile("x-0");
+        assert_eq!(
+            (result.writes(), result.errors()),
+            (vec![], vec![]),
+            "{name}"
+        );
     }
 }
 
 #[test]
 fn budget_edits_apply_to_the_next_failure() {
-    let mut world = limited(json!(2));
-    store_counts(&mut world, r#"{"r/0":2}"#);
-    world.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
-    world.restart("x-0-1");
-    world.run("x-0");
+    let mut fixture = with_budget(json!(2));
+    store_counts(&mut fixture, r#"{"r/0":2}"#);
+    fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
+    fixture.restart("x-0-1");
+    fixture.reconcile("x-0");
     assert_eq!(
-        (world.counts(), is_marked(&world, "x-0")),
+        (fixture.counts(), is_marked(&fixture, "x-0")),
         (json!(r#"{"r/0":3}"#), false)
     );
 
-    let mut world = limited(json!(5));
-    store_counts(&mut world, r#"{"r/0":4}"#);
-    world.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
-    assert_nothing(&world.run("x-0"));
-    world.restart("x-0-1");
-    world.run("x-0");
-    assert!(is_marked(&world, "x-0"));
+    let mut fixture = with_budget(json!(5));
+    store_counts(&mut fixture, r#"{"r/0":4}"#);
+    fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.restart("x-0-1");
+    fixture.reconcile("x-0");
+    assert!(is_marked(&fixture, "x-0"));
 }
 
 #[test]
 fn recovery_clears_the_count_and_releases_the_leader_last() {
-    let mut world = exhausted();
-    store_counts(&mut world, r#"{"r/0":2,"r/1":1}"#);
-    world.annotate("x-0", annotation::RECOVER, "true");
-    let done = world.run("x-0");
+    let mut fixture = exhausted();
+    store_counts(&mut fixture, r#"{"r/0":2,"r/1":1}"#);
+    fixture.annotate("x-0", annotation::RECOVER, "true");
+    let result = fixture.reconcile("x-0");
     assert_eq!(
-        done.writes(),
+        result.writes(),
         [
             "patch LeaderWorkerSet x",
             "patch Pod x-0-1",
@@ -286,24 +293,24 @@ fn recovery_clears_the_count_and_releases_the_leader_last() {
             "patch Pod x-0"
         ]
     );
-    assert_eq!(world.counts(), json!(r#"{"r/1":1}"#));
-    let leader = &world.pod("x-0")["metadata"];
+    assert_eq!(fixture.counts(), json!(r#"{"r/1":1}"#));
+    let leader = &fixture.pod("x-0")["metadata"];
     assert_eq!(leader["finalizers"], json!([FOREGROUND]));
     assert_eq!(leader["annotations"][annotation::RECOVER], Value::Null);
-    assert!(!is_marked(&world, "x-0"));
-    assert_eq!(done.version_checks(), [true; 4]);
-    let mut steps = done.plan.plan.steps.iter();
-    assert!(steps.all(|step| step.why == Why::GroupReleased));
-    assert_nothing(&world.run("x-0"));
+    assert!(!is_marked(&fixture, "x-0"));
+    assert_eq!(result.version_checks(), [true; 4]);
+    let mut steps = result.plan.plan.steps.iter();
+    assert!(steps.all(|step| step.reason == Reason::GroupReleased));
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn recovery_request_is_ignored_unless_exhausted() {
-    let mut world = limited(json!(1));
-    world.annotate("x-0", annotation::RECOVER, "true");
-    assert_nothing(&world.run("x-0"));
-    world.delete(Kind::Pod, "x-0");
-    assert_nothing(&world.run("x-0"));
+    let mut fixture = with_budget(json!(1));
+    fixture.annotate("x-0", annotation::RECOVER, "true");
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.terminate(Kind::Pod, "x-0");
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
@@ -315,23 +322,27 @@ fn scale_down_or_rollout_releases_the_group() {
         (2, 1, "r2", false),
         (2, 0, "", false),
     ] {
-        let mut world = exhausted();
-        store_counts(&mut world, r#"{"r/0":1}"#);
-        world.leader_set(replicas, revision);
-        world.edit(
+        let mut fixture = exhausted();
+        store_counts(&mut fixture, r#"{"r/0":1}"#);
+        fixture.leader_sts(replicas, revision);
+        fixture.edit(
             Kind::StatefulSet,
             "x",
             json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": partition}}}}),
         );
-        let done = world.run("x-0");
+        let result = fixture.reconcile("x-0");
         let expected: &[&str] = if requested {
             &["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"]
         } else {
             &[]
         };
-        assert_eq!(done.writes(), expected, "{replicas} {partition} {revision}");
         assert_eq!(
-            world.counts(),
+            result.writes(),
+            expected,
+            "{replicas} {partition} {revision}"
+        );
+        assert_eq!(
+            fixture.counts(),
             json!(r#"{"r/0":1}"#),
             "the LeaderWorkerSet controller prunes the count"
         );
@@ -340,12 +351,12 @@ fn scale_down_or_rollout_releases_the_group() {
 
 #[test]
 fn group_is_retained_without_a_leader_sts() {
-    let mut world = exhausted();
-    world.gone(Kind::StatefulSet, "x");
-    assert_nothing(&world.run("x-0"));
-    world.annotate("x-0", annotation::RECOVER, "true");
+    let mut fixture = exhausted();
+    fixture.remove(Kind::StatefulSet, "x");
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.annotate("x-0", annotation::RECOVER, "true");
     assert_eq!(
-        world.run("x-0").writes().len(),
+        fixture.reconcile("x-0").writes().len(),
         3,
         "it can still be recovered"
     );
@@ -353,24 +364,24 @@ fn group_is_retained_without_a_leader_sts() {
 
 #[test]
 fn malformed_group_index_is_reported() {
-    let mut world = exhausted();
-    world.edit_pod(
+    let mut fixture = exhausted();
+    fixture.edit_pod(
         "x-0",
         json!({"metadata": {"labels": {label::GROUP_INDEX: "one"}}}),
     );
     assert_eq!(
-        world.run("x-0").errors(),
+        fixture.reconcile("x-0").errors(),
         ["parsing group index for pod x-0: \"one\" is not a valid index"]
     );
 }
 
 #[test]
 fn release_keeps_foreign_finalizers_and_annotations() {
-    let mut world = exhausted();
-    world.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["theirs/x", BUDGET_FINALIZER], "annotations": {"theirs": "y"}}}));
-    world.leader_set(0, "r");
-    world.run("x-0");
-    let pod = &world.pod("x-0-1")["metadata"];
+    let mut fixture = exhausted();
+    fixture.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["theirs/x", BUDGET_FINALIZER], "annotations": {"theirs": "y"}}}));
+    fixture.leader_sts(0, "r");
+    fixture.reconcile("x-0");
+    let pod = &fixture.pod("x-0-1")["metadata"];
     assert_eq!(
         (&pod["finalizers"], &pod["annotations"]["theirs"]),
         (&json!(["theirs/x"]), &json!("y"))
@@ -379,141 +390,141 @@ fn release_keeps_foreign_finalizers_and_annotations() {
 
 #[test]
 fn deleting_the_lws_releases_the_group() {
-    let mut world = exhausted();
-    world.gone(Kind::LeaderWorkerSet, "x");
-    let done = world.run("x-0");
+    let mut fixture = exhausted();
+    fixture.remove(Kind::LeaderWorkerSet, "x");
+    let result = fixture.reconcile("x-0");
     assert_eq!(
-        done.writes(),
+        result.writes(),
         ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"]
     );
-    assert_nothing(&world.run("x-0"));
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn workers_are_released_without_lws_and_leader() {
-    let mut world = exhausted();
-    world.gone(Kind::LeaderWorkerSet, "x");
-    world.gone(Kind::Pod, "x-0");
+    let mut fixture = exhausted();
+    fixture.remove(Kind::LeaderWorkerSet, "x");
+    fixture.remove(Kind::Pod, "x-0");
     assert_eq!(
-        world.run("x-0").writes(),
+        fixture.reconcile("x-0").writes(),
         ["patch Pod x-0-1", "patch Pod x-0-2"]
     );
 }
 
 #[test]
 fn failures_are_ignored_while_the_lws_terminates() {
-    let mut world = limited(json!(1));
-    store_counts(&mut world, r#"{"r/0":1}"#);
-    world.delete(Kind::LeaderWorkerSet, "x");
-    world.restart("x-0-1");
-    world.gone(Kind::Pod, "x-0-2");
-    assert_nothing(&world.run("x-0"));
-    assert_eq!(world.counts(), json!(r#"{"r/0":1}"#));
+    let mut fixture = with_budget(json!(1));
+    store_counts(&mut fixture, r#"{"r/0":1}"#);
+    fixture.terminate(Kind::LeaderWorkerSet, "x");
+    fixture.restart("x-0-1");
+    fixture.remove(Kind::Pod, "x-0-2");
+    assert_no_op(&fixture.reconcile("x-0"));
+    assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
 }
 
 #[test]
 fn recreating_the_lws_releases_its_old_groups() {
-    let mut world = exhausted();
-    world.second = 100;
-    let mut successor = world.object(Kind::LeaderWorkerSet, "x").unwrap().clone();
+    let mut fixture = exhausted();
+    fixture.second = 100;
+    let mut successor = fixture.object(Kind::LeaderWorkerSet, "x").unwrap().clone();
     successor["metadata"]["uid"] = json!("another set");
     successor["metadata"]["creationTimestamp"] = Value::Null;
-    world.gone(Kind::LeaderWorkerSet, "x");
-    world.gone(Kind::StatefulSet, "x");
-    world.put(Kind::LeaderWorkerSet, successor);
+    fixture.remove(Kind::LeaderWorkerSet, "x");
+    fixture.remove(Kind::StatefulSet, "x");
+    fixture.put(Kind::LeaderWorkerSet, successor);
     assert_eq!(
-        world.run("x-0").writes(),
+        fixture.reconcile("x-0").writes(),
         ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"]
     );
 }
 
 #[test]
 fn pods_without_an_lws_are_ignored() {
-    let mut world = World::new(json!({}));
-    world.leader(0, "r", 1);
-    world.gone(Kind::LeaderWorkerSet, "x");
-    world.restart("x-0");
-    assert_nothing(&world.run("x-0"));
+    let mut fixture = Fixture::new(json!({}));
+    fixture.leader(0, "r", 1);
+    fixture.remove(Kind::LeaderWorkerSet, "x");
+    fixture.restart("x-0");
+    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn worker_failures_and_leader_restarts_are_counted() {
     for (pod, deleted) in [("x-0-1", true), ("x-0-1", false), ("x-0", false)] {
-        let mut world = limited(json!(5));
+        let mut fixture = with_budget(json!(5));
         if deleted {
-            world.delete(Kind::Pod, pod);
+            fixture.terminate(Kind::Pod, pod);
         } else {
-            world.restart(pod);
+            fixture.restart(pod);
         }
-        world.run("x-0");
-        assert_eq!(world.counts(), json!(r#"{"r/0":1}"#), "{pod} {deleted}");
+        fixture.reconcile("x-0");
+        assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#), "{pod} {deleted}");
     }
 }
 
 #[test]
 fn count_survives_time_spec_edits_and_leader_deletion() {
-    let mut world = limited(json!(5));
-    world.restart("x-0-1");
-    world.run("x-0");
-    world.end_group(0);
-    world.group(0);
-    world.second = 100_000;
-    world.run("x-0");
+    let mut fixture = with_budget(json!(5));
+    fixture.restart("x-0-1");
+    fixture.reconcile("x-0");
+    fixture.remove_group(0);
+    fixture.group(0);
+    fixture.second = 100_000;
+    fixture.reconcile("x-0");
     for template in [
         json!({"maxGroupRestarts": 1}),
         json!({"restartBackoff": {}}),
         json!({"maxGroupRestarts": null, "restartBackoff": null}),
     ] {
-        world.edit_spec(json!({"leaderWorkerTemplate": template}));
-        assert_nothing(&world.run("x-0"));
+        fixture.edit_spec(json!({"leaderWorkerTemplate": template}));
+        assert_no_op(&fixture.reconcile("x-0"));
     }
-    world.delete(Kind::Pod, "x-0");
-    world.run("x-0");
-    world.delete(Kind::LeaderWorkerSet, "x");
-    world.run("x-0");
-    assert_eq!(world.counts(), json!(r#"{"r/0":1}"#));
+    fixture.terminate(Kind::Pod, "x-0");
+    fixture.reconcile("x-0");
+    fixture.terminate(Kind::LeaderWorkerSet, "x");
+    fixture.reconcile("x-0");
+    assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
 }
 
 #[test]
 fn interrupted_recreation_is_not_counted_or_delayed_again() {
-    let mut world = limited(json!(1));
-    world.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
-    world.second = 10;
-    world.restart("x-0-1");
-    world.run("x-0");
+    let mut fixture = with_budget(json!(1));
+    fixture.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
+    fixture.second = 10;
+    fixture.restart("x-0-1");
+    fixture.reconcile("x-0");
     // As if the manager had stopped between storing the count and deleting the leader.
-    world.edit_pod("x-0", json!({"metadata": {"deletionTimestamp": null}}));
-    assert_eq!(world.run("x-0").writes(), ["delete Pod x-0"]);
-    assert_eq!(world.counts(), json!(r#"{"r/0":1}"#));
+    fixture.edit_pod("x-0", json!({"metadata": {"deletionTimestamp": null}}));
+    assert_eq!(fixture.reconcile("x-0").writes(), ["delete Pod x-0"]);
+    assert_eq!(fixture.counts(), json!(r#"{"r/0":1}"#));
 }
 
 #[test]
 fn workers_are_released_when_their_exhausted_leader_is_gone() {
     for replaced in [false, true] {
-        let mut world = exhausted();
-        world.gone(Kind::Pod, "x-0");
+        let mut fixture = exhausted();
+        fixture.remove(Kind::Pod, "x-0");
         if replaced {
-            world.leader(0, "r", 3);
+            fixture.leader(0, "r", 3);
         }
         assert_eq!(
-            world.run("x-0").writes(),
+            fixture.reconcile("x-0").writes(),
             ["patch Pod x-0-1", "patch Pod x-0-2"]
         );
-        assert!(!is_retained(&world, "x-0-1"));
+        assert!(!is_retained(&fixture, "x-0-1"));
     }
 }
 
 #[test]
 fn only_foreground_deletion_of_the_leader_workload_releases_the_group() {
     for (finalizer, retained) in [(FOREGROUND, false), ("orphan", true)] {
-        let mut world = exhausted();
-        world.edit(
+        let mut fixture = exhausted();
+        fixture.edit(
             Kind::StatefulSet,
             "x",
             json!({"metadata": {"finalizers": [finalizer]}}),
         );
-        world.delete(Kind::StatefulSet, "x");
-        world.run("x-0");
-        assert_eq!(is_retained(&world, "x-0"), retained, "{finalizer}");
+        fixture.terminate(Kind::StatefulSet, "x");
+        fixture.reconcile("x-0");
+        assert_eq!(is_retained(&fixture, "x-0"), retained, "{finalizer}");
     }
 }

@@ -3,64 +3,64 @@
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Done, REVISION, World, owner};
+use super::fixture::{Fixture, REVISION, Reconciled, owner};
 use super::hash;
 use crate::model::fixture::volcano;
-use crate::model::{Environment, Kind, ServedKinds};
+use crate::model::{Capabilities, Kind, ServedKinds};
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
 
 const GROUP: &str = "x-0-r";
 
 /// Builds a LeaderWorkerSet and a leader that references its PodGroup.
-fn with(spec: Value) -> World {
-    let mut world = World::new(spec);
-    world.cache.set_environment(volcano());
-    admit(&mut world);
-    world
+fn with_volcano(spec: Value) -> Fixture {
+    let mut fixture = Fixture::new(spec);
+    fixture.cache.set_capabilities(volcano());
+    admit(&mut fixture);
+    fixture
 }
 
-fn admit(world: &mut World) {
-    world.leader(0, REVISION, 3);
+fn admit(fixture: &mut Fixture) {
+    fixture.leader(0, REVISION, 3);
     let named = json!({"metadata": {"annotations": {annotation::VOLCANO_GROUP_NAME: GROUP}}});
-    world.edit_pod("x-0", named);
+    fixture.edit_pod("x-0", named);
 }
 
 /// Adds a PodGroup with the desired name.
-fn put_group(world: &mut World, owners: Value) {
+fn put_group(fixture: &mut Fixture, owners: Value) {
     let labels = json!({label::NAME: "x", label::GROUP_INDEX: "0"});
     let metadata =
         json!({"name": GROUP, "uid": "group", "labels": labels, "ownerReferences": owners});
-    world.put(Kind::VolcanoPodGroup, json!({"metadata": metadata}));
+    fixture.put(Kind::VolcanoPodGroup, json!({"metadata": metadata}));
 }
 
-fn of_leader(world: &World) -> Value {
-    owner("Pod", "x-0", &world.uid(Kind::Pod, "x-0"))
+fn leader_owner(fixture: &Fixture) -> Value {
+    owner("Pod", "x-0", &fixture.uid(Kind::Pod, "x-0"))
 }
 
-fn assert_held(done: &Done, error: &str) {
-    assert_eq!(done.writes(), [""; 0]);
-    assert_eq!(done.errors(), [error]);
+fn assert_blocked(result: &Reconciled, error: &str) {
+    assert_eq!(result.writes(), [""; 0]);
+    assert_eq!(result.errors(), [error]);
 }
 
 #[test]
 fn pod_group_precedes_the_workers_and_is_never_updated() {
-    let mut world = with(json!({}));
-    let done = world.run("x-0");
+    let mut fixture = with_volcano(json!({}));
+    let result = fixture.reconcile("x-0");
     assert_eq!(
-        done.writes(),
+        result.writes(),
         ["create PodGroup x-0-r", "create StatefulSet x-0"]
     );
-    let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+    let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
     assert_eq!(group["apiVersion"], "scheduling.volcano.sh/v1beta1");
-    assert_eq!(group["metadata"]["ownerReferences"], of_leader(&world));
+    assert_eq!(group["metadata"]["ownerReferences"], leader_owner(&fixture));
     assert_eq!(group["spec"], json!({"minMember": 3, "minResources": {}}));
-    let workers = world.object(Kind::StatefulSet, "x-0").expect("workers");
+    let workers = fixture.object(Kind::StatefulSet, "x-0").expect("workers");
     let annotations = &workers["spec"]["template"]["metadata"]["annotations"];
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
     let changed = json!({"metadata": {"annotations": {"volcano.sh/x": "y"}}});
-    world.edit(Kind::LeaderWorkerSet, "x", changed);
-    assert_eq!(world.run("x-0").writes(), [""; 0]);
+    fixture.edit(Kind::LeaderWorkerSet, "x", changed);
+    assert_eq!(fixture.reconcile("x-0").writes(), [""; 0]);
 }
 
 #[test]
@@ -69,49 +69,60 @@ fn leader_ready_policy_sets_min_member_to_one() {
         (json!({"startupPolicy": "LeaderReady"}), 1),
         (json!({"startupPolicy": "LeaderCreated"}), 3),
     ] {
-        let mut world = with(spec);
-        world.run("x-0");
-        let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+        let mut fixture = with_volcano(spec);
+        fixture.reconcile("x-0");
+        let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
         assert_eq!(group["spec"]["minMember"], members);
     }
 }
 
 #[test]
 fn existing_pod_group_must_be_owned_and_not_terminating() {
-    let mut world = with(json!({}));
-    let owners = of_leader(&world);
-    put_group(&mut world, owners);
-    assert_eq!(world.run("x-0").writes(), ["create StatefulSet x-0"]);
+    let mut fixture = with_volcano(json!({}));
+    let owners = leader_owner(&fixture);
+    put_group(&mut fixture, owners);
+    assert_eq!(
+        fixture.reconcile("x-0").writes(),
+        ["create StatefulSet x-0"]
+    );
 
-    world.gone(Kind::StatefulSet, "x-0");
-    world.delete(Kind::VolcanoPodGroup, GROUP);
-    let done = world.run("x-0");
-    assert_held(&done, "PodGroup x-0-r is being deleted");
-    assert_eq!(done.events(), [""; 0]);
+    fixture.remove(Kind::StatefulSet, "x-0");
+    fixture.terminate(Kind::VolcanoPodGroup, GROUP);
+    let result = fixture.reconcile("x-0");
+    assert_blocked(&result, "PodGroup x-0-r is being deleted");
+    assert_eq!(result.events(), [""; 0]);
 
-    put_group(&mut world, owner("Pod", "x-0", "before"));
-    let done = world.run("x-0");
-    assert_held(&done, "PodGroup x-0-r belongs to a previous Pod x-0");
-    assert_eq!(done.events(), [""; 0]);
+    put_group(&mut fixture, owner("Pod", "x-0", "before"));
+    let result = fixture.reconcile("x-0");
+    assert_blocked(&result, "PodGroup x-0-r belongs to a previous Pod x-0");
+    assert_eq!(result.events(), [""; 0]);
 
     for owners in [json!([]), owner("LeaderWorkerSet", "x", "set")] {
-        put_group(&mut world, owners);
-        let done = world.run("x-0");
-        let wrong = "PodGroup x-0-r exists and is not controlled by Pod x-0";
-        assert_held(&done, wrong);
-        assert_eq!(done.events(), [format!("UnexpectedPodGroupOwner: {wrong}")]);
-        let regarding = &done.plan.plan.notices[0].regarding;
+        put_group(&mut fixture, owners);
+        let result = fixture.reconcile("x-0");
+        let message = "PodGroup x-0-r exists and is not controlled by Pod x-0";
+        assert_blocked(&result, message);
+        assert_eq!(
+            result.events(),
+            [format!("UnexpectedPodGroupOwner: {message}")]
+        );
+        let regarding = &result.plan.plan.events[0].regarding;
         assert_eq!(regarding.target.kind, Kind::Pod);
     }
 }
 
 #[test]
 fn uncached_pod_group_is_checked_when_the_create_conflicts() {
-    let create = with(json!({})).run("x-0").plan.plan.steps.remove(0);
+    let create = with_volcano(json!({}))
+        .reconcile("x-0")
+        .plan
+        .plan
+        .steps
+        .remove(0);
     let execute = |owners: Value, deleted: Option<&str>| {
         let mut executor = Executor::new(vec![create.clone()]);
         let exists = Failure {
-            class: ErrorKind::AlreadyExists,
+            kind: ErrorKind::AlreadyExists,
             message: String::new(),
             retry_after: None,
         };
@@ -129,44 +140,44 @@ fn uncached_pod_group_is_checked_when_the_create_conflicts() {
     assert!(execute(leader("x-0#1"), None).is_complete());
     for (uid, deleted) in [("x-0#1", Some("2026-01-01T00:00:00Z")), ("previous", None)] {
         let outcome = execute(leader(uid), deleted);
-        assert!(outcome.conflict && outcome.notices.is_empty(), "{uid}");
+        assert!(outcome.conflict && outcome.events.is_empty(), "{uid}");
     }
     let foreign = execute(json!([]), None);
     assert!(foreign.failure.is_some());
-    assert_eq!(foreign.notices.len(), 1);
-    assert_eq!(foreign.notices[0].reason, "UnexpectedPodGroupOwner");
+    assert_eq!(foreign.events.len(), 1);
+    assert_eq!(foreign.events[0].reason, "UnexpectedPodGroupOwner");
 }
 
 #[test]
 fn pod_group_uses_the_size_of_its_revision() {
-    let mut world = with(json!({}));
-    world.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
-    world.run("x-0");
-    let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+    let mut fixture = with_volcano(json!({}));
+    fixture.edit_spec(json!({"leaderWorkerTemplate": {"size": 5}}));
+    fixture.reconcile("x-0");
+    let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
     assert_eq!(group["spec"]["minMember"], 3);
 }
 
 #[test]
 fn missing_crd_blocks_the_workers() {
-    let mut world = with(json!({}));
-    world.cache.set_environment(Environment {
+    let mut fixture = with_volcano(json!({}));
+    fixture.cache.set_capabilities(Capabilities {
         served: ServedKinds::default(),
         ..volcano()
     });
-    let done = world.run("x-0");
-    let wrong = "the API server does not serve PodGroup of scheduling.volcano.sh/v1beta1";
-    assert_held(&done, wrong);
-    assert_eq!(done.events(), [format!("APINotAvailable: {wrong}")]);
+    let result = fixture.reconcile("x-0");
+    let message = "the API server does not serve PodGroup of scheduling.volcano.sh/v1beta1";
+    assert_blocked(&result, message);
+    assert_eq!(result.events(), [format!("APINotAvailable: {message}")]);
 }
 
 #[test]
 fn exclusive_placement_sets_min_member_to_one() {
-    let mut world = with(json!({}));
+    let mut fixture = with_volcano(json!({}));
     let exclusive = json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}});
-    world.edit(Kind::LeaderWorkerSet, "x", exclusive.clone());
-    world.edit_pod("x-0", exclusive);
-    world.run("x-0");
-    let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+    fixture.edit(Kind::LeaderWorkerSet, "x", exclusive.clone());
+    fixture.edit_pod("x-0", exclusive);
+    fixture.reconcile("x-0");
+    let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
     assert_eq!(group["spec"]["minMember"], 1);
 }
 
@@ -175,45 +186,51 @@ fn exclusive_placement_sets_min_member_to_one() {
 #[test]
 fn leader_that_predates_the_provider_forms_no_gang() {
     for named in ["", "podgroup-1"] {
-        let mut world = with(json!({}));
-        world.leader(0, REVISION, 3);
+        let mut fixture = with_volcano(json!({}));
+        fixture.leader(0, REVISION, 3);
         let named = json!({"metadata": {"annotations": {annotation::VOLCANO_GROUP_NAME: named}}});
-        world.edit_pod("x-0", named);
-        world.put(
+        fixture.edit_pod("x-0", named);
+        fixture.put(
             Kind::VolcanoPodGroup,
             json!({"metadata": {"name": "podgroup-1", "uid": "of-volcano"}}),
         );
-        let unserved = Environment {
+        let unserved = Capabilities {
             served: ServedKinds::default(),
             ..volcano()
         };
-        world.cache.set_environment(unserved);
-        assert_eq!(world.run("x-0").writes(), ["create StatefulSet x-0"]);
-        world.cache.set_environment(volcano());
-        assert_eq!(world.run("x-0").writes(), ["create PodGroup x-0-r"]);
-        let group = world.object(Kind::VolcanoPodGroup, GROUP).unwrap();
+        fixture.cache.set_capabilities(unserved);
+        assert_eq!(
+            fixture.reconcile("x-0").writes(),
+            ["create StatefulSet x-0"]
+        );
+        fixture.cache.set_capabilities(volcano());
+        assert_eq!(fixture.reconcile("x-0").writes(), ["create PodGroup x-0-r"]);
+        let group = fixture.object(Kind::VolcanoPodGroup, GROUP).unwrap();
         assert_eq!(
             group["spec"],
             json!({"minMember": 1}),
             "nothing is reserved"
         );
-        assert_eq!(world.run("x-0").writes(), [""; 0]);
+        assert_eq!(fixture.reconcile("x-0").writes(), [""; 0]);
     }
 }
 
 #[test]
 fn ordinal_group_waits_for_its_lws_owned_pod_group() {
-    let mut world = with(json!({"scheduling": {}}));
-    let done = world.run("x-0");
-    assert_held(&done, "PodGroup x-0-r does not exist yet");
-    assert_eq!(done.events(), [""; 0]);
-    put_group(&mut world, owner("LeaderWorkerSet", "x", "set"));
-    assert_eq!(world.run("x-0").writes(), ["create StatefulSet x-0"]);
-    world.gone(Kind::StatefulSet, "x-0");
-    let owners = of_leader(&world);
-    put_group(&mut world, owners);
-    assert_held(
-        &world.run("x-0"),
+    let mut fixture = with_volcano(json!({"scheduling": {}}));
+    let result = fixture.reconcile("x-0");
+    assert_blocked(&result, "PodGroup x-0-r does not exist yet");
+    assert_eq!(result.events(), [""; 0]);
+    put_group(&mut fixture, owner("LeaderWorkerSet", "x", "set"));
+    assert_eq!(
+        fixture.reconcile("x-0").writes(),
+        ["create StatefulSet x-0"]
+    );
+    fixture.remove(Kind::StatefulSet, "x-0");
+    let owners = leader_owner(&fixture);
+    put_group(&mut fixture, owners);
+    assert_blocked(
+        &fixture.reconcile("x-0"),
         "PodGroup x-0-r exists and is not controlled by LeaderWorkerSet x",
     );
 }
@@ -227,19 +244,19 @@ fn unsupported_settings_block_the_workers() {
         json!({"replica": {"schedulingConstraints": {"topology": [{"key": "rack"}]}}}),
         json!({"replica": {"disruptionMode": {"all": {}}}}),
     ] {
-        let mut world = with(json!({"scheduling": scheduling}));
-        let done = world.run("x-0");
-        assert_eq!(done.writes(), [""; 0], "{scheduling}");
-        let events = done.events();
+        let mut fixture = with_volcano(json!({"scheduling": scheduling}));
+        let result = fixture.reconcile("x-0");
+        assert_eq!(result.writes(), [""; 0], "{scheduling}");
+        let events = result.events();
         assert!(
             events[0].starts_with("UnsupportedProviderCapability: Volcano "),
             "{events:?}"
         );
     }
-    let mut unnamed = with(json!({"scheduling": {}}));
+    let mut unnamed = with_volcano(json!({"scheduling": {}}));
     unnamed.leader(0, REVISION, 3);
-    assert_held(
-        &unnamed.run("x-0"),
+    assert_blocked(
+        &unnamed.reconcile("x-0"),
         "pod x-0 was created for another scheduler and does not reference its Volcano PodGroup; delete it to recreate its group",
     );
 }
@@ -247,18 +264,21 @@ fn unsupported_settings_block_the_workers() {
 #[test]
 fn gated_hash_leader_gets_only_its_pod_group() {
     for spec in [json!({}), json!({"scheduling": {}})] {
-        let mut world = hash::hash(spec);
-        world.cache.set_environment(volcano());
-        hash::leader(&mut world, "x-rs-a", "key", 3);
+        let mut fixture = hash::hash(spec);
+        fixture.cache.set_capabilities(volcano());
+        hash::leader(&mut fixture, "x-rs-a", "key", 3);
         let gates = json!([{"name": REPLACEMENT_GATE}]);
         let named = json!({"annotations": {annotation::VOLCANO_GROUP_NAME: "x-key-r"}});
-        world.edit_pod(
+        fixture.edit_pod(
             "x-rs-a",
             json!({"metadata": named, "spec": {"schedulingGates": gates, "nodeName": null}}),
         );
-        assert_eq!(world.run("x-rs-a").writes(), ["create PodGroup x-key-r"]);
-        let group = world.object(Kind::VolcanoPodGroup, "x-key-r").unwrap();
-        let uid = world.uid(Kind::Pod, "x-rs-a");
+        assert_eq!(
+            fixture.reconcile("x-rs-a").writes(),
+            ["create PodGroup x-key-r"]
+        );
+        let group = fixture.object(Kind::VolcanoPodGroup, "x-key-r").unwrap();
+        let uid = fixture.uid(Kind::Pod, "x-rs-a");
         assert_eq!(
             group["metadata"]["ownerReferences"],
             owner("Pod", "x-rs-a", &uid)

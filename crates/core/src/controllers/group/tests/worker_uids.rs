@@ -3,7 +3,7 @@
 use lws_api::names::annotation::WORKER_UIDS;
 use serde_json::{Value, json};
 
-use super::fixture::{World, key};
+use super::fixture::{Fixture, key};
 use crate::model::Kind;
 
 const ON_RESTART: &str = "RecreateGroupOnPodRestart";
@@ -11,23 +11,25 @@ const AFTER_START: &str = "RecreateGroupAfterStart";
 /// The record of the worker UIDs `b` and `a`.
 const RECORD: &str = "r|sha256:1eb7c54d52831bbfe8942af0b1c56b7409523a59ed6ca99c1174fef7eb32c1b5:2";
 
-fn group(policy: &str) -> World {
-    let mut world = World::new(json!({"leaderWorkerTemplate": {"restartPolicy": policy}}));
-    world.group(0);
-    world.edit_pod("x-0-1", json!({"metadata": {"uid": "b"}}));
-    world.edit_pod("x-0-2", json!({"metadata": {"uid": "a"}}));
-    restart_manager(&mut world);
-    world
+fn group(policy: &str) -> Fixture {
+    let mut fixture = Fixture::new(json!({"leaderWorkerTemplate": {"restartPolicy": policy}}));
+    fixture.group(0);
+    fixture.edit_pod("x-0-1", json!({"metadata": {"uid": "b"}}));
+    fixture.edit_pod("x-0-2", json!({"metadata": {"uid": "a"}}));
+    restart_manager(&mut fixture);
+    fixture
 }
 
-fn restart_manager(world: &mut World) {
-    for tombstone in world.snapshot("x-0").tombstones {
-        world.cache.handled(&key("x-0"), &tombstone.pod.meta.uid);
+fn restart_manager(fixture: &mut Fixture) {
+    for tombstone in fixture.snapshot("x-0").tombstones {
+        fixture
+            .cache
+            .remove_tombstone(&key("x-0"), &tombstone.pod.meta.uid);
     }
 }
 
-fn record(world: &World) -> Value {
-    world.pod("x-0")["metadata"]["annotations"][WORKER_UIDS].clone()
+fn record(fixture: &Fixture) -> Value {
+    fixture.pod("x-0")["metadata"]["annotations"][WORKER_UIDS].clone()
 }
 
 #[test]
@@ -40,37 +42,37 @@ fn complete_group_is_recorded_once() {
         (AFTER_START, "Pending", &Value::Null),
         ("None", "Running", &Value::Null),
     ] {
-        let mut world = group(policy);
-        world.edit_pod("x-0-1", json!({"status": {"phase": phase}}));
-        world.run("x-0");
-        assert_eq!(&record(&world), expected, "{policy} {phase}");
-        assert!(world.run("x-0").plan.plan.is_idle());
+        let mut fixture = group(policy);
+        fixture.edit_pod("x-0-1", json!({"status": {"phase": phase}}));
+        fixture.reconcile("x-0");
+        assert_eq!(&record(&fixture), expected, "{policy} {phase}");
+        assert!(fixture.reconcile("x-0").plan.plan.is_idle());
     }
 }
 
 #[test]
 fn incomplete_group_is_not_recorded() {
-    let mut world = group(ON_RESTART);
-    world.gone(Kind::Pod, "x-0-1");
-    restart_manager(&mut world);
-    assert!(world.run("x-0").plan.plan.is_idle());
+    let mut fixture = group(ON_RESTART);
+    fixture.remove(Kind::Pod, "x-0-1");
+    restart_manager(&mut fixture);
+    assert!(fixture.reconcile("x-0").plan.plan.is_idle());
 }
 
 #[test]
 fn missing_or_replaced_worker_is_a_counted_failure() {
     for policy in [ON_RESTART, AFTER_START] {
         for replaced in [false, true] {
-            let mut world = group(policy);
-            world.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
-            world.run("x-0");
-            world.gone(Kind::Pod, "x-0-1");
+            let mut fixture = group(policy);
+            fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
+            fixture.reconcile("x-0");
+            fixture.remove(Kind::Pod, "x-0-1");
             if replaced {
-                world.worker(0, 1, "r", 3);
-                world.edit_pod("x-0-1", json!({"status": {"phase": "Pending"}}));
+                fixture.worker(0, 1, "r", 3);
+                fixture.edit_pod("x-0-1", json!({"status": {"phase": "Pending"}}));
             }
-            restart_manager(&mut world);
+            restart_manager(&mut fixture);
             assert_eq!(
-                world.run("x-0").writes(),
+                fixture.reconcile("x-0").writes(),
                 ["patch LeaderWorkerSet x", "delete Pod x-0"]
             );
         }
@@ -79,12 +81,12 @@ fn missing_or_replaced_worker_is_a_counted_failure() {
 
 #[test]
 fn orphaned_workers_are_not_lost() {
-    let mut world = group(ON_RESTART);
-    world.run("x-0");
-    world.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": null}}));
-    world.gone(Kind::StatefulSet, "x-0");
-    world.run("x-0");
-    assert!(!world.is_terminating(Kind::Pod, "x-0"));
+    let mut fixture = group(ON_RESTART);
+    fixture.reconcile("x-0");
+    fixture.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": null}}));
+    fixture.remove(Kind::StatefulSet, "x-0");
+    fixture.reconcile("x-0");
+    assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
 }
 
 #[test]
@@ -95,29 +97,29 @@ fn unusable_record_is_replaced() {
         format!("{RECORD}:stopped"),
         RECORD.replace(":2", ":0"),
     ] {
-        let mut world = group(ON_RESTART);
-        world.run("x-0");
-        let valid = record(&world);
-        world.edit_pod(
+        let mut fixture = group(ON_RESTART);
+        fixture.reconcile("x-0");
+        let valid = record(&fixture);
+        fixture.edit_pod(
             "x-0",
             json!({"metadata": {"annotations": {WORKER_UIDS: value}}}),
         );
-        world.run("x-0");
-        assert_eq!(record(&world), valid);
+        fixture.reconcile("x-0");
+        assert_eq!(record(&fixture), valid);
     }
 }
 
 #[test]
 fn group_restored_from_a_backup_is_recorded_again_without_failing() {
-    let mut world = group(ON_RESTART);
-    world.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 0}}));
-    world.run("x-0");
-    let annotations = world.pod("x-0")["metadata"]["annotations"].clone();
-    world.end_group(0);
-    world.group(0);
-    world.edit_pod("x-0", json!({"metadata": {"annotations": annotations}}));
-    world.run("x-0");
-    assert!(!world.is_terminating(Kind::Pod, "x-0"));
-    assert_ne!(record(&world), annotations[WORKER_UIDS]);
-    assert!(world.run("x-0").plan.plan.is_idle());
+    let mut fixture = group(ON_RESTART);
+    fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 0}}));
+    fixture.reconcile("x-0");
+    let annotations = fixture.pod("x-0")["metadata"]["annotations"].clone();
+    fixture.remove_group(0);
+    fixture.group(0);
+    fixture.edit_pod("x-0", json!({"metadata": {"annotations": annotations}}));
+    fixture.reconcile("x-0");
+    assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
+    assert_ne!(record(&fixture), annotations[WORKER_UIDS]);
+    assert!(fixture.reconcile("x-0").plan.plan.is_idle());
 }

@@ -8,20 +8,20 @@
 use lws_api::names::label;
 use serde_json::{Value, json};
 
-use crate::controllers::leaderworkerset::leader_workload::{Workload, record_baseline};
+use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, record_baseline};
 use crate::controllers::leaderworkerset::revision;
-use crate::controllers::leaderworkerset::rollout::Budget;
+use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
 use crate::model::Pod;
 
 /// Returns the number of groups before the rollout; `None` without a rollout.
 pub(crate) fn baseline(
     snapshot: &Snapshot,
-    budget: Budget,
-    revision: &revision::Current,
+    limits: RolloutLimits,
+    revision: &revision::CurrentRevision,
 ) -> Option<u32> {
     let deployment = snapshot.deployment.as_deref()?;
-    let (workload, status) = (Workload::from(deployment), deployment.status);
+    let (workload, status) = (LeaderWorkload::from(deployment), deployment.status);
     let live = || {
         snapshot
             .leaders
@@ -41,17 +41,17 @@ pub(crate) fn baseline(
         live().filter(|leader| leader.ready && (revision.template_changed || is_old(leader)));
     is_rolling.then(|| {
         let ready = u32::try_from(ready.count()).unwrap_or(u32::MAX);
-        budget.raise_baseline(recorded.unwrap_or(budget.desired_replicas), ready)
+        limits.raise_baseline(recorded.unwrap_or(limits.desired_replicas), ready)
     })
 }
 
 /// Records the baseline in the desired Deployment, and lets the added groups be unavailable.
-pub(super) fn apply_baseline(deployment: &mut Value, budget: Budget, baseline: Option<u32>) {
+pub(super) fn apply_baseline(deployment: &mut Value, limits: RolloutLimits, baseline: Option<u32>) {
     record_baseline(deployment, baseline);
-    if baseline.is_some_and(|groups| groups < budget.desired_replicas) {
-        let unavailable = budget
+    if baseline.is_some_and(|groups| groups < limits.desired_replicas) {
+        let unavailable = limits
             .desired_replicas
-            .saturating_sub(budget.floor(baseline));
+            .saturating_sub(limits.floor(baseline));
         let strategy = json!({"rollingUpdate": {"maxUnavailable": unavailable}});
         json_patch::merge(deployment, &json!({"spec": {"strategy": strategy}}));
     }

@@ -8,7 +8,7 @@ use crate::model::Pod;
 
 /// The lifecycle state of a leader pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum LeaderState {
     /// Out of restart budget. The pod is retained, usually while terminating, and keeps its slot.
     Exhausted,
     /// Being deleted.
@@ -19,8 +19,8 @@ pub(crate) enum Standing {
     Admitted,
 }
 
-impl Standing {
-    pub(crate) fn of(leader: &Pod) -> Self {
+impl LeaderState {
+    pub(crate) fn from_pod(leader: &Pod) -> Self {
         if leader.is_exhausted() {
             Self::Exhausted
         } else if leader.meta.is_terminating() {
@@ -45,26 +45,26 @@ impl Standing {
 
 /// Numbers of leaders by state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub(super) struct Tally {
+pub(super) struct LeaderCounts {
     pub exhausted: usize,
     pub gated: usize,
     pub admitted: usize,
 }
 
-impl Tally {
-    pub fn add(&mut self, standing: Standing) {
-        match standing {
-            Standing::Exhausted => self.exhausted += 1,
-            Standing::Gated => self.gated += 1,
-            Standing::Admitted => self.admitted += 1,
-            Standing::Terminating => {}
+impl LeaderCounts {
+    pub fn add(&mut self, state: LeaderState) {
+        match state {
+            LeaderState::Exhausted => self.exhausted += 1,
+            LeaderState::Gated => self.gated += 1,
+            LeaderState::Admitted => self.admitted += 1,
+            LeaderState::Terminating => {}
         }
     }
 
-    pub fn of<'a>(leaders: impl Iterator<Item = &'a Arc<Pod>>) -> Self {
-        let mut tally = Self::default();
-        leaders.for_each(|leader| tally.add(Standing::of(leader)));
-        tally
+    pub fn from_leaders<'a>(leaders: impl Iterator<Item = &'a Arc<Pod>>) -> Self {
+        let mut leader_counts = Self::default();
+        leaders.for_each(|leader| leader_counts.add(LeaderState::from_pod(leader)));
+        leader_counts
     }
 
     /// Returns the number of replica slots that are taken.
@@ -73,7 +73,7 @@ impl Tally {
     }
 }
 
-pub(super) fn of_revision<'a>(
+pub(super) fn in_revision<'a>(
     leaders: &'a [Arc<Pod>],
     revision: &'a str,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
@@ -84,12 +84,12 @@ pub(super) fn of_revision<'a>(
 
 /// Returns a sort key that puts older leaders first. The name breaks ties within a second.
 pub(super) fn age(leader: &Pod) -> impl Ord {
-    (leader.meta.created, leader.key().clone())
+    (leader.meta.creation_timestamp, leader.key().clone())
 }
 
 /// Identifies a leader's ReplicaSet by revision and pod template hash. A revision can have several
 /// ReplicaSets, for example after `kubectl rollout restart`.
-pub(super) fn made_by(leader: &Pod) -> (&str, &str) {
+pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
     (
         leader.meta.label(label::REVISION),
         leader.meta.label(label::POD_TEMPLATE_HASH),
@@ -99,32 +99,32 @@ pub(super) fn made_by(leader: &Pod) -> (&str, &str) {
 /// Returns whether an exhausted leader no longer fits into `replicas` slots of its ReplicaSet.
 ///
 /// Admitted leaders get their slots first, then exhausted ones from oldest to newest.
-pub(crate) fn surplus(leaders: &[Arc<Pod>], given_up: &Pod, replicas: usize) -> bool {
-    let of_set = || {
+pub(crate) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
+    let siblings = || {
         let leaders = leaders.iter();
-        leaders.filter(|leader| made_by(leader) == made_by(given_up))
+        leaders.filter(|leader| replica_set_key(leader) == replica_set_key(exhausted_leader))
     };
-    let allowed = replicas.saturating_sub(Tally::of(of_set()).admitted);
-    let mut exhausted: Vec<_> = of_set()
-        .filter(|leader| Standing::of(leader) == Standing::Exhausted)
+    let allowed = replicas.saturating_sub(LeaderCounts::from_leaders(siblings()).admitted);
+    let mut exhausted: Vec<_> = siblings()
+        .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
         .collect();
     exhausted.sort_by_cached_key(|leader| age(leader));
     exhausted
         .iter()
         .skip(allowed)
-        .any(|leader| leader.meta.uid == given_up.meta.uid)
+        .any(|leader| leader.meta.uid == exhausted_leader.meta.uid)
 }
 
 /// Returns whether a newer ReplicaSet of the same revision supersedes an exhausted leader, as a new
 /// revision would.
-pub(crate) fn is_replaced(leaders: &[Arc<Pod>], given_up: &Pod) -> bool {
+pub(crate) fn is_replaced(leaders: &[Arc<Pod>], exhausted_leader: &Pod) -> bool {
     let replaces = |leader: &Arc<Pod>| {
-        let (revision, template) = made_by(leader);
-        let (own_revision, own_template) = made_by(given_up);
+        let (revision, template) = replica_set_key(leader);
+        let (own_revision, own_template) = replica_set_key(exhausted_leader);
         revision == own_revision
             && template != own_template
-            && Standing::of(leader).is_live()
-            && leader.meta.created > given_up.meta.created
+            && LeaderState::from_pod(leader).is_live()
+            && leader.meta.creation_timestamp > exhausted_leader.meta.creation_timestamp
     };
     leaders.iter().any(replaces)
 }

@@ -11,124 +11,130 @@ use jiff::Timestamp;
 use lws_api::names::{annotation, label};
 
 use super::baseline::{apply_baseline, baseline};
-use super::replacement::{Question, Verdict, decide};
-use super::restart_counts::{hand_over, prune};
-use crate::controllers::leaderworkerset::leader_workload::{Found, Workload};
-use crate::controllers::leaderworkerset::plan::{self, Basis, Obstacle, SetPlan, Written};
-use crate::controllers::leaderworkerset::plan_builder::{Pass, write_counts};
-use crate::controllers::leaderworkerset::rollout::Budget;
-use crate::controllers::leaderworkerset::scheduling::Clearance;
+use super::replacement::{GateDecision, ReplacementInput, decide};
+use super::restart_counts::{inherit, prune};
+use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use crate::controllers::leaderworkerset::plan::{
+    self, Blocked, LwsPlan, StatusInput, WorkloadWrite,
+};
+use crate::controllers::leaderworkerset::plan_builder::{PlanBuilder, write_counts};
+use crate::controllers::leaderworkerset::rollout::RolloutLimits;
+use crate::controllers::leaderworkerset::scheduling::GangReadiness;
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
-use crate::model::{Kind, Membership, Pod};
+use crate::model::{Kind, Pod, PodGroupRef};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
-use crate::plan::{IfFailed, Why, scheduling_gate};
+use crate::plan::{OnError, Reason, scheduling_gate};
 use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
 
 /// Requeue interval while a leader is gated, in case a watch event is missed.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const GATED_REQUEUE_DELAY: Duration = Duration::from_secs(10);
 
 /// The Hash-specific input of the status.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::controllers::leaderworkerset) struct Counted {
+pub(in crate::controllers::leaderworkerset) struct HashStatusInput {
     /// Desired number of groups.
     pub replicas: u32,
     /// The LWS controls, or is adopting, the Deployment in the snapshot.
-    pub is_deployment_ours: bool,
+    pub owns_deployment: bool,
 }
 
 /// Plans restart counts, gates, the revision, gang objects, the Deployment and the Service.
 pub(in crate::controllers::leaderworkerset) fn plan(
     snapshot: &Snapshot,
     now: Timestamp,
-) -> Result<SetPlan, Obstacle> {
-    let deployment = snapshot.deployment.as_deref().map(Workload::from);
-    let found = Found::judge(&snapshot.lws, deployment).ok_or(Obstacle::Leftover)?;
-    let budget = Budget::of(&snapshot.lws.spec)?;
-    let pass = Pass::new(snapshot, Kind::Deployment, found);
-    let hash = Hash {
-        baseline: baseline(snapshot, budget, &pass.revision).or(pass.pending_baseline()),
-        pass,
-        budget,
+) -> Result<LwsPlan, Blocked> {
+    let deployment = snapshot.deployment.as_deref().map(LeaderWorkload::from);
+    let found = WorkloadOwnership::classify(&snapshot.lws, deployment).ok_or(Blocked::Leftover)?;
+    let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
+    let builder = PlanBuilder::new(snapshot, Kind::Deployment, found);
+    let hash = HashPlanner {
+        baseline: baseline(snapshot, limits, &builder.revision).or(builder.pending_baseline()),
+        builder,
+        limits,
     };
     Ok(hash.plan(now))
 }
 
-struct Hash<'a> {
-    pass: Pass<'a>,
-    budget: Budget,
+struct HashPlanner<'a> {
+    builder: PlanBuilder<'a>,
+    limits: RolloutLimits,
     baseline: Option<u32>,
 }
 
-impl<'a> Hash<'a> {
-    fn plan(mut self, now: Timestamp) -> SetPlan {
-        self.pass.reconcile_ownership();
+impl<'a> HashPlanner<'a> {
+    fn plan(mut self, now: Timestamp) -> LwsPlan {
+        self.builder.reconcile_ownership();
         let admitted = self.admitted();
-        let set_step = self.write_counts(&admitted);
+        let lws_patch_step = self.write_counts(&admitted);
         for leader in &admitted {
-            let step = scheduling_gate::lift(self.pass.lws, leader);
-            self.pass.push(step.if_failed(IfFailed::Continue));
+            let step = scheduling_gate::remove_gate(self.builder.lws, leader);
+            self.builder.push(step.on_error(OnError::Continue));
         }
-        self.pass.check_template();
-        self.pass.create_revision();
-        let (clearance, prepared) = self.pass.prepare_gangs(None, now);
-        let workload = match clearance {
-            Clearance::Given(membership) => Some(self.write_leaders(membership.as_ref())),
-            Clearance::Refused => None,
+        self.builder.check_template();
+        self.builder.create_revision();
+        let (readiness, scheduling) = self.builder.prepare_gangs(None, now);
+        let workload = match readiness {
+            GangReadiness::Ready(pod_group) => Some(self.write_leaders(pod_group.as_ref())),
+            GangReadiness::Blocked => None,
         };
-        let counted = Counted {
-            replicas: self.budget.desired_replicas,
-            is_deployment_ours: self.pass.workload.ours().is_some(),
+        let group_input = HashStatusInput {
+            replicas: self.limits.desired_replicas,
+            owns_deployment: self.builder.workload.owned().is_some(),
         };
-        let Pass { revision, plan, .. } = self.pass;
-        let basis = Basis {
+        let PlanBuilder { revision, plan, .. } = self.builder;
+        let status_input = StatusInput {
             revision_key: revision.key,
-            counted: plan::Counted::Hash(counted),
-            set_step,
+            group_input: plan::GroupStatusInput::Hash(group_input),
+            lws_patch_step,
             workload,
-            prepared,
+            scheduling,
         };
-        SetPlan::new(plan, basis)
+        LwsPlan::new(plan, status_input)
     }
 
     /// Writes the Deployment and the shared Service.
-    fn write_leaders(&mut self, membership: Option<&Membership>) -> Written {
+    fn write_leaders(&mut self, pod_group: Option<&PodGroupRef>) -> WorkloadWrite {
         let mut desired = leader_deployment(&LeaderDeployment {
-            lws: self.pass.lws,
-            revision_key: &self.pass.revision.key,
-            replicas: self.budget.desired_replicas,
-            parallel_hint: self.pass.parallel_hint(),
-            membership,
+            lws: self.builder.lws,
+            revision_key: &self.builder.revision.key,
+            replicas: self.limits.desired_replicas,
+            parallel_termination: self.builder.parallel_termination(),
+            pod_group,
         });
-        apply_baseline(&mut desired, self.budget, self.baseline);
-        let workload = self.pass.write_workload(desired, Vec::new());
-        self.pass.ensure_service();
+        apply_baseline(&mut desired, self.limits, self.baseline);
+        let workload = self.builder.write_workload(desired, Vec::new());
+        self.builder.ensure_service();
         workload
     }
 
     /// Returns the leaders to ungate, and emits an event for each that waits for terminating
     /// groups.
     fn admitted(&mut self) -> Vec<&'a Arc<Pod>> {
-        let (snapshot, lws) = (self.pass.snapshot, self.pass.lws);
-        let deployment = self.pass.workload.ours();
+        let (snapshot, lws) = (self.builder.snapshot, self.builder.lws);
+        let deployment = self.builder.workload.owned();
         let groups = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
-        let verdicts = decide(&Question {
+        let decisions = decide(&ReplacementInput {
             pods: &snapshot.pods,
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
-            replicas: groups(self.budget.desired_replicas),
-            most: groups(self.budget.burst_replicas()),
-            fewest: groups(self.budget.floor(self.baseline)),
+            replicas: groups(self.limits.desired_replicas),
+            max_groups: groups(self.limits.burst_replicas()),
+            min_ready: groups(self.limits.floor(self.baseline)),
             policy: lws.spec.group_replacement_policy(),
         });
         let mut admitted = Vec::new();
-        for (leader, verdict) in verdicts {
-            match verdict {
-                Verdict::Admit if admitted.len() >= BATCH_SIZE => self.pass.wake(NEXT_BATCH_DELAY),
-                Verdict::Admit if is_prepared(snapshot, leader) => admitted.push(leader),
-                Verdict::Admit | Verdict::Hold => self.pass.wake(LOOK_AGAIN),
-                Verdict::Defer { groups } => {
-                    self.pass.wake(LOOK_AGAIN);
-                    let notice = scheduling_gate::deferred(lws, leader, groups);
-                    self.pass.plan.notices.push(notice);
+        for (leader, decision) in decisions {
+            match decision {
+                GateDecision::Admit if admitted.len() >= BATCH_SIZE => {
+                    self.builder.requeue_after(NEXT_BATCH_DELAY)
+                }
+                GateDecision::Admit if is_prepared(snapshot, leader) => admitted.push(leader),
+                GateDecision::Admit | GateDecision::Hold => {
+                    self.builder.requeue_after(GATED_REQUEUE_DELAY)
+                }
+                GateDecision::Defer { groups } => {
+                    self.builder.requeue_after(GATED_REQUEUE_DELAY);
+                    let event = scheduling_gate::deferred(lws, leader, groups);
+                    self.builder.plan.events.push(event);
                 }
             }
         }
@@ -139,41 +145,46 @@ impl<'a> Hash<'a> {
     ///
     /// This must succeed before a gate is removed, or the group would start with a fresh budget.
     fn write_counts(&mut self, admitted: &[&Arc<Pod>]) -> Option<usize> {
-        let (lws, leaders) = (self.pass.lws, &self.pass.snapshot.leaders);
-        let mut counts = self.pass.counts()?;
-        let strange = counts.keys_without_revision();
-        self.pass
+        let (lws, leaders) = (self.builder.lws, &self.builder.snapshot.leaders);
+        let mut counts = self.builder.restart_counts()?;
+        let invalid_keys = counts.keys_without_revision();
+        self.builder
             .plan
-            .remarks
-            .extend(strange.map(|key| format!("invalid group restart count key {key:?}")));
+            .warnings
+            .extend(invalid_keys.map(|key| format!("invalid group restart count key {key:?}")));
         let template = &lws.spec.leader_worker_template;
-        let pruned = prune(&mut counts, leaders, &self.pass.revision.key, self.budget);
-        let mut handed_over = false;
+        let pruned = prune(
+            &mut counts,
+            leaders,
+            &self.builder.revision.key,
+            self.limits,
+        );
+        let mut inherited = false;
         if template.max_group_restarts.is_some() || template.restart_backoff.is_some() {
             for leader in admitted {
-                handed_over |= hand_over(&mut counts, leaders, leader);
+                inherited |= inherit(&mut counts, leaders, leader);
             }
         }
-        let why = match (handed_over, pruned) {
-            (true, _) => Why::CountHandedOver,
-            (false, true) => Why::CountsObsolete,
+        let reason = match (inherited, pruned) {
+            (true, _) => Reason::CountInherited,
+            (false, true) => Reason::CountsObsolete,
             (false, false) => return None,
         };
-        let step = write_counts(lws, &counts, why).if_failed(IfFailed::Report);
-        Some(self.pass.push(step))
+        let step = write_counts(lws, &counts, reason).on_error(OnError::SkipToStatus);
+        Some(self.builder.push(step))
     }
 }
 
 /// Returns whether the leader belongs to the LWS's Deployment and has the Service and PodGroups
 /// that it needs before it is scheduled.
 fn is_prepared(snapshot: &Snapshot, leader: &Pod) -> bool {
-    let is_ours = leader
+    let is_owned = leader
         .meta
-        .owner
+        .controller_ref
         .as_ref()
         .is_some_and(|owner| snapshot.replica_sets.contains(&owner.uid));
     let needs_service = leader.meta.annotation(annotation::SUBDOMAIN_POLICY) == "UniquePerReplica";
-    is_ours
-        && (!needs_service || snapshot.served.contains(&leader.meta.uid))
-        && snapshot.gangs.has_groups_of(leader, &snapshot.lws)
+    is_owned
+        && (!needs_service || snapshot.leaders_with_service.contains(&leader.meta.uid))
+        && snapshot.gangs.has_pod_groups(leader, &snapshot.lws)
 }

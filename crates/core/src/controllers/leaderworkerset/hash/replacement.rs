@@ -15,12 +15,12 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::{annotation, label};
 
-use super::leaders::{Standing, Tally, age, made_by};
+use super::leaders::{LeaderCounts, LeaderState, age, replica_set_key};
 use crate::model::Pod;
 
 /// The pods and limits of a LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Question<'a> {
+pub(super) struct ReplacementInput<'a> {
     /// All leaders and workers.
     pub pods: &'a [Arc<Pod>],
     /// Revision of the Deployment; empty if the LWS controls none.
@@ -28,16 +28,16 @@ pub(super) struct Question<'a> {
     /// Desired number of groups.
     pub replicas: usize,
     /// Desired groups plus `maxSurge`.
-    pub most: usize,
+    pub max_groups: usize,
     /// Number of groups that the Deployment keeps ready during a rollout.
-    pub fewest: usize,
+    pub min_ready: usize,
     /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
 }
 
 /// The decision about one gated leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum GateDecision {
     /// Remove the gate.
     Admit,
     /// Keep the gate: the leader is outdated and about to be deleted, or has no free slot.
@@ -50,33 +50,33 @@ pub(super) enum Verdict {
 }
 
 /// Returns a decision for each gated leader, in order of priority.
-pub(super) fn decide<'a>(question: &Question<'a>) -> Vec<(&'a Arc<Pod>, Verdict)> {
-    let ranked = ranked(question);
+pub(super) fn decide<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, GateDecision)> {
+    let ranked = ranked(input);
     if ranked.is_empty() {
         return Vec::new();
     }
     // A replacement is not tied to a particular predecessor, so each blocking group holds back one
     // leader from the end of the queue. The others, such as those of a scale-up, need not wait.
-    let blocking = blocking_groups(question);
+    let blocking = blocking_groups(input);
     let free = ranked.len().saturating_sub(blocking);
-    let verdicts = ranked.into_iter().enumerate();
-    verdicts
-        .map(|(rank, (leader, place))| {
-            let verdict = if place == Place::None {
-                Verdict::Hold
+    let decisions = ranked.into_iter().enumerate();
+    decisions
+        .map(|(rank, (leader, slot))| {
+            let decision = if slot == Slot::None {
+                GateDecision::Hold
             } else if rank < free {
-                Verdict::Admit
+                GateDecision::Admit
             } else {
-                Verdict::Defer { groups: blocking }
+                GateDecision::Defer { groups: blocking }
             };
-            (leader, verdict)
+            (leader, decision)
         })
         .collect()
 }
 
 /// The replica slot available to a gated leader, in order of priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
+enum Slot {
     /// A slot in the current revision.
     New,
     /// The slot of a failed old group that the rollout still depends on.
@@ -86,34 +86,38 @@ enum Place {
 
 /// Sorts the gated leaders by slot, then by age. By age alone, leaders that are held anyway could
 /// starve those that have a slot.
-fn ranked<'a>(question: &Question<'a>) -> Vec<(&'a Arc<Pod>, Place)> {
-    let mut tallies: BTreeMap<(&str, &str), Tally> = BTreeMap::new();
+fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
+    let mut by_replica_set: BTreeMap<(&str, &str), LeaderCounts> = BTreeMap::new();
     let mut gated = Vec::new();
-    for leader in leaders(question.pods) {
-        let standing = Standing::of(leader);
-        if standing == Standing::Gated {
+    for leader in leaders(input.pods) {
+        let state = LeaderState::from_pod(leader);
+        if state == LeaderState::Gated {
             gated.push(leader);
         } else {
-            tallies.entry(made_by(leader)).or_default().add(standing);
+            by_replica_set
+                .entry(replica_set_key(leader))
+                .or_default()
+                .add(state);
         }
     }
     gated.sort_by_cached_key(|leader| age(leader));
-    let keeps_old = keeps_old_groups(question);
+    let keeps_old = keeps_old_groups(input);
     let mut ranked: Vec<_> = gated
         .into_iter()
         .map(|leader| {
-            let tally = tallies.entry(made_by(leader)).or_default();
-            let has_place = tally.occupied().saturating_add(tally.gated) < question.replicas;
-            tally.gated += 1;
-            let place = match (has_place, is_desired(leader, question.revision)) {
-                (true, true) => Place::New,
-                (true, false) if keeps_old => Place::Old,
-                (true | false, _) => Place::None,
+            let leader_counts = by_replica_set.entry(replica_set_key(leader)).or_default();
+            let has_slot =
+                leader_counts.occupied().saturating_add(leader_counts.gated) < input.replicas;
+            leader_counts.gated += 1;
+            let slot = match (has_slot, is_desired(leader, input.revision)) {
+                (true, true) => Slot::New,
+                (true, false) if keeps_old => Slot::Old,
+                (true | false, _) => Slot::None,
             };
-            (leader, place)
+            (leader, slot)
         })
         .collect();
-    ranked.sort_by_key(|(_, place)| *place);
+    ranked.sort_by_key(|(_, slot)| *slot);
     ranked
 }
 
@@ -121,12 +125,12 @@ fn ranked<'a>(question: &Question<'a>) -> Vec<(&'a Arc<Pod>, Place)> {
 ///
 /// A failed old group is then replaced on its own revision. Otherwise a stuck rollout would lose
 /// its serving groups one by one.
-fn keeps_old_groups(question: &Question<'_>) -> bool {
-    let live = || leaders(question.pods).filter(|leader| Standing::of(leader).is_live());
-    let coming = live()
-        .filter(|leader| is_desired(leader, question.revision) && !leader.ready)
+fn keeps_old_groups(input: &ReplacementInput<'_>) -> bool {
+    let live = || leaders(input.pods).filter(|leader| LeaderState::from_pod(leader).is_live());
+    let starting = live()
+        .filter(|leader| is_desired(leader, input.revision) && !leader.ready)
         .count();
-    !question.revision.is_empty() && live().count() <= question.fewest.saturating_add(coming)
+    !input.revision.is_empty() && live().count() <= input.min_ready.saturating_add(starting)
 }
 
 fn leaders(pods: &[Arc<Pod>]) -> impl Iterator<Item = &Arc<Pod>> {
@@ -138,13 +142,13 @@ fn is_desired(leader: &Pod, revision: &str) -> bool {
 }
 
 /// Counts the groups that each hold back one replacement.
-fn blocking_groups(question: &Question<'_>) -> usize {
-    match question.policy {
-        GroupReplacementPolicy::Immediate => leaders(question.pods)
-            .filter(|leader| Standing::of(leader) == Standing::Exhausted)
+fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
+    match input.policy {
+        GroupReplacementPolicy::Immediate => leaders(input.pods)
+            .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
             .count(),
         GroupReplacementPolicy::PostTermination => {
-            torn_down_groups(question.pods) + surplus_groups(question)
+            torn_down_groups(input.pods) + surplus_groups(input)
         }
     }
 }
@@ -153,11 +157,13 @@ fn blocking_groups(question: &Question<'_>) -> usize {
 ///
 /// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
 /// Leaders without a controller are excluded because nothing will delete them.
-fn surplus_groups(question: &Question<'_>) -> usize {
-    leaders(question.pods)
-        .filter(|leader| Standing::of(leader).is_live() && leader.meta.owner.is_some())
+fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
+    leaders(input.pods)
+        .filter(|leader| {
+            LeaderState::from_pod(leader).is_live() && leader.meta.controller_ref.is_some()
+        })
         .count()
-        .saturating_sub(question.most)
+        .saturating_sub(input.max_groups)
 }
 
 /// Counts the groups that still have a pod but no live leader.
@@ -178,7 +184,7 @@ fn torn_down_groups(pods: &[Arc<Pod>]) -> usize {
         }
     };
     let live: BTreeSet<_> = leaders(pods)
-        .filter(|leader| Standing::of(leader).is_live())
+        .filter(|leader| LeaderState::from_pod(leader).is_live())
         .map(group)
         .collect();
     let present: BTreeSet<_> = pods.iter().map(group).collect();

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use lws_api::names::label;
 
-use super::leaders::{Standing, Tally, of_revision};
-use crate::controllers::leaderworkerset::rollout::Budget;
+use super::leaders::{LeaderCounts, LeaderState, in_revision};
+use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::model::Pod;
 use crate::model::restart_counts::RestartCounts;
 
@@ -17,7 +17,7 @@ use crate::model::restart_counts::RestartCounts;
 pub(super) fn owned(leaders: &[Arc<Pod>]) -> BTreeSet<String> {
     let owners = leaders
         .iter()
-        .filter(|leader| Standing::of(leader).owns_count());
+        .filter(|leader| LeaderState::from_pod(leader).owns_count());
     owners.map(|leader| key(leader)).collect()
 }
 
@@ -33,29 +33,32 @@ pub(super) fn prune(
     counts: &mut RestartCounts,
     leaders: &[Arc<Pod>],
     revision: &str,
-    budget: Budget,
+    limits: RolloutLimits,
 ) -> bool {
-    let keep = kept(Tally::of(of_revision(leaders, revision)), budget);
+    let keep = open_slots(
+        LeaderCounts::from_leaders(in_revision(leaders, revision)),
+        limits,
+    );
     counts.keep_highest(revision, &owned(leaders), keep)
 }
 
 /// Counts the slots that a replacement can still fill.
-fn kept(tally: Tally, budget: Budget) -> usize {
+fn open_slots(leader_counts: LeaderCounts, limits: RolloutLimits) -> usize {
     let number = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
-    let (wanted, most) = (
-        number(budget.desired_replicas),
-        number(budget.burst_replicas()),
+    let (desired, max_groups) = (
+        number(limits.desired_replicas),
+        number(limits.burst_replicas()),
     );
     // The ReplicaSet creates a gated leader for each exhausted one. Only the rest can be surge.
-    let pending = tally.gated.saturating_sub(tally.exhausted);
-    let limit = wanted.max(most.min(tally.occupied().saturating_add(pending)));
-    limit.saturating_sub(tally.occupied())
+    let pending = leader_counts.gated.saturating_sub(leader_counts.exhausted);
+    let limit = desired.max(max_groups.min(leader_counts.occupied().saturating_add(pending)));
+    limit.saturating_sub(leader_counts.occupied())
 }
 
 /// Gives `leader` the highest unowned count of its revision. Returns whether any count changed.
-pub(super) fn hand_over(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
+pub(super) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
     let revision = leader.meta.label(label::REVISION);
-    counts.hand_over(
+    counts.inherit(
         revision,
         leader.meta.label(label::GROUP_INDEX),
         &owned(leaders),

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use lws_api::names::label;
 
-use super::leaders::{Standing, of_revision};
-use super::plan::Counted;
+use super::leaders::{LeaderState, in_revision};
+use super::plan::HashStatusInput;
 use crate::controllers::leaderworkerset::snapshot::Snapshot;
 use crate::controllers::leaderworkerset::status_builder::{
-    AVAILABLE, DEGRADED, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING, NOT_UPDATING, PROGRESSING,
-    State, UPDATING, Wanted,
+    AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
+    NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
 use crate::model::{Deployment, DeploymentStatus, Pod};
 
@@ -20,36 +20,36 @@ use crate::model::{Deployment, DeploymentStatus, Pod};
 /// write of the Deployment, which is newer than the snapshot.
 pub(in crate::controllers::leaderworkerset) fn state(
     snapshot: &Snapshot,
-    counted: &Counted,
+    group_input: &HashStatusInput,
     revision_key: &str,
     written: Option<Deployment>,
-) -> State {
+) -> StatusSummary {
     let stored = snapshot
         .deployment
         .as_deref()
-        .filter(|_| counted.is_deployment_ours);
+        .filter(|_| group_input.owns_deployment);
     let deployment = written.as_ref().or(stored);
-    let mut facts = Facts::of(deployment, &snapshot.leaders, counted.replicas);
+    let mut progress = Progress::new(deployment, &snapshot.leaders, group_input.replicas);
     // After a failed write, the Deployment's status still describes the previous revision.
-    facts.is_current &=
+    progress.is_current &=
         deployment.is_some_and(|found| found.meta.label(label::REVISION) == revision_key);
-    let numbers = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
+    let counts = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
     // The Deployment counts against the template that it last observed, which may be an old one.
     let old = snapshot
         .leaders
         .iter()
         .filter(|leader| is_older(leader, revision_key));
-    let others = numbers
+    let others = counts
         .replicas
         .saturating_sub(i32::try_from(old.count()).unwrap_or(i32::MAX));
-    State {
-        replicas: numbers.replicas,
-        ready: numbers.ready,
-        updated: numbers.updated.min(others.max(0)),
-        desired: counted.replicas,
-        is_degraded: facts.is_degraded(),
-        conditions: facts.conditions(),
-        is_update_done: facts.is_available(),
+    StatusSummary {
+        replicas: counts.replicas,
+        ready: counts.ready,
+        updated: counts.updated.min(others.max(0)),
+        desired: group_input.replicas,
+        is_degraded: progress.is_degraded(),
+        conditions: progress.conditions(),
+        is_update_done: progress.is_available(),
         unschedulable: 0,
         failure: None,
         stalled: None,
@@ -58,10 +58,10 @@ pub(in crate::controllers::leaderworkerset) fn state(
 
 /// The observations that determine the conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Facts {
+struct Progress {
     /// Desired number of groups.
-    wanted: i64,
-    numbers: DeploymentStatus,
+    desired: i64,
+    counts: DeploymentStatus,
     /// Leaders that have exhausted their restart budget.
     exhausted: i64,
     /// Exhausted leaders that the Deployment still counts as ready.
@@ -72,25 +72,25 @@ struct Facts {
     is_current: bool,
 }
 
-impl Facts {
-    fn of(deployment: Option<&Deployment>, leaders: &[Arc<Pod>], wanted: u32) -> Self {
+impl Progress {
+    fn new(deployment: Option<&Deployment>, leaders: &[Arc<Pod>], desired: u32) -> Self {
         let exhausted = || {
             leaders
                 .iter()
-                .filter(|leader| Standing::of(leader) == Standing::Exhausted)
+                .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
         };
         let still_ready = |leader: &&Arc<Pod>| leader.ready && !leader.meta.is_terminating();
-        let numbers = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
+        let counts = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
         let revision = deployment.map_or("", |found| found.meta.label(label::REVISION));
-        let is_rolling = numbers.updated < numbers.replicas
+        let is_rolling = counts.updated < counts.replicas
             || (!revision.is_empty() && leaders.iter().any(|leader| is_older(leader, revision)));
         let is_complete = leaders.is_empty()
-            || number(of_revision(leaders, revision).count()) >= i64::from(wanted);
+            || number(in_revision(leaders, revision).count()) >= i64::from(desired);
         let is_observed =
-            deployment.is_some_and(|found| numbers.observed_generation >= found.meta.generation);
+            deployment.is_some_and(|found| counts.observed_generation >= found.meta.generation);
         Self {
-            wanted: wanted.into(),
-            numbers,
+            desired: desired.into(),
+            counts,
             exhausted: number(exhausted().count()),
             exhausted_ready: number(exhausted().filter(still_ready).count()),
             is_rolling,
@@ -104,27 +104,27 @@ impl Facts {
 
     /// Counts the ready groups that are not exhausted.
     fn ready(&self) -> i64 {
-        i64::from(self.numbers.ready) - self.exhausted_ready
+        i64::from(self.counts.ready) - self.exhausted_ready
     }
 
     fn is_available(&self) -> bool {
         let counts = [
-            i64::from(self.numbers.replicas),
+            i64::from(self.counts.replicas),
             self.ready(),
-            self.numbers.updated.into(),
+            self.counts.updated.into(),
         ];
         self.is_current
             && !self.is_degraded()
-            && counts.into_iter().all(|count| count == self.wanted)
+            && counts.into_iter().all(|count| count == self.desired)
     }
 
     fn is_progressing(&self) -> bool {
         (self.is_rolling && !self.is_degraded())
-            || self.ready() + self.exhausted < self.wanted.max(self.numbers.replicas.into())
+            || self.ready() + self.exhausted < self.desired.max(self.counts.replicas.into())
     }
 
     /// Returns the conditions to set, in order, with `Degraded` last.
-    fn conditions(&self) -> Vec<Wanted> {
+    fn conditions(&self) -> Vec<DesiredCondition> {
         let progressing = if self.is_progressing() {
             PROGRESSING
         } else {

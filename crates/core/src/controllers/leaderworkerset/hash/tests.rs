@@ -88,10 +88,10 @@ fn worker(group: &str, is_terminating: bool) -> Arc<Pod> {
 }
 
 /// Rebuilds a leader with one label changed, keeping its age and gate.
-fn labelled(pod: Arc<Pod>, key: &str, value: &str) -> Arc<Pod> {
+fn labeled(pod: Arc<Pod>, key: &str, value: &str) -> Arc<Pod> {
     let is_gated = pod.is_gated();
     let mut object = object(&pod.key().name, "0", pod.meta.label(label::GROUP_INDEX), 0);
-    object["metadata"]["creationTimestamp"] = json!(pod.meta.created);
+    object["metadata"]["creationTimestamp"] = json!(pod.meta.creation_timestamp);
     object["metadata"]["labels"][key] = json!(value);
     if is_gated {
         object["spec"]["schedulingGates"] = json!([{"name": REPLACEMENT_GATE}]);

@@ -2,31 +2,31 @@
 
 use serde_json::{Map, Value, json};
 
-use super::Pass;
-use crate::controllers::leaderworkerset::leader_workload::Found;
+use super::PlanBuilder;
+use crate::controllers::leaderworkerset::leader_workload::WorkloadOwnership;
 use crate::controllers::leaderworkerset::{adoption, claims};
-use crate::model::{Kind, Lws, Pairs, StatefulSet};
-use crate::plan::events::{Action, Notice};
-use crate::plan::ownership::{check_owner, is_worker_set};
-use crate::plan::{IfFailed, Intent, Step, Why};
+use crate::model::{CompactMap, Kind, Lws, StatefulSet};
+use crate::plan::events::{Action, Event};
+use crate::plan::ownership::{check_owner, is_worker_sts};
+use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::claims::retain_always;
 
-impl Pass<'_> {
+impl PlanBuilder<'_> {
     /// Repairs worker StatefulSets, enforces claim retention, and adopts or deletes orphans.
     pub(in crate::controllers::leaderworkerset) fn reconcile_ownership(&mut self) {
-        if matches!(self.workload, Found::Foreign) {
+        if matches!(self.workload, WorkloadOwnership::Foreign) {
             return;
         }
         let (snapshot, lws) = (self.snapshot, self.lws);
         let steps: Vec<Step> = snapshot
             .stateful_sets
             .values()
-            .filter_map(|set| repair_worker_set(lws, set))
+            .filter_map(|sts| repair_worker_sts(lws, sts))
             .chain(claims::plan(snapshot))
             .chain(adoption::plan(snapshot))
             .collect();
         // A StatefulSet that is created for an already deleted LWS would leave new claims behind.
-        let creates_claims = matches!(self.workload, Found::Nothing)
+        let creates_claims = matches!(self.workload, WorkloadOwnership::Missing)
             && !lws.spec.leader_worker_template.claim_templates().is_empty();
         if creates_claims || !steps.is_empty() {
             self.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
@@ -38,7 +38,7 @@ impl Pass<'_> {
                 target.kind.name(),
                 target.key.name
             );
-            self.push(step.or_else(Notice::warning(
+            self.push(step.event_on_failure(Event::warning(
                 lws,
                 "FailedUpdate",
                 Action::Update,
@@ -50,32 +50,35 @@ impl Pass<'_> {
 
 /// Removes the retention policy and tool metadata that an earlier controller copied from the LWS.
 /// The pod template is unchanged, so no pod restarts.
-fn repair_worker_set(lws: &Lws, set: &StatefulSet) -> Option<Step> {
-    let removals = |of_set: &Pairs| -> Map<String, Value> {
-        let copied = set.tool_keys.iter().filter(|key| of_set.get(key).is_some());
+fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
+    let removals = |lws_metadata: &CompactMap| -> Map<String, Value> {
+        let copied = sts
+            .tool_keys
+            .iter()
+            .filter(|key| lws_metadata.get(key).is_some());
         copied.map(|key| (key.to_string(), Value::Null)).collect()
     };
     let (labels, annotations) = (removals(&lws.meta.labels), removals(&lws.meta.annotations));
-    if labels.is_empty() && annotations.is_empty() && !set.deletes_claims {
+    if labels.is_empty() && annotations.is_empty() && !sts.deletes_claims {
         return None;
     }
-    let is_ours = match &set.meta.owner {
-        Some(owner) => owner.kind == Kind::Pod.name() && !set.meta.is_terminating(),
-        None => set.meta.is_adoptable(),
+    let is_owned = match &sts.meta.controller_ref {
+        Some(owner) => owner.kind == Kind::Pod.name() && !sts.meta.is_terminating(),
+        None => sts.meta.is_adoptable(),
     };
-    if !is_ours || !is_worker_set(set, lws.key()) {
+    if !is_owned || !is_worker_sts(sts, lws.key()) {
         return None;
     }
     let body = json!({
         "metadata": {"labels": labels, "annotations": annotations},
         "spec": {"persistentVolumeClaimRetentionPolicy": retain_always()},
     });
-    let intent = Intent::patch_unchanged(Kind::StatefulSet, &set.meta, body);
+    let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, body);
     // No group may be replaced while that would delete its claims.
-    let if_failed = if set.deletes_claims {
-        IfFailed::Report
+    let if_failed = if sts.deletes_claims {
+        OnError::SkipToStatus
     } else {
-        IfFailed::Continue
+        OnError::Continue
     };
-    Some(Step::new(Why::WorkerSetDiffers, intent).if_failed(if_failed))
+    Some(Step::new(Reason::WorkerStsDiffers, intent).on_error(if_failed))
 }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use lws_api::leaderworkerset::SubdomainPolicy;
 
-use super::Pass;
+use super::PlanBuilder;
 use crate::controllers::leaderworkerset::events;
-use crate::controllers::leaderworkerset::plan::LEFTOVER_WAIT;
+use crate::controllers::leaderworkerset::plan::LEFTOVER_REQUEUE_DELAY;
 use crate::model::{Kind, Service};
-use crate::plan::ownership::{Ownership, controller, judge};
-use crate::plan::{Accept, IfFailed, Intent, Step, Why};
+use crate::plan::ownership::{Ownership, classify, controller};
+use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
 use crate::resources::service::{repair, shared_selector, shared_service};
 
-impl Pass<'_> {
+impl PlanBuilder<'_> {
     /// Creates or repairs the Service. An equivalent one that a user created is used unchanged.
     pub(in crate::controllers::leaderworkerset) fn ensure_service(&mut self) {
         // An existing Service is kept after a policy change, because old groups still use it.
@@ -22,11 +22,11 @@ impl Pass<'_> {
         let Some(service) = &self.snapshot.service else {
             return self.create_service();
         };
-        match judge(&service.meta, &controller(self.lws)) {
-            Ownership::Ours if !service.meta.is_terminating() => self.repair_service(service),
-            Ownership::Ours | Ownership::Leftover => self.wake(LEFTOVER_WAIT),
-            Ownership::Foreign if service.serves(&shared_selector(self.lws)) => {}
-            Ownership::Foreign => self.is_blocked(
+        match classify(&service.meta, &controller(self.lws)) {
+            Ownership::Owned if !service.meta.is_terminating() => self.repair_service(service),
+            Ownership::Owned | Ownership::Leftover => self.requeue_after(LEFTOVER_REQUEUE_DELAY),
+            Ownership::Foreign if service.is_reusable_for(&shared_selector(self.lws)) => {}
+            Ownership::Foreign => self.report_blocked(
                 events::service_not_created(self.lws),
                 events::foreign_service(self.lws),
             ),
@@ -37,14 +37,14 @@ impl Pass<'_> {
         let intent = Intent::Create {
             target: self.target(Kind::Service),
             body: Arc::new(shared_service(self.lws)),
-            accept: Accept::Serving {
-                by: controller(self.lws),
+            on_already_exists: OnAlreadyExists::AcceptIfSelectorMatches {
+                controller: controller(self.lws),
                 selector: shared_selector(self.lws),
                 foreign: events::foreign_service(self.lws),
             },
-            claim: false,
+            upgrade_managed_fields: false,
         };
-        self.write_service(Why::ServiceMissing, intent);
+        self.write_service(Reason::ServiceMissing, intent);
     }
 
     fn repair_service(&mut self, service: &Service) {
@@ -52,11 +52,12 @@ impl Pass<'_> {
             return;
         };
         let intent = Intent::patch_unchanged(Kind::Service, &service.meta, body);
-        self.write_service(Why::ServiceDiffers, intent);
+        self.write_service(Reason::ServiceDiffers, intent);
     }
 
-    fn write_service(&mut self, why: Why, intent: Intent) {
-        let step = Step::new(why, intent).or_else(events::service_not_created(self.lws));
-        self.push(step.if_failed(IfFailed::Continue));
+    fn write_service(&mut self, reason: Reason, intent: Intent) {
+        let step =
+            Step::new(reason, intent).event_on_failure(events::service_not_created(self.lws));
+        self.push(step.on_error(OnError::Continue));
     }
 }

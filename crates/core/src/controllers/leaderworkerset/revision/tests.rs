@@ -17,20 +17,20 @@ fn stored(key: &str, number: i64, owner: Option<&str>, data: &Value) -> Arc<Revi
     Arc::new(object.into())
 }
 
-fn ours(key: &str, number: i64, spec: &LeaderWorkerSetSpec) -> Arc<Revision> {
+fn owned(key: &str, number: i64, spec: &LeaderWorkerSetSpec) -> Arc<Revision> {
     stored(key, number, Some("demo-uid"), &revision_data(spec))
 }
 
 /// Returns the current revision, assuming that the leader template matches the live spec.
-fn current(live: &Lws, revisions: &[Arc<Revision>], named: Option<&str>) -> Current {
-    super::current(live, revisions, named, None, || true)
+fn current(live: &Lws, revisions: &[Arc<Revision>], workload_key: Option<&str>) -> CurrentRevision {
+    super::current(live, revisions, workload_key, None, || true)
 }
 
-impl Current {
+impl CurrentRevision {
     fn created(&self) -> Option<&NewRevision> {
         match &self.object {
-            Stored::New(new) => Some(new),
-            Stored::Existing(_) => None,
+            RevisionObject::New(new) => Some(new),
+            RevisionObject::Existing(_) => None,
         }
     }
 }
@@ -47,11 +47,11 @@ fn is_changed(stored_data: &Value, live: &Lws) -> bool {
 #[test]
 fn orphaned_stateful_set_revisions_are_ignored() {
     let live = lws(demo());
-    let mine = ours("key", 1, &live.spec);
+    let mine = owned("key", 1, &live.spec);
     let left = stored("key", 2, None, &json!({"spec": {"template": {"spec": {}}}}));
     let found = current(&live, &[mine.clone(), left], Some("key"));
     assert!(!found.template_changed);
-    assert_eq!(found.object, Stored::Existing(mine));
+    assert_eq!(found.object, RevisionObject::Existing(mine));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn only_semantic_differences_change_the_template() {
     let live = lws(demo());
     let data = revision_data(&live.spec);
     let other = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 9}}}));
-    assert!(!current(&live, &[ours("other", 1, &other.spec)], None).template_changed);
+    assert!(!current(&live, &[owned("other", 1, &other.spec)], None).template_changed);
     assert!(!is_changed(&data, &live));
 
     let mut with_timestamp = data.clone();
@@ -171,7 +171,10 @@ fn first_revision_has_number_one() {
         let created = current.created().unwrap();
         assert_eq!(current.key, key_of(&live));
         assert_eq!(created.name, format!("demo-{}-1", current.key));
-        assert_eq!((created.number, created.occasion), (1, Occasion::NewSet));
+        assert_eq!(
+            (created.number, created.reason),
+            (1, RevisionReason::NewLws)
+        );
         assert!(!current.template_changed);
     }
 }
@@ -179,33 +182,37 @@ fn first_revision_has_number_one() {
 #[test]
 fn missing_revision_is_recreated_under_the_same_key() {
     let live = lws(demo());
-    let current = current(&live, &[ours("other", 4, &live.spec)], Some("gone"));
+    let current = current(&live, &[owned("other", 4, &live.spec)], Some("gone"));
     let created = current.created().unwrap().clone();
     assert_eq!(
         (current.key.as_str(), current.template_changed),
         ("gone", false)
     );
     assert_eq!(
-        (created.name, created.number, created.occasion),
-        (format!("demo-{}-5", key_of(&live)), 5, Occasion::Missing)
+        (created.name, created.number, created.reason),
+        (
+            format!("demo-{}-5", key_of(&live)),
+            5,
+            RevisionReason::Missing
+        )
     );
 }
 
 #[test]
 fn missing_revision_with_a_different_template_starts_a_rollout() {
     let live = lws(demo());
-    let of = |key| super::current(&live, &[], Some(key), None, || false);
-    let changed = of("unseen");
+    let with_key = |key| super::current(&live, &[], Some(key), None, || false);
+    let changed = with_key("unseen");
     assert_eq!(
         (changed.key.clone(), changed.template_changed),
         (key_of(&live), true)
     );
-    assert_eq!(changed.created().unwrap().occasion, Occasion::Changed);
+    assert_eq!(changed.created().unwrap().reason, RevisionReason::Changed);
     let key = key_of(&live);
-    let same = of(&key);
+    let same = with_key(&key);
     assert_eq!(
-        (same.template_changed, same.created().unwrap().occasion),
-        (false, Occasion::Missing)
+        (same.template_changed, same.created().unwrap().reason),
+        (false, RevisionReason::Missing)
     );
 }
 
@@ -214,40 +221,40 @@ fn lookup_returns_the_newest_eligible_revision() {
     let spec = lws(demo()).spec;
     let data = revision_data(&spec);
     let list = [
-        ours("a", 1, &spec),
-        ours("a", 3, &spec),
-        ours("a", 2, &spec),
+        owned("a", 1, &spec),
+        owned("a", 3, &spec),
+        owned("a", 2, &spec),
         stored("b", 9, Some("predecessor"), &data),
         stored("c", 1, None, &data),
     ];
-    let set = Uid::from("demo-uid");
+    let lws_uid = Uid::from("demo-uid");
     assert_eq!(
-        by_key(&list, &set, "a").map(|revision| revision.number),
+        by_key(&list, &lws_uid, "a").map(|revision| revision.number),
         Some(3)
     );
-    assert_eq!(by_key(&list, &set, "b"), None);
+    assert_eq!(by_key(&list, &lws_uid, "b"), None);
     assert_eq!(
-        by_key(&list, &set, "c").map(|revision| revision.number),
+        by_key(&list, &lws_uid, "c").map(|revision| revision.number),
         Some(1)
     );
-    assert_eq!(by_key(&list, &set, ""), None);
+    assert_eq!(by_key(&list, &lws_uid, ""), None);
     let [first, second, third, ..] = &list;
     let names = [first, second, third].map(|revision| revision.meta.key.name.as_ref());
-    let remark = format!("several revisions have key a: {}", names.join(", "));
-    assert_eq!(ambiguous_keys(&list, &set), [remark]);
-    assert_eq!(eligible(&list, &set).count(), 4);
+    let warning = format!("several revisions have key a: {}", names.join(", "));
+    assert_eq!(ambiguous_keys(&list, &lws_uid), [warning]);
+    assert_eq!(eligible(&list, &lws_uid).count(), 4);
 }
 
 #[test]
 fn changed_template_gets_the_next_number() {
     let old = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
     let live = lws(demo());
-    let current = current(&live, &[ours("old", 7, &old.spec)], Some("old"));
+    let current = current(&live, &[owned("old", 7, &old.spec)], Some("old"));
     let created = current.created().unwrap().clone();
     assert!(current.template_changed);
     assert_eq!(
-        (current.key.clone(), created.number, created.occasion),
-        (key_of(&live), 8, Occasion::Changed)
+        (current.key.clone(), created.number, created.reason),
+        (key_of(&live), 8, RevisionReason::Changed)
     );
     assert_eq!(created.data, revision_data(&live.spec));
 }
@@ -257,13 +264,17 @@ fn rollback_reuses_the_earlier_revision() {
     let first = lws(demo());
     let second = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
     let list = [
-        ours(&key_of(&first), 1, &first.spec),
-        ours("second", 2, &second.spec),
+        owned(&key_of(&first), 1, &first.spec),
+        owned("second", 2, &second.spec),
     ];
     let back = current(&first, &list, Some("second"));
     assert_eq!(
         (back.key, back.template_changed, back.object),
-        (key_of(&first), true, Stored::Existing(list[0].clone()))
+        (
+            key_of(&first),
+            true,
+            RevisionObject::Existing(list[0].clone())
+        )
     );
 }
 
@@ -285,7 +296,7 @@ fn only_owned_identical_revisions_are_reused() {
 #[test]
 fn revision_numbers_do_not_overflow() {
     let live = lws(demo());
-    let current = current(&live, &[ours("x", i64::MAX, &live.spec)], None);
+    let current = current(&live, &[owned("x", i64::MAX, &live.spec)], None);
     assert_eq!(current.created().map(|new| new.number), Some(i64::MAX));
 }
 
@@ -303,9 +314,9 @@ fn revision_without_recorded_placement_is_compared_by_its_leaders() {
         ("", "", "rack", true),
     ] {
         let spec = json!({"leaderWorkerTemplate": {"leaderTemplate": {"metadata": {"annotations": {key: own}}}}});
-        let old = [ours("old", 1, &demo_with(json!({"spec": spec})).spec)];
+        let old = [owned("old", 1, &demo_with(json!({"spec": spec})).spec)];
         let live = demo_with(json!({"metadata": {"annotations": {key: desired}}, "spec": spec}));
-        let leader = Pairs::all(Some(&[(key.to_owned(), running.to_owned())].into()));
+        let leader = CompactMap::all(Some(&[(key.to_owned(), running.to_owned())].into()));
         let found = super::current(&live, &old, Some("old"), Some(&leader), || true);
         assert_eq!(found.template_changed, rolls, "{own}/{running}/{desired}");
     }
@@ -323,6 +334,6 @@ fn placement_field_and_annotation_give_the_same_revision() {
         key_of(&field(json!({"type": "None"}))),
         key_of(&demo_with(json!({})))
     );
-    let old = restore(&on("zone"), &ours("old", 1, &annotated.spec)).unwrap();
+    let old = restore(&on("zone"), &owned("old", 1, &annotated.spec)).unwrap();
     assert_eq!(old.group_topology(), Some("rack"));
 }

@@ -8,28 +8,28 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, Pass, bare, demo_with, pass, pass_with, running,
+    NOW, Reconciled, demo_with, reconcile, reconcile_with, running, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::native;
-use crate::model::{Environment, Lws, Pairs, Pod, PodGroup, ServedKinds, Workload};
+use crate::model::{Capabilities, CompactMap, Lws, Pod, PodGroup, ServedKinds, Workload};
 use crate::plan::Intent;
 use crate::plan::executor::Request;
 use crate::plan::outcome::{ErrorKind, Failure};
 use crate::scheduling;
 use crate::scheduling::native::resources::{PodGroupBody, pod_group, workload};
 use crate::scheduling::native::templates;
-use crate::scheduling::{Part, pod_group_name, workload_name};
+use crate::scheduling::{PodGroupScope, pod_group_name, workload_name};
 
-const SET_GANG: &str = r#"{"schedulingPolicy": {"gang": {}}}"#;
+const LWS_GANG: &str = r#"{"schedulingPolicy": {"gang": {}}}"#;
 
-fn asked(scheduling: &str) -> Value {
+fn with_scheduling(scheduling: &str) -> Value {
     json!({"spec": {"scheduling": serde_json::from_str::<Value>(scheduling).unwrap()}})
 }
 
 /// Builds a new LeaderWorkerSet with this `spec.scheduling` and the native provider.
 fn new(scheduling: &str) -> Snapshot {
-    let mut snapshot = bare(demo_with(asked(scheduling)));
+    let mut snapshot = without_children(demo_with(with_scheduling(scheduling)));
     snapshot.gangs.environment = native();
     snapshot
 }
@@ -62,8 +62,8 @@ fn add_group(snapshot: &mut Snapshot, name: &str, patch: Value) {
         name,
         labels: &[(label::NAME, "demo".to_owned())],
         workload: Some(&stored.meta),
-        made_from: (&stored.key().name, template.name),
-        terms: &template.terms,
+        workload_ref: (&stored.key().name, template.name),
+        settings: &template.settings,
     });
     object["metadata"]["uid"] = json!(format!("{name}-uid"));
     object["metadata"]["resourceVersion"] = json!("80");
@@ -90,7 +90,7 @@ fn admit(snapshot: &mut Snapshot) {
             annotation::WORKLOAD_NAME.to_owned(),
             workload_name(&snapshot.lws),
         );
-        pod.meta.annotations = Pairs::all(Some(&annotations));
+        pod.meta.annotations = CompactMap::all(Some(&annotations));
         pod.scheduling_group = format!("{}-group", pod.key().name).into();
         *leader = Arc::new(pod);
     }
@@ -98,69 +98,69 @@ fn admit(snapshot: &mut Snapshot) {
 
 /// Builds 2 running groups with their Workload and replica-level PodGroups.
 fn two_groups() -> Snapshot {
-    let mut snapshot = running(demo_with(asked("{}")), (2, 0), "NN");
+    let mut snapshot = running(demo_with(with_scheduling("{}")), (2, 0), "NN");
     snapshot.gangs.environment = native();
     add_workload(&mut snapshot, json!({}));
     admit(&mut snapshot);
     for name in ["demo-0-group", "demo-1-group"] {
         add_group(&mut snapshot, name, json!({}));
-        snapshot.gangs.named.insert(name.into());
+        snapshot.gangs.referenced.insert(name.into());
     }
     snapshot
 }
 
-fn condition(pass: &Pass) -> (String, String, String) {
-    let conditions = pass.status()["conditions"].clone();
+fn condition(result: &Reconciled) -> (String, String, String) {
+    let conditions = result.status()["conditions"].clone();
     let conditions = conditions.as_array().unwrap().iter();
     let found = conditions
-        .filter(|of| of["type"] == "WorkloadSchedulingCreated")
-        .map(|of| {
-            let text = |member: &str| of[member].as_str().unwrap().to_owned();
+        .filter(|item| item["type"] == "WorkloadSchedulingCreated")
+        .map(|item| {
+            let text = |field: &str| item[field].as_str().unwrap().to_owned();
             (text("status"), text("reason"), text("message"))
         })
         .collect::<Vec<_>>();
     found.into_iter().next().unwrap_or_default()
 }
 
-fn reason(pass: &Pass) -> String {
-    condition(pass).1
+fn reason(result: &Reconciled) -> String {
+    condition(result).1
 }
 
 #[test]
 fn workload_is_created_before_the_leaders() {
-    let pass = pass(&new("{}"));
+    let result = reconcile(&new("{}"));
     assert_eq!(
-        pass.writes(),
+        result.writes(),
         [
             "create ControllerRevision revision_missing",
             "create Workload workload_missing",
-            "create+claim StatefulSet leader_set_missing",
+            "create+claim StatefulSet leader_workload_missing",
             "create Service service_missing"
         ]
     );
     assert_eq!(
-        condition(&pass),
+        condition(&result),
         (
             "True".into(),
             "SchedulingPrerequisitesCreated".into(),
             "Scheduling prerequisites created".into()
         )
     );
-    assert_eq!(pass.plan.plan.errors, []);
+    assert_eq!(result.plan.plan.errors, []);
 }
 
 #[test]
 fn leader_template_is_annotated_with_level_and_workload() {
-    let pass = pass(&new("{}"));
+    let result = reconcile(&new("{}"));
     let annotations =
-        pass.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].clone();
+        result.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].clone();
     assert_eq!(
         annotations[annotation::WORKLOAD_AWARE_SCHEDULING],
         "replica"
     );
     let name = workload_name(&new("{}").lws);
     assert_eq!(annotations[annotation::WORKLOAD_NAME], json!(name));
-    let without = self::pass(&bare(demo_with(json!({}))));
+    let without = self::reconcile(&without_children(demo_with(json!({}))));
     let annotations =
         without.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].clone();
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
@@ -169,8 +169,8 @@ fn leader_template_is_annotated_with_level_and_workload() {
 
 #[test]
 fn lws_level_pod_group_is_created_before_the_leaders() {
-    let mut snapshot = new(SET_GANG);
-    let first = pass(&snapshot);
+    let mut snapshot = new(LWS_GANG);
+    let first = reconcile(&snapshot);
     assert_eq!(
         first.writes(),
         [
@@ -184,19 +184,19 @@ fn lws_level_pod_group_is_created_before_the_leaders() {
         "the condition is unset until the PodGroup is created"
     );
     add_workload(&mut snapshot, json!({}));
-    let second = pass(&snapshot);
+    let second = reconcile(&snapshot);
     assert_eq!(
         second.writes()[1..3],
         [
             "create PodGroup pod_group_missing",
-            "create+claim StatefulSet leader_set_missing"
+            "create+claim StatefulSet leader_workload_missing"
         ]
     );
     let group = second.body("PodGroup");
     let name = workload_name(&snapshot.lws);
     assert_eq!(
         group["metadata"]["name"],
-        json!(pod_group_name(&name, Part::Set, "", ""))
+        json!(pod_group_name(&name, PodGroupScope::Lws, "", ""))
     );
     assert_eq!(
         group["spec"]["schedulingPolicy"],
@@ -211,20 +211,20 @@ fn lws_level_pod_group_is_created_before_the_leaders() {
 
 #[test]
 fn scale_up_raises_min_count_before_adding_leaders() {
-    let mut snapshot = new(SET_GANG);
+    let mut snapshot = new(LWS_GANG);
     add_workload(&mut snapshot, json!({}));
-    let name = pod_group_name(&workload_name(&snapshot.lws), Part::Set, "", "");
+    let name = pod_group_name(&workload_name(&snapshot.lws), PodGroupScope::Lws, "", "");
     add_group(&mut snapshot, &name, json!({}));
     let mut lws = (*snapshot.lws).clone();
     lws.spec.replicas = Some(4);
     snapshot.lws = Arc::new(lws);
-    let scaled = pass(&snapshot);
+    let scaled = reconcile(&snapshot);
     assert_eq!(
         scaled.writes()[1..4],
         [
             "patch Workload workload_differs",
             "patch PodGroup pod_group_differs",
-            "create+claim StatefulSet leader_set_missing"
+            "create+claim StatefulSet leader_workload_missing"
         ]
     );
     assert_eq!(
@@ -235,17 +235,17 @@ fn scale_up_raises_min_count_before_adding_leaders() {
 
 #[test]
 fn up_to_date_objects_cause_no_writes() {
-    let writes = pass(&two_groups()).writes();
-    let of_gangs: Vec<_> = writes
+    let writes = reconcile(&two_groups()).writes();
+    let gang_writes: Vec<_> = writes
         .iter()
         .filter(|write| write.contains("Workload") || write.contains("PodGroup"))
         .collect();
-    assert_eq!(of_gangs, [""; 0]);
+    assert_eq!(gang_writes, [""; 0]);
 }
 
 #[test]
 fn scheduling_errors_block_the_leader_workload() {
-    let served = |workload, pod_group| Environment {
+    let served = |workload, pod_group| Capabilities {
         served: ServedKinds {
             workload,
             pod_group,
@@ -273,7 +273,7 @@ fn scheduling_errors_block_the_leader_workload() {
     for (name, snapshot, expected) in [
         (
             "no provider",
-            with(Environment::default()),
+            with(Capabilities::default()),
             "UnsupportedProviderCapability",
         ),
         ("no Workload", with(served(false, true)), "APINotAvailable"),
@@ -287,38 +287,38 @@ fn scheduling_errors_block_the_leader_workload() {
         ("two Workloads", several, "InvalidSchedulingConfiguration"),
         ("drift", drifted, "InvalidSchedulingConfiguration"),
     ] {
-        let pass = pass(&snapshot);
+        let result = reconcile(&snapshot);
         assert!(
-            !pass
+            !result
                 .writes()
                 .iter()
                 .any(|write| write.contains("StatefulSet")),
             "{name}: {:?}",
-            pass.writes()
+            result.writes()
         );
-        let (status, reason, message) = condition(&pass);
+        let (status, reason, message) = condition(&result);
         assert_eq!(
             (status.as_str(), reason.as_str()),
             ("False", expected),
             "{name}"
         );
-        assert_eq!(pass.plan.plan.errors[0].message, message, "{name}");
-        let told = pass.report.steps[0].on_success.iter();
-        let told: Vec<_> = told.filter(|notice| notice.reason == expected).collect();
-        assert_eq!(told.len(), 1, "{name}");
+        assert_eq!(result.plan.plan.errors[0].message, message, "{name}");
+        let events = result.status_plan.steps[0].on_success.iter();
+        let events: Vec<_> = events.filter(|event| event.reason == expected).collect();
+        assert_eq!(events.len(), 1, "{name}");
     }
 }
 
 #[test]
 fn failed_write_blocks_the_leaders_and_is_reported() {
     let failure = Failure {
-        class: ErrorKind::Rejected,
+        kind: ErrorKind::Rejected,
         message: "no such class".to_owned(),
         retry_after: None,
     };
     let fails =
         |request: &Request| (request.target().kind.name() == "Workload").then(|| failure.clone());
-    let failed = pass_with(&new("{}"), fails);
+    let failed = reconcile_with(&new("{}"), fails);
     assert_eq!(
         condition(&failed),
         (
@@ -342,9 +342,9 @@ fn errors_of_single_groups_are_reported_without_blocking() {
     let foreign = json!({"metadata": {"ownerReferences": []}});
     add_group(&mut snapshot, "demo-1-group", foreign);
     snapshot.applied = None;
-    let pass = pass(&snapshot);
+    let result = reconcile(&snapshot);
     assert_eq!(
-        condition(&pass),
+        condition(&result),
         (
             "False".into(),
             "PodGroupCleanupBlocked".into(),
@@ -352,20 +352,21 @@ fn errors_of_single_groups_are_reported_without_blocking() {
         )
     );
     assert!(
-        pass.writes()
+        result
+            .writes()
             .iter()
             .any(|write| write.contains("StatefulSet"))
     );
     let mut missing = two_groups();
     missing.gangs.pod_groups.clear();
     assert_eq!(
-        reason(&self::pass(&missing)),
+        reason(&self::reconcile(&missing)),
         "SchedulingPrerequisitesCreated"
     );
 }
 
 /// Returns the number of PodGroup deletions and the requeue delay in seconds.
-fn cleaned(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
+fn plan_cleanup(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
     let planned = plan(snapshot, now);
     let deletes = planned.plan.steps.iter().filter(|step| {
         let is_fenced = matches!(
@@ -377,7 +378,7 @@ fn cleaned(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
     });
     (
         deletes.count(),
-        planned.plan.wake_after.map(|wait| wait.as_secs()),
+        planned.plan.requeue_after.map(|wait| wait.as_secs()),
     )
 }
 
@@ -385,28 +386,28 @@ fn cleaned(snapshot: &Snapshot, now: Timestamp) -> (usize, Option<u64>) {
 fn unused_pod_group_is_deleted_after_the_grace_period() {
     let mut snapshot = two_groups();
     add_group(&mut snapshot, "old", json!({}));
-    assert_eq!(cleaned(&snapshot, NOW), (0, Some(30)));
+    assert_eq!(plan_cleanup(&snapshot, NOW), (0, Some(30)));
     let unneeded = plan(&snapshot, NOW).unneeded;
     assert_eq!(unneeded, ["old-uid".into()]);
-    snapshot.gangs.unneeded.insert("old".into(), NOW);
+    snapshot.gangs.unused_since.insert("old".into(), NOW);
     let later = |seconds| NOW + SignedDuration::from_secs(seconds);
-    assert_eq!(cleaned(&snapshot, later(29)), (0, Some(1)));
-    assert_eq!(cleaned(&snapshot, later(30)), (1, None));
+    assert_eq!(plan_cleanup(&snapshot, later(29)), (0, Some(1)));
+    assert_eq!(plan_cleanup(&snapshot, later(30)), (1, None));
     for patch in [
         json!({"metadata": {"ownerReferences": []}}),
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
     ] {
         add_group(&mut snapshot, "old", patch);
         assert_eq!(
-            cleaned(&snapshot, later(60)),
+            plan_cleanup(&snapshot, later(60)),
             (0, None),
             "foreign or terminating"
         );
     }
     add_group(&mut snapshot, "old", json!({}));
-    snapshot.gangs.named.insert("old".into());
+    snapshot.gangs.referenced.insert("old".into());
     assert_eq!(
-        cleaned(&snapshot, later(60)),
+        plan_cleanup(&snapshot, later(60)),
         (0, None),
         "referenced by a pod"
     );
@@ -414,35 +415,35 @@ fn unused_pod_group_is_deleted_after_the_grace_period() {
 
 #[test]
 fn lws_level_pod_group_is_kept_while_pods_exist() {
-    let mut snapshot = new(SET_GANG);
+    let mut snapshot = new(LWS_GANG);
     add_workload(&mut snapshot, json!({}));
-    let name = pod_group_name(&workload_name(&snapshot.lws), Part::Set, "", "");
+    let name = pod_group_name(&workload_name(&snapshot.lws), PodGroupScope::Lws, "", "");
     add_group(&mut snapshot, &name, json!({}));
     assert!(plan(&snapshot, NOW).unneeded.is_empty());
     let mut lws = (*snapshot.lws).clone();
     lws.spec.replicas = Some(0);
     snapshot.lws = Arc::new(lws);
     assert_eq!(plan(&snapshot, NOW).unneeded.len(), 1);
-    snapshot.gangs.named.insert(name.as_str().into());
+    snapshot.gangs.referenced.insert(name.as_str().into());
     assert!(plan(&snapshot, NOW).unneeded.is_empty());
 }
 
 #[test]
 fn terminating_lws_gets_no_scheduling_objects() {
     let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    let mut patch = asked("{}");
+    let mut patch = with_scheduling("{}");
     json_patch::merge(&mut patch, &terminating);
-    let mut snapshot = bare(demo_with(patch));
+    let mut snapshot = without_children(demo_with(patch));
     snapshot.gangs.environment = native();
-    assert!(pass(&snapshot).writes().is_empty());
+    assert!(reconcile(&snapshot).writes().is_empty());
 }
 
 /// Builds a new LeaderWorkerSet that uses a template of a parent Workload.
 fn delegated(scheduling: &str) -> Snapshot {
-    let mut patch = asked(scheduling);
+    let mut patch = with_scheduling(scheduling);
     let annotations = json!({"annotations": {annotation::GROUP_TEMPLATE_NAME: "decode"}});
     json_patch::merge(&mut patch, &json!({"metadata": annotations}));
-    let mut snapshot = bare(demo_with(patch));
+    let mut snapshot = without_children(demo_with(patch));
     snapshot.gangs.environment = native();
     let object = json!({
         "metadata": {"name": "train", "namespace": "ns", "uid": "train"},
@@ -457,10 +458,10 @@ fn delegated(scheduling: &str) -> Snapshot {
 
 #[test]
 fn lws_with_a_parent_workload_creates_only_pod_groups() {
-    let replica = pass(&delegated("{}"));
+    let replica = reconcile(&delegated("{}"));
     assert_eq!(
         replica.writes()[1],
-        "create+claim StatefulSet leader_set_missing"
+        "create+claim StatefulSet leader_workload_missing"
     );
     let annotations =
         replica.body("StatefulSet")["spec"]["template"]["metadata"]["annotations"].clone();
@@ -468,12 +469,12 @@ fn lws_with_a_parent_workload_creates_only_pod_groups() {
     assert_eq!(annotations[annotation::WORKLOAD_NAME], json!(own));
     assert_eq!(reason(&replica), "SchedulingPrerequisitesCreated");
 
-    let whole = pass(&delegated(SET_GANG));
+    let whole = reconcile(&delegated(LWS_GANG));
     assert_eq!(
         whole.writes()[1..3],
         [
             "create PodGroup pod_group_missing",
-            "create+claim StatefulSet leader_set_missing"
+            "create+claim StatefulSet leader_workload_missing"
         ]
     );
     let group = whole.body("PodGroup");
@@ -495,18 +496,21 @@ fn lws_with_a_parent_workload_creates_only_pod_groups() {
 #[test]
 fn unusable_parent_workload_blocks_the_leaders() {
     let mut unknown = delegated("{}");
-    let fault = scheduling::Fault::new(scheduling::Reason::ParentNotReady, "no Workload");
-    unknown.gangs.parent = Some(Err(fault));
+    let error = scheduling::SchedulingError::new(
+        scheduling::SchedulingReason::ParentNotReady,
+        "no Workload",
+    );
+    unknown.gangs.parent = Some(Err(error));
     let roles = delegated(r#"{"replica": {"leader": {}}}"#);
     for (snapshot, expected) in [
         (unknown, "ParentWorkloadNotReady"),
         (roles, "InvalidSchedulingConfiguration"),
     ] {
-        let pass = pass(&snapshot);
+        let result = reconcile(&snapshot);
         assert_eq!(
-            pass.writes(),
+            result.writes(),
             ["create ControllerRevision revision_missing"]
         );
-        assert_eq!(reason(&pass), expected);
+        assert_eq!(reason(&result), expected);
     }
 }

@@ -13,26 +13,26 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<Group> {
     existing
         .map(|(code, index)| Group {
             index,
-            is_in_place: true,
+            matches_index: true,
             is_complete: true,
             has_updated_leader: code.eq_ignore_ascii_case(&'n'),
             is_recreating: false,
             is_ready: code.is_uppercase(),
             is_updated: code.eq_ignore_ascii_case(&'n'),
-            is_ending: false,
+            is_terminating: false,
             is_exhausted: exhausted.contains(&index),
         })
         .collect()
 }
 
 /// Builds the status of an LWS with two desired groups after a successful reconcile.
-fn status_for(lws: &Lws, codes: &str, exhausted: &[u32]) -> Decided {
-    let state = of_groups(&groups(codes, exhausted), budget(2, 0), 2);
-    decide(lws, &state, true, LATER)
+fn status_for(lws: &Lws, codes: &str, exhausted: &[u32]) -> StatusUpdate {
+    let state = summarize_groups(&groups(codes, exhausted), limits(2, 0), 2);
+    build_status(lws, &state, true, LATER)
 }
 
-fn budget(desired_replicas: u32, user_partition: u32) -> Budget {
-    Budget {
+fn limits(desired_replicas: u32, user_partition: u32) -> RolloutLimits {
+    RolloutLimits {
         desired_replicas,
         user_partition,
         max_unavailable: 1,
@@ -57,10 +57,10 @@ fn stored(conditions: &str) -> Vec<Condition> {
     conditions.split_whitespace().map(one).collect()
 }
 
-fn set_with(conditions: Vec<Condition>) -> Lws {
-    let mut set = lws(demo());
-    set.status.conditions = conditions;
-    set
+fn lws_with(conditions: Vec<Condition>) -> Lws {
+    let mut object = lws(demo());
+    object.status.conditions = conditions;
+    object
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn counts_and_conditions_follow_the_groups() {
     let rolling = "Available=F Degraded=F Progressing=T UpdateInProgress=T";
     let stopped = "Available=F Degraded=T Progressing=F UpdateInProgress=F";
     let degraded = |conditions: &str| conditions.replace("Degraded=F", "Degraded=T");
-    let lws = set_with(stored("Available=T Progressing=T UpdateInProgress=T"));
+    let lws = lws_with(stored("Available=T Progressing=T UpdateInProgress=T"));
     // (replicas, partition), groups, exhausted index, (ready, updated, update done), conditions
     for ((replicas, partition), codes, exhausted, counts, expected) in [
         ((2, 0), "nn", None, (0, 2, false), starting),
@@ -88,8 +88,8 @@ fn counts_and_conditions_follow_the_groups() {
         ((2, 0), "NNn", Some(2), (2, 3, true), &degraded(available)),
     ] {
         let groups = groups(codes, exhausted.as_slice());
-        let state = of_groups(&groups, budget(replicas, partition), 5);
-        let status = decide(&lws, &state, true, LATER).status;
+        let state = summarize_groups(&groups, limits(replicas, partition), 5);
+        let status = build_status(&lws, &state, true, LATER).status;
         let (ready, updated) = (status.ready_replicas, status.updated_replicas);
         assert_eq!((ready, updated, state.is_update_done), counts, "{codes}");
         assert_eq!(format_conditions(&status.conditions), expected, "{codes}");
@@ -98,9 +98,9 @@ fn counts_and_conditions_follow_the_groups() {
 
 #[test]
 fn conditions_have_the_expected_reasons_and_messages() {
-    let told = |codes: &str, exhausted: &[u32], before: &str| {
-        let set = set_with(stored(before));
-        let status = status_for(&set, codes, exhausted).status;
+    let describe = |codes: &str, exhausted: &[u32], before: &str| {
+        let object = lws_with(stored(before));
+        let status = status_for(&object, codes, exhausted).status;
         status
             .conditions
             .iter()
@@ -109,14 +109,14 @@ fn conditions_have_the_expected_reasons_and_messages() {
     };
     let not_degraded = "Degraded False AsExpected: No replica has exhausted its restart budget";
     assert_eq!(
-        told("NN", &[], ""),
+        describe("NN", &[], ""),
         [
             "Available True AllGroupsReady: All replicas are ready",
             not_degraded
         ]
     );
     assert_eq!(
-        told("ON", &[], ""),
+        describe("ON", &[], ""),
         [
             "UpdateInProgress True GroupsUpdating: Rolling Upgrade is in progress",
             "Progressing True GroupsProgressing: Replicas are progressing",
@@ -124,7 +124,7 @@ fn conditions_have_the_expected_reasons_and_messages() {
         ]
     );
     assert_eq!(
-        told("nN", &[0], ""),
+        describe("nN", &[0], ""),
         [
             "Available False ReplicaRestartBudgetExceeded: Not all replicas are ready",
             "Progressing False ReplicaRestartBudgetExceeded: Automatic recovery is stopped for one or more replicas",
@@ -134,7 +134,7 @@ fn conditions_have_the_expected_reasons_and_messages() {
     );
     // A condition that turns false keeps its reason, but not its message.
     assert_eq!(
-        told("N-", &[], "Available=T")[0],
+        describe("N-", &[], "Available=T")[0],
         "Available False OldAvailable: The desired replicas are not all available and up to date"
     );
 }
@@ -167,7 +167,7 @@ fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
     ] {
         let mut conditions = stored(before);
         assert_eq!(
-            set(&mut conditions, new, 2, LATER),
+            set_condition(&mut conditions, new, 2, LATER),
             changes,
             "{before} {new:?}"
         );
@@ -178,7 +178,7 @@ fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
         clear_others(&mut conditions, &current, LATER);
         assert_eq!(format_conditions(&conditions), after);
         assert!(
-            !set(&mut conditions, new, 2, LATER),
+            !set_condition(&mut conditions, new, 2, LATER),
             "setting {new:?} twice changes nothing"
         );
     }
@@ -188,9 +188,9 @@ fn setting_a_condition_is_idempotent_and_clears_its_opposites() {
 fn transition_time_changes_only_with_the_status() {
     let mut conditions = Vec::new();
     let created = "2026-01-01T00:00:00Z".parse().unwrap();
-    set(&mut conditions, AVAILABLE, 1, created);
+    set_condition(&mut conditions, AVAILABLE, 1, created);
     assert!(
-        set(&mut conditions, AVAILABLE, 2, LATER),
+        set_condition(&mut conditions, AVAILABLE, 2, LATER),
         "a new generation is a change"
     );
     assert_eq!(
@@ -200,7 +200,7 @@ fn transition_time_changes_only_with_the_status() {
         ),
         (created, Some(2))
     );
-    let mut lws = set_with(conditions);
+    let mut lws = lws_with(conditions);
     lws.meta.generation = 3;
     let conditions = status_for(&lws, "", &[]).status.conditions;
     assert_eq!(
@@ -215,9 +215,9 @@ fn transition_time_changes_only_with_the_status() {
 
 #[test]
 fn every_condition_gets_the_current_generation() {
-    let mut set = set_with(stored("WorkloadSchedulingCreated=T UpdateInProgress=F"));
-    set.meta.generation = 9;
-    let status = status_for(&set, "NN", &[]).status;
+    let mut object = lws_with(stored("WorkloadSchedulingCreated=T UpdateInProgress=F"));
+    object.meta.generation = 9;
+    let status = status_for(&object, "NN", &[]).status;
     assert!(
         status
             .conditions
@@ -260,12 +260,17 @@ fn event_describes_the_main_condition() {
 #[test]
 fn status_is_stable_in_steady_state() {
     let first = status_for(&lws(demo()), "NN", &[]).status;
-    let set = Lws {
+    let object = Lws {
         status: first.clone(),
         ..lws(demo())
     };
-    let state = of_groups(&groups("NN", &[]), budget(2, 0), 2);
-    let again = decide(&set, &state, true, "2030-01-01T00:00:00Z".parse().unwrap());
+    let state = summarize_groups(&groups("NN", &[]), limits(2, 0), 2);
+    let again = build_status(
+        &object,
+        &state,
+        true,
+        "2030-01-01T00:00:00Z".parse().unwrap(),
+    );
     assert_eq!((again.status, again.event), (first, None));
 }
 
@@ -273,12 +278,12 @@ fn status_is_stable_in_steady_state() {
 fn incomplete_groups_count_only_as_exhausted() {
     let mut list = groups("NN", &[1]);
     list[1].is_complete = false;
-    let sums = Sums::of(&list, budget(2, 0));
+    let counts = GroupCounts::new(&list, limits(2, 0));
     assert_eq!(
-        sums,
-        Sums {
+        counts,
+        GroupCounts {
             exhausted: 1,
-            exhausted_wanted: 1,
+            exhausted_desired: 1,
             ready: 1,
             updated: 1,
             serving: 1,
@@ -291,12 +296,12 @@ fn incomplete_groups_count_only_as_exhausted() {
 
 #[test]
 fn surge_and_partitioned_groups_need_no_update() {
-    let sums = Sums::of(&groups("OONnN", &[4]), budget(4, 2));
+    let counts = GroupCounts::new(&groups("OONnN", &[4]), limits(4, 2));
     assert_eq!(
-        sums,
-        Sums {
+        counts,
+        GroupCounts {
             exhausted: 1,
-            exhausted_wanted: 0,
+            exhausted_desired: 0,
             ready: 4,
             updated: 3,
             serving: 3,
@@ -309,21 +314,27 @@ fn surge_and_partitioned_groups_need_no_update() {
 
 #[test]
 fn selector_is_set_once() {
-    let mut set = lws(demo());
+    let mut object = lws(demo());
     let selector =
         "leaderworkerset.sigs.k8s.io/name=demo,leaderworkerset.sigs.k8s.io/worker-index=0";
-    assert_eq!(status_for(&set, "", &[]).status.hpa_pod_selector, selector);
-    set.status.hpa_pod_selector = "other".to_owned();
-    assert_eq!(status_for(&set, "", &[]).status.hpa_pod_selector, "other");
+    assert_eq!(
+        status_for(&object, "", &[]).status.hpa_pod_selector,
+        selector
+    );
+    object.status.hpa_pod_selector = "other".to_owned();
+    assert_eq!(
+        status_for(&object, "", &[]).status.hpa_pod_selector,
+        "other"
+    );
 }
 
 #[test]
 fn failed_reconcile_keeps_the_observed_generation() {
-    let mut set = lws(demo());
-    (set.meta.generation, set.status.observed_generation) = (5, 4);
-    let state = of_groups(&[], budget(2, 0), 0);
+    let mut object = lws(demo());
+    (object.meta.generation, object.status.observed_generation) = (5, 4);
+    let state = summarize_groups(&[], limits(2, 0), 0);
     for (is_observed, expected) in [(true, 5), (false, 4)] {
-        let status = decide(&set, &state, is_observed, LATER).status;
+        let status = build_status(&object, &state, is_observed, LATER).status;
         assert_eq!(status.observed_generation, expected);
     }
 }

@@ -8,14 +8,14 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
-use crate::controllers::leaderworkerset::{Report, SetPlan, Snapshot, plan, report};
+use crate::controllers::leaderworkerset::{LwsPlan, Snapshot, StatusPlan, plan, plan_status};
 pub(crate) use crate::model::fixture::leader;
 use crate::model::{Lws, Revision, Service, StatefulSet, wire};
 use crate::plan::Step;
 use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::{ErrorKind, Failure, Outcome};
 use crate::resources;
-use crate::resources::leader_sts::LeaderSet;
+use crate::resources::leader_sts::LeaderSts;
 use crate::resources::revision::{canonical, revision_data, revision_hash};
 pub(crate) use crate::resources::tests::demo_with;
 
@@ -36,14 +36,14 @@ pub(crate) fn format_conditions(conditions: &[Condition]) -> String {
 }
 
 /// Returns a snapshot of an LWS without children.
-pub(crate) fn bare(lws: Lws) -> Snapshot {
+pub(crate) fn without_children(lws: Lws) -> Snapshot {
     Snapshot {
         lws: Arc::new(lws),
-        leader_set: None,
+        leader_sts: None,
         deployment: None,
         replica_sets: Default::default(),
         pods: Vec::new(),
-        served: Default::default(),
+        leaders_with_service: Default::default(),
         service: None,
         claims: Vec::new(),
         retention: None,
@@ -61,10 +61,10 @@ pub(crate) fn bare(lws: Lws) -> Snapshot {
 ///
 /// `current` is the StatefulSet's `(replicas, partition)`. `groups` has one letter per index: `O`
 /// old, `N` new, lowercase if unready, `-` missing.
-pub(crate) fn running(lws: Lws, have: (u32, u32), groups: &str) -> Snapshot {
-    let mut snapshot = bare(lws);
+pub(crate) fn running(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot {
+    let mut snapshot = without_children(lws);
     let lws = snapshot.lws.clone();
-    snapshot.leader_set = Some(Arc::new(leader_set(&lws, &key_of(&lws), have)));
+    snapshot.leader_sts = Some(Arc::new(leader_sts(&lws, &key_of(&lws), current)));
     snapshot.service = Some(Arc::new(service(resources::service::shared_service(&lws))));
     snapshot.revisions = vec![revision(&lws, &key_of(&lws), 1)];
     for (code, index) in groups.chars().zip(0..).filter(|(code, _)| *code != '-') {
@@ -79,19 +79,22 @@ pub(crate) fn running(lws: Lws, have: (u32, u32), groups: &str) -> Snapshot {
 }
 
 /// Returns [`running`] after one reconcile, with the apply recorded and the status stored.
-pub(crate) fn settled(lws: Lws, have: (u32, u32), groups: &str) -> Snapshot {
-    let mut snapshot = running(lws, have, groups);
-    let pass = pass(&snapshot);
-    snapshot.applied = pass.report.applied.clone();
-    let mut set = (*snapshot.lws).clone();
-    set.status = status_of(&set, &pass.report);
-    snapshot.lws = Arc::new(set);
+pub(crate) fn converged(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot {
+    let mut snapshot = running(lws, current, groups);
+    let result = reconcile(&snapshot);
+    snapshot.applied = result.status_plan.applied.clone();
+    let mut updated = (*snapshot.lws).clone();
+    updated.status = status_of(&updated, &result.status_plan);
+    snapshot.lws = Arc::new(updated);
     snapshot
 }
 
-fn status_of(lws: &Lws, report: &Report) -> lws_api::leaderworkerset::LeaderWorkerSetStatus {
+fn status_of(
+    lws: &Lws,
+    status_plan: &StatusPlan,
+) -> lws_api::leaderworkerset::LeaderWorkerSetStatus {
     let mut object = json!({"status": lws.status});
-    for step in &report.steps {
+    for step in &status_plan.steps {
         if let crate::plan::Intent::Patch { body, .. } = &step.intent {
             json_patch::merge(&mut object, body);
         }
@@ -99,24 +102,24 @@ fn status_of(lws: &Lws, report: &Report) -> lws_api::leaderworkerset::LeaderWork
     serde_json::from_value(object["status"].clone()).unwrap()
 }
 
-pub(crate) fn leader_set(
+pub(crate) fn leader_sts(
     lws: &Lws,
     revision_key: &str,
     (replicas, partition): (u32, u32),
 ) -> StatefulSet {
     let desired_replicas = u32::try_from(lws.spec.replicas()).unwrap();
-    let parallel_hint = false;
-    let set = LeaderSet {
+    let parallel_termination = false;
+    let sts = LeaderSts {
         lws,
         revision_key,
         desired_replicas,
         replicas,
         partition,
         max_unavailable: 1,
-        parallel_hint,
-        membership: None,
+        parallel_termination,
+        pod_group: None,
     };
-    let mut object = as_stored(resources::leader_sts::leader_set(&set));
+    let mut object = as_stored(resources::leader_sts::leader_sts(&sts));
     object["status"] = json!({"replicas": replicas, "observedGeneration": 1});
     stateful_set(object)
 }
@@ -182,40 +185,33 @@ pub(crate) fn add_group(snapshot: &mut Snapshot, index: u32, revision_key: &str,
 }
 
 /// The result of a complete reconcile.
-pub(crate) struct Pass {
-    pub plan: SetPlan,
+pub(crate) struct Reconciled {
+    pub plan: LwsPlan,
     pub outcome: Outcome,
-    pub report: Report,
+    pub status_plan: StatusPlan,
 }
 
-impl Pass {
+impl Reconciled {
     /// Returns `verb Kind reason` for each planned write, except dry runs.
     pub fn writes(&self) -> Vec<String> {
-        self.real_steps().map(shown).collect()
+        self.real_steps().map(format_step).collect()
     }
 
     fn real_steps(&self) -> impl Iterator<Item = &Step> {
         let steps = self.plan.plan.steps.iter();
-        steps.filter(|step| step.why != crate::plan::Why::TemplateChanged)
+        steps.filter(|step| step.reason != crate::plan::Reason::TemplateChanged)
     }
 
     /// Returns `verb Kind reason` for each status and cleanup write.
-    pub fn follow_up(&self) -> Vec<String> {
-        self.report.steps.iter().map(shown).collect()
+    pub fn status_writes(&self) -> Vec<String> {
+        self.status_plan.steps.iter().map(format_step).collect()
     }
 
     /// Returns `Type Reason message` for each event emitted before the status update.
     pub fn events(&self) -> Vec<String> {
-        let notices = self.plan.plan.notices.iter().chain(&self.outcome.notices);
-        notices
-            .map(|notice| {
-                format!(
-                    "{} {} {}",
-                    notice.severity.as_str(),
-                    notice.reason,
-                    notice.note
-                )
-            })
+        let events = self.plan.plan.events.iter().chain(&self.outcome.events);
+        events
+            .map(|event| format!("{} {} {}", event.type_.as_str(), event.reason, event.note))
             .collect()
     }
 
@@ -232,7 +228,7 @@ impl Pass {
     }
 
     /// Returns the `(partition, replicas)` written to the leader StatefulSet.
-    pub fn parameters(&self) -> (u64, u64) {
+    pub fn partition_and_replicas(&self) -> (u64, u64) {
         let spec = self.body("StatefulSet")["spec"].clone();
         (
             spec["updateStrategy"]["rollingUpdate"]["partition"]
@@ -244,17 +240,29 @@ impl Pass {
 
     /// Returns the `status` field of the status patch.
     pub fn status(&self) -> Value {
-        body(&self.report.steps[0].intent)["status"].clone()
+        body(&self.status_plan.steps[0].intent)["status"].clone()
     }
 }
 
-fn shown(step: &Step) -> String {
+fn format_step(step: &Step) -> String {
     use crate::plan::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition};
     let verb = match &step.intent {
-        Create { claim: true, .. } => "create+claim",
-        Create { claim: false, .. } => "create",
-        Apply { claim: true, .. } => "claim+apply",
-        Apply { claim: false, .. } => "apply",
+        Create {
+            upgrade_managed_fields: true,
+            ..
+        } => "create+claim",
+        Create {
+            upgrade_managed_fields: false,
+            ..
+        } => "create",
+        Apply {
+            upgrade_managed_fields: true,
+            ..
+        } => "claim+apply",
+        Apply {
+            upgrade_managed_fields: false,
+            ..
+        } => "apply",
         DryRun { .. } => "dry-run",
         Patch { .. } => "patch",
         SetCondition { .. } => "condition",
@@ -263,7 +271,7 @@ fn shown(step: &Step) -> String {
     format!(
         "{verb} {} {}",
         step.intent.target().kind.name(),
-        step.why.as_str()
+        step.reason.as_str()
     )
 }
 
@@ -278,32 +286,35 @@ pub(crate) fn body(intent: &crate::plan::Intent) -> Value {
 }
 
 /// Runs a reconcile in which every request succeeds.
-pub(crate) fn pass(snapshot: &Snapshot) -> Pass {
-    pass_with(snapshot, |_| None)
+pub(crate) fn reconcile(snapshot: &Snapshot) -> Reconciled {
+    reconcile_with(snapshot, |_| None)
 }
 
 /// Runs a reconcile in which `fails` chooses the requests that fail.
-pub(crate) fn pass_with(snapshot: &Snapshot, fails: impl Fn(&Request) -> Option<Failure>) -> Pass {
+pub(crate) fn reconcile_with(
+    snapshot: &Snapshot,
+    fails: impl Fn(&Request) -> Option<Failure>,
+) -> Reconciled {
     let plan = plan(snapshot, NOW);
-    let mut run = Executor::new(plan.plan.steps.clone());
-    while let Some(request) = run.next_request() {
-        let answer = match fails(&request) {
+    let mut executor = Executor::new(plan.plan.steps.clone());
+    while let Some(request) = executor.next_request() {
+        let response = match fails(&request) {
             Some(failure) => Err(failure),
-            None => Ok(answered(snapshot, &request)),
+            None => Ok(stub_response(snapshot, &request)),
         };
-        run.handle_response(answer);
+        executor.handle_response(response);
     }
-    let outcome = run.finish();
-    let report = report(snapshot, &plan, &outcome, NOW);
-    Pass {
+    let outcome = executor.finish();
+    let status_plan = plan_status(snapshot, &plan, &outcome, NOW);
+    Reconciled {
         plan,
         outcome,
-        report,
+        status_plan,
     }
 }
 
 /// Echoes the request body with server-assigned metadata and the workload's cached status.
-fn answered(snapshot: &Snapshot, request: &Request) -> Value {
+fn stub_response(snapshot: &Snapshot, request: &Request) -> Value {
     let body = match request {
         Request::Create { body, .. } => (**body).clone(),
         Request::Apply { body, .. }
@@ -318,8 +329,8 @@ fn answered(snapshot: &Snapshot, request: &Request) -> Value {
         object["metadata"]["uid"] = json!(format!("{}-set-uid", request.target().key.name));
     }
     object["metadata"]["generation"] = json!(1);
-    if let (Request::Apply { .. }, Some(set)) = (request, &snapshot.leader_set) {
-        object["status"] = json!({"replicas": set.status.replicas});
+    if let (Request::Apply { .. }, Some(sts)) = (request, &snapshot.leader_sts) {
+        object["status"] = json!({"replicas": sts.status.replicas});
     }
     if let (Request::Apply { .. }, Some(deployment)) = (request, &snapshot.deployment) {
         let status = deployment.status;
@@ -331,17 +342,17 @@ fn answered(snapshot: &Snapshot, request: &Request) -> Value {
     object
 }
 
-pub(crate) fn change_leader_set(
+pub(crate) fn change_leader_sts(
     snapshot: &mut Snapshot,
     change: impl FnOnce(&mut crate::model::StatefulSet),
 ) {
-    change(Arc::make_mut(snapshot.leader_set.as_mut().unwrap()));
+    change(Arc::make_mut(snapshot.leader_sts.as_mut().unwrap()));
 }
 
-pub(crate) fn refused(kind: &'static str) -> impl Fn(&Request) -> Option<Failure> {
+pub(crate) fn rejecting(kind: &'static str) -> impl Fn(&Request) -> Option<Failure> {
     move |request| {
         let failure = Failure {
-            class: ErrorKind::Rejected,
+            kind: ErrorKind::Rejected,
             message: "no".to_owned(),
             retry_after: None,
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::fixture::{demo_with, leader, pass, running};
+use super::fixture::{demo_with, leader, reconcile, running};
 use crate::model::Meta;
 
 fn text() -> impl Strategy<Value = String> {
@@ -25,13 +25,13 @@ proptest! {
     #[test]
     fn malformed_objects_yield_a_valid_plan(
         texts in [text(), text(), text(), text(), text()],
-        wanted in [number(), number(), number(), number(), number()],
-        have in [number(), number(), number(), number()],
+        desired in [number(), number(), number(), number(), number()],
+        current in [number(), number(), number(), number()],
         groups in "[OoNn-]{0,6}",
     ) {
         let [counts, topology, annotated, index, size] = texts;
-        let [replicas, group_size, partition, unavailable, surge] = wanted;
-        let set = demo_with(json!({
+        let [replicas, group_size, partition, unavailable, surge] = desired;
+        let object = demo_with(json!({
             "metadata": {"annotations": {
                 "leaderworkerset.sigs.k8s.io/group-restart-counts": counts,
                 "leaderworkerset.sigs.k8s.io/exclusive-topology": topology,
@@ -41,23 +41,23 @@ proptest! {
                 "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition, "maxUnavailable": unavailable, "maxSurge": surge}},
             },
         }));
-        let mut snapshot = running(set, (2, 0), &groups);
+        let mut snapshot = running(object, (2, 0), &groups);
         Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(replicas);
-        let [replicas, partition, pods, available] = have;
-        let leader_set = Arc::make_mut(snapshot.leader_set.as_mut().unwrap());
-        (leader_set.replicas, leader_set.partition, leader_set.status.replicas) = (replicas, partition, pods);
+        let [replicas, partition, pods, available] = current;
+        let leader_sts = Arc::make_mut(snapshot.leader_sts.as_mut().unwrap());
+        (leader_sts.replicas, leader_sts.partition, leader_sts.status.replicas) = (replicas, partition, pods);
         let annotations = json!({"annotations": {"leaderworkerset.sigs.k8s.io/replicas": annotated}});
-        leader_set.meta.annotations = Meta::ours(&serde_json::from_value(annotations).unwrap()).annotations;
+        leader_sts.meta.annotations = Meta::filtered(&serde_json::from_value(annotations).unwrap()).annotations;
         let labels = json!({"leaderworkerset.sigs.k8s.io/group-index": index, "leaderworkerset.sigs.k8s.io/worker-index": "0"});
         let mut stray = leader("stray", labels, true);
         let annotations = json!({"annotations": {"leaderworkerset.sigs.k8s.io/size": size}});
-        stray.meta.annotations = Meta::ours(&serde_json::from_value(annotations).unwrap()).annotations;
+        stray.meta.annotations = Meta::filtered(&serde_json::from_value(annotations).unwrap()).annotations;
         snapshot.leaders.push(Arc::new(stray));
-        for set in snapshot.stateful_sets.values_mut() {
-            (Arc::make_mut(set).replicas, Arc::make_mut(set).status.available) = (available, available);
+        for object in snapshot.stateful_sets.values_mut() {
+            (Arc::make_mut(object).replicas, Arc::make_mut(object).status.available) = (available, available);
         }
-        let pass = pass(&snapshot);
-        let (partition, replicas) = pass.parameters();
+        let result = reconcile(&snapshot);
+        let (partition, replicas) = result.partition_and_replicas();
         prop_assert!(i32::try_from(partition).is_ok() && i32::try_from(replicas).is_ok());
     }
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use lws_api::names::label;
 use serde_json::{Value, json};
 
-use super::fixture::{as_stored, demo_with, key_of, pass, running, stateful_set};
+use super::fixture::{as_stored, demo_with, key_of, reconcile, running, stateful_set};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::model::Lws;
-use crate::resources::leader_sts::{LeaderSet, leader_set};
+use crate::resources::leader_sts::{LeaderSts, leader_sts};
 
 /// Returns a snapshot whose leader StatefulSet is `stored`, labeled with an unknown revision.
 fn with_unseen_revision(stored: Value) -> Snapshot {
@@ -18,34 +18,34 @@ fn with_unseen_revision(stored: Value) -> Snapshot {
     let mut object = as_stored(stored);
     object["metadata"]["labels"][label::REVISION] = json!("unseen");
     object["spec"]["template"]["metadata"]["labels"][label::REVISION] = json!("unseen");
-    snapshot.leader_set = Some(Arc::new(stateful_set(object)));
+    snapshot.leader_sts = Some(Arc::new(stateful_set(object)));
     snapshot
 }
 
-fn stored_leader_set(lws: &Lws) -> Value {
-    leader_set(&LeaderSet {
+fn stored_leader_sts(lws: &Lws) -> Value {
+    leader_sts(&LeaderSts {
         lws,
         revision_key: "unseen",
         desired_replicas: 2,
         replicas: 2,
         partition: 0,
         max_unavailable: 1,
-        parallel_hint: false,
-        membership: None,
+        parallel_termination: false,
+        pod_group: None,
     })
 }
 
 #[test]
 fn server_defaults_do_not_start_a_rollout() {
-    let mut object = stored_leader_set(&demo_with(json!({})));
+    let mut object = stored_leader_sts(&demo_with(json!({})));
     let template = &mut object["spec"]["template"];
     template["metadata"]["creationTimestamp"] = Value::Null;
     template["spec"]["dnsPolicy"] = json!("ClusterFirst");
     template["spec"]["containers"][0]["terminationMessagePath"] = json!("/dev/termination-log");
-    let pass = pass(&with_unseen_revision(object));
-    assert_eq!(pass.parameters(), (0, 2));
+    let result = reconcile(&with_unseen_revision(object));
+    assert_eq!(result.partition_and_replicas(), (0, 2));
     assert_eq!(
-        pass.body("ControllerRevision")["metadata"]["labels"][label::REVISION],
+        result.body("ControllerRevision")["metadata"]["labels"][label::REVISION],
         "unseen"
     );
 }
@@ -57,11 +57,11 @@ fn template_change_starts_a_rollout() {
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": {"spec": {"containers": [{"name": "c", "image": "before"}]}}}}}),
     ];
     for before in edits {
-        let snapshot = with_unseen_revision(stored_leader_set(&demo_with(before.clone())));
-        let pass = pass(&snapshot);
-        assert_eq!(pass.parameters(), (2, 2), "{before}");
+        let snapshot = with_unseen_revision(stored_leader_sts(&demo_with(before.clone())));
+        let result = reconcile(&snapshot);
+        assert_eq!(result.partition_and_replicas(), (2, 2), "{before}");
         assert_eq!(
-            pass.body("StatefulSet")["metadata"]["labels"][label::REVISION],
+            result.body("StatefulSet")["metadata"]["labels"][label::REVISION],
             key_of(&snapshot.lws)
         );
     }

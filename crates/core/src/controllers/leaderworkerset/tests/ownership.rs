@@ -4,18 +4,18 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, body, demo_with, leader, leader_set, pass, running, service, stateful_set,
+    NOW, body, demo_with, leader, leader_sts, reconcile, running, service, stateful_set,
 };
 use crate::cache::{Cache, Change};
 use crate::controllers::leaderworkerset::{observe, plan};
 use crate::model::{Kind, Lws, Pod, VolcanoGroup, VolumeClaim};
-use crate::plan::{Intent, Step, Why};
+use crate::plan::{Intent, Reason, Step};
 use crate::resources::service::{replica_service, shared_service};
-use crate::resources::worker_sts::{GroupTemplate, worker_set};
+use crate::resources::worker_sts::{WorkerSts, worker_sts};
 
 const APPLY_SET: &str = "applyset.kubernetes.io/part-of";
 
-fn set(storage: &str) -> Lws {
+fn lws_with_claim(storage: &str) -> Lws {
     let claim = json!({"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": storage}}}});
     demo_with(json!({
         "metadata": {"labels": {APPLY_SET: "a"}, "annotations": {"argocd.argoproj.io/tracking-id": "b"}},
@@ -40,13 +40,13 @@ fn leader_of(index: &str, revision: &str) -> Pod {
 }
 
 fn workers(index: &str, revision: &str) -> Value {
-    let lws = set("1Gi");
-    worker_set(&GroupTemplate {
+    let lws = lws_with_claim("1Gi");
+    worker_sts(&WorkerSts {
         lws: &lws,
         spec: &lws.spec,
         leader: &leader_of(index, revision),
         topology: None,
-        membership: None,
+        pod_group: None,
     })
 }
 
@@ -65,9 +65,9 @@ fn owner(kind: &str, name: &str, controller: bool) -> Value {
 
 /// Returns the write to `object` in an LWS of two groups, of which only group 0 has a leader.
 fn step_for(kind: Kind, object: &Value) -> Option<Step> {
-    let (lws, mut cache) = (set("1Gi"), Cache::default());
-    cache.apply_sets(Change::Applied(lws.clone()));
-    cache.apply_stateful_sets(Change::Applied(leader_set(&lws, "r", (2, 0))));
+    let (lws, mut cache) = (lws_with_claim("1Gi"), Cache::default());
+    cache.apply_leader_worker_sets(Change::Applied(lws.clone()));
+    cache.apply_stateful_sets(Change::Applied(leader_sts(&lws, "r", (2, 0))));
     cache.apply_pods(Change::Applied(leader_of("0", "r")));
     let meta = serde_json::from_value(object["metadata"].clone()).unwrap();
     match kind {
@@ -85,19 +85,19 @@ fn step_for(kind: Kind, object: &Value) -> Option<Step> {
         let target = step.intent.target();
         target.kind == kind && object["metadata"]["name"] == *target.key.name
     })?;
-    assert_eq!(steps[0].why, Why::OwnerCheck);
+    assert_eq!(steps[0].reason, Reason::OwnerCheck);
     Some(step.clone())
 }
 
-fn labelled(name: &str, index: &str) -> Value {
+fn labeled(name: &str, index: &str) -> Value {
     let labels = json!({label::NAME: "demo", label::GROUP_INDEX: index, label::REVISION: "r"});
     json!({"metadata": {"name": name, "namespace": "ns", "labels": labels}})
 }
 
 #[test]
 fn resolves_only_orphans_of_this_lws() {
-    let lws = set("1Gi");
-    let (adopted, deleted) = (Some(Why::OrphanAdopted), Some(Why::OrphanObsolete));
+    let lws = lws_with_claim("1Gi");
+    let (adopted, deleted) = (Some(Reason::OrphanAdopted), Some(Reason::OrphanObsolete));
     let service_of = |index| replica_service(&lws, &leader_of(index, "r"));
     for (kind, object, expected) in [
         (Kind::StatefulSet, workers("0", "r"), adopted),
@@ -106,12 +106,12 @@ fn resolves_only_orphans_of_this_lws() {
         (Kind::Service, shared_service(&lws), adopted),
         (Kind::Service, service_of("0"), adopted),
         (Kind::Service, service_of("1"), deleted),
-        (Kind::VolcanoPodGroup, labelled("demo-0-r", "0"), adopted),
-        (Kind::VolcanoPodGroup, labelled("demo-1-r", "1"), deleted),
+        (Kind::VolcanoPodGroup, labeled("demo-0-r", "0"), adopted),
+        (Kind::VolcanoPodGroup, labeled("demo-1-r", "1"), deleted),
     ] {
         let orphan = owned_by(object, Value::Null);
         assert_eq!(
-            step_for(kind, &orphan).map(|step| step.why),
+            step_for(kind, &orphan).map(|step| step.reason),
             expected,
             "{orphan}"
         );
@@ -140,32 +140,32 @@ fn adopts_and_deletes_only_claims_that_this_set_used() {
             json!({"metadata": {"annotations": {annotation::DELETE_WHEN_SCALED: uid}}}),
         )
     };
-    let beyond = || labelled("data-demo-2-1", "2");
+    let beyond = || labeled("data-demo-2-1", "2");
     for (claim, expected) in [
-        (marked(beyond(), "demo-uid"), Some(Why::ClaimScaledDown)),
+        (marked(beyond(), "demo-uid"), Some(Reason::ClaimScaledDown)),
         (marked(beyond(), "earlier-set"), None),
         (beyond(), None),
-        (labelled("data-demo-1-1", "1"), Some(Why::ClaimDiffers)),
+        (labeled("data-demo-1-1", "1"), Some(Reason::ClaimDiffers)),
         (
             owned_by(beyond(), json!([owner("StatefulSet", "demo-2", true)])),
-            Some(Why::ClaimDiffers),
+            Some(Reason::ClaimDiffers),
         ),
         (
-            marked(labelled("data-demo-1-1", "1"), "demo-uid"),
-            Some(Why::ClaimDiffers),
+            marked(labeled("data-demo-1-1", "1"), "demo-uid"),
+            Some(Reason::ClaimDiffers),
         ),
         (
-            marked(labelled("copy-of-data-demo-2-1", "2"), "demo-uid"),
+            marked(labeled("copy-of-data-demo-2-1", "2"), "demo-uid"),
             None,
         ),
-        (labelled("data-demo-2-1", "3"), None),
+        (labeled("data-demo-2-1", "3"), None),
         (
             owned_by(beyond(), json!([owner("StatefulSet", "db", true)])),
             None,
         ),
     ] {
         let step = step_for(Kind::PersistentVolumeClaim, &claim);
-        assert_eq!(step.map(|step| step.why), expected, "{claim}");
+        assert_eq!(step.map(|step| step.reason), expected, "{claim}");
     }
 }
 
@@ -173,7 +173,7 @@ fn adopts_and_deletes_only_claims_that_this_set_used() {
 fn takes_a_claim_from_its_stateful_set_and_keeps_other_owners() {
     let backup = owner("Backup", "daily", false);
     let claim = owned_by(
-        labelled("data-demo-0-1", "0"),
+        labeled("data-demo-0-1", "0"),
         json!([owner("StatefulSet", "demo-0", true), backup]),
     );
     let patch = body(
@@ -204,13 +204,14 @@ fn tool_metadata_is_not_inherited_and_is_removed_from_existing_workers() {
 
 #[test]
 fn leaders_keep_their_claim_templates_with_a_warning() {
-    let mut snapshot = running(set("1Gi"), (2, 0), "");
-    snapshot.lws = set("2Gi").into();
-    let pass = pass(&snapshot);
-    let claim = &pass.body("StatefulSet")["spec"]["volumeClaimTemplates"][0];
+    let mut snapshot = running(lws_with_claim("1Gi"), (2, 0), "");
+    snapshot.lws = lws_with_claim("2Gi").into();
+    let result = reconcile(&snapshot);
+    let claim = &result.body("StatefulSet")["spec"]["volumeClaimTemplates"][0];
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "1Gi");
     assert!(
-        pass.events()
+        result
+            .events()
             .iter()
             .any(|event| event.contains("--cascade=orphan"))
     );
@@ -218,9 +219,9 @@ fn leaders_keep_their_claim_templates_with_a_warning() {
 
 #[test]
 fn dry_run_has_no_volume_for_a_claim_template_that_leaders_lack() {
-    for (stored, has_volume) in [(set("1Gi"), true), (demo_with(json!({})), false)] {
+    for (stored, has_volume) in [(lws_with_claim("1Gi"), true), (demo_with(json!({})), false)] {
         let mut snapshot = running(stored, (2, 0), "");
-        snapshot.lws = set("2Gi").into();
+        snapshot.lws = lws_with_claim("2Gi").into();
         let steps = plan(&snapshot, NOW).plan.steps;
         let pod = steps.iter().find_map(|step| match &step.intent {
             Intent::DryRun { target, body } if target.kind == Kind::Pod => Some(body),

@@ -3,8 +3,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, Pass, bare, change_leader_set, demo_with, key_of, pass, pass_with, refused, running,
-    settled,
+    NOW, Reconciled, change_leader_sts, converged, demo_with, key_of, reconcile, reconcile_with,
+    rejecting, running, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::plan::Intent;
@@ -13,19 +13,19 @@ use crate::plan::outcome::{ErrorKind, Failure};
 
 #[test]
 fn first_reconcile_creates_all_children_in_order() {
-    let set = demo_with(json!({}));
-    let key = key_of(&set);
-    let pass = pass(&bare(set));
+    let object = demo_with(json!({}));
+    let key = key_of(&object);
+    let result = reconcile(&without_children(object));
     assert_eq!(
-        pass.writes(),
+        result.writes(),
         [
             "create ControllerRevision revision_missing",
-            "create+claim StatefulSet leader_set_missing",
+            "create+claim StatefulSet leader_workload_missing",
             "create Service service_missing"
         ]
     );
     assert_eq!(
-        pass.events(),
+        result.events(),
         [
             format!(
                 "Normal CreatingRevision Creating revision with key {key} for a newly created LeaderWorkerSet"
@@ -33,9 +33,12 @@ fn first_reconcile_creates_all_children_in_order() {
             "Normal GroupsProgressing Created leader statefulset demo".to_owned(),
         ]
     );
-    assert_eq!(pass.parameters(), (0, 2));
-    assert_eq!(pass.follow_up(), ["patch LeaderWorkerSet status_differs"]);
-    let status = pass.status();
+    assert_eq!(result.partition_and_replicas(), (0, 2));
+    assert_eq!(
+        result.status_writes(),
+        ["patch LeaderWorkerSet status_differs"]
+    );
+    let status = result.status();
     assert_eq!(status["conditions"].as_array().unwrap().len(), 3);
     assert_eq!(
         (
@@ -52,39 +55,39 @@ fn first_reconcile_creates_all_children_in_order() {
 
 #[test]
 fn steady_state_causes_no_writes() {
-    let pass = pass(&settled(demo_with(json!({})), (2, 0), "NN"));
+    let result = reconcile(&converged(demo_with(json!({})), (2, 0), "NN"));
     assert_eq!(
         (
-            pass.writes().len(),
-            pass.follow_up().len(),
-            pass.plan.plan.wake_after
+            result.writes().len(),
+            result.status_writes().len(),
+            result.plan.plan.requeue_after
         ),
         (0, 0, None)
     );
-    assert!(pass.events().is_empty() && pass.plan.plan.errors.is_empty());
+    assert!(result.events().is_empty() && result.plan.plan.errors.is_empty());
 }
 
 #[test]
 fn any_change_to_the_stateful_set_triggers_an_apply() {
     let changes: [fn(&mut crate::model::StatefulSet); 5] = [
-        |set| set.meta.generation += 1,
-        |set| set.metadata_hash += 1,
-        |set| set.meta.uid = "recreated".into(),
-        |set| set.is_unclaimed = true,
-        |set| set.replicas = 5,
+        |object| object.meta.generation += 1,
+        |object| object.metadata_hash += 1,
+        |object| object.meta.uid = "recreated".into(),
+        |object| object.needs_managed_fields_upgrade = true,
+        |object| object.replicas = 5,
     ];
     for (number, change) in changes.into_iter().enumerate() {
-        let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
-        change_leader_set(&mut snapshot, change);
+        let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+        change_leader_sts(&mut snapshot, change);
         if number == 4 {
-            change_leader_set(&mut snapshot, |set| set.meta.generation += 1);
+            change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
         }
         let expected = if number == 3 {
-            "claim+apply StatefulSet leader_set_differs"
+            "claim+apply StatefulSet leader_workload_differs"
         } else {
-            "apply StatefulSet leader_set_differs"
+            "apply StatefulSet leader_workload_differs"
         };
-        assert_eq!(pass(&snapshot).writes(), [expected], "change {number}");
+        assert_eq!(reconcile(&snapshot).writes(), [expected], "change {number}");
     }
 }
 
@@ -99,53 +102,63 @@ fn first_apply_after_a_restart_is_conditional() {
             _ => None,
         })
     };
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
-    change_leader_set(&mut snapshot, |set| set.meta.generation += 1);
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
     assert_eq!(version(&snapshot), Some(false), "later applies");
     snapshot.applied = None;
     assert_eq!(version(&snapshot), Some(true), "first apply");
-    change_leader_set(&mut snapshot, |set| set.is_unclaimed = true);
+    change_leader_sts(&mut snapshot, |object| {
+        object.needs_managed_fields_upgrade = true
+    });
     assert_eq!(version(&snapshot), Some(true), "managed fields upgrade");
 }
 
 /// The apply may have succeeded, so the next step could be based on a stale partition.
 #[test]
 fn apply_without_a_response_clears_the_record() {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
-    assert!(pass(&snapshot).report.applied.is_some(), "no apply needed");
-    change_leader_set(&mut snapshot, |set| set.meta.generation += 1);
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    assert!(
+        reconcile(&snapshot).status_plan.applied.is_some(),
+        "no apply needed"
+    );
+    change_leader_sts(&mut snapshot, |object| object.meta.generation += 1);
     let lost = |request: &Request| {
         matches!(request, Request::Apply { .. }).then(|| Failure {
-            class: ErrorKind::Unknown,
+            kind: ErrorKind::Unknown,
             message: "timed out".to_owned(),
             retry_after: None,
         })
     };
-    assert_eq!(pass_with(&snapshot, lost).report.applied, None);
+    assert_eq!(reconcile_with(&snapshot, lost).status_plan.applied, None);
 }
 
 #[test]
 fn only_successful_writes_are_recorded() {
-    let created = pass(&bare(demo_with(json!({})))).report.applied.unwrap();
+    let created = reconcile(&without_children(demo_with(json!({}))))
+        .status_plan
+        .applied
+        .unwrap();
     assert_eq!(
         (created.uid.as_str(), created.generation),
         ("demo-set-uid", 1)
     );
     let taken = |request: &Request| match request {
         Request::Create { target, .. } if target.kind.name() == "StatefulSet" => Some(Failure {
-            class: ErrorKind::AlreadyExists,
+            kind: ErrorKind::AlreadyExists,
             message: "exists".to_owned(),
             retry_after: None,
         }),
         _ => None,
     };
     assert_eq!(
-        pass_with(&bare(demo_with(json!({}))), taken).report.applied,
+        reconcile_with(&without_children(demo_with(json!({}))), taken)
+            .status_plan
+            .applied,
         None
     );
     assert_eq!(
-        pass(&running(demo_with(json!({})), (2, 0), "NN"))
-            .report
+        reconcile(&running(demo_with(json!({})), (2, 0), "NN"))
+            .status_plan
             .applied
             .map(|a| a.generation),
         Some(1)
@@ -154,29 +167,29 @@ fn only_successful_writes_are_recorded() {
 
 #[test]
 fn failure_skips_dependent_writes_but_not_the_status() {
-    let generation = |pass: &Pass| pass.status()["observedGeneration"].clone();
-    let set =
+    let generation = |result: &Reconciled| result.status()["observedGeneration"].clone();
+    let object =
         || demo_with(json!({"metadata": {"generation": 4}, "status": {"observedGeneration": 3}}));
 
-    let leader_set = pass_with(&bare(set()), refused("StatefulSet"));
+    let leader_sts = reconcile_with(&without_children(object()), rejecting("StatefulSet"));
     assert_eq!(
-        leader_set.events()[1],
+        leader_sts.events()[1],
         "Warning FailedCreate Failed to create leader statefulset demo: no"
     );
     assert!(
-        leader_set.outcome.responses[2].is_some(),
+        leader_sts.outcome.responses[2].is_some(),
         "the Service is still created"
     );
-    assert_eq!(generation(&leader_set), 3);
+    assert_eq!(generation(&leader_sts), 3);
 
-    let service = pass_with(&bare(set()), refused("Service"));
+    let service = reconcile_with(&without_children(object()), rejecting("Service"));
     assert_eq!(
         service.events()[2],
         "Warning FailedCreate Failed to create headless service for error: no"
     );
     assert_eq!(generation(&service), 3);
 
-    let update = pass_with(&running(set(), (2, 0), "NN"), refused("StatefulSet"));
+    let update = reconcile_with(&running(object(), (2, 0), "NN"), rejecting("StatefulSet"));
     assert_eq!(
         update.events(),
         ["Warning FailedUpdate Failed to update leader statefulset demo: no"]
@@ -186,7 +199,7 @@ fn failure_skips_dependent_writes_but_not_the_status() {
         (json!(3), &json!(2))
     );
 
-    let revision = pass_with(&bare(set()), refused("ControllerRevision"));
+    let revision = reconcile_with(&without_children(object()), rejecting("ControllerRevision"));
     assert!(!revision.outcome.stopped && revision.outcome.responses.iter().all(Option::is_none));
 }
 
@@ -195,12 +208,12 @@ fn termination_annotation_changes_only_with_a_new_revision() {
     const HINT: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     let parallel = || demo_with(json!({"spec": {"podTerminationPolicy": "Parallel"}}));
     let hint = |snapshot: &Snapshot| {
-        pass(snapshot).body("StatefulSet")["spec"]["template"]["metadata"]["annotations"]
+        reconcile(snapshot).body("StatefulSet")["spec"]["template"]["metadata"]["annotations"]
             .get(HINT)
             .cloned()
     };
-    assert_eq!(hint(&bare(parallel())), Some(json!("Parallel")));
-    assert_eq!(hint(&bare(demo_with(json!({})))), None);
+    assert_eq!(hint(&without_children(parallel())), Some(json!("Parallel")));
+    assert_eq!(hint(&without_children(demo_with(json!({})))), None);
     assert_eq!(
         hint(&running(parallel(), (2, 0), "NN")),
         None,
@@ -208,8 +221,8 @@ fn termination_annotation_changes_only_with_a_new_revision() {
     );
     let mut with_hint = running(demo_with(json!({})), (2, 0), "NN");
     let meta = serde_json::from_value(json!({"annotations": {HINT: "Parallel"}})).unwrap();
-    change_leader_set(&mut with_hint, |set| {
-        set.template_annotations = crate::model::Meta::ours(&meta).annotations
+    change_leader_sts(&mut with_hint, |object| {
+        object.template_annotations = crate::model::Meta::filtered(&meta).annotations
     });
     assert_eq!(hint(&with_hint), Some(json!("Parallel")), "stays present");
     let mut rolled = running(demo_with(json!({})), (2, 0), "NN");
@@ -227,9 +240,9 @@ fn rollback_takes_the_termination_annotation_from_remaining_leaders() {
         let mut snapshot = running(parallel.clone(), (2, 1), groups);
         let other =
             json!({"labels": {"leaderworkerset.sigs.k8s.io/template-revision-hash": "old"}});
-        let other = crate::model::Meta::ours(&serde_json::from_value(other).unwrap());
-        change_leader_set(&mut snapshot, |set| set.meta.labels = other.labels);
-        let template = pass(&snapshot).body("StatefulSet")["spec"]["template"].clone();
+        let other = crate::model::Meta::filtered(&serde_json::from_value(other).unwrap());
+        change_leader_sts(&mut snapshot, |object| object.meta.labels = other.labels);
+        let template = reconcile(&snapshot).body("StatefulSet")["spec"]["template"].clone();
         assert_eq!(
             template["metadata"]["annotations"].get(HINT).cloned(),
             hint,
@@ -240,10 +253,10 @@ fn rollback_takes_the_termination_annotation_from_remaining_leaders() {
 
 /// Returns a converged LWS whose metadata was just edited.
 fn with_new_metadata(metadata: Value) -> Snapshot {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
-    let mut set = demo_with(json!({"metadata": metadata}));
-    set.status = snapshot.lws.status.clone();
-    snapshot.lws = Arc::new(set);
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    let mut object = demo_with(json!({"metadata": metadata}));
+    object.status = snapshot.lws.status.clone();
+    snapshot.lws = Arc::new(object);
     snapshot
 }
 
@@ -251,27 +264,30 @@ fn with_new_metadata(metadata: Value) -> Snapshot {
 fn changed_topology_starts_a_rollout() {
     let topology = "leaderworkerset.sigs.k8s.io/exclusive-topology";
     let snapshot = with_new_metadata(json!({"annotations": {topology: "rack"}}));
-    let pass = pass(&snapshot);
+    let result = reconcile(&snapshot);
     assert_eq!(
-        pass.body("ControllerRevision")["data"]["spec"]["placementPolicy"]["topology"],
+        result.body("ControllerRevision")["data"]["spec"]["placementPolicy"]["topology"],
         "rack"
     );
-    let template = pass.body("StatefulSet")["spec"]["template"]["metadata"].clone();
+    let template = result.body("StatefulSet")["spec"]["template"]["metadata"].clone();
     assert_eq!(template["annotations"][topology], "rack");
     assert_eq!(
         template["labels"]["leaderworkerset.sigs.k8s.io/template-revision-hash"],
         key_of(&snapshot.lws).as_str()
     );
-    assert_eq!(pass.parameters(), (2, 2));
+    assert_eq!(result.partition_and_replicas(), (2, 2));
 }
 
 #[test]
 fn lws_metadata_reaches_the_stateful_set_but_not_its_pods() {
-    let pass = pass(&with_new_metadata(
+    let result = reconcile(&with_new_metadata(
         json!({"labels": {"team": "y"}, "annotations": {"note": "b"}}),
     ));
-    assert_eq!(pass.writes(), ["apply StatefulSet leader_set_differs"]);
-    let body = pass.body("StatefulSet");
+    assert_eq!(
+        result.writes(),
+        ["apply StatefulSet leader_workload_differs"]
+    );
+    let body = result.body("StatefulSet");
     assert_eq!(
         (
             &body["metadata"]["labels"]["team"],
@@ -288,14 +304,14 @@ fn lws_metadata_reaches_the_stateful_set_but_not_its_pods() {
 
 #[test]
 fn deleted_stateful_set_is_recreated_with_the_same_revision() {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
-    snapshot.leader_set = None;
-    let pass = pass(&snapshot);
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
+    snapshot.leader_sts = None;
+    let result = reconcile(&snapshot);
     assert_eq!(
-        pass.writes(),
-        ["create+claim StatefulSet leader_set_missing"]
+        result.writes(),
+        ["create+claim StatefulSet leader_workload_missing"]
     );
-    let labels = &pass.body("StatefulSet")["metadata"]["labels"];
+    let labels = &result.body("StatefulSet")["metadata"]["labels"];
     assert_eq!(
         labels["leaderworkerset.sigs.k8s.io/template-revision-hash"],
         key_of(&snapshot.lws).as_str()

@@ -3,8 +3,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    body, change_leader_set, demo_with, key_of, pass, pass_with, refused, revision, running,
-    settled,
+    body, change_leader_sts, converged, demo_with, key_of, reconcile, reconcile_with, rejecting,
+    revision, running,
 };
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::plan::executor::Request;
@@ -17,25 +17,27 @@ fn rollback_requires_an_up_to_date_lws() {
         json!({"spec": {"leaderWorkerTemplate": {"size": 4}}, "metadata": {"generation": 2}}),
     );
     let mut snapshot = running(edited, (2, 0), "NN");
-    let seen = demo_with(json!({}));
-    snapshot.revisions.push(revision(&seen, &key_of(&seen), 0));
-    snapshot.lws = Arc::new(seen);
-    let returns = pass(&snapshot);
+    let cached = demo_with(json!({}));
+    snapshot
+        .revisions
+        .push(revision(&cached, &key_of(&cached), 0));
+    snapshot.lws = Arc::new(cached);
+    let rollback = reconcile(&snapshot);
     assert_eq!(
-        returns.writes(),
+        rollback.writes(),
         [
-            "patch LeaderWorkerSet template_returned",
-            "apply StatefulSet leader_set_differs"
+            "patch LeaderWorkerSet template_reverted",
+            "apply StatefulSet leader_workload_differs"
         ]
     );
     let outdated = |request: &Request| {
         request.is_write().then(|| Failure {
-            class: ErrorKind::Conflict,
+            kind: ErrorKind::Conflict,
             message: "the object has been modified".to_owned(),
             retry_after: None,
         })
     };
-    let outcome = pass_with(&snapshot, outdated).outcome;
+    let outcome = reconcile_with(&snapshot, outdated).outcome;
     assert!(outcome.stopped && outcome.responses.last() == Some(&None));
 }
 
@@ -44,23 +46,23 @@ fn deleted_revision_is_recreated_without_a_rollout() {
     let mut snapshot = running(demo_with(json!({})), (2, 0), "NN");
     let key = key_of(&snapshot.lws);
     snapshot.revisions.clear();
-    let pass = pass(&snapshot);
+    let result = reconcile(&snapshot);
     assert_eq!(
-        pass.writes()[0],
+        result.writes()[0],
         "create ControllerRevision revision_missing"
     );
     assert_eq!(
-        pass.events(),
+        result.events(),
         [format!(
             "Normal CreatingRevision Creating missing revision with key {key} for existing LeaderWorkerSet"
         )]
     );
-    assert_eq!(pass.parameters(), (0, 2));
+    assert_eq!(result.partition_and_replicas(), (0, 2));
 }
 
 #[test]
 fn duplicate_revision_keys_are_logged() {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
     let mut second = (*snapshot.revisions[0]).clone();
     second.meta.key.name = "second".into();
     let expected = format!(
@@ -69,7 +71,7 @@ fn duplicate_revision_keys_are_logged() {
         snapshot.revisions[0].meta.key.name
     );
     snapshot.revisions.push(Arc::new(second));
-    assert_eq!(pass(&snapshot).plan.plan.remarks, [expected]);
+    assert_eq!(reconcile(&snapshot).plan.plan.warnings, [expected]);
 }
 
 const COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
@@ -78,9 +80,9 @@ const COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
 fn restart_counts_are_pruned_before_scaling_down() {
     let key = key_of(&demo_with(json!({})));
     let counts = format!(r#"{{"{key}/0":1,"{key}/4":2}}"#);
-    let set = demo_with(json!({"metadata": {"annotations": {COUNTS: counts}}}));
-    let snapshot = running(set, (5, 0), "NNNNN");
-    let done = pass(&snapshot);
+    let object = demo_with(json!({"metadata": {"annotations": {COUNTS: counts}}}));
+    let snapshot = running(object, (5, 0), "NNNNN");
+    let done = reconcile(&snapshot);
     assert_eq!(done.writes()[0], "patch LeaderWorkerSet counts_obsolete");
     assert_eq!(
         done.body("LeaderWorkerSet")["metadata"]["annotations"][COUNTS],
@@ -88,7 +90,7 @@ fn restart_counts_are_pruned_before_scaling_down() {
     );
     let crate::plan::Intent::Patch {
         resource_version, ..
-    } = &done.report.steps[0].intent
+    } = &done.status_plan.steps[0].intent
     else {
         panic!("no status")
     };
@@ -98,21 +100,27 @@ fn restart_counts_are_pruned_before_scaling_down() {
         "the status patch uses the resource version from the previous patch"
     );
 
-    let failed = pass_with(&snapshot, refused("LeaderWorkerSet"));
+    let failed = reconcile_with(&snapshot, rejecting("LeaderWorkerSet"));
     assert!(
         failed.outcome.responses.iter().all(Option::is_none),
         "nothing else is written"
     );
-    assert_eq!(failed.follow_up(), ["patch LeaderWorkerSet status_differs"]);
+    assert_eq!(
+        failed.status_writes(),
+        ["patch LeaderWorkerSet status_differs"]
+    );
 }
 
 #[test]
 fn invalid_restart_counts_do_not_block_the_apply() {
-    let set = demo_with(json!({"metadata": {"annotations": {COUNTS: "broken"}}}));
-    let pass = pass(&running(set, (5, 0), "NNNNN"));
-    assert_eq!(pass.writes(), ["apply StatefulSet leader_set_differs"]);
+    let object = demo_with(json!({"metadata": {"annotations": {COUNTS: "broken"}}}));
+    let result = reconcile(&running(object, (5, 0), "NNNNN"));
     assert_eq!(
-        pass.plan.plan.remarks,
+        result.writes(),
+        ["apply StatefulSet leader_workload_differs"]
+    );
+    assert_eq!(
+        result.plan.plan.warnings,
         ["invalid group restart counts: expected a JSON object"]
     );
 }
@@ -121,10 +129,10 @@ fn invalid_restart_counts_do_not_block_the_apply() {
 fn after_rollout(partition: u32) -> Snapshot {
     let annotation = json!({"metadata": {"annotations": {COUNTS: r#"{"old/0":1}"#}},
         "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}}}});
-    let mut snapshot = settled(demo_with(annotation), (2, partition), "NN");
+    let mut snapshot = converged(demo_with(annotation), (2, partition), "NN");
     let other = demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": 9}}}));
     let mut foreign = (*revision(&other, "foreign", 3)).clone();
-    foreign.meta.owner = None;
+    foreign.meta.controller_ref = None;
     snapshot
         .revisions
         .extend([revision(&other, "old", 2), Arc::new(foreign)]);
@@ -133,40 +141,40 @@ fn after_rollout(partition: u32) -> Snapshot {
 
 #[test]
 fn completed_rollout_removes_old_revisions_and_counts() {
-    let done = pass(&after_rollout(0));
+    let done = reconcile(&after_rollout(0));
     assert_eq!(
-        done.follow_up(),
+        done.status_writes(),
         [
             "delete ControllerRevision revision_obsolete",
             "patch LeaderWorkerSet counts_obsolete"
         ]
     );
     assert_eq!(
-        &*done.report.steps[0].intent.target().key.name,
+        &*done.status_plan.steps[0].intent.target().key.name,
         "demo-old-2"
     );
     assert_eq!(
-        body(&done.report.steps[1].intent)["metadata"]["annotations"][COUNTS],
+        body(&done.status_plan.steps[1].intent)["metadata"]["annotations"][COUNTS],
         Value::Null
     );
 }
 
 #[test]
 fn revisions_stay_while_the_partition_holds_groups_back() {
-    assert!(pass(&after_rollout(1)).follow_up().is_empty());
+    assert!(reconcile(&after_rollout(1)).status_writes().is_empty());
 }
 
 #[test]
 fn revisions_stay_until_the_stateful_set_completes_its_rollout() {
     let behind: [fn(&mut crate::model::StatefulSet); 2] = [
-        |set| set.status.current_revision = "before".into(),
-        |set| set.status.observed_generation = 0,
+        |object| object.status.current_revision = "before".into(),
+        |object| object.status.observed_generation = 0,
     ];
     for change in behind {
         let mut snapshot = after_rollout(0);
-        change_leader_set(&mut snapshot, change);
+        change_leader_sts(&mut snapshot, change);
         assert_eq!(
-            pass(&snapshot).follow_up(),
+            reconcile(&snapshot).status_writes(),
             ["patch LeaderWorkerSet counts_obsolete"]
         );
     }
@@ -177,7 +185,7 @@ fn failures_and_status_writes_postpone_cleanup() {
     let mut snapshot = after_rollout(0);
     Arc::make_mut(&mut snapshot.lws).status.ready_replicas = 1;
     assert_eq!(
-        pass(&snapshot).follow_up(),
+        reconcile(&snapshot).status_writes(),
         [
             "patch LeaderWorkerSet status_differs",
             "delete ControllerRevision revision_obsolete"
@@ -185,7 +193,7 @@ fn failures_and_status_writes_postpone_cleanup() {
     );
     snapshot.applied = None;
     assert_eq!(
-        pass_with(&snapshot, refused("StatefulSet")).follow_up(),
+        reconcile_with(&snapshot, rejecting("StatefulSet")).status_writes(),
         ["patch LeaderWorkerSet status_differs"]
     );
 }

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use super::fixture::{NOW, change_leader_set, demo_with, key_of, pass, running};
+use super::fixture::{NOW, change_leader_sts, demo_with, key_of, reconcile, running};
 use crate::controllers::leaderworkerset::Snapshot;
 
 #[test]
@@ -13,26 +13,26 @@ fn template_change_starts_a_rollout() {
         json!({"metadata": {"generation": 2}, "spec": {"leaderWorkerTemplate": {"size": 4}}}),
     ));
     let key = key_of(&snapshot.lws);
-    let pass = pass(&snapshot);
+    let result = reconcile(&snapshot);
     assert_eq!(
-        pass.writes(),
+        result.writes(),
         [
             "create ControllerRevision revision_missing",
-            "apply StatefulSet leader_set_differs"
+            "apply StatefulSet leader_workload_differs"
         ]
     );
     assert_eq!(
-        pass.events(),
+        result.events(),
         [format!(
             "Normal CreatingRevision Creating revision with key {key} for updated LWS"
         )]
     );
-    assert_eq!(pass.parameters(), (2, 2));
+    assert_eq!(result.partition_and_replicas(), (2, 2));
     assert_eq!(
-        pass.body("StatefulSet")["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/template-revision-hash"],
+        result.body("StatefulSet")["metadata"]["labels"]["leaderworkerset.sigs.k8s.io/template-revision-hash"],
         key.as_str()
     );
-    let types: Vec<_> = pass.status()["conditions"]
+    let types: Vec<_> = result.status()["conditions"]
         .as_array()
         .unwrap()
         .iter()
@@ -46,11 +46,11 @@ fn template_change_starts_a_rollout() {
 
 #[test]
 fn event_names_the_updated_groups() {
-    let events = |unavailable: i32, have, groups: &str| {
-        let set = demo_with(
+    let events = |unavailable: i32, current, groups: &str| {
+        let object = demo_with(
             json!({"spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": unavailable}}}}),
         );
-        pass(&running(set, have, groups)).events()
+        reconcile(&running(object, current, groups)).events()
     };
     assert_eq!(
         events(1, (4, 4), "OOOO"),
@@ -65,9 +65,9 @@ fn event_names_the_updated_groups() {
 
 #[test]
 fn event_names_the_removed_groups() {
-    let reclaimed = |have, groups: &str| {
-        let set = demo_with(json!({"spec": {"replicas": 2}}));
-        pass(&running(set, have, groups)).events()
+    let reclaimed = |current, groups: &str| {
+        let object = demo_with(json!({"spec": {"replicas": 2}}));
+        reconcile(&running(object, current, groups)).events()
     };
     assert_eq!(
         reclaimed((3, 0), "NNN"),
@@ -81,68 +81,75 @@ fn event_names_the_removed_groups() {
 
 #[test]
 fn raised_partition_emits_no_event() {
-    let set = demo_with(
+    let object = demo_with(
         json!({"spec": {"replicas": 4, "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 3}}}}),
     );
-    let pass = pass(&running(set, (4, 1), "ONNN"));
-    assert_eq!(pass.parameters(), (3, 4));
-    assert!(pass.events().is_empty());
+    let result = reconcile(&running(object, (4, 1), "ONNN"));
+    assert_eq!(result.partition_and_replicas(), (3, 4));
+    assert!(result.events().is_empty());
 }
 
 #[test]
 fn terminating_group_counts_as_unavailable() {
     let mut snapshot = running(demo_with(json!({"spec": {"replicas": 4}})), (4, 3), "OOON");
-    assert_eq!(pass(&snapshot).parameters(), (2, 4));
+    assert_eq!(reconcile(&snapshot).partition_and_replicas(), (2, 4));
     let leader = Arc::make_mut(&mut snapshot.leaders[0]);
-    leader.meta.deleted = Some(NOW);
-    assert_eq!(pass(&snapshot).parameters(), (3, 4), "it is still Ready");
+    leader.meta.deletion_timestamp = Some(NOW);
+    assert_eq!(
+        reconcile(&snapshot).partition_and_replicas(),
+        (3, 4),
+        "it is still Ready"
+    );
 }
 
 /// Makes the leader StatefulSet own the leaders, and remembers it as applied.
 fn applied(mut snapshot: Snapshot) -> Snapshot {
     let mut owner = snapshot
-        .leader_set
+        .leader_sts
         .as_ref()
         .unwrap()
         .meta
-        .owner
+        .controller_ref
         .clone()
         .unwrap();
     owner.uid = "demo-set-uid".into();
     for leader in &mut snapshot.leaders {
-        Arc::make_mut(leader).meta.owner = Some(owner.clone());
+        Arc::make_mut(leader).meta.controller_ref = Some(owner.clone());
     }
-    snapshot.applied = pass(&snapshot).report.applied;
+    snapshot.applied = reconcile(&snapshot).status_plan.applied;
     let hash = snapshot.applied.as_ref().unwrap().metadata_hash;
-    change_leader_set(&mut snapshot, |set| set.metadata_hash = hash);
+    change_leader_sts(&mut snapshot, |object| object.metadata_hash = hash);
     snapshot
 }
 
 const DELETION: [&str; 2] = [
-    "patch StatefulSet group_in_the_way",
-    "delete Pod group_in_the_way",
+    "patch StatefulSet group_blocks_rollout",
+    "delete Pod group_blocks_rollout",
 ];
 
 #[test]
 fn leader_below_the_partition_is_deleted_only_under_on_delete() {
     let mut snapshot = applied(running(demo_with(json!({})), (2, 2), "oO"));
-    let switch = pass(&snapshot);
-    assert_eq!(switch.writes(), ["patch StatefulSet group_in_the_way"]);
+    let switch = reconcile(&snapshot);
+    assert_eq!(switch.writes(), ["patch StatefulSet group_blocks_rollout"]);
     assert_eq!(
         switch.body("StatefulSet")["spec"]["updateStrategy"]["type"],
         "OnDelete"
     );
 
-    change_leader_set(&mut snapshot, |set| set.on_delete = true);
+    change_leader_sts(&mut snapshot, |object| object.on_delete = true);
     let mut snapshot = applied(snapshot);
-    assert_eq!(pass(&snapshot).writes(), DELETION);
-    change_leader_set(&mut snapshot, |set| set.status.observed_generation = 0);
-    assert!(pass(&snapshot).writes().is_empty());
+    assert_eq!(reconcile(&snapshot).writes(), DELETION);
+    change_leader_sts(&mut snapshot, |object| {
+        object.status.observed_generation = 0
+    });
+    assert!(reconcile(&snapshot).writes().is_empty());
 }
 
 #[test]
 fn released_leader_is_deleted_only_if_the_stateful_set_may_wait() {
-    let writes = |groups| pass(&applied(running(demo_with(json!({})), (2, 1), groups))).writes();
+    let writes =
+        |groups| reconcile(&applied(running(demo_with(json!({})), (2, 1), groups))).writes();
     assert_eq!(writes("oo"), DELETION);
     assert!(writes("OO").is_empty());
 }
@@ -151,8 +158,12 @@ fn released_leader_is_deleted_only_if_the_stateful_set_may_wait() {
 fn recreated_stateful_set_protects_existing_leaders() {
     for (groups, partition) in [("OO", 2), ("NO", 2), ("NN", 2), ("", 0)] {
         let mut snapshot = running(demo_with(json!({})), (2, 0), groups);
-        snapshot.leader_set = None;
-        assert_eq!(pass(&snapshot).parameters(), (partition, 2), "{groups}");
+        snapshot.leader_sts = None;
+        assert_eq!(
+            reconcile(&snapshot).partition_and_replicas(),
+            (partition, 2),
+            "{groups}"
+        );
     }
 }
 
@@ -162,10 +173,14 @@ fn invalid_replicas_annotation_is_not_treated_as_scaling() {
         let mut snapshot = running(demo_with(json!({})), (2, 2), "OO");
         let meta = json!({"labels": {"leaderworkerset.sigs.k8s.io/template-revision-hash": key_of(&snapshot.lws)},
             "annotations": {"leaderworkerset.sigs.k8s.io/replicas": text}});
-        let meta = crate::model::Meta::ours(&serde_json::from_value(meta).unwrap());
-        change_leader_set(&mut snapshot, |set| {
-            (set.meta.labels, set.meta.annotations) = (meta.labels, meta.annotations)
+        let meta = crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap());
+        change_leader_sts(&mut snapshot, |object| {
+            (object.meta.labels, object.meta.annotations) = (meta.labels, meta.annotations)
         });
-        assert_eq!(pass(&snapshot).parameters(), (partition, 2), "{text:?}");
+        assert_eq!(
+            reconcile(&snapshot).partition_and_replicas(),
+            (partition, 2),
+            "{text:?}"
+        );
     }
 }

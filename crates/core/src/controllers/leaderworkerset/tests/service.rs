@@ -3,13 +3,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::fixture::{demo_with, pass, service, settled};
+use super::fixture::{converged, demo_with, reconcile, service};
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::resources::service::shared_service;
 
 /// Returns a converged LWS whose Service has `patch` merged in.
 fn with_service(patch: Value) -> Snapshot {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
     let mut object = shared_service(&snapshot.lws);
     json_patch::merge(&mut object, &patch);
     snapshot.service = Some(Arc::new(service(object)));
@@ -18,12 +18,12 @@ fn with_service(patch: Value) -> Snapshot {
 
 #[test]
 fn deleted_service_is_recreated() {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
     snapshot.service = None;
-    let pass = pass(&snapshot);
-    assert_eq!(pass.writes(), ["create Service service_missing"]);
-    assert_eq!(pass.body("Service"), shared_service(&snapshot.lws));
-    assert!(pass.events().is_empty());
+    let result = reconcile(&snapshot);
+    assert_eq!(result.writes(), ["create Service service_missing"]);
+    assert_eq!(result.body("Service"), shared_service(&snapshot.lws));
+    assert!(result.events().is_empty());
 }
 
 #[test]
@@ -32,13 +32,13 @@ fn changed_service_is_repaired_with_preconditions() {
         json!({"spec": {"publishNotReadyAddresses": false}}),
         json!({"spec": {"selector": {"app": "x"}}}),
     ] {
-        let pass = pass(&with_service(patch));
-        assert_eq!(pass.writes(), ["patch Service service_differs"]);
+        let result = reconcile(&with_service(patch));
+        assert_eq!(result.writes(), ["patch Service service_differs"]);
         let crate::plan::Intent::Patch {
             uid,
             resource_version,
             ..
-        } = &pass.plan.plan.steps[0].intent
+        } = &result.plan.plan.steps[0].intent
         else {
             panic!("no patch")
         };
@@ -48,7 +48,7 @@ fn changed_service_is_repaired_with_preconditions() {
         );
     }
     assert!(
-        pass(&with_service(
+        reconcile(&with_service(
             json!({"spec": {"ports": [{"port": 80}]}, "metadata": {"labels": {"a": "b"}}})
         ))
         .writes()
@@ -59,7 +59,7 @@ fn changed_service_is_repaired_with_preconditions() {
 #[test]
 fn ownerless_service_is_used_only_if_equivalent() {
     assert!(
-        pass(&with_service(
+        reconcile(&with_service(
             json!({"metadata": {"ownerReferences": null}})
         ))
         .plan
@@ -73,21 +73,21 @@ fn ownerless_service_is_used_only_if_equivalent() {
     ] {
         let mut patch = patch;
         patch["metadata"] = json!({"ownerReferences": null});
-        let pass = pass(&with_service(patch));
-        let why = "service ns/demo is not controlled by LeaderWorkerSet demo";
-        assert!(pass.writes().is_empty());
+        let result = reconcile(&with_service(patch));
+        let reason = "service ns/demo is not controlled by LeaderWorkerSet demo";
+        assert!(result.writes().is_empty());
         assert_eq!(
-            pass.events(),
+            result.events(),
             [format!(
-                "Warning FailedCreate Failed to create headless service for error: {why}"
+                "Warning FailedCreate Failed to create headless service for error: {reason}"
             )]
         );
         assert_eq!(
             (
-                pass.plan.plan.errors[0].message.as_str(),
-                pass.plan.plan.errors[0].retry_after
+                result.plan.plan.errors[0].message.as_str(),
+                result.plan.plan.errors[0].retry_after
             ),
-            (why, Some(Duration::from_secs(30)))
+            (reason, Some(Duration::from_secs(30)))
         );
     }
 }
@@ -100,9 +100,9 @@ fn waits_for_a_leftover_service() {
         of_predecessor,
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
     ] {
-        let pass = pass(&with_service(patch));
-        assert_eq!(pass.plan.plan.wake_after, Some(Duration::from_secs(5)));
-        assert!(pass.writes().is_empty() && pass.events().is_empty());
+        let result = reconcile(&with_service(patch));
+        assert_eq!(result.plan.plan.requeue_after, Some(Duration::from_secs(5)));
+        assert!(result.writes().is_empty() && result.events().is_empty());
     }
 }
 
@@ -118,29 +118,33 @@ fn subdomain_policy_change_creates_but_never_deletes_the_service() {
         ),
         ("Shared", "UniquePerReplica", vec![]),
     ] {
-        let mut snapshot = settled(with(old), (2, 0), "NN");
+        let mut snapshot = converged(with(old), (2, 0), "NN");
         if old == "UniquePerReplica" {
             snapshot.service = None;
         }
         snapshot.lws = Arc::new(with(new));
-        let pass = pass(&snapshot);
-        assert_eq!(pass.parameters(), (2, 2), "a rollout to {new}");
-        let of_services: Vec<_> = pass
+        let result = reconcile(&snapshot);
+        assert_eq!(
+            result.partition_and_replicas(),
+            (2, 2),
+            "a rollout to {new}"
+        );
+        let service_writes: Vec<_> = result
             .writes()
             .into_iter()
             .filter(|write| write.contains("Service"))
             .collect();
-        assert_eq!(of_services, writes, "to {new}");
+        assert_eq!(service_writes, writes, "to {new}");
     }
 }
 
 #[test]
 fn unique_subdomains_need_no_shared_service() {
-    let mut snapshot = settled(
+    let mut snapshot = converged(
         demo_with(json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}})),
         (2, 0),
         "NN",
     );
     snapshot.service = None;
-    assert!(pass(&snapshot).writes().is_empty());
+    assert!(reconcile(&snapshot).writes().is_empty());
 }

@@ -4,9 +4,10 @@ use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    NOW, add_group, body, demo_with, key_of, leader, pass, pass_with, refused, running, settled,
+    NOW, add_group, body, converged, demo_with, key_of, leader, reconcile, reconcile_with,
+    rejecting, running,
 };
-use crate::controllers::leaderworkerset::{Snapshot, plan, report};
+use crate::controllers::leaderworkerset::{Snapshot, plan, plan_status};
 use crate::plan::outcome::Outcome;
 
 #[test]
@@ -21,8 +22,13 @@ fn group_state_depends_on_leader_and_workers() {
         (
             "workers of a previous leader",
             |s| {
-                let set = s.stateful_sets.values_mut().next().unwrap();
-                Arc::make_mut(set).meta.owner.as_mut().unwrap().uid = "old".into();
+                let object = s.stateful_sets.values_mut().next().unwrap();
+                Arc::make_mut(object)
+                    .meta
+                    .controller_ref
+                    .as_mut()
+                    .unwrap()
+                    .uid = "old".into();
             },
             (false, false),
         ),
@@ -72,7 +78,7 @@ fn group_state_depends_on_leader_and_workers() {
     with_pod(&mut snapshot, |pod| {
         let meta = json!({"annotations": {"leaderworkerset.sigs.k8s.io/size": "1"}});
         pod.meta.annotations =
-            crate::model::Meta::ours(&serde_json::from_value(meta).unwrap()).annotations;
+            crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap()).annotations;
     });
     let groups = super::super::groups::groups(&snapshot, &key_of(&snapshot.lws));
     assert!(groups[0].is_ready && groups[0].is_updated && groups[0].is_complete);
@@ -80,7 +86,7 @@ fn group_state_depends_on_leader_and_workers() {
 
 #[test]
 fn mislabeled_leaders_are_ignored_and_logged() {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
     for (name, index) in [
         ("demo-7", "7"),
         ("demo-x", "x"),
@@ -97,27 +103,27 @@ fn mislabeled_leaders_are_ignored_and_logged() {
             .collect::<Vec<_>>(),
         [&0, &1]
     );
-    let pass = pass(&snapshot);
+    let result = reconcile(&snapshot);
     assert_eq!(
-        pass.plan.plan.remarks,
+        result.plan.plan.warnings,
         [
             r#"leader pod ns/demo-x has group index "x""#,
             r#"leader pod ns/demo-n has group index "-1""#
         ]
     );
-    assert!(pass.writes().is_empty() && pass.follow_up().is_empty());
+    assert!(result.writes().is_empty() && result.status_writes().is_empty());
 }
 
 #[test]
 fn replicas_come_from_the_write_response() {
     let snapshot = running(demo_with(json!({})), (2, 0), "NN");
-    let replicas = |answer: Option<Value>| {
+    let replicas = |response: Option<Value>| {
         let outcome = Outcome {
-            responses: vec![answer],
+            responses: vec![response],
             ..Outcome::default()
         };
-        let report = report(&snapshot, &plan(&snapshot, NOW), &outcome, NOW);
-        body(&report.steps[0].intent)["status"]["replicas"].clone()
+        let status_plan = plan_status(&snapshot, &plan(&snapshot, NOW), &outcome, NOW);
+        body(&status_plan.steps[0].intent)["status"]["replicas"].clone()
     };
     assert_eq!(replicas(None), 2, "as of the snapshot");
     assert_eq!(replicas(Some(json!({"status": {"replicas": 7}}))), 7);
@@ -134,9 +140,9 @@ fn replicas_come_from_the_write_response() {
 
 #[test]
 fn changed_counts_are_written_immediately() {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
     Arc::make_mut(&mut snapshot.lws).status.ready_replicas = 1;
-    assert_eq!(pass(&snapshot).status()["readyReplicas"], 2);
+    assert_eq!(reconcile(&snapshot).status()["readyReplicas"], 2);
 }
 
 /// Returns the types of the true conditions that deployment tools read.
@@ -166,20 +172,24 @@ fn lws_is_reconciling_until_available_or_stalled() {
         ("Nnn", 0, Some(2), "Reconciling"),
     ] {
         let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
-        let set = demo_with(json!({"spec": {"rolloutStrategy": strategy}}));
-        let mut snapshot = running(set, (2, partition), groups);
+        let object = demo_with(json!({"spec": {"rolloutStrategy": strategy}}));
+        let mut snapshot = running(object, (2, partition), groups);
         if let Some(index) = exhausted {
             let meta = json!({"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}});
             Arc::make_mut(&mut snapshot.leaders[index]).meta.annotations =
-                crate::model::Meta::ours(&serde_json::from_value(meta).unwrap()).annotations;
+                crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap()).annotations;
         }
-        assert_eq!(health(&pass(&snapshot).status()), [expected], "{groups}");
+        assert_eq!(
+            health(&reconcile(&snapshot).status()),
+            [expected],
+            "{groups}"
+        );
     }
 }
 
 #[test]
 fn rejected_children_are_a_replica_failure() {
-    let new = super::fixture::bare(demo_with(json!({})));
+    let new = super::fixture::without_children(demo_with(json!({})));
     let mut ready = running(demo_with(json!({})), (2, 0), "NN");
     ready.service = None;
     for (snapshot, kind) in [
@@ -187,34 +197,34 @@ fn rejected_children_are_a_replica_failure() {
         (&new, "StatefulSet"),
         (&ready, "Service"),
     ] {
-        let status = pass_with(snapshot, refused(kind)).status();
+        let status = reconcile_with(snapshot, rejecting(kind)).status();
         assert_eq!(health(&status), ["ReplicaFailure", "Reconciling"], "{kind}");
     }
 }
 
 #[test]
 fn varying_error_messages_do_not_rewrite_the_status() {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "NN");
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "NN");
     snapshot.service = None;
-    let status = pass_with(&snapshot, refused("Service")).status();
+    let status = reconcile_with(&snapshot, rejecting("Service")).status();
     Arc::make_mut(&mut snapshot.lws).status = serde_json::from_value(status).unwrap();
-    let again = pass_with(&snapshot, |request| {
-        let mut failure = refused("Service")(request)?;
+    let again = reconcile_with(&snapshot, |request| {
+        let mut failure = rejecting("Service")(request)?;
         failure.message = "request 2 denied".to_owned();
         Some(failure)
     });
-    assert!(again.follow_up().is_empty());
-    assert_eq!(health(&pass(&snapshot).status()), ["Available"]);
+    assert!(again.status_writes().is_empty());
+    assert_eq!(health(&reconcile(&snapshot).status()), ["Available"]);
 }
 
 #[test]
 fn exhausted_group_sets_degraded() {
-    let mut snapshot = settled(demo_with(json!({})), (2, 0), "N");
+    let mut snapshot = converged(demo_with(json!({})), (2, 0), "N");
     add_group(&mut snapshot, 1, "old", false);
     let meta = json!({"annotations": {"leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted": "true"}});
     Arc::make_mut(&mut snapshot.leaders[1]).meta.annotations =
-        crate::model::Meta::ours(&serde_json::from_value(meta).unwrap()).annotations;
-    let status = pass(&snapshot).status();
+        crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap()).annotations;
+    let status = reconcile(&snapshot).status();
     let degraded = status["conditions"]
         .as_array()
         .unwrap()
@@ -246,7 +256,7 @@ fn groups_beyond_the_replica_count_are_ignored() {
 
 #[test]
 fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
-    let mut snapshot = settled(demo_with(json!({"spec": {"replicas": 2}})), (2, 0), "NN");
+    let mut snapshot = converged(demo_with(json!({"spec": {"replicas": 2}})), (2, 0), "NN");
     let ready = snapshot.leaders.clone();
     for (count, status, reason, warnings) in [
         (2, "True", "GroupUnschedulable", 1),
@@ -259,8 +269,12 @@ fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
             leader.phase = crate::model::Phase::Pending;
             leader.scheduling_failed = true;
         }
-        let done = pass(&snapshot);
-        let events = done.report.steps.iter().flat_map(|step| &step.on_success);
+        let done = reconcile(&snapshot);
+        let events = done
+            .status_plan
+            .steps
+            .iter()
+            .flat_map(|step| &step.on_success);
         assert_eq!(
             events
                 .filter(|event| event.reason == "GroupUnschedulable")
@@ -268,7 +282,7 @@ fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
             warnings
         );
         let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
-        if !done.report.steps.is_empty() {
+        if !done.status_plan.steps.is_empty() {
             *conditions = serde_json::from_value(done.status()["conditions"].clone()).unwrap();
         }
         let found = conditions

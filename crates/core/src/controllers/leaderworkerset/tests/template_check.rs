@@ -3,9 +3,9 @@ use std::sync::Arc;
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
-use super::fixture::{Pass, demo_with, key_of, pass, pass_with, running};
+use super::fixture::{Reconciled, demo_with, key_of, reconcile, reconcile_with, running};
 use crate::controllers::leaderworkerset::Snapshot;
-use crate::plan::Why;
+use crate::plan::Reason;
 use crate::plan::conditions::{STALLED, find_true};
 use crate::plan::executor::Request;
 use crate::plan::outcome::{ErrorKind, Failure};
@@ -21,10 +21,10 @@ fn edited() -> Snapshot {
     snapshot
 }
 
-fn denied(snapshot: &Snapshot, class: ErrorKind, message: &str) -> Pass {
-    pass_with(snapshot, |request| {
+fn denied(snapshot: &Snapshot, kind: ErrorKind, message: &str) -> Reconciled {
+    reconcile_with(snapshot, |request| {
         matches!(request, Request::DryRun { .. }).then(|| Failure {
-            class,
+            kind,
             message: message.to_owned(),
             retry_after: None,
         })
@@ -32,15 +32,15 @@ fn denied(snapshot: &Snapshot, class: ErrorKind, message: &str) -> Pass {
 }
 
 /// Stores the conditions that a reconcile wrote, and returns whether the LWS is stalled.
-fn record(snapshot: &mut Snapshot, pass: &Pass) -> bool {
+fn record(snapshot: &mut Snapshot, result: &Reconciled) -> bool {
     let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
-    *conditions = serde_json::from_value(pass.status()["conditions"].clone()).unwrap();
+    *conditions = serde_json::from_value(result.status()["conditions"].clone()).unwrap();
     find_true(conditions, STALLED).is_some()
 }
 
 #[test]
 fn only_template_errors_stall_the_rollout() {
-    for (class, message, rolls, stalls) in [
+    for (kind, message, rolls, stalls) in [
         (ErrorKind::Rejected, INVALID, false, true),
         (ErrorKind::Rejected, FORBIDDEN, false, true),
         (ErrorKind::Unknown, "timeout", false, false),
@@ -49,9 +49,9 @@ fn only_template_errors_stall_the_rollout() {
         (ErrorKind::Rejected, "cannot create resource", true, false),
     ] {
         let mut snapshot = edited();
-        let pass = denied(&snapshot, class, message);
-        assert_eq!(!pass.outcome.written.is_empty(), rolls, "{message}");
-        assert_eq!(record(&mut snapshot, &pass), stalls, "{message}");
+        let result = denied(&snapshot, kind, message);
+        assert_eq!(!result.outcome.written.is_empty(), rolls, "{message}");
+        assert_eq!(record(&mut snapshot, &result), stalls, "{message}");
     }
 }
 
@@ -61,9 +61,9 @@ fn stalled_lws_scales_on_its_previous_revision() {
         let mut snapshot = edited();
         let first = denied(&snapshot, ErrorKind::Rejected, message);
         record(&mut snapshot, &first);
-        let second = pass(&snapshot);
+        let second = reconcile(&snapshot);
         let metadata = second.body("StatefulSet")["metadata"].clone();
-        assert_eq!(second.parameters(), (0, 3));
+        assert_eq!(second.partition_and_replicas(), (0, 3));
         assert_eq!(
             metadata["labels"][label::REVISION],
             key_of(&demo_with(json!({})))
@@ -71,7 +71,7 @@ fn stalled_lws_scales_on_its_previous_revision() {
         assert_eq!(metadata["annotations"][annotation::ROLLOUT_BASELINE], "2");
         let mut steps = second.plan.plan.steps.iter();
         assert_eq!(
-            steps.any(|step| step.why == Why::TemplateChanged),
+            steps.any(|step| step.reason == Reason::TemplateChanged),
             is_retried
         );
         assert_eq!(record(&mut snapshot, &second), !is_retried);
@@ -92,24 +92,24 @@ fn annotation_turns_the_dry_run_off() {
 
 #[test]
 fn rejected_spec_does_not_promote_a_canary() {
-    let set = |size: u32, partition: u32| {
+    let lws = |size: u32, partition: u32| {
         demo_with(json!({"spec": {
             "replicas": 4,
             "leaderWorkerTemplate": {"size": size},
             "rolloutStrategy": {"rollingUpdateConfiguration": {"partition": partition}},
         }}))
     };
-    let mut snapshot = running(set(3, 3), (4, 3), "OOON");
-    snapshot.lws = Arc::new(set(4, 0));
+    let mut snapshot = running(lws(3, 3), (4, 3), "OOON");
+    snapshot.lws = Arc::new(lws(4, 0));
     let first = denied(&snapshot, ErrorKind::Rejected, INVALID);
     assert!(record(&mut snapshot, &first));
-    assert_eq!(pass(&snapshot).parameters(), (3, 4));
+    assert_eq!(reconcile(&snapshot).partition_and_replicas(), (3, 4));
 }
 
 #[test]
 fn orphaned_leaders_get_no_stateful_set_with_a_rejected_template() {
     let mut snapshot = edited();
-    snapshot.leader_set = None;
+    snapshot.leader_sts = None;
     let first = denied(&snapshot, ErrorKind::Rejected, INVALID);
     assert!(record(&mut snapshot, &first));
     let second = denied(&snapshot, ErrorKind::Rejected, INVALID);
@@ -127,8 +127,8 @@ fn lws_scales_while_the_dry_run_keeps_failing() {
     let second = denied(&snapshot, ErrorKind::Unknown, "timeout");
     assert!(record(&mut snapshot, &second));
     let third = denied(&snapshot, ErrorKind::Unknown, "timeout");
-    assert_eq!(third.parameters(), (0, 3));
+    assert_eq!(third.partition_and_replicas(), (0, 3));
     assert!(!third.outcome.written.is_empty());
-    let recovered = pass(&snapshot);
+    let recovered = reconcile(&snapshot);
     assert!(!record(&mut snapshot, &recovered));
 }

@@ -6,13 +6,13 @@ use crate::actors::ds_user::{DsSpec, Role};
 use crate::actors::user;
 
 /// A DisaggregatedSet with children of current and earlier revisions.
-struct Scene {
+struct Fixture {
     store: Store,
     history: History,
 }
 
-impl Scene {
-    fn of(set: &DsSpec, images: &[&str]) -> Self {
+impl Fixture {
+    fn new(set: &DsSpec, images: &[&str]) -> Self {
         let mut manifest = set.manifest();
         for (role, image) in images.iter().enumerate() {
             manifest["spec"]["roles"][role]["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]
@@ -39,9 +39,9 @@ impl Scene {
         self.scale(&key, groups);
         let is_new = revision == "new";
         let content = is_new.then(|| history::content(self.set()));
-        let made = uid(self.store.get(&key).unwrap()).to_owned();
+        let created = uid(self.store.get(&key).unwrap()).to_owned();
         let content = content.unwrap_or_else(|| revision.to_owned());
-        self.history.made_for.insert(made, content);
+        self.history.created_from.insert(created, content);
         key
     }
 
@@ -50,18 +50,18 @@ impl Scene {
         self.store.patch("lws-a", key, false, &body).unwrap();
     }
 
-    fn verdict(&self) -> Option<Invariant> {
-        let verdict = check_converged(&self.store, &self.history, false);
-        verdict.err().map(|violation| violation.invariant)
+    fn violated_invariant(&self) -> Option<Invariant> {
+        let result = check_converged(&self.store, &self.history, false);
+        result.err().map(|violation| violation.invariant)
     }
 }
 
 /// Builds a rollout to `image` in which the scaler of role `b` is at 0.
-fn scaled_to_nothing(policy: &'static str, image: &str, old: i64) -> Scene {
-    let mut set = DsSpec::of([Role::new("a", 1, (1, 0)), Role::new("b", 2, (0, 1))]);
+fn scaled_to_zero(policy: &'static str, image: &str, old: i64) -> Fixture {
+    let mut set = DsSpec::new([Role::new("a", 1, (1, 0)), Role::new("b", 2, (0, 1))]);
     set.roles[1].external = true;
     set.policy = policy;
-    let mut scene = Scene::of(&set, &["v1", image]);
+    let mut scene = Fixture::new(&set, &["v1", image]);
     let scaler = user::key(Kind::RoleScaler, "demo-b");
     let body = json!({"metadata": {}, "spec": {"replicas": 0}});
     scene.store.create("lws-a", scaler, body).unwrap();
@@ -80,9 +80,9 @@ fn only_deferred_broken_groups_may_stall_a_rollout() {
         ("Deferred", BROKEN, 0, Some(Invariant::Converges)),
         ("Deferred", "v2", 1, Some(Invariant::Converges)),
     ] {
-        let scene = scaled_to_nothing(policy, image, old);
+        let scene = scaled_to_zero(policy, image, old);
         assert_eq!(
-            scene.verdict(),
+            scene.violated_invariant(),
             found,
             "{policy}, {image}, {old} old groups"
         );
@@ -91,14 +91,14 @@ fn only_deferred_broken_groups_may_stall_a_rollout() {
 
 /// Builds three revisions: one with an optional sub-role plan, one without `b`, and an empty
 /// target.
-fn interrupted(plan: Option<&str>) -> Scene {
-    let mut set = DsSpec::of([
+fn interrupted(plan: Option<&str>) -> Fixture {
+    let mut set = DsSpec::new([
         Role::new("a", 2, (1, 0)),
         Role::new("b", 2, (0, 1)),
         Role::new("c", 2, (1, 0)),
     ]);
     set.roles[0].sub_roles = vec![("s", 1), ("l", 1)];
-    let mut scene = Scene::of(&set, &[]);
+    let mut scene = Fixture::new(&set, &[]);
     let first = scene.child("first", "a", 2);
     scene.child("first", "b", 1);
     let body = json!({"metadata": {"annotations": {annotations::SUBROLE_PLAN: plan}}});
@@ -119,6 +119,6 @@ fn interrupted(plan: Option<&str>) -> Scene {
 #[test]
 fn waiting_for_a_broken_sub_role_group_is_a_violation() {
     for plan in [Some(r#"{"l":1,"s":0}"#), None] {
-        assert!(interrupted(plan).verdict().is_some());
+        assert!(interrupted(plan).violated_invariant().is_some());
     }
 }

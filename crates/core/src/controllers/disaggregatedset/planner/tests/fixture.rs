@@ -7,7 +7,7 @@ use super::super::*;
 pub struct Old {
     pub name: &'static str,
     pub initial: Vec<u64>,
-    pub spec: Vec<u64>,
+    pub replicas: Vec<u64>,
     pub is_ready: bool,
 }
 
@@ -16,7 +16,7 @@ pub struct Old {
 pub struct Slice {
     pub policy: ScaleDownPolicy,
     pub desired: Vec<u64>,
-    pub budgets: Vec<(u64, u64)>,
+    pub limits: Vec<(u64, u64)>,
     /// Positions of roles whose replicas come from a scaler.
     pub external: Vec<usize>,
     pub target: Vec<u64>,
@@ -25,29 +25,30 @@ pub struct Slice {
 }
 
 /// Parses per-role counts such as `2/4`.
-pub fn counts(text: &str) -> Vec<u64> {
-    text.split('/')
+pub fn counts(value: &str) -> Vec<u64> {
+    value
+        .split('/')
         .map(|count| count.parse().unwrap())
         .collect()
 }
 
-fn text(counts: &[u64]) -> String {
+fn format_counts(counts: &[u64]) -> String {
     let counts: Vec<String> = counts.iter().map(u64::to_string).collect();
     counts.join("/")
 }
 
 /// Builds the start of a rollout that keeps the size of each role.
-pub fn template_change(sizes: &str, budget: (u64, u64)) -> Slice {
-    Slice::new(sizes, budget).old("A", sizes, sizes)
+pub fn template_change(sizes: &str, limits: (u64, u64)) -> Slice {
+    Slice::new(sizes, limits).old("A", sizes, sizes)
 }
 
 impl Slice {
     /// Builds a slice with the same `(maxSurge, maxUnavailable)` for every role.
-    pub fn new(desired: &str, budget: (u64, u64)) -> Self {
+    pub fn new(desired: &str, limits: (u64, u64)) -> Self {
         let desired = counts(desired);
         Self {
             policy: ScaleDownPolicy::Deferred,
-            budgets: vec![budget; desired.len()],
+            limits: vec![limits; desired.len()],
             external: Vec::new(),
             target: vec![0; desired.len()],
             old: Vec::new(),
@@ -55,19 +56,19 @@ impl Slice {
         }
     }
 
-    pub fn advancing(self) -> Self {
+    pub fn immediate(self) -> Self {
         let policy = ScaleDownPolicy::Immediate;
         Self { policy, ..self }
     }
 
-    pub fn target(self, spec: &str) -> Self {
-        let target = counts(spec);
+    pub fn target(self, replicas: &str) -> Self {
+        let target = counts(replicas);
         Self { target, ..self }
     }
 
-    pub fn budgets(self, budgets: &[(u64, u64)]) -> Self {
-        let budgets = budgets.to_vec();
-        Self { budgets, ..self }
+    pub fn limits(self, limits: &[(u64, u64)]) -> Self {
+        let limits = limits.to_vec();
+        Self { limits, ..self }
     }
 
     pub fn external(self, role: usize) -> Self {
@@ -76,22 +77,22 @@ impl Slice {
     }
 
     /// Adds an older revision with its full and current sizes.
-    pub fn old(mut self, name: &'static str, initial: &str, spec: &str) -> Self {
+    pub fn old(mut self, name: &'static str, initial: &str, replicas: &str) -> Self {
         self.old.push(Some(Old {
             name,
             initial: counts(initial),
-            spec: counts(spec),
+            replicas: counts(replicas),
             is_ready: true,
         }));
         self
     }
 
     /// Adds an older revision that never becomes ready.
-    pub fn broken(mut self, name: &'static str, initial: &str, spec: &str) -> Self {
+    pub fn broken(mut self, name: &'static str, initial: &str, replicas: &str) -> Self {
         self.old.push(Some(Old {
             name,
             initial: counts(initial),
-            spec: counts(spec),
+            replicas: counts(replicas),
             is_ready: false,
         }));
         self
@@ -100,25 +101,29 @@ impl Slice {
     /// Builds the planner's input.
     pub fn rollout(&self) -> Rollout {
         let ready = Groups::all_ready;
-        let shares = |old: &Old| {
-            let share = |(initial, spec): (&u64, &u64)| Share {
+        let old_roles = |old: &Old| {
+            let old_role = |(initial, replicas): (&u64, &u64)| OldRole {
                 initial: *initial,
                 groups: if old.is_ready {
-                    ready(*spec)
+                    ready(*replicas)
                 } else {
                     Groups {
-                        spec: *spec,
-                        unready: *spec,
+                        replicas: *replicas,
+                        unready: *replicas,
                         ..Groups::default()
                     }
                 },
             };
-            old.initial.iter().zip(&old.spec).map(share).collect()
+            old.initial
+                .iter()
+                .zip(&old.replicas)
+                .map(old_role)
+                .collect()
         };
         let role = |index: usize| Role {
-            desired: self.wanted(index),
-            surge: self.budgets[index].0,
-            unavailable: self.budgets[index].1,
+            desired: self.effective_replicas(index),
+            max_surge: self.limits[index].0,
+            max_unavailable: self.limits[index].1,
             is_unschedulable: false,
             is_unscheduled: false,
             target: ready(self.target[index]),
@@ -126,15 +131,20 @@ impl Slice {
         Rollout {
             policy: self.policy,
             roles: (0..self.desired.len()).map(role).collect(),
-            old: self.old.iter().flatten().map(shares).collect(),
+            old: self.old.iter().flatten().map(old_roles).collect(),
         }
     }
 
-    fn wanted(&self, role: usize) -> u64 {
-        let old_spec = self.old.iter().flatten().map(|old| old.spec[role]).sum();
+    fn effective_replicas(&self, role: usize) -> u64 {
+        let old_replicas = self
+            .old
+            .iter()
+            .flatten()
+            .map(|old| old.replicas[role])
+            .sum();
         match self.policy {
             ScaleDownPolicy::Deferred if self.external.contains(&role) => {
-                wanted_beside_old(self.desired[role], self.target[role], old_spec)
+                deferred_replicas(self.desired[role], self.target[role], old_replicas)
             }
             ScaleDownPolicy::Deferred | ScaleDownPolicy::Immediate => self.desired[role],
         }
@@ -144,7 +154,7 @@ impl Slice {
     pub fn reconcile(&mut self) -> String {
         let rollout = self.rollout();
         let decision = decide(&rollout);
-        let living: Vec<usize> = (0..self.old.len())
+        let existing: Vec<usize> = (0..self.old.len())
             .filter(|index| self.old[*index].is_some())
             .collect();
         match decision {
@@ -154,18 +164,18 @@ impl Slice {
             Decision::Step(step) => {
                 assert_eq!(check(&rollout, &step), Ok(()));
                 let active = step.active.map(|index| {
-                    let old = self.old[living[index]].as_mut().unwrap();
-                    old.spec = step.old;
+                    let old = self.old[existing[index]].as_mut().unwrap();
+                    old.replicas = step.old;
                     old.name
                 });
                 self.target = step.target;
                 let kind = match (step.kind, active) {
-                    (Kind::GrowOnly, _) => "grow-only",
-                    (Kind::Ordinary, Some(_)) => "ordinary",
-                    (Kind::Ordinary, None) => "target ordinary",
-                    (Kind::Release, _) => "release",
-                    (Kind::Bootstrap, _) => "bootstrap",
-                    (Kind::Fallback, _) => "fallback",
+                    (StepKind::GrowOnly, _) => "grow-only",
+                    (StepKind::Ordinary, Some(_)) => "ordinary",
+                    (StepKind::Ordinary, None) => "target ordinary",
+                    (StepKind::Release, _) => "release",
+                    (StepKind::Bootstrap, _) => "bootstrap",
+                    (StepKind::Fallback, _) => "fallback",
                 };
                 active.map_or(kind.to_owned(), |name| format!("{kind}, active {name}"))
             }
@@ -174,7 +184,7 @@ impl Slice {
 
     /// Deletes drained revisions while another one still has replicas, as the controller does.
     pub fn clean_up(&mut self) {
-        let is_drained = |old: &Old| old.spec.iter().all(|spec| *spec == 0);
+        let is_drained = |old: &Old| old.replicas.iter().all(|replicas| *replicas == 0);
         if !self.old.iter().flatten().all(is_drained) {
             for old in &mut self.old {
                 *old = old.take().filter(|old| !is_drained(old));
@@ -189,17 +199,17 @@ impl Slice {
             .iter()
             .rev()
             .map(|old| match old {
-                Some(old) => text(&old.spec),
+                Some(old) => format_counts(&old.replicas),
                 None => "-".to_owned(),
             })
             .collect();
-        cells.push(text(&self.target));
+        cells.push(format_counts(&self.target));
         cells.join(" | ")
     }
 
     /// Asserts that the planner produces the rows of `table` and then completes. A note such as
     /// `desired becomes 3/6; …` changes the desired replicas before its row.
-    pub fn follows(mut self, table: &str) {
+    pub fn assert_steps(mut self, table: &str) {
         let mut rows = table.trim().lines().map(|row| {
             let cells: Vec<&str> = row
                 .trim()

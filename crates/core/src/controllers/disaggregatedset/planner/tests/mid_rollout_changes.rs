@@ -21,8 +21,10 @@ fn scale_up_raises_the_floor_under_both_policies() {
         10 | 0/0 | 3/6 | ordinary, active A
         11 | 0/0 | 3/6 | complete
         ";
-    template_change("2/4", (1, 0)).follows(steps);
-    template_change("2/4", (1, 0)).advancing().follows(steps);
+    template_change("2/4", (1, 0)).assert_steps(steps);
+    template_change("2/4", (1, 0))
+        .immediate()
+        .assert_steps(steps);
 }
 
 #[test]
@@ -39,13 +41,15 @@ fn scale_down_drains_old_groups_under_both_policies() {
         8 | 0/0 | 2/4 | ordinary, active A
         9 | 0/0 | 2/4 | complete
         ";
-    template_change("4/8", (1, 0)).follows(steps);
-    template_change("4/8", (1, 0)).advancing().follows(steps);
+    template_change("4/8", (1, 0)).assert_steps(steps);
+    template_change("4/8", (1, 0))
+        .immediate()
+        .assert_steps(steps);
 }
 
 #[test]
 fn deferred_policy_keeps_surplus_target_groups() {
-    template_change("4/4", (1, 0)).follows(
+    template_change("4/4", (1, 0)).assert_steps(
         "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
@@ -61,7 +65,7 @@ fn deferred_policy_keeps_surplus_target_groups() {
 
 #[test]
 fn immediate_policy_removes_surplus_target_groups() {
-    template_change("4/4", (1, 0)).advancing().follows(
+    template_change("4/4", (1, 0)).immediate().assert_steps(
         "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
@@ -78,7 +82,7 @@ fn immediate_policy_removes_surplus_target_groups() {
 
 #[test]
 fn deferred_policy_postpones_an_external_scale_down() {
-    template_change("4/4", (1, 0)).external(1).follows(
+    template_change("4/4", (1, 0)).external(1).assert_steps(
         "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
@@ -98,8 +102,8 @@ fn deferred_policy_postpones_an_external_scale_down() {
 fn immediate_policy_applies_an_external_scale_down() {
     template_change("4/4", (1, 0))
         .external(1)
-        .advancing()
-        .follows(
+        .immediate()
+        .assert_steps(
             "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 1/1 | ordinary, active A
@@ -120,7 +124,7 @@ fn second_update_drains_the_newer_revision_first() {
     Slice::new("4/4", (1, 0))
         .old("B", "4/4", "2/2")
         .old("A", "4/4", "3/3")
-        .follows(
+        .assert_steps(
             "
         0 | 3/3 | 2/2 | 0/0 | start
         1 | 3/3 | 1/1 | 0/0 | ordinary, active B
@@ -142,7 +146,7 @@ fn second_update_bootstraps_a_small_role() {
     Slice::new("2/4", (0, 1))
         .old("B", "2/4", "1/1")
         .old("A", "2/4", "1/2")
-        .follows(
+        .assert_steps(
             "
         0 | 1/2 | 1/1 | 0/0 | start
         1 | 1/2 | 1/1 | 0/1 | ordinary, active B
@@ -163,7 +167,7 @@ fn second_update_removes_a_broken_revision_first() {
     Slice::new("4/4", (1, 0))
         .broken("B", "4/4", "1/1")
         .old("A", "4/4", "4/4")
-        .follows(
+        .assert_steps(
             "
         0 | 4/4 | 1/1 | 0/0 | start
         1 | 4/4 | 0/0 | 0/0 | ordinary, active B
@@ -185,7 +189,7 @@ fn second_change_with_other_sizes() {
     Slice::new("5/2", (1, 0))
         .old("B", "3/3", "2/2")
         .old("A", "3/3", "2/2")
-        .follows(
+        .assert_steps(
             "
         0 | 2/2 | 2/2 | 0/0 | start
         1 | 2/2 | 2/1 | 1/0 | ordinary
@@ -206,7 +210,7 @@ fn rollback_resumes_from_the_current_replicas() {
     Slice::new("4/4", (1, 0))
         .target("3/3")
         .old("B", "4/4", "2/2")
-        .follows(
+        .assert_steps(
             "
         0 | 2/2 | 3/3 | start
         1 | 1/1 | 3/3 | ordinary, active B
@@ -222,7 +226,7 @@ fn rollback_removes_a_broken_revision_in_one_step() {
     Slice::new("4/4", (1, 0))
         .target("4/4")
         .broken("B", "4/4", "1/1")
-        .follows(
+        .assert_steps(
             "
         0 | 1/1 | 4/4 | start
         1 | 0/0 | 4/4 | ordinary, active B

@@ -1,21 +1,21 @@
 //! Safety and termination of rollouts with random sizes, limits and interruptions.
 
-use super::super::bounds::View;
+use super::super::bounds::Bounds;
 use super::super::*;
 
 /// A seeded xorshift generator.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
-    fn up_to(&mut self, most: u64) -> u64 {
+impl Rng {
+    fn up_to(&mut self, max: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
-        (self.0 >> 11) % (most + 1)
+        (self.0 >> 11) % (max + 1)
     }
 
-    fn one_in(&mut self, many: u64) -> bool {
-        self.up_to(many - 1) == 0
+    fn one_in(&mut self, count: u64) -> bool {
+        self.up_to(count - 1) == 0
     }
 }
 
@@ -23,7 +23,7 @@ impl Dice {
 #[derive(Clone, Debug)]
 struct Revision {
     initial: Vec<u64>,
-    spec: Vec<u64>,
+    replicas: Vec<u64>,
     ready: Vec<u64>,
 }
 
@@ -31,101 +31,102 @@ impl Revision {
     fn empty(roles: usize) -> Self {
         Self {
             initial: vec![0; roles],
-            spec: vec![0; roles],
+            replicas: vec![0; roles],
             ready: vec![0; roles],
         }
     }
 
     fn groups(&self, role: usize) -> Groups {
         Groups {
-            spec: self.spec[role],
-            raw: self.ready[role],
+            replicas: self.replicas[role],
+            ready: self.ready[role],
             committed: self.ready[role],
-            unready: self.spec[role] - self.ready[role],
+            unready: self.replicas[role] - self.ready[role],
             unready_tail: 0,
         }
     }
 
-    fn set(&mut self, spec: &[u64]) {
-        self.spec = spec.to_vec();
-        for (ready, spec) in self.ready.iter_mut().zip(spec) {
-            *ready = (*ready).min(*spec);
+    fn set(&mut self, replicas: &[u64]) {
+        self.replicas = replicas.to_vec();
+        for (ready, replicas) in self.ready.iter_mut().zip(replicas) {
+            *ready = (*ready).min(*replicas);
         }
     }
 
     fn is_ready(&self) -> bool {
-        self.ready == self.spec
+        self.ready == self.replicas
     }
 
     fn is_drained(&self) -> bool {
-        self.spec.iter().all(|spec| *spec == 0)
+        self.replicas.iter().all(|replicas| *replicas == 0)
     }
 
     /// Checks whether some, but not all, required roles have replicas.
-    fn is_orphaned(&self) -> bool {
-        let required = || (0..self.spec.len()).filter(|role| self.initial[*role] > 0);
-        required().any(|role| self.spec[role] == 0) && required().any(|role| self.spec[role] > 0)
+    fn is_incomplete(&self) -> bool {
+        let required = || (0..self.replicas.len()).filter(|role| self.initial[*role] > 0);
+        required().any(|role| self.replicas[role] == 0)
+            && required().any(|role| self.replicas[role] > 0)
     }
 }
 
 #[derive(Clone, Debug)]
-struct World {
+struct Model {
     policy: ScaleDownPolicy,
     desired: Vec<u64>,
-    budgets: Vec<(u64, u64)>,
+    limits: Vec<(u64, u64)>,
     target: Revision,
     /// Newest first.
     old: Vec<Revision>,
 }
 
-impl World {
+impl Model {
     /// Generates a template change, possibly after interrupted rollouts.
-    fn random(dice: &mut Dice) -> Self {
-        let roles = usize::try_from(1 + dice.up_to(3)).unwrap();
-        let paused = dice.one_in(20);
-        let size = |dice: &mut Dice| {
-            if paused || dice.one_in(6) {
+    fn random(rng: &mut Rng) -> Self {
+        let roles = usize::try_from(1 + rng.up_to(3)).unwrap();
+        let paused = rng.one_in(20);
+        let size = |rng: &mut Rng| {
+            if paused || rng.one_in(6) {
                 0
             } else {
-                1 + dice.up_to(11)
+                1 + rng.up_to(11)
             }
         };
-        let desired: Vec<u64> = (0..roles).map(|_| size(dice)).collect();
-        let budgets = (0..roles).map(|_| match (dice.up_to(3), dice.up_to(3)) {
+        let desired: Vec<u64> = (0..roles).map(|_| size(rng)).collect();
+        let budgets = (0..roles).map(|_| match (rng.up_to(3), rng.up_to(3)) {
             (0, 0) => (1, 0),
-            budget => budget,
+            limits => limits,
         });
         let budgets = budgets.collect();
         let mut old = Vec::new();
-        for _ in 0..=dice.up_to(2) {
-            let initial: Vec<u64> = if dice.one_in(2) {
+        for _ in 0..=rng.up_to(2) {
+            let initial: Vec<u64> = if rng.one_in(2) {
                 desired.clone()
             } else {
                 (0..roles)
-                    .map(|_| dice.up_to(12).saturating_sub(2))
+                    .map(|_| rng.up_to(12).saturating_sub(2))
                     .collect()
             };
             let part = |all: &u64| {
                 if *all == 0 {
                     0
                 } else {
-                    1 + dice.up_to(*all - 1)
+                    1 + rng.up_to(*all - 1)
                 }
             };
-            let spec: Vec<u64> = initial.iter().map(part).collect();
+            let replicas: Vec<u64> = initial.iter().map(part).collect();
             old.push(Revision {
                 initial,
-                ready: spec.clone(),
-                spec,
+                ready: replicas.clone(),
+                replicas,
             });
         }
         Self {
-            policy: if dice.one_in(3) {
+            policy: if rng.one_in(3) {
                 ScaleDownPolicy::Immediate
             } else {
                 ScaleDownPolicy::Deferred
             },
-            budgets,
+            limits: budgets,
             target: Revision::empty(roles),
             old,
             desired,
@@ -136,22 +137,22 @@ impl World {
         let roles = 0..self.desired.len();
         let role = |role: usize| Role {
             desired: self.desired[role],
-            surge: self.budgets[role].0,
-            unavailable: self.budgets[role].1,
+            max_surge: self.limits[role].0,
+            max_unavailable: self.limits[role].1,
             is_unschedulable: false,
             is_unscheduled: false,
             target: self.target.groups(role),
         };
-        let shares = |old: &Revision| {
-            let share = |role| Share {
+        let old_roles = |old: &Revision| {
+            let old_role = |role| OldRole {
                 initial: old.initial[role],
                 groups: old.groups(role),
             };
-            roles.clone().map(share).collect()
+            roles.clone().map(old_role).collect()
         };
         Rollout {
             policy: self.policy,
-            old: self.old.iter().map(shares).collect(),
+            old: self.old.iter().map(old_roles).collect(),
             roles: roles.clone().map(role).collect(),
         }
     }
@@ -164,17 +165,17 @@ impl World {
     }
 
     /// Marks all groups ready.
-    fn settle(&mut self) {
+    fn mark_all_ready(&mut self) {
         for revision in self.old.iter_mut().chain([&mut self.target]) {
-            revision.ready.clone_from(&revision.spec);
+            revision.ready.clone_from(&revision.replicas);
         }
     }
 
     /// Marks a random number of groups ready.
-    fn warm_up(&mut self, dice: &mut Dice) {
+    fn warm_up(&mut self, rng: &mut Rng) {
         for revision in self.old.iter_mut().chain([&mut self.target]) {
-            for (ready, spec) in revision.ready.iter_mut().zip(&revision.spec) {
-                *ready += dice.up_to(*spec - *ready);
+            for (ready, replicas) in revision.ready.iter_mut().zip(&revision.replicas) {
+                *ready += rng.up_to(*replicas - *ready);
             }
         }
     }
@@ -212,35 +213,35 @@ impl World {
         self.old.insert(0, interrupted);
     }
 
-    fn change_sizes(&mut self, dice: &mut Dice) {
+    fn change_sizes(&mut self, rng: &mut Rng) {
         for desired in &mut self.desired {
-            *desired = dice.up_to(12);
+            *desired = rng.up_to(12);
         }
     }
 
-    fn has_orphans(&self) -> Vec<bool> {
-        self.old.iter().map(Revision::is_orphaned).collect()
+    fn incomplete_revisions(&self) -> Vec<bool> {
+        self.old.iter().map(Revision::is_incomplete).collect()
     }
 }
 
 /// Yields the seeds, more of them with `LWS_TEST_LEVEL=full`.
-fn seeds() -> impl Iterator<Item = (u64, Dice)> {
+fn seeds() -> impl Iterator<Item = (u64, Rng)> {
     let is_full = std::env::var("LWS_TEST_LEVEL").is_ok_and(|level| level == "full");
-    let many = if is_full { 6_000 } else { 400 };
-    (1..=many).map(|seed| (seed, Dice(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(seed))))
+    let count = if is_full { 6_000 } else { 400 };
+    (1..=count).map(|seed| (seed, Rng(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(seed))))
 }
 
 /// Asserts the invariants of one step.
-fn judge(before: &World, step: &Step, seed: u64) {
+fn assert_invariants(before: &Model, step: &Step, seed: u64) {
     let rollout = before.rollout();
     assert_eq!(check(&rollout, step), Ok(()), "seed {seed}: {before:?}");
     let mut after = before.clone();
     after.apply(step);
     for (role, count) in step.target.iter().enumerate() {
-        let has = before.target.spec[role];
+        let has = before.target.replicas[role];
         match before.policy {
             ScaleDownPolicy::Deferred => {
-                let is_rename = View::of(&rollout, None).rename.is_some();
+                let is_rename = Bounds::new(&rollout, None).rename.is_some();
                 let lowest = if is_rename {
                     has.min(before.desired[role])
                 } else {
@@ -253,7 +254,10 @@ fn judge(before: &World, step: &Step, seed: u64) {
     }
     for (old, was) in after.old.iter().zip(&before.old) {
         assert!(
-            old.spec.iter().zip(&was.spec).all(|(now, was)| now <= was),
+            old.replicas
+                .iter()
+                .zip(&was.replicas)
+                .all(|(now, was)| now <= was),
             "an old revision grew, seed {seed}"
         );
     }
@@ -261,48 +265,54 @@ fn judge(before: &World, step: &Step, seed: u64) {
         .old
         .iter()
         .zip(&before.old)
-        .filter(|(now, was)| now.spec != was.spec);
+        .filter(|(now, was)| now.replicas != was.replicas);
     assert!(
         changed.count() <= 1,
         "several old revisions changed, seed {seed}"
     );
-    keeps_order(&rollout, step, seed);
+    assert_drain_order(&rollout, step, seed);
     for (role, desired) in before.desired.iter().enumerate() {
-        let floor = desired.saturating_sub(before.budgets[role].1);
+        let floor = desired.saturating_sub(before.limits[role].1);
         assert!(
             after.ready(role) >= floor.min(before.ready(role)),
             "seed {seed}: {before:?} {step:?}"
         );
     }
-    if View::of(&rollout, step.active).allows_outage {
+    if Bounds::new(&rollout, step.active).allows_outage {
         return;
     }
-    for (now, was) in after.has_orphans().into_iter().zip(before.has_orphans()) {
+    for (now, was) in after
+        .incomplete_revisions()
+        .into_iter()
+        .zip(before.incomplete_revisions())
+    {
         assert!(
             !now || was,
             "a revision lost a role, seed {seed}: {before:?} {step:?}"
         );
     }
-    keeps_available(before, &after, step, seed);
+    assert_available(before, &after, step, seed);
 }
 
 /// Asserts that no newer revision of the same readiness could have been drained instead.
-fn keeps_order(rollout: &Rollout, step: &Step, seed: u64) {
+fn assert_drain_order(rollout: &Rollout, step: &Step, seed: u64) {
     let Some(active) = step.active else {
         return;
     };
     let has = |index: usize, count: fn(&Groups) -> u64| {
         rollout.old[index]
             .iter()
-            .any(|share| count(&share.groups) > 0)
+            .any(|old_role| count(&old_role.groups) > 0)
     };
-    let is_ready = has(active, |groups| groups.raw);
-    for newer in (0..active).filter(|newer| has(*newer, |groups| groups.spec)) {
-        if has(newer, |groups| groups.raw) == is_ready {
-            let drained = drain::drained(&View::of(rollout, Some(newer)));
-            let spec = rollout.old[newer].iter().map(|share| share.groups.spec);
+    let is_ready = has(active, |groups| groups.ready);
+    for newer in (0..active).filter(|newer| has(*newer, |groups| groups.replicas)) {
+        if has(newer, |groups| groups.ready) == is_ready {
+            let drained = drain::next_replicas(&Bounds::new(rollout, Some(newer)));
+            let replicas = rollout.old[newer]
+                .iter()
+                .map(|old_role| old_role.groups.replicas);
             assert!(
-                drained.into_iter().eq(spec),
+                drained.into_iter().eq(replicas),
                 "wrong drain order, seed {seed}: {rollout:?} {step:?}"
             );
         }
@@ -310,16 +320,18 @@ fn keeps_order(rollout: &Rollout, step: &Step, seed: u64) {
 }
 
 /// Asserts that, once new groups are ready, each role is at its floor or no worse off than before.
-fn keeps_available(before: &World, after: &World, step: &Step, seed: u64) {
+fn assert_available(before: &Model, after: &Model, step: &Step, seed: u64) {
     let mut after = after.clone();
-    after.settle();
-    let usable = |world: &World| {
-        let rows = View::of(&world.rollout(), step.active).rows;
-        let usable = rows.iter().map(|row| row.active_usable + row.replacement());
-        usable.collect::<Vec<_>>()
+    after.mark_all_ready();
+    let serving = |model: &Model| {
+        let rows = Bounds::new(&model.rollout(), step.active).rows;
+        let serving = rows
+            .iter()
+            .map(|row| row.active_serving + row.serving_elsewhere());
+        serving.collect::<Vec<_>>()
     };
-    let floors = View::of(&before.rollout(), step.active).rows;
-    for ((was, is), row) in usable(before).iter().zip(usable(&after)).zip(floors) {
+    let floors = Bounds::new(&before.rollout(), step.active).rows;
+    for ((was, is), row) in serving(before).iter().zip(serving(&after)).zip(floors) {
         assert!(
             is >= row.floor.min(*was),
             "too few serving groups, seed {seed}: {before:?} {step:?}"
@@ -328,15 +340,15 @@ fn keeps_available(before: &World, after: &World, step: &Step, seed: u64) {
 }
 
 /// Runs the rollout and counts its steps. Returns `None` if it stalls or exceeds the limit.
-fn finish(world: &mut World, most: u64, seed: u64) -> Option<u64> {
-    for steps in 0..=most {
-        world.drop_drained();
-        match decide(&world.rollout()) {
+fn finish(model: &mut Model, max: u64, seed: u64) -> Option<u64> {
+    for steps in 0..=max {
+        model.drop_drained();
+        match decide(&model.rollout()) {
             Decision::Complete => return Some(steps),
             Decision::Step(step) => {
-                judge(world, &step, seed);
-                world.apply(&step);
-                world.settle();
+                assert_invariants(model, &step, seed);
+                model.apply(&step);
+                model.mark_all_ready();
             }
             Decision::Settling | Decision::Blocked => return None,
         }
@@ -344,22 +356,27 @@ fn finish(world: &mut World, most: u64, seed: u64) -> Option<u64> {
     None
 }
 
-fn bound(world: &World) -> u64 {
-    let old = world.old.iter().flat_map(|old| &old.initial).sum::<u64>();
-    old + world.desired.iter().sum::<u64>() + 10
+fn max_steps(model: &Model) -> u64 {
+    let old = model.old.iter().flat_map(|old| &old.initial).sum::<u64>();
+    old + model.desired.iter().sum::<u64>() + 10
 }
 
 #[test]
 fn every_rollout_completes_in_bounded_steps() {
-    for (seed, mut dice) in seeds() {
-        let mut world = World::random(&mut dice);
-        let start = world.clone();
-        let steps = finish(&mut world, bound(&start), seed);
-        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {world:?}");
-        assert!(world.old.iter().all(Revision::is_drained), "seed {seed}");
-        let has_all = |(spec, desired): (&u64, &u64)| spec >= desired;
+    for (seed, mut rng) in seeds() {
+        let mut model = Model::random(&mut rng);
+        let start = model.clone();
+        let steps = finish(&mut model, max_steps(&start), seed);
+        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {model:?}");
+        assert!(model.old.iter().all(Revision::is_drained), "seed {seed}");
+        let has_all = |(replicas, desired): (&u64, &u64)| replicas >= desired;
         assert!(
-            world.target.spec.iter().zip(&world.desired).all(has_all),
+            model
+                .target
+                .replicas
+                .iter()
+                .zip(&model.desired)
+                .all(has_all),
             "seed {seed}"
         );
     }
@@ -368,41 +385,46 @@ fn every_rollout_completes_in_bounded_steps() {
 /// The lowest groups of old revisions are broken, so that a drain takes the others first.
 #[test]
 fn rollouts_complete_despite_broken_old_groups() {
-    for (seed, mut dice) in seeds() {
-        let mut world = World::random(&mut dice);
-        let broken: Vec<Vec<u64>> = world
+    for (seed, mut rng) in seeds() {
+        let mut model = Model::random(&mut rng);
+        let broken: Vec<Vec<u64>> = model
             .old
             .iter()
-            .map(|old| old.spec.iter().map(|spec| dice.up_to(*spec)).collect())
+            .map(|old| {
+                old.replicas
+                    .iter()
+                    .map(|replicas| rng.up_to(*replicas))
+                    .collect()
+            })
             .collect();
-        let start = world.clone();
-        let mut patience = 3 * bound(&start);
+        let start = model.clone();
+        let mut steps_left = 3 * max_steps(&start);
         loop {
-            for (old, broken) in world.old.iter_mut().zip(&broken) {
-                let groups = old.ready.iter_mut().zip(&old.spec).zip(broken);
-                for ((ready, spec), broken) in groups {
-                    *ready = spec.saturating_sub(*broken);
+            for (old, broken) in model.old.iter_mut().zip(&broken) {
+                let groups = old.ready.iter_mut().zip(&old.replicas).zip(broken);
+                for ((ready, replicas), broken) in groups {
+                    *ready = replicas.saturating_sub(*broken);
                 }
             }
-            match decide(&world.rollout()) {
+            match decide(&model.rollout()) {
                 Decision::Complete => break,
                 Decision::Step(step) => {
                     assert_eq!(
-                        check(&world.rollout(), &step),
+                        check(&model.rollout(), &step),
                         Ok(()),
-                        "seed {seed}: {world:?}"
+                        "seed {seed}: {model:?}"
                     );
-                    world.apply(&step);
-                    world.target.ready.clone_from(&world.target.spec);
+                    model.apply(&step);
+                    model.target.ready.clone_from(&model.target.replicas);
                 }
                 Decision::Settling | Decision::Blocked => {
-                    panic!("seed {seed}: {start:?} broken {broken:?} stops at {world:?}")
+                    panic!("seed {seed}: {start:?} broken {broken:?} stops at {model:?}")
                 }
             }
-            patience -= 1;
+            steps_left -= 1;
             assert!(
-                patience > 0,
-                "seed {seed}: {start:?} does not complete at {world:?}"
+                steps_left > 0,
+                "seed {seed}: {start:?} does not complete at {model:?}"
             );
         }
     }
@@ -410,30 +432,30 @@ fn rollouts_complete_despite_broken_old_groups() {
 
 #[test]
 fn limits_hold_while_groups_start_slowly() {
-    for (seed, mut dice) in seeds() {
-        let mut world = World::random(&mut dice);
-        let start = world.clone();
-        let mut patience = 60 * bound(&start);
+    for (seed, mut rng) in seeds() {
+        let mut model = Model::random(&mut rng);
+        let start = model.clone();
+        let mut steps_left = 60 * max_steps(&start);
         loop {
-            world.drop_drained();
-            match decide(&world.rollout()) {
+            model.drop_drained();
+            match decide(&model.rollout()) {
                 Decision::Complete => break,
                 Decision::Step(step) => {
-                    judge(&world, &step, seed);
-                    world.apply(&step);
+                    assert_invariants(&model, &step, seed);
+                    model.apply(&step);
                 }
                 Decision::Settling | Decision::Blocked => {
                     assert!(
-                        !world.is_ready(),
-                        "seed {seed}: {start:?} stops at {world:?}"
+                        !model.is_ready(),
+                        "seed {seed}: {start:?} stops at {model:?}"
                     );
                 }
             }
-            world.warm_up(&mut dice);
-            patience -= 1;
+            model.warm_up(&mut rng);
+            steps_left -= 1;
             assert!(
-                patience > 0,
-                "seed {seed}: {start:?} does not complete at {world:?}"
+                steps_left > 0,
+                "seed {seed}: {start:?} does not complete at {model:?}"
             );
         }
     }
@@ -441,124 +463,134 @@ fn limits_hold_while_groups_start_slowly() {
 
 #[test]
 fn broken_target_preserves_availability_and_can_be_replaced() {
-    for (seed, mut dice) in seeds() {
-        let mut world = World::random(&mut dice);
-        world.old.truncate(1);
-        let usable = |world: &World| {
-            let rows = View::of(&world.rollout(), None).rows;
-            rows.iter().map(|row| row.parked_usable).collect::<Vec<_>>()
+    for (seed, mut rng) in seeds() {
+        let mut model = Model::random(&mut rng);
+        model.old.truncate(1);
+        let serving = |model: &Model| {
+            let rows = Bounds::new(&model.rollout(), None).rows;
+            rows.iter()
+                .map(|row| row.parked_serving)
+                .collect::<Vec<_>>()
         };
-        let before = usable(&world);
-        let view = View::of(&world.rollout(), Some(0));
-        let mut patience = bound(&world);
-        while let Decision::Step(step) = decide(&world.rollout()) {
-            judge(&world, &step, seed);
-            world.apply(&step);
-            patience -= 1;
-            assert!(patience > 0, "seed {seed}: {world:?}");
+        let before = serving(&model);
+        let bounds = Bounds::new(&model.rollout(), Some(0));
+        let mut steps_left = max_steps(&model);
+        while let Decision::Step(step) = decide(&model.rollout()) {
+            assert_invariants(&model, &step, seed);
+            model.apply(&step);
+            steps_left -= 1;
+            assert!(steps_left > 0, "seed {seed}: {model:?}");
         }
-        for ((was, is), row) in before.iter().zip(usable(&world)).zip(view.rows) {
+        for ((was, is), row) in before.iter().zip(serving(&model)).zip(bounds.rows) {
             assert!(
-                view.allows_outage || is >= row.floor.min(*was),
-                "seed {seed}: {world:?}"
+                bounds.allows_outage || is >= row.floor.min(*was),
+                "seed {seed}: {model:?}"
             );
         }
-        world.change_template();
-        world.drop_drained();
-        let start = world.clone();
-        let steps = finish(&mut world, bound(&start), seed);
-        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {world:?}");
+        model.change_template();
+        model.drop_drained();
+        let start = model.clone();
+        let steps = finish(&mut model, max_steps(&start), seed);
+        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {model:?}");
     }
 }
 
 #[test]
 fn rollouts_complete_after_interruptions() {
-    for (seed, mut dice) in seeds() {
-        let mut world = World::random(&mut dice);
-        for _ in 0..=dice.up_to(4) {
-            for _ in 0..=dice.up_to(6) {
-                if let Decision::Step(step) = decide(&world.rollout()) {
-                    judge(&world, &step, seed);
-                    world.apply(&step);
+    for (seed, mut rng) in seeds() {
+        let mut model = Model::random(&mut rng);
+        for _ in 0..=rng.up_to(4) {
+            for _ in 0..=rng.up_to(6) {
+                if let Decision::Step(step) = decide(&model.rollout()) {
+                    assert_invariants(&model, &step, seed);
+                    model.apply(&step);
                 }
-                world.warm_up(&mut dice);
-                world.drop_drained();
+                model.warm_up(&mut rng);
+                model.drop_drained();
             }
-            match dice.up_to(3) {
-                0 => world.change_template(),
-                1 if !world.old.is_empty() => world.roll_back(),
-                _ => world.change_sizes(&mut dice),
+            match rng.up_to(3) {
+                0 => model.change_template(),
+                1 if !model.old.is_empty() => model.roll_back(),
+                _ => model.change_sizes(&mut rng),
             }
         }
-        world.settle();
-        let start = world.clone();
-        let steps = finish(&mut world, bound(&start), seed);
-        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {world:?}");
+        model.mark_all_ready();
+        let start = model.clone();
+        let steps = finish(&mut model, max_steps(&start), seed);
+        assert!(steps.is_some(), "seed {seed}: {start:?} stops at {model:?}");
     }
 }
 
-impl World {
-    fn from_rest(before: &[u64], desired: &[u64], budgets: &[(u64, u64)]) -> Self {
+impl Model {
+    fn from_steady_state(before: &[u64], desired: &[u64], limits: &[(u64, u64)]) -> Self {
         Self {
             policy: ScaleDownPolicy::Deferred,
             desired: desired.to_vec(),
-            budgets: budgets.to_vec(),
+            limits: limits.to_vec(),
             target: Revision::empty(desired.len()),
             old: vec![Revision {
                 initial: before.to_vec(),
-                spec: before.to_vec(),
+                replicas: before.to_vec(),
                 ready: before.to_vec(),
             }],
         }
     }
 
     /// Runs the rollout with slow pods, and asserts that it never needs more than `capacity`.
-    fn finish_within(mut self, capacity: u64, dice: &mut Dice, holds: impl Fn(&Self) -> bool) {
+    fn finish_within(mut self, capacity: u64, rng: &mut Rng, holds: impl Fn(&Self) -> bool) {
         loop {
             match decide(&self.rollout()) {
                 Decision::Complete => break,
                 Decision::Step(step) => {
                     assert_eq!(check(&self.rollout(), &step), Ok(()), "{self:?}");
-                    assert_ne!(step.kind, Kind::Bootstrap, "{self:?}");
+                    assert_ne!(step.kind, StepKind::Bootstrap, "{self:?}");
                     self.apply(&step);
                 }
                 Decision::Settling | Decision::Blocked => assert!(!self.is_ready(), "{self:?}"),
             }
-            let groups: u64 = self.old[0].spec.iter().chain(&self.target.spec).sum();
+            let groups: u64 = self.old[0]
+                .replicas
+                .iter()
+                .chain(&self.target.replicas)
+                .sum();
             assert!(groups <= capacity && holds(&self), "{self:?}");
-            self.warm_up(dice);
+            self.warm_up(rng);
         }
     }
 }
 
-fn budget(dice: &mut Dice) -> (u64, u64) {
-    let surge = dice.up_to(2);
-    (surge, dice.up_to(2).max((surge == 0).into()))
+fn random_limits(rng: &mut Rng) -> (u64, u64) {
+    let surge = rng.up_to(2);
+    (surge, rng.up_to(2).max((surge == 0).into()))
 }
 
 #[test]
 fn template_change_and_scale_up_fit_into_replicas_plus_surge() {
-    for (_, mut dice) in seeds() {
-        let before = [(); 3].map(|()| 1 + dice.up_to(7));
-        let desired = before.map(|size| size + dice.up_to(8).saturating_sub(4));
-        let budgets = [(); 3].map(|()| budget(&mut dice));
+    for (_, mut rng) in seeds() {
+        let before = [(); 3].map(|()| 1 + rng.up_to(7));
+        let desired = before.map(|size| size + rng.up_to(8).saturating_sub(4));
+        let limits = [(); 3].map(|()| random_limits(&mut rng));
         let capacity = desired
             .iter()
-            .zip(budgets)
+            .zip(limits)
             .map(|(size, (surge, _))| size + surge)
             .sum();
-        World::from_rest(&before, &desired, &budgets).finish_within(capacity, &mut dice, |_| true);
+        Model::from_steady_state(&before, &desired, &limits).finish_within(
+            capacity,
+            &mut rng,
+            |_| true,
+        );
     }
 }
 
 #[test]
 fn any_resize_with_default_budgets_needs_no_spare_capacity() {
-    for (_, mut dice) in seeds() {
-        let [before, desired] = [(); 2].map(|()| [(); 3].map(|()| 1 + dice.up_to(7)));
+    for (_, mut rng) in seeds() {
+        let [before, desired] = [(); 2].map(|()| [(); 3].map(|()| 1 + rng.up_to(7)));
         let capacity = u64::max(before.iter().sum(), desired.iter().sum());
-        World::from_rest(&before, &desired, &[(0, 1); 3]).finish_within(
+        Model::from_steady_state(&before, &desired, &[(0, 1); 3]).finish_within(
             capacity,
-            &mut dice,
+            &mut rng,
             |_| true,
         );
     }
@@ -566,15 +598,15 @@ fn any_resize_with_default_budgets_needs_no_spare_capacity() {
 
 #[test]
 fn renamed_role_stays_within_both_budgets() {
-    for (_, mut dice) in seeds() {
-        let (kept, renamed) = (1 + dice.up_to(7), 2 + dice.up_to(6));
-        let (other, (surge, unavailable)) = (budget(&mut dice), budget(&mut dice));
-        let budgets = [other, (surge, unavailable), (0, unavailable)];
+    for (_, mut rng) in seeds() {
+        let (kept, renamed) = (1 + rng.up_to(7), 2 + rng.up_to(6));
+        let (other, (surge, unavailable)) = (random_limits(&mut rng), random_limits(&mut rng));
+        let limits = [other, (surge, unavailable), (0, unavailable)];
         let capacity = kept + other.0 + renamed + surge;
-        World::from_rest(&[kept, 0, renamed], &[kept, renamed, 0], &budgets).finish_within(
+        Model::from_steady_state(&[kept, 0, renamed], &[kept, renamed, 0], &limits).finish_within(
             capacity,
-            &mut dice,
-            |world| world.ready(1) + world.ready(2) + unavailable >= renamed,
+            &mut rng,
+            |model| model.ready(1) + model.ready(2) + unavailable >= renamed,
         );
     }
 }

@@ -7,7 +7,7 @@ use super::fixture::{Slice, template_change};
 
 #[test]
 fn single_groups_stop_before_their_replacements_start() {
-    template_change("1/1", (0, 1)).follows(
+    template_change("1/1", (0, 1)).assert_steps(
         "
         0 | 1/1 | 0/0 | start
         1 | 0/0 | 0/0 | ordinary
@@ -18,7 +18,7 @@ fn single_groups_stop_before_their_replacements_start() {
 
 #[test]
 fn surge_replaces_single_groups_without_an_outage() {
-    template_change("1/1", (1, 0)).follows(
+    template_change("1/1", (1, 0)).assert_steps(
         "
         0 | 1/1 | 0/0 | start
         1 | 1/1 | 1/1 | ordinary
@@ -29,7 +29,7 @@ fn surge_replaces_single_groups_without_an_outage() {
 
 #[test]
 fn one_and_two_roll_without_spare_capacity() {
-    template_change("1/2", (0, 1)).follows(
+    template_change("1/2", (0, 1)).assert_steps(
         "
         0 | 1/2 | 0/0 | start
         1 | 0/1 | 0/0 | ordinary
@@ -42,7 +42,7 @@ fn one_and_two_roll_without_spare_capacity() {
 
 #[test]
 fn uneven_roles_drain_first_by_default() {
-    template_change("3/7", (0, 1)).follows(
+    template_change("3/7", (0, 1)).assert_steps(
         "
         0 | 3/7 | 0/0 | start
         1 | 2/6 | 0/0 | ordinary
@@ -65,7 +65,7 @@ fn uneven_roles_drain_first_by_default() {
 
 #[test]
 fn uneven_roles_grow_first_with_surge() {
-    template_change("3/7", (1, 0)).follows(
+    template_change("3/7", (1, 0)).assert_steps(
         "
         0 | 3/7 | 0/0 | start
         1 | 3/7 | 1/1 | ordinary
@@ -88,7 +88,7 @@ fn uneven_roles_grow_first_with_surge() {
 
 #[test]
 fn uneven_roles_drain_and_grow_with_both_limits() {
-    template_change("3/7", (1, 1)).follows(
+    template_change("3/7", (1, 1)).assert_steps(
         "
         0 | 3/7 | 0/0 | start
         1 | 2/6 | 1/1 | ordinary
@@ -104,7 +104,7 @@ fn uneven_roles_drain_and_grow_with_both_limits() {
 
 #[test]
 fn one_and_five_roll_without_spare_capacity() {
-    template_change("1/5", (0, 1)).follows(
+    template_change("1/5", (0, 1)).assert_steps(
         "
         0 | 1/5 | 0/0 | start
         1 | 0/4 | 0/0 | ordinary
@@ -123,7 +123,7 @@ fn one_and_five_roll_without_spare_capacity() {
 
 #[test]
 fn single_role_drains_first_by_default() {
-    template_change("3", (0, 1)).follows(
+    template_change("3", (0, 1)).assert_steps(
         "
         0 | 3 | 0 | start
         1 | 2 | 0 | ordinary
@@ -138,7 +138,7 @@ fn single_role_drains_first_by_default() {
 
 #[test]
 fn single_role_grows_first_with_surge() {
-    template_change("3", (1, 0)).follows(
+    template_change("3", (1, 0)).assert_steps(
         "
         0 | 3 | 0 | start
         1 | 3 | 1 | ordinary
@@ -153,7 +153,7 @@ fn single_role_grows_first_with_surge() {
 
 #[test]
 fn three_roles_grow_first_with_surge() {
-    template_change("2/4/6", (1, 0)).follows(
+    template_change("2/4/6", (1, 0)).assert_steps(
         "
         0 | 2/4/6 | 0/0/0 | start
         1 | 2/4/6 | 1/1/1 | ordinary
@@ -174,7 +174,7 @@ fn three_roles_grow_first_with_surge() {
 
 #[test]
 fn three_roles_drain_first_by_default() {
-    template_change("2/4/6", (0, 1)).follows(
+    template_change("2/4/6", (0, 1)).assert_steps(
         "
         0 | 2/4/6 | 0/0/0 | start
         1 | 1/3/5 | 0/0/0 | ordinary
@@ -195,7 +195,7 @@ fn three_roles_drain_first_by_default() {
 
 #[test]
 fn larger_limits_move_several_groups_per_step() {
-    template_change("8/4", (2, 2)).follows(
+    template_change("8/4", (2, 2)).assert_steps(
         "
         0 | 8/4 | 0/0 | start
         1 | 6/2 | 2/2 | ordinary
@@ -208,7 +208,7 @@ fn larger_limits_move_several_groups_per_step() {
 
 #[test]
 fn surge_of_two_replaces_groups_in_pairs() {
-    template_change("4/4", (2, 0)).follows(
+    template_change("4/4", (2, 0)).assert_steps(
         "
         0 | 4/4 | 0/0 | start
         1 | 4/4 | 2/2 | ordinary
@@ -222,8 +222,8 @@ fn surge_of_two_replaces_groups_in_pairs() {
 #[test]
 fn each_role_uses_its_own_limits() {
     template_change("4/2", (1, 0))
-        .budgets(&[(1, 0), (0, 1)])
-        .follows(
+        .limits(&[(1, 0), (0, 1)])
+        .assert_steps(
             "
         0 | 4/2 | 0/0 | start
         1 | 4/1 | 1/0 | ordinary
@@ -242,8 +242,10 @@ fn each_role_uses_its_own_limits() {
 
 #[test]
 fn old_groups_stay_until_the_larger_floor_is_met() {
-    Slice::new("4/8", (1, 0)).old("A", "2/4", "2/4").follows(
-        "
+    Slice::new("4/8", (1, 0))
+        .old("A", "2/4", "2/4")
+        .assert_steps(
+            "
         0 | 2/4 | 0/0 | start
         1 | 2/4 | 1/1 | ordinary
         2 | 2/4 | 2/2 | ordinary
@@ -258,12 +260,12 @@ fn old_groups_stay_until_the_larger_floor_is_met() {
         11 | 1/1 | 4/8 | ordinary
         12 | 0/0 | 4/8 | ordinary
         ",
-    );
+        );
 }
 
 #[test]
 fn scale_up_keeps_the_only_group_until_a_new_one_is_ready() {
-    Slice::new("2", (0, 1)).old("A", "1", "1").follows(
+    Slice::new("2", (0, 1)).old("A", "1", "1").assert_steps(
         "
         0 | 1 | 0 | start
         1 | 1 | 1 | ordinary
@@ -275,7 +277,7 @@ fn scale_up_keeps_the_only_group_until_a_new_one_is_ready() {
 
 #[test]
 fn surge_does_not_prevent_an_allowed_outage() {
-    template_change("1/2", (1, 1)).follows(
+    template_change("1/2", (1, 1)).assert_steps(
         "
         0 | 1/2 | 0/0 | start
         1 | 0/1 | 1/1 | ordinary
@@ -286,8 +288,10 @@ fn surge_does_not_prevent_an_allowed_outage() {
 
 #[test]
 fn scale_down_drains_surplus_groups_first() {
-    Slice::new("2/4", (1, 0)).old("A", "4/8", "4/8").follows(
-        "
+    Slice::new("2/4", (1, 0))
+        .old("A", "4/8", "4/8")
+        .assert_steps(
+            "
         0 | 4/8 | 0/0 | start
         1 | 2/4 | 1/1 | ordinary
         2 | 1/3 | 2/2 | ordinary
@@ -295,24 +299,26 @@ fn scale_down_drains_surplus_groups_first() {
         4 | 1/1 | 2/4 | ordinary
         5 | 0/0 | 2/4 | ordinary
         ",
-    );
+        );
 }
 
 #[test]
 fn scale_to_zero_takes_one_step() {
-    Slice::new("0/0", (1, 0)).old("A", "2/4", "2/4").follows(
-        "
+    Slice::new("0/0", (1, 0))
+        .old("A", "2/4", "2/4")
+        .assert_steps(
+            "
         0 | 2/4 | 0/0 | start
         1 | 0/0 | 0/0 | ordinary
         ",
-    );
+        );
 }
 
 #[test]
 fn added_role_starts_at_full_size() {
     Slice::new("2/2/2", (1, 0))
         .old("A", "2/2/0", "2/2/0")
-        .follows(
+        .assert_steps(
             "
         0 | 2/2/0 | 0/0/0 | start
         1 | 2/2/0 | 1/1/2 | ordinary
@@ -327,7 +333,7 @@ fn added_role_starts_at_full_size() {
 fn removed_role_keeps_a_group_until_the_last_step() {
     Slice::new("2/2/0", (1, 0))
         .old("A", "2/2/2", "2/2/2")
-        .follows(
+        .assert_steps(
             "
         0 | 2/2/2 | 0/0/0 | start
         1 | 2/2/1 | 1/1/0 | ordinary
@@ -342,7 +348,7 @@ fn removed_role_keeps_a_group_until_the_last_step() {
 fn renamed_role_drains_as_its_successor_becomes_ready() {
     Slice::new("2/2/0", (1, 0))
         .old("A", "2/0/2", "2/0/2")
-        .follows(
+        .assert_steps(
             "
         0 | 2/0/2 | 0/0/0 | start
         1 | 2/0/2 | 1/1/0 | ordinary
@@ -357,7 +363,7 @@ fn renamed_role_drains_as_its_successor_becomes_ready() {
 fn renaming_all_roles_with_surge_grows_first() {
     Slice::new("2/2/0/0", (1, 0))
         .old("A", "0/0/2/2", "0/0/2/2")
-        .follows(
+        .assert_steps(
             "
         0 | 0/0/2/2 | 0/0/0/0 | start
         1 | 0/0/2/2 | 1/1/0/0 | ordinary
@@ -371,7 +377,7 @@ fn renaming_all_roles_with_surge_grows_first() {
 fn renaming_all_roles_without_surge_drains_first() {
     Slice::new("2/4/0/0", (0, 1))
         .old("A", "0/0/2/4", "0/0/2/4")
-        .follows(
+        .assert_steps(
             "
         0 | 0/0/2/4 | 0/0/0/0 | start
         1 | 0/0/1/3 | 0/0/0/0 | ordinary
@@ -387,7 +393,7 @@ fn renaming_all_roles_without_surge_drains_first() {
 fn renaming_all_roles_uses_surge_and_unavailability_together() {
     Slice::new("2/2/0/0", (1, 1))
         .old("A", "0/0/2/2", "0/0/2/2")
-        .follows(
+        .assert_steps(
             "
         0 | 0/0/2/2 | 0/0/0/0 | start
         1 | 0/0/1/1 | 1/1/0/0 | ordinary

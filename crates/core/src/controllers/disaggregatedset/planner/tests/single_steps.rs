@@ -8,11 +8,11 @@ type GroupCounts = (&'static str, &'static str, &'static str);
 
 /// The observed state of a slice with one old revision.
 #[derive(Clone)]
-struct Seen {
+struct State {
     policy: ScaleDownPolicy,
     sizes: &'static str,
     baseline: &'static str,
-    budgets: Vec<(u64, u64)>,
+    limits: Vec<(u64, u64)>,
     unschedulable: &'static [usize],
     is_unscheduled: bool,
     old: GroupCounts,
@@ -20,12 +20,12 @@ struct Seen {
 }
 
 /// Builds a state with limits `(maxSurge, maxUnavailable)`.
-fn seen(sizes: &'static str, budget: (u64, u64), old: GroupCounts, target: GroupCounts) -> Seen {
-    Seen {
+fn state(sizes: &'static str, limits: (u64, u64), old: GroupCounts, target: GroupCounts) -> State {
+    State {
         policy: ScaleDownPolicy::Deferred,
         sizes,
         baseline: sizes,
-        budgets: vec![budget; counts(sizes).len()],
+        limits: vec![limits; counts(sizes).len()],
         unschedulable: &[],
         is_unscheduled: false,
         old,
@@ -33,57 +33,57 @@ fn seen(sizes: &'static str, budget: (u64, u64), old: GroupCounts, target: Group
     }
 }
 
-fn ready(spec: &'static str) -> GroupCounts {
-    (spec, spec, spec)
+fn ready(replicas: &'static str) -> GroupCounts {
+    (replicas, replicas, replicas)
 }
 
-fn some_ready(spec: &'static str, ready: &'static str) -> GroupCounts {
-    (spec, ready, ready)
+fn some_ready(replicas: &'static str, ready: &'static str) -> GroupCounts {
+    (replicas, ready, ready)
 }
 
-fn groups((spec, raw, committed): (&str, &str, &str)) -> Vec<Groups> {
-    let counts = counts(spec)
+fn groups((replicas, ready, committed): (&str, &str, &str)) -> Vec<Groups> {
+    let counts = counts(replicas)
         .into_iter()
-        .zip(counts(raw))
+        .zip(counts(ready))
         .zip(counts(committed));
-    let groups = counts.map(|((spec, raw), committed)| Groups {
-        spec,
-        raw,
+    let groups = counts.map(|((replicas, ready), committed)| Groups {
+        replicas,
+        ready,
         committed,
-        unready: spec.saturating_sub(committed),
+        unready: replicas.saturating_sub(committed),
         unready_tail: 0,
     });
     groups.collect()
 }
 
-impl Seen {
+impl State {
     fn rollout(&self) -> Rollout {
         let desired = counts(self.sizes);
-        let budgets = self.budgets.iter();
+        let budgets = self.limits.iter();
         let roles = desired
             .iter()
             .zip(budgets)
             .zip(groups(self.target))
             .enumerate();
-        let roles = roles.map(|(index, ((desired, budget), target))| Role {
+        let roles = roles.map(|(index, ((desired, limits), target))| Role {
             desired: *desired,
-            surge: budget.0,
-            unavailable: budget.1,
+            max_surge: limits.0,
+            max_unavailable: limits.1,
             is_unschedulable: self.unschedulable.contains(&index),
             is_unscheduled: self.is_unscheduled,
             target,
         });
-        let shares = counts(self.baseline).into_iter().zip(groups(self.old));
-        let shares = shares.map(|(initial, groups)| Share { initial, groups });
+        let old_roles = counts(self.baseline).into_iter().zip(groups(self.old));
+        let old_roles = old_roles.map(|(initial, groups)| OldRole { initial, groups });
         Rollout {
             policy: self.policy,
             roles: roles.collect(),
-            old: vec![shares.collect()],
+            old: vec![old_roles.collect()],
         }
     }
 
     /// Asserts the kind and the resulting replicas of the next step.
-    fn gives(&self, kind: Kind, old: &str, target: &str) {
+    fn assert_step(&self, kind: StepKind, old: &str, target: &str) {
         let Decision::Step(step) = decide(&self.rollout()) else {
             panic!("no step from {:?} | {:?}", self.old, self.target);
         };
@@ -101,7 +101,7 @@ impl Seen {
         );
     }
 
-    fn is_blocked(&self) {
+    fn assert_blocked(&self) {
         assert_eq!(
             decide(&self.rollout()),
             Decision::Blocked,
@@ -114,19 +114,19 @@ impl Seen {
 
 #[test]
 fn drain_waits_until_every_target_role_is_ready() {
-    let at = |old, target| seen("8/4", (2, 2), ready(old), target);
-    at("8/4", ready("0/0")).gives(Kind::Ordinary, "6/2", "2/2");
-    at("6/2", some_ready("2/2", "0/0")).gives(Kind::Ordinary, "6/2", "4/2");
-    at("6/2", some_ready("4/2", "0/0")).is_blocked();
-    at("6/2", some_ready("4/2", "0/2")).gives(Kind::Ordinary, "6/2", "4/3");
-    at("6/2", some_ready("4/2", "1/2")).gives(Kind::Ordinary, "5/2", "4/3");
-    at("6/2", some_ready("4/2", "4/2")).gives(Kind::Ordinary, "2/1", "4/3");
+    let at = |old, target| state("8/4", (2, 2), ready(old), target);
+    at("8/4", ready("0/0")).assert_step(StepKind::Ordinary, "6/2", "2/2");
+    at("6/2", some_ready("2/2", "0/0")).assert_step(StepKind::Ordinary, "6/2", "4/2");
+    at("6/2", some_ready("4/2", "0/0")).assert_blocked();
+    at("6/2", some_ready("4/2", "0/2")).assert_step(StepKind::Ordinary, "6/2", "4/3");
+    at("6/2", some_ready("4/2", "1/2")).assert_step(StepKind::Ordinary, "5/2", "4/3");
+    at("6/2", some_ready("4/2", "4/2")).assert_step(StepKind::Ordinary, "2/1", "4/3");
 }
 
 #[test]
 fn starting_groups_may_use_both_limits() {
-    seen("20/20", (2, 2), ready("18/18"), some_ready("2/2", "0/0")).gives(
-        Kind::Ordinary,
+    state("20/20", (2, 2), ready("18/18"), some_ready("2/2", "0/0")).assert_step(
+        StepKind::Ordinary,
         "18/18",
         "4/4",
     );
@@ -134,176 +134,184 @@ fn starting_groups_may_use_both_limits() {
 
 #[test]
 fn slow_group_blocks_the_rollout() {
-    let at = |old, target| seen("2/4", (1, 0), ready(old), target);
+    let at = |old, target| state("2/4", (1, 0), ready(old), target);
     for (old, target, was, next_old, next_target) in [
         ("2/4", "1/1", "0/0", "1/3", "1/1"),
         ("1/3", "2/2", "1/1", "1/2", "2/2"),
         ("1/2", "2/3", "2/2", "1/1", "2/3"),
         ("1/1", "2/4", "2/3", "0/0", "2/4"),
     ] {
-        at(old, some_ready(target, was)).is_blocked();
-        at(old, ready(target)).gives(Kind::Ordinary, next_old, next_target);
+        at(old, some_ready(target, was)).assert_blocked();
+        at(old, ready(target)).assert_step(StepKind::Ordinary, next_old, next_target);
     }
-    at("2/4", ready("0/0")).gives(Kind::Ordinary, "2/4", "1/1");
-    at("1/3", ready("1/1")).gives(Kind::Ordinary, "1/3", "2/2");
-    at("1/2", ready("2/2")).gives(Kind::Ordinary, "1/2", "2/3");
-    at("1/1", ready("2/3")).gives(Kind::Ordinary, "1/1", "2/4");
+    at("2/4", ready("0/0")).assert_step(StepKind::Ordinary, "2/4", "1/1");
+    at("1/3", ready("1/1")).assert_step(StepKind::Ordinary, "1/3", "2/2");
+    at("1/2", ready("2/2")).assert_step(StepKind::Ordinary, "1/2", "2/3");
+    at("1/1", ready("2/3")).assert_step(StepKind::Ordinary, "1/1", "2/4");
 }
 
 #[test]
 fn terminating_groups_do_not_justify_a_drain() {
-    seen("4/4", (1, 0), ("3/3", "4/4", "3/3"), ready("1/1")).gives(Kind::Ordinary, "3/3", "2/2");
+    state("4/4", (1, 0), ("3/3", "4/4", "3/3"), ready("1/1")).assert_step(
+        StepKind::Ordinary,
+        "3/3",
+        "2/2",
+    );
 }
 
 #[test]
 fn partially_written_step_is_completed() {
-    seen("4/4", (1, 0), ready("3/4"), ready("1/1")).gives(Kind::Ordinary, "3/3", "2/1");
+    state("4/4", (1, 0), ready("3/4"), ready("1/1")).assert_step(StepKind::Ordinary, "3/3", "2/1");
 }
 
 #[test]
 fn ready_groups_of_an_incomplete_revision_count_for_their_role() {
-    seen("4/4", (1, 0), ready("0/2"), ready("3/3")).gives(Kind::Ordinary, "0/1", "4/3");
+    state("4/4", (1, 0), ready("0/2"), ready("3/3")).assert_step(StepKind::Ordinary, "0/1", "4/3");
 }
 
 #[test]
 fn unready_groups_can_be_drained() {
-    seen("2/4", (1, 0), some_ready("2/4", "2/0"), ready("0/0")).gives(Kind::Ordinary, "2/2", "1/1");
+    state("2/4", (1, 0), some_ready("2/4", "2/0"), ready("0/0")).assert_step(
+        StepKind::Ordinary,
+        "2/2",
+        "1/1",
+    );
 }
 
 #[test]
 fn window_holds_back_the_leading_role() {
-    let at = |target| seen("8/4", (2, 2), ready("2/1"), target);
-    at(some_ready("6/1", "6/0")).gives(Kind::Ordinary, "2/1", "6/2");
-    at(ready("6/1")).gives(Kind::Ordinary, "1/1", "8/3");
+    let at = |target| state("8/4", (2, 2), ready("2/1"), target);
+    at(some_ready("6/1", "6/0")).assert_step(StepKind::Ordinary, "2/1", "6/2");
+    at(ready("6/1")).assert_step(StepKind::Ordinary, "1/1", "8/3");
 }
 
 #[test]
 fn single_group_makes_room_for_its_unschedulable_replacement() {
-    Seen {
+    State {
         unschedulable: &[0],
-        ..seen("1/5", (0, 1), ready("1/4"), some_ready("1/1", "0/1"))
+        ..state("1/5", (0, 1), ready("1/4"), some_ready("1/1", "0/1"))
     }
-    .gives(Kind::Ordinary, "0/3", "1/1");
+    .assert_step(StepKind::Ordinary, "0/3", "1/1");
 }
 
 #[test]
 fn unschedulable_extra_group_causes_a_fallback() {
-    Seen {
-        budgets: vec![(1, 0), (0, 1)],
+    State {
+        limits: vec![(1, 0), (0, 1)],
         unschedulable: &[0],
-        ..seen("3/5", (1, 0), ready("3/4"), some_ready("2/3", "0/2"))
+        ..state("3/5", (1, 0), ready("3/4"), some_ready("2/3", "0/2"))
     }
-    .gives(Kind::Fallback, "2/3", "2/3");
+    .assert_step(StepKind::Fallback, "2/3", "2/3");
 }
 
 #[test]
 fn immediate_policy_resizes_the_target_safely() {
-    let at = |sizes, old, target| Seen {
+    let at = |sizes, old, target| State {
         policy: ScaleDownPolicy::Immediate,
-        ..seen(sizes, (1, 0), ready(old), target)
+        ..state(sizes, (1, 0), ready(old), target)
     };
-    at("4/4", "4/4", ready("5/5")).gives(Kind::Ordinary, "0/0", "5/5");
-    at("4/4", "4/4", some_ready("5/5", "0/0")).gives(Kind::Ordinary, "4/4", "4/4");
-    Seen {
+    at("4/4", "4/4", ready("5/5")).assert_step(StepKind::Ordinary, "0/0", "5/5");
+    at("4/4", "4/4", some_ready("5/5", "0/0")).assert_step(StepKind::Ordinary, "4/4", "4/4");
+    State {
         is_unscheduled: true,
         ..at("4/4", "4/4", some_ready("5/5", "0/0"))
     }
-    .gives(Kind::Ordinary, "4/4", "1/1");
-    at("4/2", "0/0", ready("5/3")).gives(Kind::Ordinary, "0/0", "4/2");
-    at("0/0", "0/0", ready("2/3")).gives(Kind::Ordinary, "0/0", "0/0");
-    at("1/4", "0/0", some_ready("1/5", "0/4")).is_blocked();
-    at("1/4", "0/0", some_ready("1/5", "0/5")).gives(Kind::Ordinary, "0/0", "1/4");
-    at("2/4", "0/0", some_ready("1/5", "0/4")).gives(Kind::Ordinary, "0/0", "2/5");
-    at("8/4", "0/0", ready("4/8")).gives(Kind::Ordinary, "0/0", "8/4");
-    let larger = Seen {
+    .assert_step(StepKind::Ordinary, "4/4", "1/1");
+    at("4/2", "0/0", ready("5/3")).assert_step(StepKind::Ordinary, "0/0", "4/2");
+    at("0/0", "0/0", ready("2/3")).assert_step(StepKind::Ordinary, "0/0", "0/0");
+    at("1/4", "0/0", some_ready("1/5", "0/4")).assert_blocked();
+    at("1/4", "0/0", some_ready("1/5", "0/5")).assert_step(StepKind::Ordinary, "0/0", "1/4");
+    at("2/4", "0/0", some_ready("1/5", "0/4")).assert_step(StepKind::Ordinary, "0/0", "2/5");
+    at("8/4", "0/0", ready("4/8")).assert_step(StepKind::Ordinary, "0/0", "8/4");
+    let larger = State {
         baseline: "4/4",
         ..at("8/8", "4/4", ready("1/1"))
     };
-    larger.gives(Kind::Ordinary, "4/4", "2/2");
-    let larger = Seen {
+    larger.assert_step(StepKind::Ordinary, "4/4", "2/2");
+    let larger = State {
         baseline: "8/8",
-        budgets: vec![(2, 2); 2],
+        limits: vec![(2, 2); 2],
         ..at("12/12", "8/8", some_ready("2/2", "0/0"))
     };
-    larger.gives(Kind::Ordinary, "8/8", "4/4");
-    let stuck = Seen {
+    larger.assert_step(StepKind::Ordinary, "8/8", "4/4");
+    let stuck = State {
         baseline: "2/3",
-        budgets: vec![(2, 0), (0, 2)],
+        limits: vec![(2, 0), (0, 2)],
         ..at("6/4", "2/2", ready("4/2"))
     };
-    stuck.gives(Kind::Release, "2/1", "4/2");
+    stuck.assert_step(StepKind::Release, "2/1", "4/2");
 }
 
 #[test]
 fn only_the_immediate_policy_shrinks_the_target() {
-    let coupled = seen("3/3", (1, 0), ready("0/0"), ("5/5", "5/5", "4/4"));
-    assert_eq!(decide(&coupled.rollout()), Decision::Complete);
-    let advancing = Seen {
+    let deferred = state("3/3", (1, 0), ready("0/0"), ("5/5", "5/5", "4/4"));
+    assert_eq!(decide(&deferred.rollout()), Decision::Complete);
+    let immediate = State {
         policy: ScaleDownPolicy::Immediate,
-        ..coupled
+        ..deferred
     };
-    advancing.gives(Kind::Ordinary, "0/0", "4/4");
+    immediate.assert_step(StepKind::Ordinary, "0/0", "4/4");
 }
 
 #[test]
 fn uncommitted_target_groups_do_not_justify_a_drain() {
     // The old revision is larger than desired, but the target's ready groups may be removed.
-    Seen {
+    State {
         policy: ScaleDownPolicy::Immediate,
         baseline: "2/0",
-        budgets: vec![(2, 0), (0, 1)],
-        ..seen("1/2", (0, 1), ready("2/0"), ("1/1", "1/1", "0/0"))
+        limits: vec![(2, 0), (0, 1)],
+        ..state("1/2", (0, 1), ready("2/0"), ("1/1", "1/1", "0/0"))
     }
-    .gives(Kind::Ordinary, "2/0", "1/2");
+    .assert_step(StepKind::Ordinary, "2/0", "1/2");
 }
 
 #[test]
 fn bootstrap_waits_for_uncommitted_target_groups() {
-    let at = |committed| Seen {
+    let at = |committed| State {
         policy: ScaleDownPolicy::Immediate,
         baseline: "2",
-        ..seen("2", (0, 1), ready("1"), ("1", "1", committed))
+        ..state("2", (0, 1), ready("1"), ("1", "1", committed))
     };
-    at("0").is_blocked();
-    at("1").gives(Kind::Ordinary, "0", "1");
+    at("0").assert_blocked();
+    at("1").assert_step(StepKind::Ordinary, "0", "1");
 }
 
 #[test]
 fn broken_old_group_does_not_block_a_ready_target() {
-    let at = |budget, old, target| seen("4", budget, some_ready(old, "1"), target);
-    at((0, 1), "2", ready("2")).gives(Kind::Bootstrap, "2", "3");
-    at((0, 1), "2", some_ready("2", "1")).is_blocked();
-    seen("4", (1, 0), some_ready("4", "3"), ready("1")).gives(Kind::Bootstrap, "4", "2");
-    seen("4", (1, 0), some_ready("4", "3"), ready("2")).gives(Kind::Ordinary, "3", "2");
+    let at = |limits, old, target| state("4", limits, some_ready(old, "1"), target);
+    at((0, 1), "2", ready("2")).assert_step(StepKind::Bootstrap, "2", "3");
+    at((0, 1), "2", some_ready("2", "1")).assert_blocked();
+    state("4", (1, 0), some_ready("4", "3"), ready("1")).assert_step(StepKind::Bootstrap, "4", "2");
+    state("4", (1, 0), some_ready("4", "3"), ready("2")).assert_step(StepKind::Ordinary, "3", "2");
     // One of the 3 ready groups is the child's own surge group, so it is not committed.
-    seen("4", (1, 0), ("3", "3", "2"), ready("2")).gives(Kind::Bootstrap, "3", "3");
+    state("4", (1, 0), ("3", "3", "2"), ready("2")).assert_step(StepKind::Bootstrap, "3", "3");
 }
 
 #[test]
 fn shrinking_target_keeps_each_role_and_its_floor() {
-    Seen {
+    State {
         policy: ScaleDownPolicy::Immediate,
         baseline: "0/4",
-        budgets: vec![(0, 2), (1, 0)],
-        ..seen(
+        limits: vec![(0, 2), (1, 0)],
+        ..state(
             "1/1",
             (1, 0),
             ("0/2", "0/2", "0/1"),
             some_ready("0/2", "0/0"),
         )
     }
-    .gives(Kind::Ordinary, "0/2", "1/1");
-    Seen {
+    .assert_step(StepKind::Ordinary, "0/2", "1/1");
+    State {
         policy: ScaleDownPolicy::Immediate,
-        ..seen("1", (1, 0), ready("0"), some_ready("3", "2"))
+        ..state("1", (1, 0), ready("0"), some_ready("3", "2"))
     }
-    .gives(Kind::Ordinary, "0", "2");
+    .assert_step(StepKind::Ordinary, "0", "2");
 }
 
 /// Adds an older revision.
-fn beside(newest: &Seen, baseline: &'static str, old: GroupCounts) -> Rollout {
+fn with_older_revision(newest: &State, baseline: &'static str, old: GroupCounts) -> Rollout {
     let mut rollout = newest.rollout();
-    let older = Seen {
+    let older = State {
         baseline,
         old,
         ..newest.clone()
@@ -323,28 +331,28 @@ fn chosen(rollout: &Rollout) -> (Option<usize>, Vec<u64>, Vec<u64>) {
 
 #[test]
 fn unready_revision_drains_before_newer_ones() {
-    let newest = seen("4", (1, 0), ready("2"), ready("1"));
-    let unready = beside(&newest, "4", some_ready("2", "0"));
+    let newest = state("4", (1, 0), ready("2"), ready("1"));
+    let unready = with_older_revision(&newest, "4", some_ready("2", "0"));
     assert_eq!(chosen(&unready), (Some(1), vec![0], vec![1]));
-    let both_ready = beside(&newest, "4", ready("2"));
+    let both_ready = with_older_revision(&newest, "4", ready("2"));
     assert_eq!(chosen(&both_ready), (Some(0), vec![1], vec![1]));
 }
 
 #[test]
 fn draining_takes_precedence_over_shrinking_the_target() {
-    let newest = Seen {
+    let newest = State {
         policy: ScaleDownPolicy::Immediate,
         baseline: "2/1",
-        ..seen("2/0", (1, 1), some_ready("2/1", "1/1"), ready("0/1"))
+        ..state("2/0", (1, 1), some_ready("2/1", "1/1"), ready("0/1"))
     };
-    let rollout = beside(&newest, "1/3", some_ready("1/0", "1/0"));
+    let rollout = with_older_revision(&newest, "1/3", some_ready("1/0", "1/0"));
     assert_eq!(chosen(&rollout), (Some(1), vec![0, 0], vec![0, 1]));
 }
 
 #[test]
 fn bootstrap_protects_the_last_ready_group() {
-    seen("2/5", (0, 1), some_ready("2/4", "1/4"), ready("0/1")).gives(
-        Kind::Bootstrap,
+    state("2/5", (0, 1), some_ready("2/4", "1/4"), ready("0/1")).assert_step(
+        StepKind::Bootstrap,
         "2/4",
         "1/1",
     );
@@ -352,19 +360,19 @@ fn bootstrap_protects_the_last_ready_group() {
 
 #[test]
 fn bootstrap_waits_until_the_last_scale_down_is_observed() {
-    let mut rollout = seen("4", (0, 1), ("4", "4", "0"), ready("0")).rollout();
+    let mut rollout = state("4", (0, 1), ("4", "4", "0"), ready("0")).rollout();
     rollout.old[0][0].groups.unready = 0;
     assert_eq!(decide(&rollout), Decision::Blocked);
 }
 
 #[test]
 fn interrupted_revision_gives_up_its_starting_groups_first() {
-    let interrupted = |target| seen("4/4", (1, 0), some_ready("3/3", "2/2"), ready(target));
-    let third_image = beside(&interrupted("0/0"), "4/4", ready("2/2"));
+    let interrupted = |target| state("4/4", (1, 0), some_ready("3/3", "2/2"), ready(target));
+    let third_image = with_older_revision(&interrupted("0/0"), "4/4", ready("2/2"));
     let rollback = interrupted("2/2").rollout();
     for (mut rollout, target) in [(third_image, "0/0"), (rollback, "2/2")] {
-        for share in &mut rollout.old[0] {
-            share.groups.unready_tail = 1;
+        for old_role in &mut rollout.old[0] {
+            old_role.groups.unready_tail = 1;
         }
         assert_eq!(chosen(&rollout), (Some(0), vec![2, 2], counts(target)));
     }
@@ -379,48 +387,48 @@ fn successor_can_override_the_limits_of_a_removed_role() {
         (2, (0, 1), "0/4", "0/0"),
         (2, (1, 0), "0/6", "1/0"),
     ] {
-        Seen {
+        State {
             baseline: "0/6",
-            budgets: vec![successor, (0, last)],
-            ..seen("6/0", successor, ready("0/6"), ready("0/0"))
+            limits: vec![successor, (0, last)],
+            ..state("6/0", successor, ready("0/6"), ready("0/0"))
         }
-        .gives(Kind::Ordinary, old, target);
+        .assert_step(StepKind::Ordinary, old, target);
     }
 }
 
 #[test]
 fn rename_trims_only_unscheduled_successors() {
-    let at = |is_unscheduled| Seen {
+    let at = |is_unscheduled| State {
         baseline: "0/0/4/4",
         is_unscheduled,
-        ..seen(
+        ..state(
             "4/4/0/0",
             (0, 1),
             ready("0/0/3/3"),
             some_ready("4/1/0/0", "0/0/0/0"),
         )
     };
-    at(true).gives(Kind::Ordinary, "0/0/3/3", "1/1/0/0");
-    at(false).is_blocked();
+    at(true).assert_step(StepKind::Ordinary, "0/0/3/3", "1/1/0/0");
+    at(false).assert_blocked();
 }
 
 #[test]
 fn shrinking_successor_keeps_groups_that_justified_a_drain() {
-    Seen {
+    State {
         policy: ScaleDownPolicy::Immediate,
         baseline: "0/4",
-        budgets: vec![(1, 3), (0, 0)],
-        ..seen("4/0", (1, 0), ready("0/1"), some_ready("6/0", "3/0"))
+        limits: vec![(1, 3), (0, 0)],
+        ..state("4/0", (1, 0), ready("0/1"), some_ready("6/0", "3/0"))
     }
-    .is_blocked();
+    .assert_blocked();
 }
 
 #[test]
 fn rename_falls_back_when_its_extra_group_is_unschedulable() {
-    let at = |sizes, baseline, old, target| Seen {
+    let at = |sizes, baseline, old, target| State {
         baseline,
         unschedulable: &[1],
-        ..seen(sizes, (0, 1), ready(old), target)
+        ..state(sizes, (0, 1), ready(old), target)
     };
     at(
         "2/4/0/0",
@@ -428,9 +436,9 @@ fn rename_falls_back_when_its_extra_group_is_unschedulable() {
         "0/0/1/1",
         some_ready("2/3/0/0", "2/2/0/0"),
     )
-    .gives(Kind::Fallback, "0/0/0/0", "2/3/0/0");
-    at("2/1/0", "2/0/1", "1/0/1", some_ready("1/1/0", "1/0/0")).gives(
-        Kind::Fallback,
+    .assert_step(StepKind::Fallback, "0/0/0/0", "2/3/0/0");
+    at("2/1/0", "2/0/1", "1/0/1", some_ready("1/1/0", "1/0/0")).assert_step(
+        StepKind::Fallback,
         "0/0/0",
         "1/1/0",
     );

@@ -6,22 +6,22 @@ use super::super::*;
 fn rollout(surge: u64, old: u64, target: u64) -> Rollout {
     let role = Role {
         desired: 4,
-        surge,
+        max_surge: surge,
         target: Groups::all_ready(target),
         ..Role::default()
     };
-    let share = Share {
+    let old_role = OldRole {
         initial: 4,
         groups: Groups::all_ready(old),
     };
     Rollout {
         policy: ScaleDownPolicy::Deferred,
         roles: vec![role; 2],
-        old: vec![vec![share; 2]],
+        old: vec![vec![old_role; 2]],
     }
 }
 
-fn step(kind: Kind, old: [u64; 2], target: [u64; 2]) -> Step {
+fn step(kind: StepKind, old: [u64; 2], target: [u64; 2]) -> Step {
     Step {
         kind,
         active: Some(0),
@@ -32,13 +32,13 @@ fn step(kind: Kind, old: [u64; 2], target: [u64; 2]) -> Step {
 
 #[test]
 fn unsafe_steps_are_rejected() {
-    let begun = rollout(1, 4, 0);
-    let ordinary = |old, target| step(Kind::Ordinary, old, target);
+    let start = rollout(1, 4, 0);
+    let ordinary = |old, target| step(StepKind::Ordinary, old, target);
     let cases = [
-        (&begun, ordinary([4, 4], [1, 1]), Ok(())),
-        (&begun, ordinary([4, 4], [0, 0]), Err(Violation::Empty)),
-        (&begun, ordinary([5, 4], [1, 1]), Err(Violation::Direction)),
-        (&begun, ordinary([4, 4], [2, 1]), Err(Violation::Ceiling)),
+        (&start, ordinary([4, 4], [1, 1]), Ok(())),
+        (&start, ordinary([4, 4], [0, 0]), Err(Violation::Empty)),
+        (&start, ordinary([5, 4], [1, 1]), Err(Violation::Direction)),
+        (&start, ordinary([4, 4], [2, 1]), Err(Violation::Ceiling)),
         (
             &rollout(4, 4, 0),
             ordinary([4, 4], [4, 0]),
@@ -50,17 +50,17 @@ fn unsafe_steps_are_rejected() {
             Err(Violation::Completeness),
         ),
         (
-            &begun,
+            &start,
             ordinary([3, 3], [1, 1]),
             Err(Violation::Availability),
         ),
         (
-            &begun,
-            step(Kind::GrowOnly, [4, 4], [1, 1]),
-            Err(Violation::Marker),
+            &start,
+            step(StepKind::GrowOnly, [4, 4], [1, 1]),
+            Err(Violation::WrongKind),
         ),
     ];
-    for (rollout, step, verdict) in cases {
-        assert_eq!(check(rollout, &step), verdict, "{step:?}");
+    for (rollout, step, expected) in cases {
+        assert_eq!(check(rollout, &step), expected, "{step:?}");
     }
 }

@@ -6,23 +6,28 @@ fn ready(slice: &Slice, name: &str) -> u64 {
     slice
         .children
         .iter()
-        .filter_map(Child::divided)
-        .map(|routing| routing.ready(name).0)
+        .filter_map(Child::valid_sub_role_state)
+        .map(|sub_role_state| sub_role_state.ready(name).0)
         .sum()
 }
 
 fn count_groups(child: &mut Child) {
-    let Some(routing) = child.divided() else {
+    let Some(sub_role_state) = child.valid_sub_role_state() else {
         return;
     };
-    let ready = || routing.groups.iter().filter(|(_, group)| group.is_ready);
+    let ready = || {
+        sub_role_state
+            .groups
+            .iter()
+            .filter(|(_, group)| group.is_ready)
+    };
     let count = u64::try_from(ready().count()).unwrap();
-    child.ready = Some(Ready {
-        raw: count,
+    child.readiness = Some(Readiness {
+        ready: count,
         committed: count,
-        unready: child.spec - count,
-        unready_tail: child.spec - ready().next_back().map_or(0, |(ordinal, _)| ordinal + 1),
-        ..Ready::default()
+        unready: child.replicas - count,
+        unready_tail: child.replicas - ready().next_back().map_or(0, |(ordinal, _)| ordinal + 1),
+        ..Readiness::default()
     });
 }
 
@@ -31,11 +36,11 @@ fn roll(slice: &mut Slice, check: impl Fn(&Slice)) {
     slice.revision = "2".into();
     for _ in 0..200 {
         slice.children.iter_mut().for_each(count_groups);
-        let asked = pass(slice);
-        assert_eq!(asked.faults, []);
-        slice.perform(&asked);
+        let slice_plan = plan(slice);
+        assert_eq!(slice_plan.errors, []);
+        slice.apply(&slice_plan);
         check(slice);
-        if !asked.is_unfinished {
+        if !slice_plan.needs_requeue {
             break;
         }
     }
@@ -54,11 +59,14 @@ fn rollout_keeps_each_budget_whichever_old_groups_are_broken() {
         for (surge, unavailable) in [(0, 1), (1, 0), (1, 1), (2, 0), (0, 2)] {
             for broken in 0..1_u64 << (x + y) {
                 let mut slice = slice("1", &[("a", x + y)], Vec::new());
-                slice.roles[0].leaves[0].budget = Budget { surge, unavailable };
-                let mut slice = slice.divided("a", &[("x", x), ("y", y)]);
-                settle(&mut slice);
-                let routing = slice.children[0].routing.as_mut().unwrap();
-                for (ordinal, group) in &mut routing.as_mut().unwrap().groups {
+                slice.roles[0].leaves[0].limits = RolloutLimits {
+                    max_surge: surge,
+                    max_unavailable: unavailable,
+                };
+                let mut slice = slice.with_sub_roles("a", &[("x", x), ("y", y)]);
+                converge_fully(&mut slice);
+                let sub_role_state = slice.children[0].sub_role_state.as_mut().unwrap();
+                for (ordinal, group) in &mut sub_role_state.as_mut().unwrap().groups {
                     group.is_ready = broken & (1 << ordinal) == 0;
                 }
                 let floors = [("x", x), ("y", y)].map(|(name, size)| {
@@ -82,25 +90,26 @@ fn rollout_keeps_each_budget_whichever_old_groups_are_broken() {
 
 #[test]
 fn old_revision_drains_with_its_recorded_sub_roles() {
-    let with = |shares: &[(&str, u64)]| {
+    let with = |sub_role_sizes: &[(&str, u64)]| {
         let whole = slice("1", &[("a", 4), ("b", 1)], Vec::new());
-        if shares.is_empty() {
+        if sub_role_sizes.is_empty() {
             whole
         } else {
-            whole.divided("a", shares)
+            whole.with_sub_roles("a", sub_role_sizes)
         }
     };
-    let names = |child: &Child| Vec::from_iter(child.shares().into_iter().map(|(key, _)| key));
+    let names =
+        |child: &Child| Vec::from_iter(child.replicas_by_leaf().into_iter().map(|(key, _)| key));
     let (xy, xz) = ([("x", 2), ("y", 2)], [("x", 2), ("z", 2)]);
     for (before, after) in [(&xy[..], &xz[..]), (&xy, &[]), (&[], &xy)] {
         let mut slice = with(before);
-        settle(&mut slice);
+        converge_fully(&mut slice);
         let recorded = names(slice.child("1-a"));
         slice.roles = with(after).roles;
         roll(&mut slice, |slice| {
-            let of_role = slice.children.iter().filter(|child| &*child.role == "a");
+            let matching = slice.children.iter().filter(|child| &*child.role == "a");
             assert!(
-                of_role.map(|child| child.spec).sum::<u64>() >= 4,
+                matching.map(|child| child.replicas).sum::<u64>() >= 4,
                 "{slice:?}"
             );
             let mut old = slice.children.iter().filter(|child| &*child.name == "1-a");

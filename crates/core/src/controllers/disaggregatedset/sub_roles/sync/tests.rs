@@ -1,64 +1,64 @@
 use super::*;
 
-fn counts(text: &str) -> Counts {
-    Counts::parse(text).unwrap()
+fn counts(value: &str) -> Counts {
+    Counts::parse(value).unwrap()
 }
 
 /// Builds a converged child with one label per ordinal. `-` is an unlabeled group, and upper case
 /// marks an unready one.
-fn divided(issued: &str, labels: &str) -> Routing {
-    let issued = counts(issued);
-    Routing {
-        spec: issued.sum(),
-        initial: Some(issued.sum()),
-        issued: Some(issued.clone()),
-        baseline: Some(issued),
+fn with_sub_roles(current_counts: &str, labels: &str) -> SubRoleState {
+    let current_counts = counts(current_counts);
+    SubRoleState {
+        replicas: current_counts.sum(),
+        initial: Some(current_counts.sum()),
+        current_counts: Some(current_counts.clone()),
+        baseline: Some(current_counts),
         is_observed: true,
         groups: groups(labels),
-        ..Routing::default()
+        ..SubRoleState::default()
     }
 }
 
-fn groups(labels: &str) -> BTreeMap<u64, RoutedGroup> {
-    let group = |label: &str| RoutedGroup {
+fn groups(labels: &str) -> BTreeMap<u64, LabeledGroup> {
+    let group = |label: &str| LabeledGroup {
         sub_role: (label != "-").then(|| label.to_lowercase().into()),
-        is_coherent: true,
+        has_consistent_labels: true,
         is_ready: label == label.to_lowercase(),
-        is_staying: true,
-        is_ending: false,
+        is_retained: true,
+        is_terminating: false,
     };
     (0..).zip(labels.split_whitespace().map(group)).collect()
 }
 
 /// Builds a request to scale to the counts of the spec.
-fn ask(wanted: &str) -> Ask {
-    Ask {
-        membership: Some(counts(wanted)),
-        target: Some(counts(wanted)),
+fn sync_request(desired: &str) -> SyncRequest {
+    SyncRequest {
+        spec_counts: Some(counts(desired)),
+        target: Some(counts(desired)),
         baseline: None,
         is_only_revision: true,
     }
 }
 
-fn relabelled<const N: usize>(groups: [(u64, Option<&str>); N]) -> Synced {
+fn relabeled<const N: usize>(groups: [(u64, Option<&str>); N]) -> SyncResult {
     let groups = groups.into_iter();
-    waits(
+    relabel_step(
         groups
             .map(|(ordinal, to)| (ordinal, to.map(Into::into)))
             .collect(),
     )
 }
 
-fn written(synced: Synced) -> Write {
+fn written(synced: SyncResult) -> ChildPatch {
     match synced {
-        Synced::Waits(Move {
+        SyncResult::InProgress(SyncStep {
             write: Some(write), ..
         }) => write,
         other => panic!("nothing is written: {other:?}"),
     }
 }
 
-impl Routing {
+impl SubRoleState {
     pub(crate) fn labels(&self) -> String {
         let groups = self.groups.values();
         let labels = groups.map(|group| group.sub_role.as_deref().unwrap_or("-"));
@@ -66,11 +66,11 @@ impl Routing {
     }
 
     /// Applies a step. With Ordinal identity, scaling is instant and new groups have no label.
-    pub(crate) fn perform(&mut self, step: &Move) {
-        for (ordinal, to) in &step.relabelled {
+    pub(crate) fn apply(&mut self, step: &SyncStep) {
+        for (ordinal, to) in &step.relabeled {
             let group = self.groups.get_mut(ordinal).unwrap();
             group.sub_role.clone_from(to);
-            group.is_coherent = true;
+            group.has_consistent_labels = true;
         }
         for (key, is_marked) in &step.marks {
             if *is_marked {
@@ -85,31 +85,31 @@ impl Routing {
         if !self.is_hash {
             self.groups.retain(|ordinal, _| *ordinal < write.replicas);
             for ordinal in 0..write.replicas {
-                let new = RoutedGroup::healthy(None);
+                let new = LabeledGroup::healthy(None);
                 self.groups.entry(ordinal).or_insert(new);
             }
         }
-        self.spec = write.replicas;
+        self.replicas = write.replicas;
         self.initial = write.initial;
-        self.issued = write.issued;
+        self.current_counts = write.current_counts;
         self.baseline = write.baseline;
         self.plan = write.plan;
         self.ready_floor = write.ready_floor;
     }
 
     /// Syncs until converged, asserting that the counts always add up to `spec.replicas`.
-    fn settle(&mut self, ask: &Ask) -> usize {
-        for passes in 0..50 {
-            let sum = self.issued.as_ref().map(Counts::sum);
+    fn converge_fully(&mut self, request: &SyncRequest) -> usize {
+        for reconciles in 0..50 {
+            let sum = self.current_counts.as_ref().map(Counts::sum);
             assert!(
-                sum.is_none_or(|sum| sum == self.spec),
+                sum.is_none_or(|sum| sum == self.replicas),
                 "wrong sum: {self:?}"
             );
-            match sync(self, ask).unwrap() {
-                Synced::Undivided | Synced::Settled => return passes,
-                Synced::Waits(step) => {
-                    assert_ne!(step, Move::default(), "stalled: {self:?}");
-                    self.perform(&step);
+            match sync(self, request).unwrap() {
+                SyncResult::NoSubRoles | SyncResult::Converged => return reconciles,
+                SyncResult::InProgress(step) => {
+                    assert_ne!(step, SyncStep::default(), "stalled: {self:?}");
+                    self.apply(&step);
                 }
             }
         }
@@ -119,33 +119,33 @@ impl Routing {
 
 #[test]
 fn child_without_sub_roles_is_unchanged() {
-    let plain = Routing {
-        spec: 2,
+    let plain = SubRoleState {
+        replicas: 2,
         groups: groups("- -"),
-        ..Routing::default()
+        ..SubRoleState::default()
     };
-    let removed = Ask {
-        membership: Some(Counts::default()),
-        ..Ask::default()
+    let removed = SyncRequest {
+        spec_counts: Some(Counts::default()),
+        ..SyncRequest::default()
     };
-    for ask in [Ask::default(), removed] {
-        assert_eq!(sync(&plain, &ask), Ok(Synced::Undivided));
+    for request in [SyncRequest::default(), removed] {
+        assert_eq!(sync(&plain, &request), Ok(SyncResult::NoSubRoles));
     }
 }
 
 #[test]
 fn initializes_the_counts_of_a_running_child() {
-    let routing = Routing {
-        spec: 2,
-        initial: Some(4),
-        groups: groups("- -"),
-        ..Routing::default()
-    };
-    let write = written(sync(&routing, &ask(r#"{"a":1,"b":2}"#)).unwrap());
-    let expected = Write {
+    let sub_role_state = SubRoleState {
         replicas: 2,
         initial: Some(4),
-        issued: Some(counts(r#"{"a":1,"b":1}"#)),
+        groups: groups("- -"),
+        ..SubRoleState::default()
+    };
+    let write = written(sync(&sub_role_state, &sync_request(r#"{"a":1,"b":2}"#)).unwrap());
+    let expected = ChildPatch {
+        replicas: 2,
+        initial: Some(4),
+        current_counts: Some(counts(r#"{"a":1,"b":1}"#)),
         baseline: Some(counts(r#"{"a":2,"b":2}"#)),
         plan: None,
         ready_floor: None,
@@ -155,155 +155,184 @@ fn initializes_the_counts_of_a_running_child() {
 
 #[test]
 fn new_sub_role_starts_at_zero_with_the_requested_baseline() {
-    let routing = divided(r#"{"a":2}"#, "a a");
-    let mut wanted = ask(r#"{"a":1,"b":1}"#);
-    let write = written(sync(&routing, &wanted).unwrap());
-    assert_eq!(write.issued, Some(counts(r#"{"a":2,"b":0}"#)));
+    let sub_role_state = with_sub_roles(r#"{"a":2}"#, "a a");
+    let mut desired = sync_request(r#"{"a":1,"b":1}"#);
+    let write = written(sync(&sub_role_state, &desired).unwrap());
+    assert_eq!(write.current_counts, Some(counts(r#"{"a":2,"b":0}"#)));
     assert_eq!(write.baseline, Some(counts(r#"{"a":2,"b":0}"#)));
-    wanted.baseline = Some(counts(r#"{"a":1,"b":5}"#));
-    let write = written(sync(&routing, &wanted).unwrap());
+    desired.baseline = Some(counts(r#"{"a":1,"b":5}"#));
+    let write = written(sync(&sub_role_state, &desired).unwrap());
     assert_eq!(write.baseline, Some(counts(r#"{"a":1,"b":5}"#)));
     assert_eq!(write.initial, Some(6));
 }
 
 #[test]
 fn relabels_before_scaling_down() {
-    let mut routing = divided(r#"{"long":2,"short":2}"#, "short short long long");
-    let wanted = ask(r#"{"long":2,"short":1}"#);
+    let mut sub_role_state = with_sub_roles(r#"{"long":2,"short":2}"#, "short short long long");
+    let desired = sync_request(r#"{"long":2,"short":1}"#);
     let plan = Some(counts(r#"{"long":2,"short":1}"#));
-    let step = |routing: &mut Routing| {
-        let synced = sync(routing, &wanted).unwrap();
-        if let Synced::Waits(step) = &synced {
-            routing.perform(step);
+    let step = |sub_role_state: &mut SubRoleState| {
+        let synced = sync(sub_role_state, &desired).unwrap();
+        if let SyncResult::InProgress(step) = &synced {
+            sub_role_state.apply(step);
         }
         synced
     };
-    let planned = written(step(&mut routing));
+    let planned = written(step(&mut sub_role_state));
     assert_eq!((planned.replicas, planned.plan), (4, plan.clone()));
     assert_eq!(
-        step(&mut routing),
-        relabelled([(1, Some("long")), (3, None)])
+        step(&mut sub_role_state),
+        relabeled([(1, Some("long")), (3, None)])
     );
-    assert_eq!(routing.labels(), "short long long -");
-    let shrunk = written(step(&mut routing));
+    assert_eq!(sub_role_state.labels(), "short long long -");
+    let shrunk = written(step(&mut sub_role_state));
     assert_eq!(
-        (shrunk.replicas, shrunk.issued, shrunk.plan),
+        (shrunk.replicas, shrunk.current_counts, shrunk.plan),
         (3, plan, None)
     );
-    assert_eq!(step(&mut routing), Synced::Settled);
-    assert_eq!(routing.labels(), "short long long");
+    assert_eq!(step(&mut sub_role_state), SyncResult::Converged);
+    assert_eq!(sub_role_state.labels(), "short long long");
 }
 
 #[test]
 fn scales_up_before_labeling() {
-    let mut routing = divided(r#"{"a":1,"b":1}"#, "a b");
-    let wanted = ask(r#"{"a":2,"b":1}"#);
-    let grown = written(sync(&routing, &wanted).unwrap());
+    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
+    let desired = sync_request(r#"{"a":2,"b":1}"#);
+    let grown = written(sync(&sub_role_state, &desired).unwrap());
     assert_eq!((grown.replicas, grown.plan), (3, None));
-    routing.settle(&wanted);
-    assert_eq!(routing.labels(), "a b a");
+    sub_role_state.converge_fully(&desired);
+    assert_eq!(sub_role_state.labels(), "a b a");
 }
 
 #[test]
 fn groups_of_a_removed_sub_role_are_reassigned() {
-    let mut routing = divided(r#"{"a":2,"b":1}"#, "a a b");
-    routing.settle(&ask(r#"{"b":2,"c":1}"#));
-    assert_eq!(routing.labels(), "b c b");
-    assert_eq!(routing.issued, Some(counts(r#"{"a":0,"b":2,"c":1}"#)));
+    let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":1}"#, "a a b");
+    sub_role_state.converge_fully(&sync_request(r#"{"b":2,"c":1}"#));
+    assert_eq!(sub_role_state.labels(), "b c b");
+    assert_eq!(
+        sub_role_state.current_counts,
+        Some(counts(r#"{"a":0,"b":2,"c":1}"#))
+    );
 }
 
 #[test]
 fn plan_moves_single_groups_and_is_dropped_on_failure() {
-    let mut routing = divided(r#"{"a":2,"b":2}"#, "a a b b");
-    routing.plan = Some(counts(r#"{"a":0,"b":4}"#));
-    let ask = Ask::default();
-    assert_eq!(sync(&routing, &ask), Ok(relabelled([(0, Some("b"))])));
-    routing.groups.get_mut(&3).unwrap().is_staying = false;
+    let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":2}"#, "a a b b");
+    sub_role_state.plan = Some(counts(r#"{"a":0,"b":4}"#));
+    let request = SyncRequest::default();
     assert_eq!(
-        sync(&routing, &ask),
-        Ok(held(&routing).without_plan().into())
+        sync(&sub_role_state, &request),
+        Ok(relabeled([(0, Some("b"))]))
     );
-    routing.groups.remove(&3);
+    sub_role_state.groups.get_mut(&3).unwrap().is_retained = false;
     assert_eq!(
-        sync(&routing, &ask),
-        Ok(held(&routing).without_plan().into())
+        sync(&sub_role_state, &request),
+        Ok(unchanged(&sub_role_state).without_plan().into())
+    );
+    sub_role_state.groups.remove(&3);
+    assert_eq!(
+        sync(&sub_role_state, &request),
+        Ok(unchanged(&sub_role_state).without_plan().into())
     );
 }
 
 #[test]
 fn missing_and_mixed_labels_are_repaired_first() {
-    let mut routing = divided(r#"{"a":1,"b":1}"#, "a - b");
-    routing.groups.get_mut(&0).unwrap().is_coherent = false;
-    routing.groups.get_mut(&1).unwrap().is_ready = false;
-    let ask = Ask::default();
-    let repair = relabelled([(0, Some("a")), (1, Some("b"))]);
-    assert_eq!(sync(&routing, &ask), Ok(repair));
-    routing.groups = groups("a b b");
-    assert_eq!(sync(&routing, &ask), Ok(relabelled([(2, None)])));
+    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":1}"#, "a - b");
+    sub_role_state
+        .groups
+        .get_mut(&0)
+        .unwrap()
+        .has_consistent_labels = false;
+    sub_role_state.groups.get_mut(&1).unwrap().is_ready = false;
+    let request = SyncRequest::default();
+    let repair = relabeled([(0, Some("a")), (1, Some("b"))]);
+    assert_eq!(sync(&sub_role_state, &request), Ok(repair));
+    sub_role_state.groups = groups("a b b");
+    assert_eq!(sync(&sub_role_state, &request), Ok(relabeled([(2, None)])));
 }
 
 #[test]
 fn recreated_group_gets_the_vacant_sub_role() {
-    let mut routing = divided(r#"{"a":1,"b":2}"#, "- b b");
-    routing.groups.remove(&0);
-    assert_eq!(sync(&routing, &Ask::default()), Ok(Synced::Settled));
-    routing.groups = groups("- b b");
-    let label = relabelled([(0, Some("a"))]);
-    assert_eq!(sync(&routing, &Ask::default()), Ok(label));
+    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":2}"#, "- b b");
+    sub_role_state.groups.remove(&0);
+    assert_eq!(
+        sync(&sub_role_state, &SyncRequest::default()),
+        Ok(SyncResult::Converged)
+    );
+    sub_role_state.groups = groups("- b b");
+    let label = relabeled([(0, Some("a"))]);
+    assert_eq!(sync(&sub_role_state, &SyncRequest::default()), Ok(label));
 }
 
 #[test]
 fn waits_until_the_workload_observes_its_replicas() {
-    let mut routing = divided(r#"{"a":1}"#, "a");
-    routing.is_observed = false;
-    assert_eq!(sync(&routing, &Ask::default()), Ok(waits(BTreeMap::new())));
+    let mut sub_role_state = with_sub_roles(r#"{"a":1}"#, "a");
+    sub_role_state.is_observed = false;
+    assert_eq!(
+        sync(&sub_role_state, &SyncRequest::default()),
+        Ok(relabel_step(BTreeMap::new()))
+    );
 }
 
 #[test]
 fn removing_sub_roles_clears_labels_and_annotations() {
-    let mut routing = divided(r#"{"a":1,"b":1}"#, "a b");
-    routing.groups.get_mut(&1).unwrap().is_ready = false;
-    let removed = Ask {
-        membership: Some(Counts::default()),
-        ..Ask::default()
+    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
+    sub_role_state.groups.get_mut(&1).unwrap().is_ready = false;
+    let removed = SyncRequest {
+        spec_counts: Some(Counts::default()),
+        ..SyncRequest::default()
     };
-    let planned = written(sync(&routing, &removed).unwrap());
+    let planned = written(sync(&sub_role_state, &removed).unwrap());
     assert_eq!(
         (planned.replicas, planned.plan),
-        (2, Some(Counts::undivided(2)))
+        (2, Some(Counts::removal_plan(2)))
     );
-    routing.settle(&removed);
-    assert_eq!(routing.labels(), "- -");
-    assert_eq!((routing.spec, routing.initial), (2, Some(2)));
+    sub_role_state.converge_fully(&removed);
+    assert_eq!(sub_role_state.labels(), "- -");
     assert_eq!(
-        (routing.issued, routing.baseline, routing.plan),
+        (sub_role_state.replicas, sub_role_state.initial),
+        (2, Some(2))
+    );
+    assert_eq!(
+        (
+            sub_role_state.current_counts,
+            sub_role_state.baseline,
+            sub_role_state.plan
+        ),
         (None, None, None)
     );
 }
 
 #[test]
 fn recorded_plan_finishes_before_a_new_request() {
-    let mut routing = divided(r#"{"a":2,"b":2}"#, "a a b b");
-    routing.plan = Some(counts(r#"{"a":1,"b":2}"#));
-    let wanted = ask(r#"{"a":2,"b":5}"#);
+    let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":2}"#, "a a b b");
+    sub_role_state.plan = Some(counts(r#"{"a":1,"b":2}"#));
+    let desired = sync_request(r#"{"a":2,"b":5}"#);
     assert_eq!(
-        sync(&routing, &wanted),
-        Ok(relabelled([(1, Some("b")), (3, None)]))
+        sync(&sub_role_state, &desired),
+        Ok(relabeled([(1, Some("b")), (3, None)]))
     );
-    routing.settle(&wanted);
-    assert_eq!(routing.issued, Some(counts(r#"{"a":2,"b":5}"#)));
-    assert_eq!(routing.labels(), "a b b a b b b");
+    sub_role_state.converge_fully(&desired);
+    assert_eq!(
+        sub_role_state.current_counts,
+        Some(counts(r#"{"a":2,"b":5}"#))
+    );
+    assert_eq!(sub_role_state.labels(), "a b b a b b b");
 }
 
 #[test]
 fn old_child_drains_by_its_recorded_counts() {
-    let mut routing = divided(r#"{"a":1,"b":1}"#, "a b");
-    let drain = Ask {
+    let mut sub_role_state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
+    let drain = SyncRequest {
         target: Some(counts(r#"{"a":0,"b":0}"#)),
-        ..Ask::default()
+        ..SyncRequest::default()
     };
-    routing.settle(&drain);
-    assert_eq!((routing.spec, routing.labels()), (0, String::new()));
+    sub_role_state.converge_fully(&drain);
+    assert_eq!(
+        (sub_role_state.replicas, sub_role_state.labels()),
+        (0, String::new())
+    );
 }
 
 #[test]
@@ -316,20 +345,20 @@ fn unready_groups_do_not_block_a_change_of_counts() {
         ("A a b b", r#"{"a":1,"b":2}"#, "b a b"),
         ("A a b b", r#"{"a":2,"b":2}"#, "a a b b"),
     ] {
-        let mut routing = divided(r#"{"a":2,"b":2}"#, before);
-        routing.settle(&ask(desired));
-        assert_eq!(routing.labels(), after, "{before} to {desired}");
+        let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":2}"#, before);
+        sub_role_state.converge_fully(&sync_request(desired));
+        assert_eq!(sub_role_state.labels(), after, "{before} to {desired}");
     }
 }
 
 #[test]
 fn child_without_a_leader_workload_can_be_drained() {
-    let mut routing = divided(r#"{"a":1}"#, "");
-    routing.is_observed = false;
-    let plan = written(sync(&routing, &ask(r#"{"a":0}"#)).unwrap()).plan;
-    routing.plan = plan;
+    let mut sub_role_state = with_sub_roles(r#"{"a":1}"#, "");
+    sub_role_state.is_observed = false;
+    let plan = written(sync(&sub_role_state, &sync_request(r#"{"a":0}"#)).unwrap()).plan;
+    sub_role_state.plan = plan;
     assert_eq!(
-        written(sync(&routing, &Ask::default()).unwrap()).replicas,
+        written(sync(&sub_role_state, &SyncRequest::default()).unwrap()).replicas,
         0
     );
 }
@@ -337,15 +366,18 @@ fn child_without_a_leader_workload_can_be_drained() {
 #[test]
 fn completes_an_empty_upstream_child_that_has_only_a_baseline() {
     let desired = r#"{"a":2,"b":1}"#;
-    for (ask, labels) in [(ask(desired), "a a b"), (Ask::default(), "")] {
-        let mut routing = Routing {
+    for (request, labels) in [
+        (sync_request(desired), "a a b"),
+        (SyncRequest::default(), ""),
+    ] {
+        let mut sub_role_state = SubRoleState {
             baseline: Some(counts(desired)),
             is_observed: true,
-            ..Routing::default()
+            ..SubRoleState::default()
         };
-        routing.settle(&ask);
-        assert_eq!(routing.labels(), labels);
-        assert_eq!(routing.baseline, Some(counts(desired)));
+        sub_role_state.converge_fully(&request);
+        assert_eq!(sub_role_state.labels(), labels);
+        assert_eq!(sub_role_state.baseline, Some(counts(desired)));
     }
 }
 
@@ -353,35 +385,39 @@ fn completes_an_empty_upstream_child_that_has_only_a_baseline() {
 fn hash_shrink_marks_a_leader_and_repairs_the_replica_sets_choice() {
     let desired = r#"{"a":1,"b":1}"#;
     for removed in [1, 2] {
-        let mut routing = divided(r#"{"a":2,"b":1}"#, "a a b");
-        routing.is_hash = true;
+        let mut sub_role_state = with_sub_roles(r#"{"a":2,"b":1}"#, "a a b");
+        sub_role_state.is_hash = true;
         // Plan, mark, scale, and wait for the ReplicaSet.
-        for (spec, marked) in [(3, vec![]), (3, vec![1]), (2, vec![1]), (2, vec![1])] {
-            let Ok(Synced::Waits(step)) = sync(&routing, &ask(desired)) else {
-                panic!("{routing:?}")
+        for (replicas, marked) in [(3, vec![]), (3, vec![1]), (2, vec![1]), (2, vec![1])] {
+            let Ok(SyncResult::InProgress(step)) = sync(&sub_role_state, &sync_request(desired))
+            else {
+                panic!("{sub_role_state:?}")
             };
-            routing.perform(&step);
+            sub_role_state.apply(&step);
             assert_eq!(
-                (routing.spec, Vec::from_iter(routing.marked.clone())),
-                (spec, marked)
+                (
+                    sub_role_state.replicas,
+                    Vec::from_iter(sub_role_state.marked.clone())
+                ),
+                (replicas, marked)
             );
-            assert_eq!(routing.ready_floor, Some(counts(desired)));
-            assert_eq!(routing.labels(), "a a b");
+            assert_eq!(sub_role_state.ready_floor, Some(counts(desired)));
+            assert_eq!(sub_role_state.labels(), "a a b");
         }
-        routing.groups.remove(&removed);
-        routing.marked.remove(&removed);
-        routing.settle(&ask(desired));
-        assert_eq!(routing.labels(), "a b");
-        assert!(routing.marked.is_empty() && routing.plan.is_none());
+        sub_role_state.groups.remove(&removed);
+        sub_role_state.marked.remove(&removed);
+        sub_role_state.converge_fully(&sync_request(desired));
+        assert_eq!(sub_role_state.labels(), "a b");
+        assert!(sub_role_state.marked.is_empty() && sub_role_state.plan.is_none());
     }
 }
 
 #[test]
 fn plan_object_needs_counts_and_ready_floor() {
-    let text = r#"{"counts":{"bulk":2,"chat":2,"idle":0},"readyFloor":{"bulk":2,"chat":2}}"#;
-    let (plan, floor) = Counts::parse_plan(text).unwrap();
-    assert_eq!(plan.to_plan_json(floor.as_ref()), text);
-    for text in [r#"{"counts":{"a":1}}"#, r#"{"readyFloor":{}}"#] {
-        assert_eq!(Counts::parse_plan(text), Err(CountsError::Malformed));
+    let value = r#"{"counts":{"bulk":2,"chat":2,"idle":0},"readyFloor":{"bulk":2,"chat":2}}"#;
+    let (plan, floor) = Counts::parse_plan(value).unwrap();
+    assert_eq!(plan.to_plan_json(floor.as_ref()), value);
+    for value in [r#"{"counts":{"a":1}}"#, r#"{"readyFloor":{}}"#] {
+        assert_eq!(Counts::parse_plan(value), Err(CountsError::Malformed));
     }
 }

@@ -8,20 +8,21 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    as_stored, bare, body, demo_with, key_of, pass, pass_with, refused, revision, service,
+    as_stored, body, demo_with, key_of, reconcile, reconcile_with, rejecting, revision, service,
+    without_children,
 };
 use crate::model::{Deployment, Lws};
 use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
 use crate::resources::service::shared_service;
 
-fn hash_set(patch: Value) -> Lws {
+fn hash_lws(patch: Value) -> Lws {
     let mut object = json!({"spec": {"groupIdentity": "Hash"}});
     json_patch::merge(&mut object, &patch);
     demo_with(object)
 }
 
-fn is_available(pass: &crate::controllers::leaderworkerset::tests::fixture::Pass) -> bool {
-    let conditions = pass.status()["conditions"].clone();
+fn is_available(result: &crate::controllers::leaderworkerset::tests::fixture::Reconciled) -> bool {
+    let conditions = result.status()["conditions"].clone();
     let mut conditions = conditions.as_array().into_iter().flatten();
     conditions.any(|found| found["type"] == "Available" && found["status"] == "True")
 }
@@ -37,8 +38,8 @@ fn stored_deployment(lws: &Lws) -> Value {
         lws,
         revision_key: &key_of(lws),
         replicas: u32::try_from(lws.spec.replicas()).unwrap(),
-        parallel_hint: false,
-        membership: None,
+        parallel_termination: false,
+        pod_group: None,
     }));
     object["status"] =
         json!({"replicas": 2, "readyReplicas": 2, "updatedReplicas": 2, "observedGeneration": 1});
@@ -47,7 +48,7 @@ fn stored_deployment(lws: &Lws) -> Value {
 
 /// Returns an LWS with its revision, Service, Deployment and `pods`.
 fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> Snapshot {
-    let mut snapshot = bare(lws);
+    let mut snapshot = without_children(lws);
     let lws = snapshot.lws.clone();
     let key = key_of(&lws);
     let pods: Vec<_> = pods
@@ -78,26 +79,29 @@ fn with_revision(pod: &Pod, key: &str) -> Pod {
         .collect();
     labels.insert(label::REVISION.to_owned(), key.to_owned());
     let mut pod = pod.clone();
-    pod.meta.labels = crate::model::Pairs::all(Some(&labels));
+    pod.meta.labels = crate::model::CompactMap::all(Some(&labels));
     pod
 }
 
 #[test]
 fn new_lws_gets_revision_deployment_and_service() {
-    let pass = pass(&bare(hash_set(json!({}))));
+    let result = reconcile(&without_children(hash_lws(json!({}))));
     assert_eq!(
-        pass.writes(),
+        result.writes(),
         [
             "create ControllerRevision revision_missing",
-            "create+claim Deployment leader_set_missing",
+            "create+claim Deployment leader_workload_missing",
             "create Service service_missing"
         ]
     );
-    assert_eq!(pass.follow_up(), ["patch LeaderWorkerSet status_differs"]);
-    let created = "Normal GroupsProgressing Created leader deployment demo".to_owned();
-    assert!(pass.events().contains(&created), "{:?}", pass.events());
     assert_eq!(
-        pass.status()["hpaPodSelector"],
+        result.status_writes(),
+        ["patch LeaderWorkerSet status_differs"]
+    );
+    let created = "Normal GroupsProgressing Created leader deployment demo".to_owned();
+    assert!(result.events().contains(&created), "{:?}", result.events());
+    assert_eq!(
+        result.status()["hpaPodSelector"],
         "leaderworkerset.sigs.k8s.io/name=demo,leaderworkerset.sigs.k8s.io/worker-index=0"
     );
 }
@@ -105,17 +109,22 @@ fn new_lws_gets_revision_deployment_and_service() {
 #[test]
 fn unique_subdomains_need_no_shared_service() {
     let spec = json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}});
-    let pass = pass(&bare(hash_set(json!({"spec": spec}))));
-    assert!(pass.writes().iter().all(|write| !write.contains("Service")));
+    let result = reconcile(&without_children(hash_lws(json!({"spec": spec}))));
+    assert!(
+        result
+            .writes()
+            .iter()
+            .all(|write| !write.contains("Service"))
+    );
 }
 
 #[test]
 fn steady_state_causes_no_writes() {
-    let mut snapshot = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
-    let first = pass(&snapshot);
-    assert_eq!(first.writes(), ["apply Deployment leader_set_differs"]);
-    snapshot.applied = first.report.applied.clone();
-    let again = pass(&snapshot);
+    let mut snapshot = running(hash_lws(json!({})), vec![admitted("a"), admitted("b")]);
+    let first = reconcile(&snapshot);
+    assert_eq!(first.writes(), ["apply Deployment leader_workload_differs"]);
+    snapshot.applied = first.status_plan.applied.clone();
+    let again = reconcile(&snapshot);
     assert_eq!(again.writes(), Vec::<String>::new());
 }
 
@@ -125,65 +134,65 @@ fn waits_for_a_leftover_deployment() {
         json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
         json!({"ownerReferences": [{"apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "name": "demo", "uid": "old", "controller": true}]}),
     ] {
-        let mut snapshot = running(hash_set(json!({})), vec![gated("g", 10)]);
+        let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
         let mut object = stored_deployment(&snapshot.lws);
         json_patch::merge(&mut object["metadata"], &change);
         snapshot.deployment = Some(Arc::new(parsed_deployment(object)));
-        let pass = pass(&snapshot);
-        assert_eq!(pass.writes(), Vec::<String>::new());
-        assert_eq!(pass.plan.plan.wake_after.unwrap().as_secs(), 5);
+        let result = reconcile(&snapshot);
+        assert_eq!(result.writes(), Vec::<String>::new());
+        assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 5);
     }
 }
 
 #[test]
 fn foreign_deployment_is_reported_and_left_unchanged() {
-    let mut snapshot = running(hash_set(json!({})), vec![gated("g", 10)]);
+    let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
     let mut object = stored_deployment(&snapshot.lws);
     object["metadata"]["ownerReferences"] =
         json!([{"apiVersion": "v", "kind": "Other", "name": "o", "uid": "o", "controller": true}]);
     snapshot.deployment = Some(Arc::new(parsed_deployment(object)));
-    let pass = pass(&snapshot);
-    assert_eq!(pass.writes(), Vec::<String>::new(), "no gate is removed");
-    let told = "Warning FailedCreate Failed to create leader deployment demo: deployment ns/demo already exists and is not controlled by LeaderWorkerSet demo";
-    assert_eq!(pass.events(), [told]);
+    let result = reconcile(&snapshot);
+    assert_eq!(result.writes(), Vec::<String>::new(), "no gate is removed");
+    let message = "Warning FailedCreate Failed to create leader deployment demo: deployment ns/demo already exists and is not controlled by LeaderWorkerSet demo";
+    assert_eq!(result.events(), [message]);
 }
 
 #[test]
 fn orphaned_deployment_is_adopted() {
-    let mut snapshot = running(hash_set(json!({})), vec![gated("g", 10)]);
+    let mut snapshot = running(hash_lws(json!({})), vec![gated("g", 10)]);
     let mut object = stored_deployment(&snapshot.lws);
     object["metadata"]["ownerReferences"] = json!([]);
     snapshot.deployment = Some(Arc::new(parsed_deployment(object)));
     assert_eq!(
-        pass(&snapshot).writes(),
+        reconcile(&snapshot).writes(),
         [
-            "patch Pod gate_lifted",
-            "patch LeaderWorkerSet leader_set_orphaned",
-            "claim+apply Deployment leader_set_differs"
+            "patch Pod gate_removed",
+            "patch LeaderWorkerSet leader_workload_orphaned",
+            "claim+apply Deployment leader_workload_differs"
         ]
     );
 }
 
 #[test]
 fn failed_deployment_writes_are_reported() {
-    let refused = |request: &_| refused("Deployment")(request);
-    let settled = running(hash_set(json!({})), Vec::new());
-    let updated = pass_with(&settled, refused);
+    let reject_deployment = |request: &_| rejecting("Deployment")(request);
+    let settled = running(hash_lws(json!({})), Vec::new());
+    let updated = reconcile_with(&settled, reject_deployment);
     assert_eq!(
         updated.events()[0],
         "Warning FailedUpdate Failed to update leader deployment demo: no"
     );
-    let mut changed = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
-    assert!(is_available(&pass(&changed)), "steady state");
+    let mut changed = running(hash_lws(json!({})), vec![admitted("a"), admitted("b")]);
+    assert!(is_available(&reconcile(&changed)), "steady state");
     let resized = json!({"spec": {"leaderWorkerTemplate": {"size": 4}}});
-    changed.lws = Arc::new(hash_set(resized));
+    changed.lws = Arc::new(hash_lws(resized));
     assert!(
-        !is_available(&pass_with(&changed, refused)),
+        !is_available(&reconcile_with(&changed, reject_deployment)),
         "the Deployment still has the old template"
     );
     let mut new = settled;
     new.deployment = None;
-    let created = pass_with(&new, refused);
+    let created = reconcile_with(&new, reject_deployment);
     assert_eq!(
         created.events()[0],
         "Warning FailedCreate Failed to create leader deployment demo: no"
@@ -192,35 +201,41 @@ fn failed_deployment_writes_are_reported() {
 
 #[test]
 fn admitted_leader_loses_its_gate_and_deletion_cost() {
-    let snapshot = running(hash_set(json!({})), vec![admitted("a"), gated("g", 10)]);
-    let pass = pass(&snapshot);
-    assert_eq!(pass.writes()[0], "patch Pod gate_lifted");
+    let snapshot = running(hash_lws(json!({})), vec![admitted("a"), gated("g", 10)]);
+    let result = reconcile(&snapshot);
+    assert_eq!(result.writes()[0], "patch Pod gate_removed");
     assert_eq!(
-        pass.body("Pod"),
+        result.body("Pod"),
         json!({"metadata": {"annotations": {annotation::POD_DELETION_COST: null}}, "spec": {"schedulingGates": []}})
     );
-    let told = "Normal GroupReplacementAdmitted Leader pod g admitted for scheduling".to_owned();
-    assert!(pass.events().contains(&told));
-    assert_eq!(pass.plan.plan.wake_after, None);
+    let message = "Normal GroupReplacementAdmitted Leader pod g admitted for scheduling".to_owned();
+    assert!(result.events().contains(&message));
+    assert_eq!(result.plan.plan.requeue_after, None);
 }
 
 #[test]
 fn deferred_leader_emits_an_event_and_requeues() {
     let pods = vec![admitted("a"), terminating("d"), gated("g", 10)];
-    let pass = pass(&running(hash_set(json!({})), pods));
-    assert_eq!(pass.writes(), ["apply Deployment leader_set_differs"]);
-    let told = "Normal GroupReplacementDeferred Leader pod g waits for 1 terminating group(s) to be removed before scheduling";
-    assert_eq!(pass.events()[0], told);
-    assert_eq!(pass.plan.plan.wake_after.unwrap().as_secs(), 10);
+    let result = reconcile(&running(hash_lws(json!({})), pods));
+    assert_eq!(
+        result.writes(),
+        ["apply Deployment leader_workload_differs"]
+    );
+    let message = "Normal GroupReplacementDeferred Leader pod g waits for 1 terminating group(s) to be removed before scheduling";
+    assert_eq!(result.events()[0], message);
+    assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 10);
 }
 
 #[test]
 fn held_leader_requeues_without_an_event() {
     let pods = vec![admitted("a"), admitted("b"), gated("g", 10)];
-    let pass = pass(&running(hash_set(json!({})), pods));
-    assert_eq!(pass.writes(), ["apply Deployment leader_set_differs"]);
-    assert!(pass.plan.plan.notices.is_empty());
-    assert_eq!(pass.plan.plan.wake_after.unwrap().as_secs(), 10);
+    let result = reconcile(&running(hash_lws(json!({})), pods));
+    assert_eq!(
+        result.writes(),
+        ["apply Deployment leader_workload_differs"]
+    );
+    assert!(result.plan.plan.events.is_empty());
+    assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 10);
 }
 
 #[test]
@@ -232,23 +247,23 @@ fn leader_stays_gated_without_its_service_or_replica_set() {
             "spec": {"schedulingGates": [{"name": lws_api::names::REPLACEMENT_GATE}]},
         }),
     );
-    let mut snapshot = running(hash_set(json!({})), vec![unique]);
-    let lifts = |snapshot: &Snapshot| {
-        pass(snapshot)
+    let mut snapshot = running(hash_lws(json!({})), vec![unique]);
+    let removes_gate = |snapshot: &Snapshot| {
+        reconcile(snapshot)
             .writes()
-            .contains(&"patch Pod gate_lifted".to_owned())
+            .contains(&"patch Pod gate_removed".to_owned())
     };
-    assert!(!lifts(&snapshot), "there is no Service");
-    snapshot.served = [crate::model::Uid::from("g")].into();
-    assert!(lifts(&snapshot));
+    assert!(!removes_gate(&snapshot), "there is no Service");
+    snapshot.leaders_with_service = [crate::model::Uid::from("g")].into();
+    assert!(removes_gate(&snapshot));
     snapshot.replica_sets.clear();
-    assert!(!lifts(&snapshot), "its ReplicaSet is foreign");
+    assert!(!removes_gate(&snapshot), "its ReplicaSet is foreign");
 }
 
 #[test]
 fn restart_count_is_stored_before_the_gate_is_removed() {
     let lws = |counts: String| {
-        hash_set(json!({
+        hash_lws(json!({
             "metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: counts}},
             "spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 3}},
         }))
@@ -256,21 +271,21 @@ fn restart_count_is_stored_before_the_gate_is_removed() {
     let key = key_of(&lws(String::new()));
     let counts = json!({format!("{key}/gone"): 2}).to_string();
     let snapshot = running(lws(counts), vec![admitted("a"), gated("g", 10)]);
-    let handed_over = pass(&snapshot);
+    let inherited = reconcile(&snapshot);
     assert_eq!(
-        handed_over.writes()[..2],
+        inherited.writes()[..2],
         [
-            "patch LeaderWorkerSet count_handed_over",
-            "patch Pod gate_lifted"
+            "patch LeaderWorkerSet count_inherited",
+            "patch Pod gate_removed"
         ]
     );
     let stored = json!({format!("{key}/g"): 2}).to_string();
     assert_eq!(
-        handed_over.body("LeaderWorkerSet")["metadata"]["annotations"]
+        inherited.body("LeaderWorkerSet")["metadata"]["annotations"]
             [annotation::GROUP_RESTART_COUNTS],
         stored
     );
-    let not_stored = pass_with(&snapshot, refused("LeaderWorkerSet"));
+    let not_stored = reconcile_with(&snapshot, rejecting("LeaderWorkerSet"));
     assert!(
         not_stored.outcome.written.is_empty(),
         "the gate must stay if the count is not stored"
@@ -279,35 +294,35 @@ fn restart_count_is_stored_before_the_gate_is_removed() {
 
 #[test]
 fn restart_counts_are_pruned_without_a_restart_budget() {
-    let key = key_of(&hash_set(json!({})));
+    let key = key_of(&hash_lws(json!({})));
     let counts = json!({format!("{key}/gone"): 2}).to_string();
     let lws =
-        hash_set(json!({"metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: counts}}}));
-    let pass = pass(&running(lws, vec![admitted("a"), admitted("b")]));
-    assert_eq!(pass.writes()[0], "patch LeaderWorkerSet counts_obsolete");
+        hash_lws(json!({"metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: counts}}}));
+    let result = reconcile(&running(lws, vec![admitted("a"), admitted("b")]));
+    assert_eq!(result.writes()[0], "patch LeaderWorkerSet counts_obsolete");
     assert_eq!(
-        pass.body("LeaderWorkerSet")["metadata"]["annotations"][annotation::GROUP_RESTART_COUNTS],
+        result.body("LeaderWorkerSet")["metadata"]["annotations"][annotation::GROUP_RESTART_COUNTS],
         Value::Null
     );
 }
 
 #[test]
 fn invalid_restart_counts_do_not_block_admission() {
-    let lws = hash_set(json!({
+    let lws = hash_lws(json!({
         "metadata": {"annotations": {annotation::GROUP_RESTART_COUNTS: "x"}},
         "spec": {"leaderWorkerTemplate": {"maxGroupRestarts": 3}},
     }));
-    let pass = pass(&running(lws, vec![gated("g", 10)]));
-    assert_eq!(pass.writes()[0], "patch Pod gate_lifted");
-    assert_eq!(pass.plan.plan.remarks.len(), 1);
+    let result = reconcile(&running(lws, vec![gated("g", 10)]));
+    assert_eq!(result.writes()[0], "patch Pod gate_removed");
+    assert_eq!(result.plan.plan.warnings.len(), 1);
 }
 
 #[test]
 fn old_revisions_are_deleted_once_available() {
-    let mut snapshot = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
+    let mut snapshot = running(hash_lws(json!({})), vec![admitted("a"), admitted("b")]);
     let old = revision(&snapshot.lws, "old", 0);
     snapshot.revisions.insert(0, old);
-    let follow_up = pass(&snapshot).follow_up();
+    let follow_up = reconcile(&snapshot).status_writes();
     assert_eq!(
         follow_up,
         [
@@ -319,21 +334,24 @@ fn old_revisions_are_deleted_once_available() {
 
 #[test]
 fn unrevisioned_fields_update_the_deployment_in_place() {
-    let mut snapshot = running(hash_set(json!({})), vec![admitted("a"), admitted("b")]);
-    let changed = hash_set(json!({"spec": {
+    let mut snapshot = running(hash_lws(json!({})), vec![admitted("a"), admitted("b")]);
+    let changed = hash_lws(json!({"spec": {
         "replicas": 5,
         "groupReplacementPolicy": "Immediate",
         "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": "50%", "maxSurge": 1}},
         "leaderWorkerTemplate": {"maxGroupRestarts": 3, "restartBackoff": {}},
     }}));
     snapshot.lws = Arc::new(changed);
-    let pass = pass(&snapshot);
-    assert_eq!(pass.writes(), ["apply Deployment leader_set_differs"]);
-    let step = &pass.plan.plan.steps[0];
+    let result = reconcile(&snapshot);
+    assert_eq!(
+        result.writes(),
+        ["apply Deployment leader_workload_differs"]
+    );
+    let step = &result.plan.plan.steps[0];
     let applied = body(&step.intent);
     assert_eq!(
         applied["metadata"]["labels"][label::REVISION],
-        key_of(&hash_set(json!({})))
+        key_of(&hash_lws(json!({})))
     );
     assert_eq!(applied["spec"]["replicas"], 5);
     assert_eq!(
@@ -354,14 +372,14 @@ fn scale_up_with_a_new_template_lets_added_groups_be_unavailable() {
         (4, 8, json!("25%"), 0, 3),
         (4, 8, json!(0), 1, 4),
     ] {
-        let mut snapshot = running(hash_set(json!({"spec": {"replicas": from}})), Vec::new());
+        let mut snapshot = running(hash_lws(json!({"spec": {"replicas": from}})), Vec::new());
         let limits = json!({"maxUnavailable": unavailable, "maxSurge": surge});
-        snapshot.lws = Arc::new(hash_set(json!({"spec": {
+        snapshot.lws = Arc::new(hash_lws(json!({"spec": {
             "replicas": to,
             "leaderWorkerTemplate": {"size": 4},
             "rolloutStrategy": {"rollingUpdateConfiguration": limits},
         }})));
-        let body = pass(&snapshot).body("Deployment");
+        let body = reconcile(&snapshot).body("Deployment");
         assert_eq!(
             body["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"],
             to - floor
@@ -375,17 +393,17 @@ fn scale_up_with_a_new_template_lets_added_groups_be_unavailable() {
 
 #[test]
 fn rejected_spec_does_not_widen_the_budget() {
-    let mut snapshot = running(hash_set(json!({})), Vec::new());
-    snapshot.lws = Arc::new(hash_set(json!({"spec": {
+    let mut snapshot = running(hash_lws(json!({})), Vec::new());
+    snapshot.lws = Arc::new(hash_lws(json!({"spec": {
         "replicas": 3,
         "leaderWorkerTemplate": {"size": 4},
         "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": "100%"}},
     }})));
-    let status = pass_with(&snapshot, refused("Pod")).status();
+    let status = reconcile_with(&snapshot, rejecting("Pod")).status();
     Arc::make_mut(&mut snapshot.lws).status.conditions =
         serde_json::from_value(status["conditions"].clone()).unwrap();
     for _ in 0..2 {
-        let written = pass(&snapshot).body("Deployment");
+        let written = reconcile(&snapshot).body("Deployment");
         // One group of the previous budget, and the added one.
         assert_eq!(
             written["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"],

@@ -9,40 +9,42 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
-use crate::controllers::leaderworkerset::hash::leaders::Standing;
-use crate::controllers::leaderworkerset::hash::replacement::{Question, Verdict, decide};
+use crate::controllers::leaderworkerset::hash::leaders::LeaderState;
+use crate::controllers::leaderworkerset::hash::replacement::{
+    GateDecision, ReplacementInput, decide,
+};
 
 /// Returns the decisions by leader name, for `maxSurge: 1` and `maxUnavailable: 2`.
-fn asked(
+fn decide_by_name(
     pods: &[Arc<Pod>],
     revision: &str,
     replicas: usize,
     policy: GroupReplacementPolicy,
-) -> Vec<(String, Verdict)> {
-    let question = Question {
+) -> Vec<(String, GateDecision)> {
+    let input = ReplacementInput {
         pods,
         revision,
         replicas,
-        most: replicas + 1,
-        fewest: replicas.saturating_sub(2),
+        max_groups: replicas + 1,
+        min_ready: replicas.saturating_sub(2),
         policy,
     };
-    let mut verdicts: Vec<_> = decide(&question)
+    let mut decisions: Vec<_> = decide(&input)
         .into_iter()
-        .map(|(leader, verdict)| (leader.key().name.to_string(), verdict))
+        .map(|(leader, decision)| (leader.key().name.to_string(), decision))
         .collect();
-    verdicts.sort_by(|a, b| a.0.cmp(&b.0));
-    verdicts
+    decisions.sort_by(|a, b| a.0.cmp(&b.0));
+    decisions
 }
 
 /// Returns one letter per gated leader, in name order: `a` admitted, `h` held, `d` deferred.
-fn verdicts(pods: &[Arc<Pod>], replicas: usize, policy: GroupReplacementPolicy) -> String {
-    asked(pods, REVISION, replicas, policy)
+fn decisions(pods: &[Arc<Pod>], replicas: usize, policy: GroupReplacementPolicy) -> String {
+    decide_by_name(pods, REVISION, replicas, policy)
         .into_iter()
-        .map(|(_, verdict)| match verdict {
-            Verdict::Admit => 'a',
-            Verdict::Hold => 'h',
-            Verdict::Defer { .. } => 'd',
+        .map(|(_, decision)| match decision {
+            GateDecision::Admit => 'a',
+            GateDecision::Hold => 'h',
+            GateDecision::Defer { .. } => 'd',
         })
         .collect()
 }
@@ -52,7 +54,7 @@ fn g1() -> Arc<Pod> {
 }
 
 /// Returns a ready leader for each group.
-fn all(groups: &[&str]) -> Vec<Arc<Pod>> {
+fn ready_leaders(groups: &[&str]) -> Vec<Arc<Pod>> {
     let serving = groups.iter().map(|group| {
         let mut leader = admitted(group);
         Arc::make_mut(&mut leader).ready = true;
@@ -66,13 +68,13 @@ fn pods_from(codes: &str) -> Vec<Arc<Pod>> {
     let pod = |(code, age): (char, i64)| {
         let group = format!("g{age}");
         match code {
-            'R' => all(&[&group]).remove(0),
+            'R' => ready_leaders(&[&group]).remove(0),
             'T' => terminating(&group),
             'X' => exhausted(&group, age),
             'w' => worker(&group, true),
             'g' => gated(&group, age),
-            'o' => labelled(gated(&group, age), label::REVISION, "r0"),
-            's' => labelled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2"),
+            'o' => labeled(gated(&group, age), label::REVISION, "r0"),
+            's' => labeled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2"),
             _ => panic!("unknown pod code {code}"),
         }
     };
@@ -102,7 +104,7 @@ fn leaders_wait_for_a_slot_and_for_terminating_groups() {
         ("RRRRss", 4, "ad", "aa"),
     ] {
         let pods = pods_from(codes);
-        let actual = [PostTermination, Immediate].map(|policy| verdicts(&pods, replicas, policy));
+        let actual = [PostTermination, Immediate].map(|policy| decisions(&pods, replicas, policy));
         assert_eq!(actual, [post_termination, immediate], "{codes}");
     }
 }
@@ -110,60 +112,63 @@ fn leaders_wait_for_a_slot_and_for_terminating_groups() {
 #[test]
 fn workers_count_with_the_group_of_their_leader() {
     let pods = [terminating("d"), worker("d", false), g1(), gated("g2", 20)];
-    assert_eq!(verdicts(&pods, 4, PostTermination), "ad");
+    assert_eq!(decisions(&pods, 4, PostTermination), "ad");
     let pods = [admitted("a"), worker("a", true), g1()];
-    assert_eq!(verdicts(&pods, 4, PostTermination), "a");
+    assert_eq!(decisions(&pods, 4, PostTermination), "a");
 }
 
 #[test]
 fn leader_removed_from_its_replica_set_is_replaced() {
     let released =
         json!({"metadata": {"ownerReferences": [], "labels": {label::POD_TEMPLATE_HASH: null}}});
-    let verdict = |third: Arc<Pod>| {
+    let decision = |third: Arc<Pod>| {
         let pods = [admitted("a"), admitted("b"), third, g1()];
-        let question = Question {
+        let input = ReplacementInput {
             pods: &pods,
             revision: REVISION,
             replicas: 3,
-            most: 3,
-            fewest: 2,
+            max_groups: 3,
+            min_ready: 2,
             policy: PostTermination,
         };
-        decide(&question)[0].1
+        decide(&input)[0].1
     };
-    assert_eq!(verdict(with(&admitted("c"), &released)), Verdict::Admit);
-    assert_eq!(verdict(admitted("c")), Verdict::Hold);
+    assert_eq!(
+        decision(with(&admitted("c"), &released)),
+        GateDecision::Admit
+    );
+    assert_eq!(decision(admitted("c")), GateDecision::Hold);
 }
 
 #[test]
 fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
     let old = |pod| {
-        let pod = labelled(pod, label::POD_TEMPLATE_HASH, "rs0");
-        labelled(pod, label::REVISION, "r0")
+        let pod = labeled(pod, label::POD_TEMPLATE_HASH, "rs0");
+        labeled(pod, label::REVISION, "r0")
     };
     let is_ready = |pod: Arc<Pod>, ready: bool| {
         let mut pod = pod;
         Arc::make_mut(&mut pod).ready = ready;
         pod
     };
-    for (is_new_ready, verdict) in [(false, Verdict::Admit), (true, Verdict::Hold)] {
+    for (is_new_ready, decision) in [(false, GateDecision::Admit), (true, GateDecision::Hold)] {
         let pods = [
             old(admitted("a")),
             old(admitted("b")),
             is_ready(admitted("n"), is_new_ready),
             old(g1()),
         ];
-        let question = Question {
+        let input = ReplacementInput {
             pods: &pods,
             revision: REVISION,
             replicas: 4,
-            most: 4,
-            fewest: 3,
+            max_groups: 4,
+            min_ready: 3,
             policy: PostTermination,
         };
         assert_eq!(
-            decide(&question)[0].1,
-            verdict,
+            decide(&input)[0].1,
+            decision,
             "new group ready: {is_new_ready}"
         );
     }
@@ -172,22 +177,25 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
 #[test]
 fn deferral_reports_the_number_of_blocking_groups() {
     let pods = [terminating("c"), worker("d", true), g1()];
-    let verdict = asked(&pods, REVISION, 4, PostTermination);
-    assert_eq!(verdict, [("g1".to_owned(), Verdict::Defer { groups: 2 })]);
+    let decision = decide_by_name(&pods, REVISION, 4, PostTermination);
+    assert_eq!(
+        decision,
+        [("g1".to_owned(), GateDecision::Defer { groups: 2 })]
+    );
 }
 
 #[test]
 fn all_leaders_are_held_without_a_deployment() {
-    let hold = [("g1".to_owned(), Verdict::Hold)];
-    assert_eq!(asked(&[g1()], "", 4, Immediate), hold);
-    let unlabelled = labelled(g1(), label::REVISION, "");
-    assert_eq!(asked(&[unlabelled], "", 4, Immediate), hold);
+    let hold = [("g1".to_owned(), GateDecision::Hold)];
+    assert_eq!(decide_by_name(&[g1()], "", 4, Immediate), hold);
+    let unlabeled = labeled(g1(), label::REVISION, "");
+    assert_eq!(decide_by_name(&[unlabeled], "", 4, Immediate), hold);
 }
 
 #[test]
 fn name_breaks_ties_in_age() {
     let pods = [gated("b", 10), gated("a", 10), terminating("d")];
-    assert_eq!(verdicts(&pods, 4, PostTermination), "ad");
+    assert_eq!(decisions(&pods, 4, PostTermination), "ad");
 }
 
 #[test]
@@ -202,26 +210,26 @@ fn pod_without_an_index_is_grouped_by_leader_name() {
         parsed(object)
     };
     let pods = |leader: &str| vec![admitted("a"), nameless(leader), g1()];
-    assert_eq!(verdicts(&pods("a"), 4, PostTermination), "a");
-    assert_eq!(verdicts(&pods("gone"), 4, PostTermination), "d");
+    assert_eq!(decisions(&pods("a"), 4, PostTermination), "a");
+    assert_eq!(decisions(&pods("gone"), 4, PostTermination), "d");
 }
 
 fn any_pods() -> impl Strategy<Value = Vec<Arc<Pod>>> {
     let one = (0..6_u8, 0..3_u8, 0..4_i64);
     proptest::collection::vec(one, 0..14).prop_map(|list| {
         let pods = list.into_iter().enumerate();
-        pods.map(|(number, (standing, made_by, second))| {
+        pods.map(|(number, (state, replica_set_key, second))| {
             let name = format!("p{number}");
-            let pod = match standing {
+            let pod = match state {
                 0 | 1 => gated(&name, second),
                 2 => terminating(&name),
                 3 => return exhausted(&name, second),
                 4 => return worker(&name, true),
                 _ => admitted(&name),
             };
-            match made_by {
-                0 if standing != 2 => labelled(pod, label::POD_TEMPLATE_HASH, "rs2"),
-                1 if standing != 2 => labelled(pod, label::REVISION, "r0"),
+            match replica_set_key {
+                0 if state != 2 => labeled(pod, label::POD_TEMPLATE_HASH, "rs2"),
+                1 if state != 2 => labeled(pod, label::REVISION, "r0"),
                 _ => pod,
             }
         })
@@ -233,20 +241,20 @@ proptest! {
     #[test]
     fn never_admits_more_leaders_than_fit(pods in any_pods(), replicas in 0..6_usize, immediate: bool) {
         let policy = if immediate { Immediate } else { PostTermination };
-        let decided = asked(&pods, REVISION, replicas, policy);
-        let gated = pods.iter().filter(|pod| pod.is_leader() && Standing::of(pod) == Standing::Gated);
-        prop_assert_eq!(decided.len(), gated.count(), "each gated leader gets a decision");
-        let goes = |pod: &Pod| decided.iter().any(|(name, verdict)| **name == *pod.key().name && *verdict == Verdict::Admit);
-        for set in ["rs1", "rs2"] {
-            let of_set = || pods.iter().filter(|pod| pod.is_leader() && pod.meta.label(label::POD_TEMPLATE_HASH) == set && pod.meta.label(label::REVISION) == REVISION);
-            let there = of_set().filter(|pod| matches!(Standing::of(pod), Standing::Admitted | Standing::Exhausted)).count();
-            let going = of_set().filter(|pod| goes(pod)).count();
-            prop_assert!(going == 0 || there + going <= replicas, "{} has {} and gets {}", set, there, going);
+        let by_name = decide_by_name(&pods, REVISION, replicas, policy);
+        let gated = pods.iter().filter(|pod| pod.is_leader() && LeaderState::from_pod(pod) == LeaderState::Gated);
+        prop_assert_eq!(by_name.len(), gated.count(), "each gated leader gets a decision");
+        let is_admitted = |pod: &Pod| by_name.iter().any(|(name, decision)| **name == *pod.key().name && *decision == GateDecision::Admit);
+        for replica_set in ["rs1", "rs2"] {
+            let siblings = || pods.iter().filter(|pod| pod.is_leader() && pod.meta.label(label::POD_TEMPLATE_HASH) == replica_set && pod.meta.label(label::REVISION) == REVISION);
+            let occupied = siblings().filter(|pod| matches!(LeaderState::from_pod(pod), LeaderState::Admitted | LeaderState::Exhausted)).count();
+            let ungated = siblings().filter(|pod| is_admitted(pod)).count();
+            prop_assert!(ungated == 0 || occupied + ungated <= replicas, "{} has {} and gets {}", replica_set, occupied, ungated);
         }
-        let torn_down = pods.iter().filter(|pod| !pod.is_leader() || !Standing::of(pod).is_live()).count();
-        let admitted = decided.iter().filter(|(_, verdict)| *verdict == Verdict::Admit).count();
+        let torn_down = pods.iter().filter(|pod| !pod.is_leader() || !LeaderState::from_pod(pod).is_live()).count();
+        let admitted = by_name.iter().filter(|(_, decision)| *decision == GateDecision::Admit).count();
         if policy == PostTermination {
-            prop_assert!(admitted + torn_down.min(decided.len()) <= decided.len(), "each blocking group holds back one leader");
+            prop_assert!(admitted + torn_down.min(by_name.len()) <= by_name.len(), "each blocking group holds back one leader");
         }
     }
 }

@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use super::*;
-use crate::controllers::leaderworkerset::hash::restart_counts::{hand_over, prune};
-use crate::controllers::leaderworkerset::hash::{is_replaced, surplus};
-use crate::controllers::leaderworkerset::rollout::Budget;
+use crate::controllers::leaderworkerset::hash::restart_counts::{inherit, prune};
+use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
+use crate::controllers::leaderworkerset::rollout::RolloutLimits;
 use crate::model::restart_counts::RestartCounts;
 
 fn counts(pairs: &[(&str, i32)]) -> RestartCounts {
@@ -65,14 +65,14 @@ fn replacement_inherits_the_highest_unowned_count() {
             .iter()
             .find(|leader| *leader.key().name == *admitted)
             .expect("the leader");
-        let changed = hand_over(&mut counts, &leaders, leader);
+        let changed = inherit(&mut counts, &leaders, leader);
         assert_eq!(counts, after, "row {}", row + 1);
         assert_eq!(changed, before != after, "row {}", row + 1);
     }
 }
 
-fn budget(desired_replicas: u32, max_surge: u32) -> Budget {
-    Budget {
+fn limits(desired_replicas: u32, max_surge: u32) -> RolloutLimits {
+    RolloutLimits {
         desired_replicas,
         user_partition: 0,
         max_unavailable: 1,
@@ -86,25 +86,25 @@ fn pruning_keeps_one_count_per_open_slot() {
     let x = ("r1/x", 2);
     let rows = [
         (
-            budget(3, 1),
+            limits(3, 1),
             vec![admitted("a"), exhausted("b", 0), gated("g", 10)],
             counts(&[x, ("r1/y", 1)]),
             counts(&[x]),
         ),
         (
-            budget(2, 0),
+            limits(2, 0),
             vec![admitted("a"), admitted("b")],
             counts(&[("r1/x", 5)]),
             counts(&[]),
         ),
         (
-            budget(2, 1),
+            limits(2, 1),
             vec![admitted("a"), admitted("b"), gated("g", 10)],
             counts(&[("r1/x", 5), ("r1/y", 1)]),
             counts(&[("r1/x", 5)]),
         ),
         (
-            budget(4, 0),
+            limits(4, 0),
             vec![
                 admitted("a"),
                 gated("g", 10),
@@ -128,7 +128,7 @@ fn pruning_ignores_other_revisions_and_invalid_keys() {
     let before = counts(&[("r1/a", 1), ("r0/x", 9), ("r1/t", 3), ("strange", 1)]);
     let mut counts_now = before.clone();
     let leaders = [admitted("a"), terminating("t")];
-    assert!(prune(&mut counts_now, &leaders, REVISION, budget(1, 0)));
+    assert!(prune(&mut counts_now, &leaders, REVISION, limits(1, 0)));
     assert_eq!(
         counts_now,
         counts(&[("r1/a", 1), ("r0/x", 9), ("strange", 1)])
@@ -155,7 +155,7 @@ fn scale_down_removes_the_newest_exhausted_leaders() {
                 .zip(0..)
                 .map(|(name, age)| exhausted(name, age)),
         );
-        leaders.push(labelled(
+        leaders.push(labeled(
             admitted("other"),
             lws_api::names::label::REVISION,
             "r0",
@@ -163,7 +163,7 @@ fn scale_down_removes_the_newest_exhausted_leaders() {
         let found: Vec<_> = retained
             .iter()
             .copied()
-            .filter(|name| surplus(&leaders, &exhausted(name, 0), replicas))
+            .filter(|name| is_surplus(&leaders, &exhausted(name, 0), replicas))
             .collect();
         assert_eq!(found, torn_down, "row {}", row + 1);
     }
@@ -171,17 +171,23 @@ fn scale_down_removes_the_newest_exhausted_leaders() {
 
 #[test]
 fn only_a_newer_replica_set_supersedes_an_exhausted_leader() {
-    let of_other_set = |pod| labelled(pod, lws_api::names::label::POD_TEMPLATE_HASH, "rs2");
-    let given_up = exhausted("x", 10);
-    let older = [of_other_set(admitted("a")), of_other_set(admitted("b"))];
+    let in_other_replica_set = |pod| labeled(pod, lws_api::names::label::POD_TEMPLATE_HASH, "rs2");
+    let exhausted_leader = exhausted("x", 10);
+    let older = [
+        in_other_replica_set(admitted("a")),
+        in_other_replica_set(admitted("b")),
+    ];
     assert!(
-        !surplus(&older, &given_up, 2),
+        !is_surplus(&older, &exhausted_leader, 2),
         "other ReplicaSets have their own slots"
     );
-    assert!(!is_replaced(&older, &given_up));
-    assert!(is_replaced(&[of_other_set(gated("g", 20))], &given_up));
+    assert!(!is_replaced(&older, &exhausted_leader));
+    assert!(is_replaced(
+        &[in_other_replica_set(gated("g", 20))],
+        &exhausted_leader
+    ));
     assert!(
-        !is_replaced(&[gated("g", 20)], &given_up),
+        !is_replaced(&[gated("g", 20)], &exhausted_leader),
         "same ReplicaSet"
     );
 }

@@ -8,22 +8,22 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::controllers::leaderworkerset::Snapshot;
-use crate::controllers::leaderworkerset::hash::plan::Counted;
+use crate::controllers::leaderworkerset::hash::plan::HashStatusInput;
 use crate::controllers::leaderworkerset::hash::state;
-use crate::controllers::leaderworkerset::status_builder::decide;
+use crate::controllers::leaderworkerset::status_builder::build_status;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, bare, demo_with, format_conditions,
+    NOW, demo_with, format_conditions, without_children,
 };
 use crate::model::Deployment;
 
 /// Returns a Deployment of revision `r1` with the status `replicas/ready/updated`.
-fn deployment(numbers: &str, is_observed: bool) -> Deployment {
-    let numbers: Vec<i32> = numbers.split('/').map(|n| n.parse().unwrap()).collect();
+fn deployment(counts: &str, is_observed: bool) -> Deployment {
+    let counts: Vec<i32> = counts.split('/').map(|n| n.parse().unwrap()).collect();
     let object = json!({
         "metadata": {"name": "demo", "namespace": "ns", "generation": 2, "labels": {label::REVISION: REVISION}},
         "spec": {"selector": {}, "template": {}},
         "status": {
-            "replicas": numbers[0], "readyReplicas": numbers[1], "updatedReplicas": numbers[2],
+            "replicas": counts[0], "readyReplicas": counts[1], "updatedReplicas": counts[2],
             "observedGeneration": if is_observed { 2 } else { 1 },
         },
     });
@@ -32,20 +32,20 @@ fn deployment(numbers: &str, is_observed: bool) -> Deployment {
         .into()
 }
 
-fn snapshot(wanted: u32, deployment: Option<Deployment>, leaders: Vec<Arc<Pod>>) -> Snapshot {
-    let spec = json!({"groupIdentity": "Hash", "replicas": wanted});
+fn snapshot(desired: u32, deployment: Option<Deployment>, leaders: Vec<Arc<Pod>>) -> Snapshot {
+    let spec = json!({"groupIdentity": "Hash", "replicas": desired});
     Snapshot {
         deployment: deployment.map(Arc::new),
         leaders,
-        ..bare(demo_with(json!({"spec": spec})))
+        ..without_children(demo_with(json!({"spec": spec})))
     }
 }
 
 fn conditions(snapshot: &Snapshot, before: &[&str]) -> Vec<Condition> {
     let replicas = u32::try_from(snapshot.lws.spec.replicas()).unwrap();
-    let counted = Counted {
+    let group_input = HashStatusInput {
         replicas,
-        is_deployment_ours: true,
+        owns_deployment: true,
     };
     let mut lws = (*snapshot.lws).clone();
     let stored: Vec<Value> = before
@@ -53,12 +53,12 @@ fn conditions(snapshot: &Snapshot, before: &[&str]) -> Vec<Condition> {
         .map(|kind| json!({"type": kind, "status": "True", "reason": "Old", "message": "old", "lastTransitionTime": "2026-01-01T00:00:00Z"}))
         .collect();
     lws.status.conditions = serde_json::from_value(json!(stored)).unwrap();
-    let state = state(snapshot, &counted, REVISION, None);
-    decide(&lws, &state, true, NOW).status.conditions
+    let state = state(snapshot, &group_input, REVISION, None);
+    build_status(&lws, &state, true, NOW).status.conditions
 }
 
 fn old(group: &str) -> Arc<Pod> {
-    labelled(admitted(group), label::REVISION, "r0")
+    labeled(admitted(group), label::REVISION, "r0")
 }
 
 fn live(number: usize) -> Vec<Arc<Pod>> {
@@ -66,7 +66,7 @@ fn live(number: usize) -> Vec<Arc<Pod>> {
 }
 
 /// Desired replicas, `replicas/ready/updated`, generation observed, leaders, expected conditions.
-type Row<'a> = (u32, &'a str, bool, Vec<Arc<Pod>>, &'a str);
+type Case<'a> = (u32, &'a str, bool, Vec<Arc<Pod>>, &'a str);
 
 #[test]
 fn conditions_follow_the_deployment_and_its_leaders() {
@@ -75,7 +75,7 @@ fn conditions_follow_the_deployment_and_its_leaders() {
         leaders.push(exhausted("x", 0));
         leaders
     };
-    let rows: [Row<'_>; 10] = [
+    let rows: [Case<'_>; 10] = [
         (2, "2/2/2", true, live(2), "Available=T Degraded=F"),
         (
             2,
@@ -111,8 +111,8 @@ fn conditions_follow_the_deployment_and_its_leaders() {
         (0, "0/0/0", true, vec![], "Available=T Degraded=F"),
         (2, "4/4/4", true, live(4), "Degraded=F Progressing=T"),
     ];
-    for (row, (wanted, numbers, is_observed, leaders, expected)) in rows.into_iter().enumerate() {
-        let snapshot = snapshot(wanted, Some(deployment(numbers, is_observed)), leaders);
+    for (row, (desired, counts, is_observed, leaders, expected)) in rows.into_iter().enumerate() {
+        let snapshot = snapshot(desired, Some(deployment(counts, is_observed)), leaders);
         let conditions = conditions(&snapshot, &[]);
         assert_eq!(format_conditions(&conditions), expected, "row {}", row + 1);
     }
@@ -143,20 +143,20 @@ fn conditions_that_no_longer_apply_become_false() {
 
 #[test]
 fn degraded_rollout_reports_whether_it_can_progress() {
-    let told = |numbers: &str| {
+    let describe = |counts: &str| {
         let leaders = vec![old("a"), admitted("b"), exhausted("x", 0)];
-        let snapshot = snapshot(2, Some(deployment(numbers, true)), leaders);
+        let snapshot = snapshot(2, Some(deployment(counts, true)), leaders);
         let conditions = conditions(&snapshot, &[]);
-        let told = conditions
+        let describe = conditions
             .iter()
             .map(|c| format!("{} {} {}: {}", c.type_, c.status, c.reason, c.message));
-        told.collect::<Vec<_>>()
+        describe.collect::<Vec<_>>()
     };
     let not_available = "Available False ReplicaRestartBudgetExceeded: Not all replicas are ready";
     let updating = "UpdateInProgress True GroupsUpdating: Rolling Upgrade is in progress";
     let degraded = "Degraded True ReplicaRestartBudgetExceeded: Automatic recovery is stopped for one or more replicas";
     assert_eq!(
-        told("3/1/1"),
+        describe("3/1/1"),
         [
             not_available,
             "Progressing True GroupsProgressing: Replicas are progressing",
@@ -165,7 +165,7 @@ fn degraded_rollout_reports_whether_it_can_progress() {
         ]
     );
     assert_eq!(
-        told("2/1/1"),
+        describe("2/1/1"),
         [
             not_available,
             "Progressing False ReplicaRestartBudgetExceeded: Automatic recovery is stopped for one or more replicas",
@@ -195,14 +195,14 @@ fn exhausted_leader_does_not_count_as_ready() {
 
 #[test]
 fn counts_are_zero_without_an_owned_deployment() {
-    let counted = |is_deployment_ours| Counted {
+    let group_input = |owns_deployment| HashStatusInput {
         replicas: 2,
-        is_deployment_ours,
+        owns_deployment,
     };
     let none = snapshot(2, None, Vec::new());
     let foreign = snapshot(2, Some(deployment("2/2/2", true)), Vec::new());
-    for (snapshot, is_ours) in [(none, true), (foreign, false)] {
-        let state = state(&snapshot, &counted(is_ours), REVISION, None);
+    for (snapshot, is_owned) in [(none, true), (foreign, false)] {
+        let state = state(&snapshot, &group_input(is_owned), REVISION, None);
         assert_eq!((state.replicas, state.ready, state.updated), (0, 0, 0));
         assert!(!state.is_update_done);
     }
@@ -211,11 +211,11 @@ fn counts_are_zero_without_an_owned_deployment() {
 #[test]
 fn write_response_overrides_the_cached_deployment() {
     let snapshot = snapshot(2, Some(deployment("2/2/2", true)), live(2));
-    let counted = Counted {
+    let group_input = HashStatusInput {
         replicas: 2,
-        is_deployment_ours: true,
+        owns_deployment: true,
     };
-    assert!(state(&snapshot, &counted, REVISION, None).is_update_done);
+    assert!(state(&snapshot, &group_input, REVISION, None).is_update_done);
     let written = deployment("2/2/2", false);
-    assert!(!state(&snapshot, &counted, REVISION, Some(written)).is_update_done);
+    assert!(!state(&snapshot, &group_input, REVISION, Some(written)).is_update_done);
 }

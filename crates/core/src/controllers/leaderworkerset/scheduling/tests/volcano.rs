@@ -5,17 +5,17 @@ use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
 use super::condition;
-use crate::controllers::leaderworkerset::leader_workload::{Found, Workload};
-use crate::controllers::leaderworkerset::plan_builder::Pass;
-use crate::controllers::leaderworkerset::rollout::Parameters;
+use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use crate::controllers::leaderworkerset::plan_builder::PlanBuilder;
+use crate::controllers::leaderworkerset::rollout::RolloutStep;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    NOW, bare, demo_with, key_of, leader_set, pass, revision, running,
+    NOW, demo_with, key_of, leader_sts, reconcile, revision, running, without_children,
 };
 use crate::controllers::leaderworkerset::{Snapshot, plan};
 use crate::model::fixture::volcano;
-use crate::model::{Environment, Kind, Lws, Pod, ServedKinds, VolcanoGroup, wire};
+use crate::model::{Capabilities, Kind, Lws, Pod, ServedKinds, VolcanoGroup, wire};
 
-fn asked(scheduling: Value) -> Lws {
+fn with_scheduling(scheduling: Value) -> Lws {
     demo_with(json!({"spec": {"scheduling": scheduling}}))
 }
 
@@ -39,7 +39,7 @@ fn put(snapshot: &mut Snapshot, name: &str, patch: Value) {
 
 /// Builds 2 running groups with their PodGroups.
 fn two_groups() -> Snapshot {
-    let mut snapshot = with_volcano(running(asked(json!({})), (2, 0), "NN"));
+    let mut snapshot = with_volcano(running(with_scheduling(json!({})), (2, 0), "NN"));
     let key = key_of(&snapshot.lws);
     for index in 0..2 {
         put(&mut snapshot, &format!("demo-{index}-{key}"), json!({}));
@@ -49,19 +49,19 @@ fn two_groups() -> Snapshot {
 
 #[test]
 fn pod_groups_are_created_before_the_leaders() {
-    let snapshot = with_volcano(bare(asked(json!({}))));
-    let pass = pass(&snapshot);
+    let snapshot = with_volcano(without_children(with_scheduling(json!({}))));
+    let result = reconcile(&snapshot);
     assert_eq!(
-        pass.writes(),
+        result.writes(),
         [
             "create ControllerRevision revision_missing",
             "create PodGroup pod_group_missing",
             "create PodGroup pod_group_missing",
-            "create+claim StatefulSet leader_set_missing",
+            "create+claim StatefulSet leader_workload_missing",
             "create Service service_missing"
         ]
     );
-    let group = pass.body("PodGroup");
+    let group = result.body("PodGroup");
     let key = key_of(&snapshot.lws);
     assert_eq!(group["metadata"]["name"], json!(format!("demo-0-{key}")));
     assert_eq!(
@@ -73,9 +73,9 @@ fn pod_groups_are_created_before_the_leaders() {
         "LeaderWorkerSet"
     );
     assert_eq!(group["spec"]["minMember"], 3);
-    assert_eq!(condition(&pass).1, "SchedulingPrerequisitesCreated");
+    assert_eq!(condition(&result).1, "SchedulingPrerequisitesCreated");
     // These annotations are specific to the native provider.
-    let template = pass.body("StatefulSet")["spec"]["template"].clone();
+    let template = result.body("StatefulSet")["spec"]["template"].clone();
     let annotations = &template["metadata"]["annotations"];
     assert_eq!(annotations.get(annotation::WORKLOAD_NAME), None);
     assert_eq!(annotations.get(annotation::WORKLOAD_AWARE_SCHEDULING), None);
@@ -85,7 +85,7 @@ fn pod_groups_are_created_before_the_leaders() {
 fn leader_owned_pod_groups_are_left_to_the_group_controller() {
     let hash = json!({"spec": {"groupIdentity": "Hash", "scheduling": {}}});
     for lws in [demo_with(json!({})), demo_with(hash)] {
-        let writes = pass(&with_volcano(bare(lws))).writes();
+        let writes = reconcile(&with_volcano(without_children(lws))).writes();
         assert!(writes.iter().all(|write| !write.contains("PodGroup")));
         assert!(writes.iter().any(|write| write.contains("leader_set")));
     }
@@ -93,7 +93,7 @@ fn leader_owned_pod_groups_are_left_to_the_group_controller() {
 
 #[test]
 fn pod_groups_below_the_partition_keep_their_revision() {
-    let mut snapshot = with_volcano(running(asked(json!({})), (3, 0), "oN"));
+    let mut snapshot = with_volcano(running(with_scheduling(json!({})), (3, 0), "oN"));
     let current = key_of(&snapshot.lws);
     let older: Vec<_> = [("first", 1), ("second", 2)]
         .map(|(key, number)| revision(&snapshot.lws, key, number))
@@ -103,10 +103,10 @@ fn pod_groups_below_the_partition_keep_their_revision() {
         .revisions
         .push(revision(&snapshot.lws, &current, 3));
     let assert_revisions = |snapshot: &Snapshot, partition, expected: [&str; 3]| {
-        let workload = snapshot.leader_set.as_deref().map(Workload::from);
-        let found = Found::judge(&snapshot.lws, workload).unwrap();
-        let mut builder = Pass::new(snapshot, Kind::StatefulSet, found);
-        let rollout = Parameters {
+        let workload = snapshot.leader_sts.as_deref().map(LeaderWorkload::from);
+        let found = WorkloadOwnership::classify(&snapshot.lws, workload).unwrap();
+        let mut builder = PlanBuilder::new(snapshot, Kind::StatefulSet, found);
+        let rollout = RolloutStep {
             partition,
             replicas: 3,
             baseline: None,
@@ -128,10 +128,10 @@ fn pod_groups_below_the_partition_keep_their_revision() {
 #[test]
 fn pod_group_uses_the_size_of_its_revision() {
     let old = demo_with(json!({"spec": {"scheduling": {}, "leaderWorkerTemplate": {"size": 2}}}));
-    let mut snapshot = with_volcano(running(asked(json!({})), (2, 0), "oo"));
-    snapshot.leader_set = Some(Arc::new(leader_set(&old, "old", (2, 0))));
+    let mut snapshot = with_volcano(running(with_scheduling(json!({})), (2, 0), "oo"));
+    snapshot.leader_sts = Some(Arc::new(leader_sts(&old, "old", (2, 0))));
     snapshot.revisions = vec![revision(&old, "old", 1)];
-    let group = pass(&snapshot).body("PodGroup");
+    let group = reconcile(&snapshot).body("PodGroup");
     assert_eq!(group["metadata"]["name"], "demo-0-old");
     assert_eq!(group["spec"]["minMember"], 2);
 }
@@ -171,23 +171,23 @@ fn unusable_pod_group_blocks_the_leaders() {
     ] {
         let mut snapshot = two_groups();
         put(&mut snapshot, &name, patch);
-        let pass = pass(&snapshot);
+        let result = reconcile(&snapshot);
         assert!(
-            !pass.writes().iter().any(|write| write.contains("Set ")),
+            !result.writes().iter().any(|write| write.contains("Set ")),
             "{message}: {:?}",
-            pass.writes()
+            result.writes()
         );
         assert_eq!(
-            condition(&pass),
+            condition(&result),
             ("False".into(), reason.into(), message.clone())
         );
-        let about: Vec<_> = pass
+        let about: Vec<_> = result
             .plan
             .plan
-            .notices
+            .events
             .iter()
-            .filter(|notice| notice.reason == "UnexpectedPodGroupOwner")
-            .map(|notice| &*notice.regarding.target.key.name)
+            .filter(|event| event.reason == "UnexpectedPodGroupOwner")
+            .map(|event| &*event.regarding.target.key.name)
             .collect();
         assert_eq!(about, vec!["demo-1"; events], "{message}");
     }
@@ -195,7 +195,7 @@ fn unusable_pod_group_blocks_the_leaders() {
 
 #[test]
 fn unsupported_settings_or_missing_crd_block_the_leaders() {
-    let unserved = Environment {
+    let unserved = Capabilities {
         served: ServedKinds::default(),
         ..volcano()
     };
@@ -212,14 +212,14 @@ fn unsupported_settings_or_missing_crd_block_the_leaders() {
             "InvalidSchedulingConfiguration",
         ),
     ] {
-        let mut snapshot = bare(asked(scheduling));
+        let mut snapshot = without_children(with_scheduling(scheduling));
         snapshot.gangs.environment = environment;
-        let pass = pass(&snapshot);
+        let result = reconcile(&snapshot);
         assert_eq!(
-            pass.writes(),
+            result.writes(),
             ["create ControllerRevision revision_missing"]
         );
-        assert_eq!(condition(&pass).1, reason);
+        assert_eq!(condition(&result).1, reason);
     }
 }
 
@@ -229,7 +229,7 @@ fn obsolete_pod_group_is_deleted_once_unreferenced() {
     let deletes = |snapshot: &Snapshot, now: Timestamp| {
         let steps = plan(snapshot, now).plan.steps;
         let deleted = steps.iter().filter(|step| {
-            step.why.as_str() == "pod_group_obsolete"
+            step.reason.as_str() == "pod_group_obsolete"
                 && step.intent.target().kind == Kind::VolcanoPodGroup
         });
         deleted.count()
@@ -238,16 +238,16 @@ fn obsolete_pod_group_is_deleted_once_unreferenced() {
     put(&mut snapshot, "demo-0-old", json!({}));
     assert_eq!(plan(&snapshot, NOW).unneeded, ["demo-0-old-uid".into()]);
     assert_eq!(deletes(&snapshot, NOW), 0);
-    snapshot.gangs.unneeded.insert("demo-0-old".into(), NOW);
+    snapshot.gangs.unused_since.insert("demo-0-old".into(), NOW);
     let later = NOW + SignedDuration::from_secs(30);
     assert_eq!(deletes(&snapshot, later), 1);
-    snapshot.gangs.named.insert("demo-0-old".into());
+    snapshot.gangs.referenced.insert("demo-0-old".into());
     assert_eq!(deletes(&snapshot, later), 0);
 }
 
 #[test]
 fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
-    let lws = asked(json!({}));
+    let lws = with_scheduling(json!({}));
     let leader = |group: &str| -> Pod {
         serde_json::from_value::<wire::Pod>(json!({
             "metadata": {"name": "demo-x", "namespace": "ns", "uid": "leader",
@@ -258,23 +258,27 @@ fn hash_leader_stays_gated_until_it_owns_its_pod_group() {
         .unwrap()
         .into()
     };
-    let of = |uid: &str| json!({"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "demo-x", "uid": uid, "controller": true}]});
-    let mut snapshot = with_volcano(bare(lws));
-    let may_go = |snapshot: &Snapshot| {
+    let item = |uid: &str| json!({"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "demo-x", "uid": uid, "controller": true}]});
+    let mut snapshot = with_volcano(without_children(lws));
+    let can_ungate = |snapshot: &Snapshot| {
         snapshot
             .gangs
-            .has_groups_of(&leader("demo-x-r"), &snapshot.lws)
+            .has_pod_groups(&leader("demo-x-r"), &snapshot.lws)
     };
-    assert!(!may_go(&snapshot));
-    put(&mut snapshot, "demo-x-r", of("before"));
-    assert!(!may_go(&snapshot));
-    put(&mut snapshot, "demo-x-r", of("leader"));
-    assert!(may_go(&snapshot));
-    let plain = with_volcano(bare(demo_with(json!({}))));
-    assert!(!plain.gangs.has_groups_of(&leader("demo-x-r"), &plain.lws));
+    assert!(!can_ungate(&snapshot));
+    put(&mut snapshot, "demo-x-r", item("before"));
+    assert!(!can_ungate(&snapshot));
+    put(&mut snapshot, "demo-x-r", item("leader"));
+    assert!(can_ungate(&snapshot));
+    let plain = with_volcano(without_children(demo_with(json!({}))));
+    assert!(!plain.gangs.has_pod_groups(&leader("demo-x-r"), &plain.lws));
     for before in ["", "podgroup-1"] {
-        assert!(plain.gangs.has_groups_of(&leader(before), &plain.lws));
-        assert!(!snapshot.gangs.has_groups_of(&leader(before), &snapshot.lws));
+        assert!(plain.gangs.has_pod_groups(&leader(before), &plain.lws));
+        assert!(
+            !snapshot
+                .gangs
+                .has_pod_groups(&leader(before), &snapshot.lws)
+        );
     }
 }
 
