@@ -30,6 +30,18 @@ use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, ru
     derive = "Default",
     derive = "PartialEq",
     doc = "A DisaggregatedSet runs the roles of one service, such as prefill and decode, as LeaderWorkerSets that are rolled out together.",
+    printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
+    printcolumn(
+        name = "Desired",
+        type_ = "integer",
+        json_path = ".status.desiredReplicas"
+    ),
+    printcolumn(
+        name = "Up-to-date",
+        type_ = "integer",
+        json_path = ".status.updatedReplicas"
+    ),
+    printcolumn(name = "Roles", type_ = "string", json_path = ".status.roleSummary"),
     printcolumn(
         name = "Age",
         type_ = "date",
@@ -76,6 +88,20 @@ pub struct DisaggregatedSetSpec {
     /// rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<PlacementPolicy>,
+    /// Seconds that all pods of a group must be ready before it counts as available (extension).
+    /// Defaults to 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub min_ready_seconds: Option<i32>,
+    /// Seconds without progress after which a rollout is reported as stalled (extension). It is not
+    /// rolled back. Unlimited if unset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub progress_deadline_seconds: Option<i32>,
+    /// Number of unused revisions to keep for a rollback (extension). Defaults to 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub revision_history_limit: Option<i32>,
 }
 
 impl DisaggregatedSetSpec {
@@ -337,6 +363,22 @@ pub struct DisaggregatedSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub role_statuses: Vec<RoleStatus>,
+    /// Desired number of groups of all roles (extension).
+    #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(extend("default" = 0))]
+    pub desired_replicas: i32,
+    /// Number of ready groups of all roles (extension).
+    #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(extend("default" = 0))]
+    pub ready_replicas: i32,
+    /// Number of groups of all roles at the desired revision (extension).
+    #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(extend("default" = 0))]
+    pub updated_replicas: i32,
+    /// Ready and desired groups of each role for display, such as "prefill=2/2,decode=3/4"
+    /// (extension).
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub role_summary: String,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
     /// than upstream v1.0.0), Reconciling, Stalled and ReplicaFailure.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -24,6 +24,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use crate::placement::GroupPlacement;
 pub use crate::scheduling::*;
@@ -71,6 +72,36 @@ use crate::template::{ClaimTemplate, PodTemplate};
         name = "Age",
         type_ = "date",
         json_path = ".metadata.creationTimestamp"
+    ),
+    printcolumn(
+        name = "Available",
+        type_ = "integer",
+        json_path = ".status.availableReplicas",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Size",
+        type_ = "integer",
+        json_path = ".spec.leaderWorkerTemplate.size",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Identity",
+        type_ = "string",
+        json_path = ".spec.groupIdentity",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Image",
+        type_ = "string",
+        json_path = ".spec.leaderWorkerTemplate.workerTemplate.spec.containers[0].image",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Last-failure",
+        type_ = "string",
+        json_path = ".status.recentFailures[0].reason",
+        priority = 1
     )
 )]
 #[serde(rename_all = "camelCase", default)]
@@ -132,6 +163,27 @@ pub struct LeaderWorkerSetSpec {
     /// rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<GroupPlacement>,
+    /// Detection of failed groups and the response to them (extension). A change applies to running
+    /// groups without a rollout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure_policy: Option<FailurePolicy>,
+    /// Limits how many groups evictions can disrupt at once (extension).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disruption_policy: Option<DisruptionPolicy>,
+    /// Seconds that all pods of a group must be ready before it counts as available (extension).
+    /// Defaults to 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub min_ready_seconds: Option<i32>,
+    /// Seconds without progress after which a rollout is reported as stalled (extension). It is not
+    /// rolled back. Unlimited if unset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub progress_deadline_seconds: Option<i32>,
+    /// Number of unused revisions to keep for a rollback (extension). Defaults to 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub revision_history_limit: Option<i32>,
 }
 
 impl LeaderWorkerSetSpec {
@@ -470,6 +522,20 @@ impl RestartBackoff {
     }
 }
 
+/// A disruption budget in groups. Exactly one field must be set.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DisruptionPolicy {
+    /// Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded
+    /// up). Cannot be combined with minAvailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_unavailable: Option<IntOrString>,
+    /// Minimum available groups after an eviction: a number, or a percentage of replicas (rounded
+    /// up). Cannot be combined with maxUnavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_available: Option<IntOrString>,
+}
+
 /// Division of a group into subgroups.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
@@ -528,9 +594,15 @@ pub struct LeaderWorkerSetStatus {
     pub conditions: Vec<Condition>,
     /// Number of groups whose pods are all ready, at any revision.
     #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(extend("default" = 0))]
     pub ready_replicas: i32,
+    /// Number of groups that have been ready for minReadySeconds (extension).
+    #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(extend("default" = 0))]
+    pub available_replicas: i32,
     /// Number of groups at the desired revision, ready or not.
     #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(extend("default" = 0))]
     pub updated_replicas: i32,
     /// Total number of groups.
     #[serde(skip_serializing_if = "is_zero")]
@@ -541,6 +613,10 @@ pub struct LeaderWorkerSetStatus {
     /// Most recent generation observed by the controller.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
+    /// Latest failures of groups, newest first (extension).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_RECENT_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
+    pub recent_failures: Vec<RecentFailure>,
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 
 pub mod crd;
 pub mod disaggregatedset;
+pub mod failure;
 pub mod leaderworkerset;
 pub mod messages;
 pub mod names;

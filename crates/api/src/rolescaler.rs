@@ -52,6 +52,7 @@ pub struct DisaggregatedSetRoleScalerSpec {
 pub struct DisaggregatedSetRoleScalerStatus {
     /// Number of groups across all revisions.
     #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(extend("default" = 0))]
     pub replicas: i32,
     /// Label selector that matches one pod per group, for autoscalers.
     #[serde(skip_serializing_if = "String::is_empty")]

@@ -87,7 +87,7 @@ fn lws_names_and_subresources_match_upstream() {
 }
 
 #[test]
-fn lws_printer_columns_match_upstream() {
+fn lws_adds_only_wide_columns_to_those_of_upstream() {
     assert_eq!(
         crd(LWS)["spec"]["versions"][0]["additionalPrinterColumns"],
         json!([
@@ -95,6 +95,11 @@ fn lws_printer_columns_match_upstream() {
             {"name": "Desired", "type": "integer", "jsonPath": ".spec.replicas", "description": "Number of desired replicas"},
             {"name": "Up-to-date", "type": "integer", "jsonPath": ".status.updatedReplicas", "description": "Number of up-to-date replicas"},
             {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
+            {"name": "Available", "type": "integer", "jsonPath": ".status.availableReplicas", "priority": 1},
+            {"name": "Size", "type": "integer", "jsonPath": ".spec.leaderWorkerTemplate.size", "priority": 1},
+            {"name": "Identity", "type": "string", "jsonPath": ".spec.groupIdentity", "priority": 1},
+            {"name": "Image", "type": "string", "jsonPath": ".spec.leaderWorkerTemplate.workerTemplate.spec.containers[0].image", "priority": 1},
+            {"name": "Last-failure", "type": "string", "jsonPath": ".status.recentFailures[0].reason", "priority": 1},
         ])
     );
 }
@@ -113,6 +118,10 @@ fn ds_and_scaler_declare_names_columns_and_subresources() {
     assert_eq!(
         ds["spec"]["versions"][0]["additionalPrinterColumns"],
         json!([
+            {"name": "Ready", "type": "integer", "jsonPath": ".status.readyReplicas"},
+            {"name": "Desired", "type": "integer", "jsonPath": ".status.desiredReplicas"},
+            {"name": "Up-to-date", "type": "integer", "jsonPath": ".status.updatedReplicas"},
+            {"name": "Roles", "type": "string", "jsonPath": ".status.roleSummary"},
             {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
             {"name": "Slices", "type": "integer", "jsonPath": ".spec.slices", "priority": 1},
             {"name": "Available", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Available\")].status", "priority": 1},

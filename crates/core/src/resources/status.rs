@@ -19,6 +19,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     struct Patch<'a> {
         conditions: Option<&'a Vec<Condition>>,
         ready_replicas: Option<NonZeroI32>,
+        available_replicas: Option<NonZeroI32>,
         updated_replicas: Option<NonZeroI32>,
         replicas: Option<NonZeroI32>,
         hpa_pod_selector: Option<&'a String>,
@@ -27,14 +28,18 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     let LeaderWorkerSetStatus {
         conditions,
         ready_replicas,
+        available_replicas,
         updated_replicas,
         replicas,
         hpa_pod_selector,
         observed_generation,
+        // The group controller writes this field.
+        recent_failures: _,
     } = status;
     status_patch(Patch {
         conditions: non_empty(conditions),
         ready_replicas: NonZeroI32::new(*ready_replicas),
+        available_replicas: NonZeroI32::new(*available_replicas),
         updated_replicas: NonZeroI32::new(*updated_replicas),
         replicas: NonZeroI32::new(*replicas),
         hpa_pod_selector: non_empty(hpa_pod_selector),
@@ -49,16 +54,28 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
     struct Patch<'a> {
         observed_generation: Option<NonZeroI64>,
         role_statuses: Option<&'a Vec<RoleStatus>>,
+        desired_replicas: Option<NonZeroI32>,
+        ready_replicas: Option<NonZeroI32>,
+        updated_replicas: Option<NonZeroI32>,
+        role_summary: &'a str,
         conditions: Option<&'a Vec<Condition>>,
     }
     let DisaggregatedSetStatus {
         observed_generation,
         role_statuses,
+        desired_replicas,
+        ready_replicas,
+        updated_replicas,
+        role_summary,
         conditions,
     } = status;
     status_patch(Patch {
         observed_generation: NonZeroI64::new(*observed_generation),
         role_statuses: non_empty(role_statuses),
+        desired_replicas: NonZeroI32::new(*desired_replicas),
+        ready_replicas: NonZeroI32::new(*ready_replicas),
+        updated_replicas: NonZeroI32::new(*updated_replicas),
+        role_summary,
         conditions: non_empty(conditions),
     })
 }

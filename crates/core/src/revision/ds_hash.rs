@@ -11,7 +11,16 @@ use super::schema_defaults::SchemaDefaults;
 use super::without_nulls;
 
 /// Fields of a role's spec that are updated in place, without a rollout.
-const LIVE: [&str; 3] = ["replicas", "rolloutStrategy", "groupReplacementPolicy"];
+const LIVE: [&str; 8] = [
+    "replicas",
+    "rolloutStrategy",
+    "groupReplacementPolicy",
+    "failurePolicy",
+    "disruptionPolicy",
+    "minReadySeconds",
+    "progressDeadlineSeconds",
+    "revisionHistoryLimit",
+];
 /// Fields of `leaderWorkerTemplate` that are updated in place.
 const LIVE_IN_TEMPLATE: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
 

@@ -26,9 +26,16 @@ pub(super) fn ds_status(
     now: Timestamp,
 ) -> DisaggregatedSetStatus {
     let generation = snapshot.ds.meta.generation;
+    let role_statuses = replicas::role_statuses(snapshot, desired);
+    let roles = || role_statuses.iter().map(|role| &role.total);
+    let sum = |count: fn(&ReplicaStatus) -> i32| roles().map(count).fold(0, i32::saturating_add);
     let mut status = DisaggregatedSetStatus {
         observed_generation: generation,
-        role_statuses: replicas::role_statuses(snapshot, desired),
+        desired_replicas: sum(|role| role.desired_replicas.unwrap_or(0)),
+        ready_replicas: sum(|role| role.ready_replicas),
+        updated_replicas: sum(|role| role.updated_replicas),
+        role_summary: roles().map(summarize).collect::<Vec<_>>().join(","),
+        role_statuses,
         conditions: snapshot.ds.status.conditions.clone(),
     };
     let entries = status.entries();
@@ -84,6 +91,14 @@ pub(super) fn ds_status(
         }
     }
     status
+}
+
+/// Formats a role as `<name>=<ready>/<desired>`.
+fn summarize(role: &ReplicaStatus) -> String {
+    let desired = role
+        .desired_replicas
+        .map_or("?".to_owned(), |count| count.to_string());
+    format!("{}={}/{desired}", role.name, role.ready_replicas)
 }
 
 /// Explains why the group counts do not match the spec. Returns `None` if they do.

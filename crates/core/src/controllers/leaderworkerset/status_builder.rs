@@ -323,6 +323,8 @@ pub(super) fn build_status(
         .filter(|_| changed)
         .map(|condition| (condition.reason, format!("{}{suffix}", condition.message)));
     let status = LeaderWorkerSetStatus {
+        available_replicas: lws.status.available_replicas,
+        recent_failures: lws.status.recent_failures.clone(),
         conditions,
         ready_replicas: state.ready,
         updated_replicas: state.updated,

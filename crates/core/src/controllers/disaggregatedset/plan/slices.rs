@@ -408,7 +408,7 @@ fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
             .map(|settings| json!({"baseSeconds": settings.base_seconds(), "capSeconds": settings.cap_seconds()}));
         template.insert("restartBackoff".to_owned(), fields.unwrap_or_default());
     }
-    let mut spec = Map::new();
+    let mut spec = merge_diff(&policies(child), &policies(role));
     if !template.is_empty() {
         spec.insert("leaderWorkerTemplate".to_owned(), template.into());
     }
@@ -420,4 +420,32 @@ fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
         );
     }
     (!spec.is_empty()).then(|| json!({"spec": spec}))
+}
+
+/// Returns the availability settings, which apply to children of all revisions.
+fn policies(spec: &LeaderWorkerSetSpec) -> Value {
+    json!({
+        "failurePolicy": spec.failure_policy,
+        "disruptionPolicy": spec.disruption_policy,
+        "minReadySeconds": spec.min_ready_seconds,
+        "progressDeadlineSeconds": spec.progress_deadline_seconds,
+        "revisionHistoryLimit": spec.revision_history_limit,
+    })
+}
+
+/// Returns the merge patch that turns the object `current` into the object `desired`.
+fn merge_diff(current: &Value, desired: &Value) -> Map<String, Value> {
+    let objects = [current, desired].into_iter().filter_map(Value::as_object);
+    let mut patch = Map::new();
+    for name in objects.flat_map(Map::keys) {
+        let value = match (current.get(name), desired.get(name)) {
+            (old, new) if old == new => continue,
+            (Some(old), Some(new)) if old.is_object() && new.is_object() => {
+                Value::Object(merge_diff(old, new))
+            }
+            (_, new) => new.cloned().unwrap_or_default(),
+        };
+        patch.insert(name.clone(), value);
+    }
+    patch
 }

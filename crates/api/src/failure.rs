@@ -1,0 +1,179 @@
+//! The failure policy of a LeaderWorkerSet and the failures in its status. Both are extensions.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::schema::{empty_as_absent, remove_description};
+
+/// The maximum length of `status.recentFailures`.
+pub const MAX_RECENT_FAILURES: usize = 10;
+
+/// Detection of failed groups and the response to them.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FailurePolicy {
+    /// Grace period for all pods of a group in which a container crashed, if shorter than their
+    /// own. Rollouts, scale-downs and evictions keep the full period.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub termination_grace_period_seconds: Option<i32>,
+    /// Seconds that a group may take to become ready, counted from when all its pods are bound to
+    /// nodes. The group is then recreated. Unlimited if unset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub startup_deadline_seconds: Option<i32>,
+    /// Seconds that a pod may be unready after its group was ready once. The group is then
+    /// recreated. Unlimited if unset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub unready_deadline_seconds: Option<i32>,
+    /// Response to the loss of a node that runs a pod of the group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node_lost: Option<NodeLostPolicy>,
+    /// Actions for container restarts and pod deletions. The first matching rule applies to a
+    /// container, and the most severe action to the group. Without a match, the group is recreated.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "atomic"))]
+    pub rules: Vec<FailureRule>,
+}
+
+/// Response to the loss of a node.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct NodeLostPolicy {
+    /// Seconds that a node may be not Ready before its groups are recreated. This does not count
+    /// toward maxGroupRestarts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub after_seconds: Option<i32>,
+    /// Seconds past its deletion time after which a pod on an unreachable node is force-deleted.
+    /// Its containers may still be running. Disabled if unset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub force_delete_after_seconds: Option<i32>,
+}
+
+/// An action for the failures that meet all requirements of the rule.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(extend("required" = ["action"]))]
+pub struct FailureRule {
+    /// Ignore leaves a container restart to the kubelet. RecreateGroupAndIgnoreMaxRestarts and
+    /// RecreateGroup recreate the group, and only the latter counts toward maxGroupRestarts.
+    /// FailGroup stops the group as if its restart budget were exhausted.
+    #[serde(
+        deserialize_with = "empty_as_absent",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub action: Option<FailureAction>,
+    /// Containers or init containers that the rule applies to. Defaults to all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 32),
+        inner(length(min = 1, max = 63)),
+        extend("x-kubernetes-list-type" = "set")
+    )]
+    pub container_names: Vec<String>,
+    /// Requirement on the exit code of the container.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_exit_codes: Option<ExitCodes>,
+    /// Pod conditions, of which at least one must be present.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "atomic"))]
+    pub on_pod_conditions: Vec<PodConditionPattern>,
+}
+
+/// The response to a failure, ordered by severity.
+#[derive(
+    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord,
+)]
+#[schemars(transform = remove_description)]
+pub enum FailureAction {
+    /// Leaves the group running.
+    Ignore,
+    /// Recreates the group without using its restart budget.
+    RecreateGroupAndIgnoreMaxRestarts,
+    /// Recreates the group within its restart budget.
+    #[default]
+    RecreateGroup,
+    /// Stops the group until it is recovered.
+    FailGroup,
+}
+
+/// A requirement on the exit code of a container.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(extend("required" = ["operator", "values"]))]
+pub struct ExitCodes {
+    /// In matches the listed exit codes. NotIn matches all others except 0.
+    #[serde(
+        deserialize_with = "empty_as_absent",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub operator: Option<ExitCodeOperator>,
+    /// Exit codes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(min = 1, max = 255),
+        inner(range(min = i32::MIN)),
+        extend("x-kubernetes-list-type" = "set")
+    )]
+    pub values: Vec<i32>,
+}
+
+/// The relation between an exit code and a list.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[schemars(transform = remove_description)]
+pub enum ExitCodeOperator {
+    /// The code is listed.
+    In,
+    /// The code is neither listed nor 0.
+    NotIn,
+}
+
+/// A pod condition to match.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(extend("required" = ["type"]))]
+pub struct PodConditionPattern {
+    /// Type of the condition, such as DisruptionTarget.
+    #[serde(rename = "type", skip_serializing_if = "String::is_empty")]
+    #[schemars(length(min = 1, max = 316))]
+    pub type_: String,
+    /// Status of the condition. Defaults to True.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = ["True", "False", "Unknown"]))]
+    pub status: Option<String>,
+}
+
+/// A failure that caused a group to be recreated or stopped.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RecentFailure {
+    /// Index or key of the group.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub group: String,
+    /// Name of the pod that failed.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub pod: String,
+    /// Name of the container, if one terminated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub container: Option<String>,
+    /// Node of the pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// CamelCase cause, such as OOMKilled, PodDeleted or StartupDeadlineExceeded.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// Exit code of the container.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    /// End of the container's termination message, or else a description of the failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub message: Option<String>,
+    /// Time of the failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+}
