@@ -33,8 +33,8 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          A LeaderWorkerSet runs groups of pods, each group with one leader and a number
-          of workers, and scales, updates and restarts each group as a whole.
+          A LeaderWorkerSet runs groups of pods, each group with one leader and zero or
+          more workers, and scales, updates and restarts each group as a whole.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -45,29 +45,35 @@ spec:
           metadata:
             type: object
           spec:
-            description: "Wanted groups: how many, what they are made of, and how they are replaced."
+            description: Desired state of the LeaderWorkerSet.
             properties:
               groupIdentity:
                 default: Ordinal
-                description: "How groups get their names (alpha): Ordinal, numbers in a StatefulSet; Hash, a key per leader pod that is never used again. It cannot be changed later."
+                description: >-
+                  Determines how groups are named (alpha). Ordinal (default) uses stable
+                  StatefulSet ordinals. Hash uses a random key per leader pod that is never reused.
+                  Immutable.
                 enum:
                 - Ordinal
                 - Hash
                 type: string
               groupReplacementPolicy:
                 default: PostTermination
-                description: "When the replacement of a group may be scheduled (alpha): PostTermination, once the old group is gone; Immediate, at once, only with groupIdentity Hash."
+                description: >-
+                  Determines when a replacement group can be scheduled (alpha). PostTermination
+                  (default) waits until the old group is deleted. Immediate does not wait, and
+                  requires groupIdentity Hash.
                 enum:
                 - Immediate
                 - PostTermination
                 type: string
               leaderWorkerTemplate:
                 description: >-
-                  What a group is made of. A change rolls all groups, except of maxGroupRestarts
-                  and restartBackoff.
+                  Template of a group. Changing any field except maxGroupRestarts and
+                  restartBackoff starts a rollout.
                 properties:
                   leaderTemplate:
-                    description: "Template of the leader pods; absent: leaders use workerTemplate."
+                    description: Template of the leader pods. Defaults to workerTemplate.
                     properties:
                       metadata:
                         properties:
@@ -4018,34 +4024,40 @@ spec:
                         type: object
                     type: object
                   maxGroupRestarts:
-                    description: "How often a group may be recreated before it is stopped (alpha); absent: without limit."
+                    description: >-
+                      Number of times a group can be recreated before it is stopped (alpha).
+                      Unlimited if unset.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
                     type: integer
                   persistentVolumeClaimRetentionPolicy:
-                    description: What happens to the claims when the set is deleted or scaled down.
+                    description: Lifecycle of the claims created from volumeClaimTemplates.
                     properties:
                       whenDeleted:
-                        description: "When the set is deleted: Retain or Delete."
+                        description: Retain or Delete the claims when the LeaderWorkerSet is deleted.
                         type: string
                       whenScaled:
-                        description: "When the set is scaled down: Retain or Delete."
+                        description: Retain or Delete the claims when the LeaderWorkerSet is scaled down.
                         type: string
                     type: object
                   restartBackoff:
-                    description: "Waiting time before a group is recreated, growing with each recreation (alpha); absent: no wait."
+                    description: >-
+                      Exponential backoff before a failed group is recreated (alpha). No delay if
+                      unset.
                     properties:
                       baseSeconds:
                         default: 10
-                        description: Seconds before the first recreation; each further one doubles it.
+                        description: >-
+                          Delay in seconds before the first recreation. Doubles with each recreation.
+                          Defaults to 10.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
                         type: integer
                       capSeconds:
                         default: 300
-                        description: Longest waiting time in seconds.
+                        description: Maximum delay in seconds. Defaults to 300.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
@@ -4053,7 +4065,11 @@ spec:
                     type: object
                   restartPolicy:
                     default: RecreateGroupOnPodRestart
-                    description: "What happens when a pod of a group is deleted or one of its containers restarts: RecreateGroupOnPodRestart makes the whole group anew; RecreateGroupAfterStart does so only once all pods of the group run; None leaves the group alone. Default is deprecated and stored as None."
+                    description: >-
+                      Determines what happens when a pod is deleted or a container restarts.
+                      RecreateGroupOnPodRestart (default) recreates the whole group. RecreateGroupAfterStart
+                      does so only if all its pods exist and none is pending. None leaves the other pods
+                      running. The value Default is a deprecated alias of None.
                     enum:
                     - Default
                     - RecreateGroupOnPodRestart
@@ -4062,32 +4078,34 @@ spec:
                     type: string
                   size:
                     default: 1
-                    description: Pods per group, the leader included.
+                    description: Number of pods per group, including the leader. Defaults to 1.
                     format: int32
                     maximum: 2147483647
                     type: integer
                   subGroupPolicy:
                     description: >-
-                      Division of a group into subgroups, which can be placed apart. It cannot be
-                      added or removed later.
+                      Splits each group into subgroups that can be placed separately. Cannot be added
+                      or removed after creation.
                     properties:
                       subGroupPolicyType:
                         default: LeaderWorker
-                        description: "LeaderWorker: the leader belongs to the first subgroup. LeaderExcluded: it belongs to none."
+                        description: >-
+                          LeaderWorker (default) puts the leader in the first subgroup. LeaderExcluded
+                          puts it in none.
                         enum:
                         - LeaderWorker
                         - LeaderExcluded
                         type: string
                       subGroupSize:
-                        description: >-
-                          Pods per subgroup. It must divide size, or size without the leader, and cannot
-                          be changed later.
+                        description: Number of pods per subgroup. Must divide size or size - 1. Immutable.
                         format: int32
                         maximum: 2147483647
                         type: integer
                     type: object
                   volumeClaimTemplates:
-                    description: Claims that every pod gets, one volume each. Not with groupIdentity Hash.
+                    description: >-
+                      PersistentVolumeClaims to create for each pod. Not supported with groupIdentity
+                      Hash.
                     items:
                       properties:
                         apiVersion:
@@ -8257,7 +8275,9 @@ spec:
                 description: Network identity of the pods.
                 properties:
                   subdomainPolicy:
-                    description: "Shared: one headless Service for all groups. UniquePerReplica: one for each group."
+                    description: >-
+                      Shared creates one headless Service for all groups. UniquePerReplica creates
+                      one per group.
                     enum:
                     - Shared
                     - UniquePerReplica
@@ -8267,8 +8287,8 @@ spec:
                 type: object
               placementPolicy:
                 description: >-
-                  Exclusive placement of groups and subgroups (newer than v1.0.0). A change rolls
-                  all groups.
+                  Exclusive placement of groups and subgroups (newer than upstream v1.0.0). A
+                  change starts a rollout.
                 properties:
                   subGroup:
                     description: Exclusive placement of subgroups. Requires leaderWorkerTemplate.subGroupPolicy.
@@ -8319,14 +8339,19 @@ spec:
                   rule: self.type != 'None' || !(has(self.topology) && size(self.topology) > 0)
               podTerminationPolicy:
                 default: Sequential
-                description: "Order in which the pods of a group terminate (alpha): Sequential, workers after the leader is gone; Parallel, together with it. Immutable on a LeaderWorkerSet."
+                description: >-
+                  Order in which the pods of a group terminate (alpha). Sequential (default)
+                  deletes the workers after the leader. Parallel deletes them together. Immutable on a
+                  LeaderWorkerSet.
                 enum:
                 - Sequential
                 - Parallel
                 type: string
               replicas:
                 default: 1
-                description: Number of groups. A HorizontalPodAutoscaler or `kubectl scale` may drive it.
+                description: >-
+                  Number of groups. Can be set through the scale subresource, for example by a
+                  HorizontalPodAutoscaler. Defaults to 1.
                 format: int32
                 maximum: 1000000
                 minimum: 0
@@ -8334,7 +8359,7 @@ spec:
               rolloutStrategy:
                 default:
                   type: RollingUpdate
-                description: How groups are replaced when the template changes.
+                description: Strategy for replacing groups when the template changes.
                 properties:
                   rollingUpdateConfiguration:
                     default: {}
@@ -8345,25 +8370,27 @@ spec:
                         - type: integer
                         - type: string
                         default: 0
-                        description: "How many groups may exist above replicas during the update: a number, or a percentage of replicas rounded up."
+                        description: "Maximum groups above replicas during a rollout: a number, or a percentage of replicas (rounded up). Defaults to 0."
                         x-kubernetes-int-or-string: true
                       maxUnavailable:
                         anyOf:
                         - type: integer
                         - type: string
                         default: 1
-                        description: "How many groups may be unavailable during the update: a number, or a percentage of replicas rounded down."
+                        description: "Maximum unavailable groups during a rollout: a number, or a percentage of replicas (rounded down). Defaults to 1."
                         x-kubernetes-int-or-string: true
                       partition:
                         default: 0
-                        description: Lowest group index that is updated. It must be 0 with groupIdentity Hash.
+                        description: >-
+                          Lowest group index to update. Lower groups keep their revision. Must be 0 with
+                          groupIdentity Hash. Defaults to 0.
                         format: int32
                         maximum: 2147483647
                         type: integer
                     type: object
                   type:
                     default: RollingUpdate
-                    description: RollingUpdate is the only type.
+                    description: Type of the rollout. Only RollingUpdate is supported.
                     enum:
                     - RollingUpdate
                     type: string
@@ -8372,60 +8399,62 @@ spec:
                 type: object
               scheduling:
                 description: >-
-                  Gang scheduling of the groups (alpha). It needs the feature gate
-                  WorkloadAwareScheduling and a scheduler provider, and cannot be changed later.
+                  Gang scheduling settings (alpha). Requires the WorkloadAwareScheduling feature
+                  gate and a scheduler provider. Immutable.
                 properties:
                   disruptionMode:
-                    description: "What is disrupted together in the whole set: single or all."
+                    description: >-
+                      Determines whether the pods of the LeaderWorkerSet are disrupted individually
+                      or together.
                     properties:
                       all:
-                        description: All pods at once.
+                        description: Pods can only be disrupted together.
                         type: object
                       single:
-                        description: Each pod by itself.
+                        description: Pods can be disrupted individually.
                         type: object
                     type: object
                   replica:
                     description: Scheduling of each group.
                     properties:
                       disruptionMode:
-                        description: "What is disrupted together in a group: single or all."
+                        description: Determines whether the pods of a group are disrupted individually or together.
                         properties:
                           all:
-                            description: All pods at once.
+                            description: Pods can only be disrupted together.
                             type: object
                           single:
-                            description: Each pod by itself.
+                            description: Pods can be disrupted individually.
                             type: object
                         type: object
                       leader:
                         description: Scheduling of the leader of each group.
                         properties:
                           disruptionMode:
-                            description: "What is disrupted together among these pods: single or all."
+                            description: Determines whether these pods are disrupted individually or together.
                             properties:
                               all:
-                                description: All pods at once.
+                                description: Pods can only be disrupted together.
                                 type: object
                               single:
-                                description: Each pod by itself.
+                                description: Pods can be disrupted individually.
                                 type: object
                             type: object
                           resourceClaims:
                             description: >-
-                              Resource claims that these pods share; each must stand in their pod template
-                              too.
+                              Resource claims shared by these pods. Each must also be listed in their pod
+                              template.
                             items:
-                              description: A resource claim that pods share; exactly one of the two references is set.
+                              description: A resource claim shared by pods. Exactly one of the two references must be set.
                               properties:
                                 name:
                                   description: Name of the claim in the pod template.
                                   type: string
                                 resourceClaimName:
-                                  description: An existing ResourceClaim.
+                                  description: Name of an existing ResourceClaim.
                                   type: string
                                 resourceClaimTemplateName:
-                                  description: A ResourceClaimTemplate to make the claim from.
+                                  description: Name of the ResourceClaimTemplate to create the claim from.
                                   type: string
                               required:
                               - name
@@ -8436,15 +8465,15 @@ spec:
                             - name
                             x-kubernetes-list-type: map
                           schedulingConstraints:
-                            description: Where these pods may be placed.
+                            description: Topology constraints for these pods.
                             properties:
                               topology:
-                                description: Topology domains that hold all the pods; at most one.
+                                description: Requires all pods to run in the same topology domain. At most one entry.
                                 items:
-                                  description: One topology domain that holds all the pods.
+                                  description: A requirement that all pods run in the same topology domain.
                                   properties:
                                     key:
-                                      description: Node label whose values are the domains.
+                                      description: Node label key that defines the topology domains.
                                       type: string
                                   required:
                                   - key
@@ -8453,16 +8482,16 @@ spec:
                                 x-kubernetes-list-type: atomic
                             type: object
                           schedulingPolicy:
-                            description: "Policy of these pods: basic or gang."
+                            description: "Scheduling policy of these pods: basic or gang."
                             properties:
                               basic:
-                                description: Pods are scheduled one by one.
+                                description: Schedules pods independently.
                                 type: object
                               gang:
-                                description: Pods are scheduled all or none.
+                                description: Schedules pods all-or-nothing.
                                 properties:
                                   minCount:
-                                    description: Least number of pods that are scheduled together.
+                                    description: Minimum number of pods that must be scheduled together.
                                     format: int32
                                     maximum: 2147483647
                                     type: integer
@@ -8470,15 +8499,15 @@ spec:
                             type: object
                         type: object
                       schedulingConstraints:
-                        description: Where a group may be placed.
+                        description: Topology constraints for each group.
                         properties:
                           topology:
-                            description: Topology domains that hold all the pods; at most one.
+                            description: Requires all pods to run in the same topology domain. At most one entry.
                             items:
-                              description: One topology domain that holds all the pods.
+                              description: A requirement that all pods run in the same topology domain.
                               properties:
                                 key:
-                                  description: Node label whose values are the domains.
+                                  description: Node label key that defines the topology domains.
                                   type: string
                               required:
                               - key
@@ -8487,16 +8516,16 @@ spec:
                             x-kubernetes-list-type: atomic
                         type: object
                       schedulingPolicy:
-                        description: "Policy of a group: basic or gang."
+                        description: "Scheduling policy of each group: basic or gang."
                         properties:
                           basic:
-                            description: Pods are scheduled one by one.
+                            description: Schedules pods independently.
                             type: object
                           gang:
-                            description: Pods are scheduled all or none.
+                            description: Schedules pods all-or-nothing.
                             properties:
                               minGroupCount:
-                                description: Least number of groups that are scheduled together.
+                                description: Minimum number of groups that must be scheduled together.
                                 format: int32
                                 maximum: 2147483647
                                 type: integer
@@ -8506,30 +8535,30 @@ spec:
                         description: Scheduling of the workers of each group.
                         properties:
                           disruptionMode:
-                            description: "What is disrupted together among these pods: single or all."
+                            description: Determines whether these pods are disrupted individually or together.
                             properties:
                               all:
-                                description: All pods at once.
+                                description: Pods can only be disrupted together.
                                 type: object
                               single:
-                                description: Each pod by itself.
+                                description: Pods can be disrupted individually.
                                 type: object
                             type: object
                           resourceClaims:
                             description: >-
-                              Resource claims that these pods share; each must stand in their pod template
-                              too.
+                              Resource claims shared by these pods. Each must also be listed in their pod
+                              template.
                             items:
-                              description: A resource claim that pods share; exactly one of the two references is set.
+                              description: A resource claim shared by pods. Exactly one of the two references must be set.
                               properties:
                                 name:
                                   description: Name of the claim in the pod template.
                                   type: string
                                 resourceClaimName:
-                                  description: An existing ResourceClaim.
+                                  description: Name of an existing ResourceClaim.
                                   type: string
                                 resourceClaimTemplateName:
-                                  description: A ResourceClaimTemplate to make the claim from.
+                                  description: Name of the ResourceClaimTemplate to create the claim from.
                                   type: string
                               required:
                               - name
@@ -8540,15 +8569,15 @@ spec:
                             - name
                             x-kubernetes-list-type: map
                           schedulingConstraints:
-                            description: Where these pods may be placed.
+                            description: Topology constraints for these pods.
                             properties:
                               topology:
-                                description: Topology domains that hold all the pods; at most one.
+                                description: Requires all pods to run in the same topology domain. At most one entry.
                                 items:
-                                  description: One topology domain that holds all the pods.
+                                  description: A requirement that all pods run in the same topology domain.
                                   properties:
                                     key:
-                                      description: Node label whose values are the domains.
+                                      description: Node label key that defines the topology domains.
                                       type: string
                                   required:
                                   - key
@@ -8557,16 +8586,16 @@ spec:
                                 x-kubernetes-list-type: atomic
                             type: object
                           schedulingPolicy:
-                            description: "Policy of these pods: basic or gang."
+                            description: "Scheduling policy of these pods: basic or gang."
                             properties:
                               basic:
-                                description: Pods are scheduled one by one.
+                                description: Schedules pods independently.
                                 type: object
                               gang:
-                                description: Pods are scheduled all or none.
+                                description: Schedules pods all-or-nothing.
                                 properties:
                                   minCount:
-                                    description: Least number of pods that are scheduled together.
+                                    description: Minimum number of pods that must be scheduled together.
                                     format: int32
                                     maximum: 2147483647
                                     type: integer
@@ -8575,15 +8604,15 @@ spec:
                         type: object
                     type: object
                   schedulingConstraints:
-                    description: Where the whole set may be placed.
+                    description: Topology constraints for the whole LeaderWorkerSet.
                     properties:
                       topology:
-                        description: Topology domains that hold all the pods; at most one.
+                        description: Requires all pods to run in the same topology domain. At most one entry.
                         items:
-                          description: One topology domain that holds all the pods.
+                          description: A requirement that all pods run in the same topology domain.
                           properties:
                             key:
-                              description: Node label whose values are the domains.
+                              description: Node label key that defines the topology domains.
                               type: string
                           required:
                           - key
@@ -8592,16 +8621,16 @@ spec:
                         x-kubernetes-list-type: atomic
                     type: object
                   schedulingPolicy:
-                    description: "Policy of the whole set: basic or gang."
+                    description: "Scheduling policy of the whole LeaderWorkerSet: basic or gang."
                     properties:
                       basic:
-                        description: Pods are scheduled one by one.
+                        description: Schedules pods independently.
                         type: object
                       gang:
-                        description: Pods are scheduled all or none.
+                        description: Schedules pods all-or-nothing.
                         properties:
                           minGroupCount:
-                            description: Least number of groups that are scheduled together.
+                            description: Minimum number of groups that must be scheduled together.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -8610,7 +8639,7 @@ spec:
                 type: object
               startupPolicy:
                 default: LeaderCreated
-                description: "When the workers of a group are created: LeaderCreated, as soon as the leader pod exists; LeaderReady, once it is ready."
+                description: "Determines when workers are created: as soon as the leader pod exists (LeaderCreated, the default) or once it is ready (LeaderReady)."
                 enum:
                 - LeaderCreated
                 - LeaderReady
@@ -8621,42 +8650,42 @@ spec:
           status:
             default:
               observedGeneration: 0
-            description: What the controllers observed.
+            description: Observed state of the LeaderWorkerSet.
             properties:
               conditions:
                 description: >-
-                  Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
-                  ReplicaFailure and WorkloadSchedulingCreated.
+                  Conditions of type Available, Progressing, UpdateInProgress, Degraded,
+                  Reconciling, Stalled, ReplicaFailure and WorkloadSchedulingCreated.
                 items:
                   properties:
                     lastTransitionTime:
-                      description: When the status of the condition changed last.
+                      description: Time of the last change of status.
                       format: date-time
                       type: string
                     message:
-                      description: The reason in words.
+                      description: Human-readable details.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: Generation of the object that the condition was made from.
+                      description: Generation of the object that the condition is based on.
                       format: int64
                       minimum: 0
                       type: integer
                     reason:
-                      description: Why the condition has its status, as one word.
+                      description: CamelCase reason for the status.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: Whether the condition holds.
+                      description: True, False or Unknown.
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: Name of the condition.
+                      description: Type of the condition.
                       maxLength: 316
                       pattern: >-
                         ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -8677,21 +8706,21 @@ spec:
                 type: string
               observedGeneration:
                 default: 0
-                description: Generation of the set that this status was made from.
+                description: Most recent generation observed by the controller.
                 format: int64
                 type: integer
               readyReplicas:
-                description: Groups whose pods are all ready, updated or not.
+                description: Number of groups whose pods are all ready, at any revision.
                 format: int32
                 maximum: 2147483647
                 type: integer
               replicas:
-                description: Groups that exist.
+                description: Total number of groups.
                 format: int32
                 maximum: 2147483647
                 type: integer
               updatedReplicas:
-                description: Groups made from the current template, ready or not.
+                description: Number of groups at the desired revision, ready or not.
                 format: int32
                 maximum: 2147483647
                 type: integer
@@ -8699,7 +8728,7 @@ spec:
         type: object
         x-kubernetes-validations:
         - fieldPath: .spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize
-          message: is needed when subGroupPolicy is set
+          message: must be set when subGroupPolicy is set
           optionalOldSelf: true
           reason: FieldValueRequired
           rule: "!self.?spec.?leaderWorkerTemplate.?subGroupPolicy.hasValue() || self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() || (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.hasValue() && !oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue())"
@@ -8708,7 +8737,7 @@ spec:
           optionalOldSelf: true
           rule: "!self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() || self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) >= 1 || (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() && oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) == self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) && oldSelf.?spec.?leaderWorkerTemplate.?size.orValue(1) == self.?spec.?leaderWorkerTemplate.?size.orValue(1) && (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded') == (self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded'))"
         - fieldPath: .spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize
-          message: size or size - 1 must be divisible by it
+          message: size or size - 1 must be divisible by subGroupSize
           optionalOldSelf: true
           rule: "!self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() || self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) < 1 || self.?spec.?leaderWorkerTemplate.?size.orValue(1) % self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) == 0 || (self.?spec.?leaderWorkerTemplate.?size.orValue(1) - 1) % self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) == 0 || (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() && oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) == self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) && oldSelf.?spec.?leaderWorkerTemplate.?size.orValue(1) == self.?spec.?leaderWorkerTemplate.?size.orValue(1) && (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded') == (self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded'))"
         - fieldPath: .spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize
@@ -8716,7 +8745,7 @@ spec:
           optionalOldSelf: true
           rule: "!self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() || self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) < 1 || self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) <= self.?spec.?leaderWorkerTemplate.?size.orValue(1) || (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() && oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) == self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) && oldSelf.?spec.?leaderWorkerTemplate.?size.orValue(1) == self.?spec.?leaderWorkerTemplate.?size.orValue(1) && (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded') == (self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded'))"
         - fieldPath: .spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize
-          message: size - 1 must be divisible by it when the leader is excluded
+          message: size - 1 must be divisible by subGroupSize when the leader is excluded
           optionalOldSelf: true
           rule: "!self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() || self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) < 1 || !(self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded') || (self.?spec.?leaderWorkerTemplate.?size.orValue(1) - 1) % self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) == 0 || (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.hasValue() && oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) == self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize.orValue(1) && oldSelf.?spec.?leaderWorkerTemplate.?size.orValue(1) == self.?spec.?leaderWorkerTemplate.?size.orValue(1) && (oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded') == (self.?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded'))"
         - fieldPath: .spec.leaderWorkerTemplate.maxGroupRestarts
@@ -8750,7 +8779,7 @@ spec:
             oldSelf.?spec.?leaderWorkerTemplate.?restartBackoff.?capSeconds.orValue(300) ==
             self.?spec.?leaderWorkerTemplate.?restartBackoff.?capSeconds.orValue(300))
         - fieldPath: .spec.groupReplacementPolicy
-          message: Immediate needs groupIdentity Hash
+          message: Immediate requires groupIdentity Hash
           optionalOldSelf: true
           rule: "!(self.?spec.?groupReplacementPolicy.orValue('PostTermination') == 'Immediate') || self.?spec.?groupIdentity.orValue('Ordinal') == 'Hash' || (oldSelf.?spec.?groupReplacementPolicy.orValue('PostTermination') == 'Immediate' && !(oldSelf.?spec.?groupIdentity.orValue('Ordinal') == 'Hash'))"
         - fieldPath: .spec.groupIdentity
@@ -8762,10 +8791,10 @@ spec:
           optionalOldSelf: true
           rule: "!(self.?spec.?groupIdentity.orValue('Ordinal') == 'Hash') || self.?spec.?rolloutStrategy.?rollingUpdateConfiguration.?partition.orValue(0) == 0 || (oldSelf.?spec.?groupIdentity.orValue('Ordinal') == 'Hash' && oldSelf.?spec.?rolloutStrategy.?rollingUpdateConfiguration.?partition.orValue(0) == self.?spec.?rolloutStrategy.?rollingUpdateConfiguration.?partition.orValue(0))"
         - fieldPath: .spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize
-          message: subGroupPolicy cannot be added to an existing set
+          message: subGroupPolicy cannot be added after creation
           rule: "!self.?spec.?leaderWorkerTemplate.?subGroupPolicy.hasValue() || oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.hasValue()"
         - fieldPath: .spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize
-          message: subGroupPolicy cannot be removed from an existing set
+          message: subGroupPolicy cannot be removed after creation
           rule: >-
             self.?spec.?leaderWorkerTemplate.?subGroupPolicy.hasValue() ||
             !oldSelf.?spec.?leaderWorkerTemplate.?subGroupPolicy.hasValue()

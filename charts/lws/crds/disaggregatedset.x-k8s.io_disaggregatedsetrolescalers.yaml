@@ -39,53 +39,51 @@ spec:
           metadata:
             type: object
           spec:
-            description: Wanted groups of one role.
+            description: Desired scale of the role or sub-role.
             properties:
               replicas:
                 default: 0
-                description: >-
-                  Wanted groups of the role, written by an autoscaler, by `kubectl scale` or by
-                  hand.
+                description: Desired number of groups, set by an autoscaler or a user. Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
                 type: integer
             type: object
           status:
-            description: What the controller observed.
+            description: Observed scale of the role or sub-role.
             properties:
               conditions:
-                description: Only Ready.
+                description: Conditions of the scaler. The only type is Ready.
                 items:
                   properties:
                     lastTransitionTime:
-                      description: When the status of the condition changed last.
+                      description: Time of the last change of status.
                       format: date-time
                       type: string
                     message:
-                      description: The reason in words.
+                      description: Human-readable details.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: Generation of the object that the condition was made from.
+                      description: Generation of the object that the condition is based on.
                       format: int64
                       minimum: 0
                       type: integer
                     reason:
-                      description: Why the condition has its status, as one word.
+                      description: CamelCase reason for the status.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: Whether the condition holds.
+                      description: True, False or Unknown.
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: Name of the condition.
+                      description: Type of the condition.
                       maxLength: 316
                       pattern: >-
                         ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -102,16 +100,16 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: Generation of the scaler that this status was made from.
+                description: Most recent generation observed by the controller.
                 format: int64
                 type: integer
               replicas:
-                description: Groups that exist, over all revisions.
+                description: Number of groups across all revisions.
                 format: int32
                 maximum: 2147483647
                 type: integer
               selector:
-                description: Label selector of one pod of each group, for an autoscaler.
+                description: Label selector that matches one pod per group, for autoscalers.
                 type: string
             type: object
         type: object

@@ -46,19 +46,22 @@ spec:
           metadata:
             type: object
           spec:
-            description: Wanted roles, and how they are scaled, rolled out and placed together.
+            description: Desired state of the DisaggregatedSet.
             properties:
               placementPolicy:
                 description: >-
-                  How slices are kept apart in the cluster. A change reaches existing slices at
+                  Placement of slices in topology domains. A change applies to existing slices at
                   their next rollout.
                 properties:
                   topology:
-                    description: Node label whose values are the domains; required unless type is None.
+                    description: Node label key that defines the topology domains. Required unless type is None.
                     type: string
                   type:
                     default: None
-                    description: "None: nowhere. ExclusiveSlice: the roles of a slice share a domain, which no other slice of this set enters. ExclusiveTopology: nor does a slice of another set."
+                    description: >-
+                      None (default) adds no constraint. ExclusiveSlice places all roles of a slice
+                      in one topology domain and excludes other slices of this DisaggregatedSet from it.
+                      ExclusiveTopology also excludes slices of other DisaggregatedSets.
                     enum:
                     - None
                     - ExclusiveSlice
@@ -66,7 +69,7 @@ spec:
                     type: string
                 type: object
               roles:
-                description: The roles; each becomes one LeaderWorkerSet per slice and revision.
+                description: Roles of the service. Each runs as one LeaderWorkerSet per slice and revision.
                 items:
                   description: One role of the service.
                   properties:
@@ -76,7 +79,7 @@ spec:
                         annotations:
                           additionalProperties:
                             type: string
-                          description: Annotations.
+                          description: Annotations to add to the LeaderWorkerSets.
                           type: object
                         finalizers:
                           description: Not used.
@@ -86,7 +89,7 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels.
+                          description: Labels to add to the LeaderWorkerSets.
                           type: object
                         name:
                           description: Not used.
@@ -96,46 +99,56 @@ spec:
                           type: string
                       type: object
                     name:
-                      description: Name of the role, unique in the set.
+                      description: Name of the role, unique within the DisaggregatedSet.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     scaling:
-                      description: "Where the number of replicas comes from; absent: from spec.replicas."
+                      description: Source of the replica count. Defaults to spec.replicas.
                       properties:
                         mode:
                           default: Static
-                          description: "Static: from this object. External: from a DisaggregatedSetRoleScaler, which an autoscaler or `kubectl scale` drives."
+                          description: >-
+                            Static (default) uses the replica count in this object. External uses that of a
+                            DisaggregatedSetRoleScaler, which an autoscaler or `kubectl scale` can set.
                           enum:
                           - Static
                           - External
                           type: string
                       type: object
                     spec:
-                      description: Spec of the LeaderWorkerSets of this role. Its replicas are groups per slice.
+                      description: >-
+                        Spec of the LeaderWorkerSets of this role. The replicas field counts groups per
+                        slice.
                       properties:
                         groupIdentity:
                           default: Ordinal
-                          description: "How groups get their names (alpha): Ordinal, numbers in a StatefulSet; Hash, a key per leader pod that is never used again. It cannot be changed later."
+                          description: >-
+                            Determines how groups are named (alpha). Ordinal (default) uses stable
+                            StatefulSet ordinals. Hash uses a random key per leader pod that is never reused.
+                            Immutable.
                           enum:
                           - Ordinal
                           - Hash
                           type: string
                         groupReplacementPolicy:
                           default: PostTermination
-                          description: "When the replacement of a group may be scheduled (alpha): PostTermination, once the old group is gone; Immediate, at once, only with groupIdentity Hash."
+                          description: >-
+                            Determines when a replacement group can be scheduled (alpha). PostTermination
+                            (default) waits until the old group is deleted. Immediate does not wait, and
+                            requires groupIdentity Hash.
                           enum:
                           - Immediate
                           - PostTermination
                           type: string
                         leaderWorkerTemplate:
                           description: >-
-                            What a group is made of. A change rolls all groups, except of maxGroupRestarts
-                            and restartBackoff.
+                            Template of a group. Changing any field except maxGroupRestarts and
+                            restartBackoff starts a rollout.
                           properties:
                             leaderTemplate:
-                              description: "Template of the leader pods; absent: leaders use workerTemplate."
+                              description: Template of the leader pods. Defaults to workerTemplate.
                               properties:
                                 metadata:
                                   properties:
@@ -4086,34 +4099,40 @@ spec:
                                   type: object
                               type: object
                             maxGroupRestarts:
-                              description: "How often a group may be recreated before it is stopped (alpha); absent: without limit."
+                              description: >-
+                                Number of times a group can be recreated before it is stopped (alpha).
+                                Unlimited if unset.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
                               type: integer
                             persistentVolumeClaimRetentionPolicy:
-                              description: What happens to the claims when the set is deleted or scaled down.
+                              description: Lifecycle of the claims created from volumeClaimTemplates.
                               properties:
                                 whenDeleted:
-                                  description: "When the set is deleted: Retain or Delete."
+                                  description: Retain or Delete the claims when the LeaderWorkerSet is deleted.
                                   type: string
                                 whenScaled:
-                                  description: "When the set is scaled down: Retain or Delete."
+                                  description: Retain or Delete the claims when the LeaderWorkerSet is scaled down.
                                   type: string
                               type: object
                             restartBackoff:
-                              description: "Waiting time before a group is recreated, growing with each recreation (alpha); absent: no wait."
+                              description: >-
+                                Exponential backoff before a failed group is recreated (alpha). No delay if
+                                unset.
                               properties:
                                 baseSeconds:
                                   default: 10
-                                  description: Seconds before the first recreation; each further one doubles it.
+                                  description: >-
+                                    Delay in seconds before the first recreation. Doubles with each recreation.
+                                    Defaults to 10.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 1
                                   type: integer
                                 capSeconds:
                                   default: 300
-                                  description: Longest waiting time in seconds.
+                                  description: Maximum delay in seconds. Defaults to 300.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 1
@@ -4121,7 +4140,11 @@ spec:
                               type: object
                             restartPolicy:
                               default: RecreateGroupOnPodRestart
-                              description: "What happens when a pod of a group is deleted or one of its containers restarts: RecreateGroupOnPodRestart makes the whole group anew; RecreateGroupAfterStart does so only once all pods of the group run; None leaves the group alone. Default is deprecated and stored as None."
+                              description: >-
+                                Determines what happens when a pod is deleted or a container restarts.
+                                RecreateGroupOnPodRestart (default) recreates the whole group. RecreateGroupAfterStart
+                                does so only if all its pods exist and none is pending. None leaves the other pods
+                                running. The value Default is a deprecated alias of None.
                               enum:
                               - Default
                               - RecreateGroupOnPodRestart
@@ -4130,32 +4153,34 @@ spec:
                               type: string
                             size:
                               default: 1
-                              description: Pods per group, the leader included.
+                              description: Number of pods per group, including the leader. Defaults to 1.
                               format: int32
                               maximum: 2147483647
                               type: integer
                             subGroupPolicy:
                               description: >-
-                                Division of a group into subgroups, which can be placed apart. It cannot be
-                                added or removed later.
+                                Splits each group into subgroups that can be placed separately. Cannot be added
+                                or removed after creation.
                               properties:
                                 subGroupPolicyType:
                                   default: LeaderWorker
-                                  description: "LeaderWorker: the leader belongs to the first subgroup. LeaderExcluded: it belongs to none."
+                                  description: >-
+                                    LeaderWorker (default) puts the leader in the first subgroup. LeaderExcluded
+                                    puts it in none.
                                   enum:
                                   - LeaderWorker
                                   - LeaderExcluded
                                   type: string
                                 subGroupSize:
-                                  description: >-
-                                    Pods per subgroup. It must divide size, or size without the leader, and cannot
-                                    be changed later.
+                                  description: Number of pods per subgroup. Must divide size or size - 1. Immutable.
                                   format: int32
                                   maximum: 2147483647
                                   type: integer
                               type: object
                             volumeClaimTemplates:
-                              description: Claims that every pod gets, one volume each. Not with groupIdentity Hash.
+                              description: >-
+                                PersistentVolumeClaims to create for each pod. Not supported with groupIdentity
+                                Hash.
                               items:
                                 properties:
                                   apiVersion:
@@ -8325,7 +8350,9 @@ spec:
                           description: Network identity of the pods.
                           properties:
                             subdomainPolicy:
-                              description: "Shared: one headless Service for all groups. UniquePerReplica: one for each group."
+                              description: >-
+                                Shared creates one headless Service for all groups. UniquePerReplica creates
+                                one per group.
                               enum:
                               - Shared
                               - UniquePerReplica
@@ -8335,8 +8362,8 @@ spec:
                           type: object
                         placementPolicy:
                           description: >-
-                            Exclusive placement of groups and subgroups (newer than v1.0.0). A change rolls
-                            all groups.
+                            Exclusive placement of groups and subgroups (newer than upstream v1.0.0). A
+                            change starts a rollout.
                           properties:
                             subGroup:
                               description: Exclusive placement of subgroups. Requires leaderWorkerTemplate.subGroupPolicy.
@@ -8387,14 +8414,19 @@ spec:
                             rule: self.type != 'None' || !(has(self.topology) && size(self.topology) > 0)
                         podTerminationPolicy:
                           default: Sequential
-                          description: "Order in which the pods of a group terminate (alpha): Sequential, workers after the leader is gone; Parallel, together with it. Immutable on a LeaderWorkerSet."
+                          description: >-
+                            Order in which the pods of a group terminate (alpha). Sequential (default)
+                            deletes the workers after the leader. Parallel deletes them together. Immutable on a
+                            LeaderWorkerSet.
                           enum:
                           - Sequential
                           - Parallel
                           type: string
                         replicas:
                           default: 1
-                          description: Number of groups. A HorizontalPodAutoscaler or `kubectl scale` may drive it.
+                          description: >-
+                            Number of groups. Can be set through the scale subresource, for example by a
+                            HorizontalPodAutoscaler. Defaults to 1.
                           format: int32
                           maximum: 1000000
                           minimum: 0
@@ -8402,7 +8434,7 @@ spec:
                         rolloutStrategy:
                           default:
                             type: RollingUpdate
-                          description: How groups are replaced when the template changes.
+                          description: Strategy for replacing groups when the template changes.
                           properties:
                             rollingUpdateConfiguration:
                               default: {}
@@ -8413,25 +8445,27 @@ spec:
                                   - type: integer
                                   - type: string
                                   default: 0
-                                  description: "How many groups may exist above replicas during the update: a number, or a percentage of replicas rounded up."
+                                  description: "Maximum groups above replicas during a rollout: a number, or a percentage of replicas (rounded up). Defaults to 0."
                                   x-kubernetes-int-or-string: true
                                 maxUnavailable:
                                   anyOf:
                                   - type: integer
                                   - type: string
                                   default: 1
-                                  description: "How many groups may be unavailable during the update: a number, or a percentage of replicas rounded down."
+                                  description: "Maximum unavailable groups during a rollout: a number, or a percentage of replicas (rounded down). Defaults to 1."
                                   x-kubernetes-int-or-string: true
                                 partition:
                                   default: 0
-                                  description: Lowest group index that is updated. It must be 0 with groupIdentity Hash.
+                                  description: >-
+                                    Lowest group index to update. Lower groups keep their revision. Must be 0 with
+                                    groupIdentity Hash. Defaults to 0.
                                   format: int32
                                   maximum: 2147483647
                                   type: integer
                               type: object
                             type:
                               default: RollingUpdate
-                              description: RollingUpdate is the only type.
+                              description: Type of the rollout. Only RollingUpdate is supported.
                               enum:
                               - RollingUpdate
                               type: string
@@ -8440,60 +8474,62 @@ spec:
                           type: object
                         scheduling:
                           description: >-
-                            Gang scheduling of the groups (alpha). It needs the feature gate
-                            WorkloadAwareScheduling and a scheduler provider, and cannot be changed later.
+                            Gang scheduling settings (alpha). Requires the WorkloadAwareScheduling feature
+                            gate and a scheduler provider. Immutable.
                           properties:
                             disruptionMode:
-                              description: "What is disrupted together in the whole set: single or all."
+                              description: >-
+                                Determines whether the pods of the LeaderWorkerSet are disrupted individually
+                                or together.
                               properties:
                                 all:
-                                  description: All pods at once.
+                                  description: Pods can only be disrupted together.
                                   type: object
                                 single:
-                                  description: Each pod by itself.
+                                  description: Pods can be disrupted individually.
                                   type: object
                               type: object
                             replica:
                               description: Scheduling of each group.
                               properties:
                                 disruptionMode:
-                                  description: "What is disrupted together in a group: single or all."
+                                  description: Determines whether the pods of a group are disrupted individually or together.
                                   properties:
                                     all:
-                                      description: All pods at once.
+                                      description: Pods can only be disrupted together.
                                       type: object
                                     single:
-                                      description: Each pod by itself.
+                                      description: Pods can be disrupted individually.
                                       type: object
                                   type: object
                                 leader:
                                   description: Scheduling of the leader of each group.
                                   properties:
                                     disruptionMode:
-                                      description: "What is disrupted together among these pods: single or all."
+                                      description: Determines whether these pods are disrupted individually or together.
                                       properties:
                                         all:
-                                          description: All pods at once.
+                                          description: Pods can only be disrupted together.
                                           type: object
                                         single:
-                                          description: Each pod by itself.
+                                          description: Pods can be disrupted individually.
                                           type: object
                                       type: object
                                     resourceClaims:
                                       description: >-
-                                        Resource claims that these pods share; each must stand in their pod template
-                                        too.
+                                        Resource claims shared by these pods. Each must also be listed in their pod
+                                        template.
                                       items:
-                                        description: A resource claim that pods share; exactly one of the two references is set.
+                                        description: A resource claim shared by pods. Exactly one of the two references must be set.
                                         properties:
                                           name:
                                             description: Name of the claim in the pod template.
                                             type: string
                                           resourceClaimName:
-                                            description: An existing ResourceClaim.
+                                            description: Name of an existing ResourceClaim.
                                             type: string
                                           resourceClaimTemplateName:
-                                            description: A ResourceClaimTemplate to make the claim from.
+                                            description: Name of the ResourceClaimTemplate to create the claim from.
                                             type: string
                                         required:
                                         - name
@@ -8504,15 +8540,15 @@ spec:
                                       - name
                                       x-kubernetes-list-type: map
                                     schedulingConstraints:
-                                      description: Where these pods may be placed.
+                                      description: Topology constraints for these pods.
                                       properties:
                                         topology:
-                                          description: Topology domains that hold all the pods; at most one.
+                                          description: Requires all pods to run in the same topology domain. At most one entry.
                                           items:
-                                            description: One topology domain that holds all the pods.
+                                            description: A requirement that all pods run in the same topology domain.
                                             properties:
                                               key:
-                                                description: Node label whose values are the domains.
+                                                description: Node label key that defines the topology domains.
                                                 type: string
                                             required:
                                             - key
@@ -8521,16 +8557,16 @@ spec:
                                           x-kubernetes-list-type: atomic
                                       type: object
                                     schedulingPolicy:
-                                      description: "Policy of these pods: basic or gang."
+                                      description: "Scheduling policy of these pods: basic or gang."
                                       properties:
                                         basic:
-                                          description: Pods are scheduled one by one.
+                                          description: Schedules pods independently.
                                           type: object
                                         gang:
-                                          description: Pods are scheduled all or none.
+                                          description: Schedules pods all-or-nothing.
                                           properties:
                                             minCount:
-                                              description: Least number of pods that are scheduled together.
+                                              description: Minimum number of pods that must be scheduled together.
                                               format: int32
                                               maximum: 2147483647
                                               type: integer
@@ -8538,15 +8574,15 @@ spec:
                                       type: object
                                   type: object
                                 schedulingConstraints:
-                                  description: Where a group may be placed.
+                                  description: Topology constraints for each group.
                                   properties:
                                     topology:
-                                      description: Topology domains that hold all the pods; at most one.
+                                      description: Requires all pods to run in the same topology domain. At most one entry.
                                       items:
-                                        description: One topology domain that holds all the pods.
+                                        description: A requirement that all pods run in the same topology domain.
                                         properties:
                                           key:
-                                            description: Node label whose values are the domains.
+                                            description: Node label key that defines the topology domains.
                                             type: string
                                         required:
                                         - key
@@ -8555,16 +8591,16 @@ spec:
                                       x-kubernetes-list-type: atomic
                                   type: object
                                 schedulingPolicy:
-                                  description: "Policy of a group: basic or gang."
+                                  description: "Scheduling policy of each group: basic or gang."
                                   properties:
                                     basic:
-                                      description: Pods are scheduled one by one.
+                                      description: Schedules pods independently.
                                       type: object
                                     gang:
-                                      description: Pods are scheduled all or none.
+                                      description: Schedules pods all-or-nothing.
                                       properties:
                                         minGroupCount:
-                                          description: Least number of groups that are scheduled together.
+                                          description: Minimum number of groups that must be scheduled together.
                                           format: int32
                                           maximum: 2147483647
                                           type: integer
@@ -8574,30 +8610,30 @@ spec:
                                   description: Scheduling of the workers of each group.
                                   properties:
                                     disruptionMode:
-                                      description: "What is disrupted together among these pods: single or all."
+                                      description: Determines whether these pods are disrupted individually or together.
                                       properties:
                                         all:
-                                          description: All pods at once.
+                                          description: Pods can only be disrupted together.
                                           type: object
                                         single:
-                                          description: Each pod by itself.
+                                          description: Pods can be disrupted individually.
                                           type: object
                                       type: object
                                     resourceClaims:
                                       description: >-
-                                        Resource claims that these pods share; each must stand in their pod template
-                                        too.
+                                        Resource claims shared by these pods. Each must also be listed in their pod
+                                        template.
                                       items:
-                                        description: A resource claim that pods share; exactly one of the two references is set.
+                                        description: A resource claim shared by pods. Exactly one of the two references must be set.
                                         properties:
                                           name:
                                             description: Name of the claim in the pod template.
                                             type: string
                                           resourceClaimName:
-                                            description: An existing ResourceClaim.
+                                            description: Name of an existing ResourceClaim.
                                             type: string
                                           resourceClaimTemplateName:
-                                            description: A ResourceClaimTemplate to make the claim from.
+                                            description: Name of the ResourceClaimTemplate to create the claim from.
                                             type: string
                                         required:
                                         - name
@@ -8608,15 +8644,15 @@ spec:
                                       - name
                                       x-kubernetes-list-type: map
                                     schedulingConstraints:
-                                      description: Where these pods may be placed.
+                                      description: Topology constraints for these pods.
                                       properties:
                                         topology:
-                                          description: Topology domains that hold all the pods; at most one.
+                                          description: Requires all pods to run in the same topology domain. At most one entry.
                                           items:
-                                            description: One topology domain that holds all the pods.
+                                            description: A requirement that all pods run in the same topology domain.
                                             properties:
                                               key:
-                                                description: Node label whose values are the domains.
+                                                description: Node label key that defines the topology domains.
                                                 type: string
                                             required:
                                             - key
@@ -8625,16 +8661,16 @@ spec:
                                           x-kubernetes-list-type: atomic
                                       type: object
                                     schedulingPolicy:
-                                      description: "Policy of these pods: basic or gang."
+                                      description: "Scheduling policy of these pods: basic or gang."
                                       properties:
                                         basic:
-                                          description: Pods are scheduled one by one.
+                                          description: Schedules pods independently.
                                           type: object
                                         gang:
-                                          description: Pods are scheduled all or none.
+                                          description: Schedules pods all-or-nothing.
                                           properties:
                                             minCount:
-                                              description: Least number of pods that are scheduled together.
+                                              description: Minimum number of pods that must be scheduled together.
                                               format: int32
                                               maximum: 2147483647
                                               type: integer
@@ -8643,15 +8679,15 @@ spec:
                                   type: object
                               type: object
                             schedulingConstraints:
-                              description: Where the whole set may be placed.
+                              description: Topology constraints for the whole LeaderWorkerSet.
                               properties:
                                 topology:
-                                  description: Topology domains that hold all the pods; at most one.
+                                  description: Requires all pods to run in the same topology domain. At most one entry.
                                   items:
-                                    description: One topology domain that holds all the pods.
+                                    description: A requirement that all pods run in the same topology domain.
                                     properties:
                                       key:
-                                        description: Node label whose values are the domains.
+                                        description: Node label key that defines the topology domains.
                                         type: string
                                     required:
                                     - key
@@ -8660,16 +8696,16 @@ spec:
                                   x-kubernetes-list-type: atomic
                               type: object
                             schedulingPolicy:
-                              description: "Policy of the whole set: basic or gang."
+                              description: "Scheduling policy of the whole LeaderWorkerSet: basic or gang."
                               properties:
                                 basic:
-                                  description: Pods are scheduled one by one.
+                                  description: Schedules pods independently.
                                   type: object
                                 gang:
-                                  description: Pods are scheduled all or none.
+                                  description: Schedules pods all-or-nothing.
                                   properties:
                                     minGroupCount:
-                                      description: Least number of groups that are scheduled together.
+                                      description: Minimum number of groups that must be scheduled together.
                                       format: int32
                                       maximum: 2147483647
                                       type: integer
@@ -8678,7 +8714,7 @@ spec:
                           type: object
                         startupPolicy:
                           default: LeaderCreated
-                          description: "When the workers of a group are created: LeaderCreated, as soon as the leader pod exists; LeaderReady, once it is ready."
+                          description: "Determines when workers are created: as soon as the leader pod exists (LeaderCreated, the default) or once it is ready (LeaderReady)."
                           enum:
                           - LeaderCreated
                           - LeaderReady
@@ -8688,10 +8724,10 @@ spec:
                       type: object
                     subRoles:
                       description: >-
-                        Shares of the groups of this role, each scaled by itself. Then neither the
-                        role's scaling nor its spec.replicas counts.
+                        Splits the groups of this role into independently scaled sub-roles. If set, the
+                        role's scaling and spec.replicas are ignored.
                       items:
-                        description: A share of the groups of a role.
+                        description: An independently scaled subset of the groups of a role.
                         properties:
                           maxSurge:
                             anyOf:
@@ -8706,25 +8742,27 @@ spec:
                             description: "Groups of this sub-role that may be unavailable in a rollout: a number, or a percentage of its replicas (rounded down). Defaults to the role's maxUnavailable."
                             x-kubernetes-int-or-string: true
                           name:
-                            description: Name of the share, unique in its role.
+                            description: Name of the sub-role, unique within the role.
                             maxLength: 63
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                             type: string
                           replicas:
                             description: >-
-                              Groups per slice, 1 when absent. It must be absent while scaling.mode is
-                              External.
+                              Number of groups per slice. Must be omitted if scaling.mode is External.
+                              Defaults to 1.
                             format: int32
                             maximum: 2147483647
                             minimum: 0
                             type: integer
                           scaling:
-                            description: "Where the number of replicas comes from; absent: from replicas."
+                            description: Source of the replica count. Defaults to the replicas field.
                             properties:
                               mode:
                                 default: Static
-                                description: "Static: from this object. External: from a DisaggregatedSetRoleScaler, which an autoscaler or `kubectl scale` drives."
+                                description: >-
+                                  Static (default) uses the replica count in this object. External uses that of a
+                                  DisaggregatedSetRoleScaler, which an autoscaler or `kubectl scale` can set.
                                 enum:
                                 - Static
                                 - External
@@ -8752,7 +8790,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               scalingPolicy:
-                description: How a changed number of replicas meets a running rollout.
+                description: Controls scaling during a rollout.
                 properties:
                   duringRollout:
                     description: "Deprecated, and not part of upstream v1.0.0: use scaleDownDuringRollout. AdvanceRollout means Immediate and takes precedence."
@@ -8762,7 +8800,9 @@ spec:
                     type: string
                   scaleDownDuringRollout:
                     default: Deferred
-                    description: "Deferred: the new revision is scaled down after the rollout. Immediate: it is scaled down during the rollout, as far as availability allows."
+                    description: >-
+                      Deferred (default) scales the new revision down after the rollout. Immediate
+                      scales it down during the rollout, within the availability limits.
                     enum:
                     - Deferred
                     - Immediate
@@ -8771,8 +8811,8 @@ spec:
               slices:
                 default: 1
                 description: >-
-                  Number of independent copies of all roles. It must be 1 while a role is scaled
-                  externally.
+                  Number of independent copies of all roles. Must be 1 if any role is scaled
+                  externally. Defaults to 1.
                 format: int32
                 maximum: 100
                 minimum: 1
@@ -8793,42 +8833,42 @@ spec:
           status:
             default:
               observedGeneration: 0
-            description: What the controller observed.
+            description: Observed state of the DisaggregatedSet.
             properties:
               conditions:
                 description: >-
-                  Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer than
-                  v1.0.0), Reconciling, Stalled and ReplicaFailure.
+                  Conditions of type Available, Progressing, SubRolesAssigned,
+                  MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled and ReplicaFailure.
                 items:
                   properties:
                     lastTransitionTime:
-                      description: When the status of the condition changed last.
+                      description: Time of the last change of status.
                       format: date-time
                       type: string
                     message:
-                      description: The reason in words.
+                      description: Human-readable details.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: Generation of the object that the condition was made from.
+                      description: Generation of the object that the condition is based on.
                       format: int64
                       minimum: 0
                       type: integer
                     reason:
-                      description: Why the condition has its status, as one word.
+                      description: CamelCase reason for the status.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: Whether the condition holds.
+                      description: True, False or Unknown.
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: Name of the condition.
+                      description: Type of the condition.
                       maxLength: 316
                       pattern: >-
                         ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -8846,7 +8886,7 @@ spec:
                 x-kubernetes-list-type: map
               observedGeneration:
                 default: 0
-                description: Generation of the set that this status was made from.
+                description: Most recent generation observed by the controller.
                 format: int64
                 type: integer
               roleStatuses:
@@ -8862,7 +8902,7 @@ spec:
                       maximum: 2147483647
                       type: integer
                     desiredReplicas:
-                      description: Desired groups over all slices. Absent while the target is unknown.
+                      description: Desired number of groups across all slices. Absent while the target is unknown.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -8877,19 +8917,19 @@ spec:
                       description: Name of the role or sub-role.
                       type: string
                     readyReplicas:
-                      description: Ready groups, over all slices and revisions.
+                      description: Number of ready groups across all slices and revisions.
                       format: int32
                       maximum: 2147483647
                       type: integer
                     replicas:
-                      description: Groups that exist, over all slices and revisions.
+                      description: Number of groups across all slices and revisions.
                       format: int32
                       maximum: 2147483647
                       type: integer
                     subRoleStatuses:
                       description: One entry for each sub-role, in spec order.
                       items:
-                        description: Numbers of groups of one role or sub-role.
+                        description: Group counts of one role or sub-role.
                         properties:
                           availableReplicas:
                             description: >-
@@ -8899,7 +8939,7 @@ spec:
                             maximum: 2147483647
                             type: integer
                           desiredReplicas:
-                            description: Desired groups over all slices. Absent while the target is unknown.
+                            description: Desired number of groups across all slices. Absent while the target is unknown.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -8914,17 +8954,17 @@ spec:
                             description: Name of the role or sub-role.
                             type: string
                           readyReplicas:
-                            description: Ready groups, over all slices and revisions.
+                            description: Number of ready groups across all slices and revisions.
                             format: int32
                             maximum: 2147483647
                             type: integer
                           replicas:
-                            description: Groups that exist, over all slices and revisions.
+                            description: Number of groups across all slices and revisions.
                             format: int32
                             maximum: 2147483647
                             type: integer
                           updatedReplicas:
-                            description: Groups of the current revision.
+                            description: Number of groups at the desired revision.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -8936,7 +8976,7 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     updatedReplicas:
-                      description: Groups of the current revision.
+                      description: Number of groups at the desired revision.
                       format: int32
                       maximum: 2147483647
                       type: integer
