@@ -67,18 +67,23 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             uid,
             resource_version,
             propagation,
+            grace_period_seconds,
         } => {
             let policy = <&str>::from(propagation);
             let preconditions = match resource_version {
                 Some(version) => json!({"uid": uid.as_str(), "resourceVersion": version}),
                 None => json!({"uid": uid.as_str()}),
             };
-            let options = json!({
+            let mut options = json!({
                 "apiVersion": "v1",
                 "kind": "DeleteOptions",
                 "preconditions": preconditions,
                 "propagationPolicy": policy,
             });
+            if let (Some(options), Some(seconds)) = (options.as_object_mut(), grace_period_seconds)
+            {
+                options.insert("gracePeriodSeconds".to_owned(), json!(seconds));
+            }
             (Method::DELETE, object(target)?, JSON, bytes(&options))
         }
     };

@@ -85,6 +85,7 @@ fn delete(propagation: Propagation) -> Intent {
         uid: "u1".into(),
         resource_version: None,
         propagation,
+        grace_period_seconds: None,
     }
 }
 

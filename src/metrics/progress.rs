@@ -285,6 +285,7 @@ mod tests {
                 uid: leader.into(),
                 resource_version: None,
                 propagation: Propagation::Foreground,
+                grace_period_seconds: None,
             };
             let plan = Plan {
                 steps: vec![Step::new(reason, intent)],

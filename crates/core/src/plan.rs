@@ -147,6 +147,8 @@ pub enum Intent {
         resource_version: Option<Arc<str>>,
         /// The propagation policy.
         propagation: Propagation,
+        /// The grace period of a pod, or `None` for the one in its spec.
+        grace_period_seconds: Option<u32>,
     },
 }
 
@@ -184,6 +186,7 @@ impl Intent {
             uid: meta.uid.clone(),
             resource_version: Some(meta.resource_version.clone()),
             propagation: Propagation::Background,
+            grace_period_seconds: None,
         }
     }
 

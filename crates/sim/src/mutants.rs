@@ -284,6 +284,7 @@ fn delete(target: &Target, uid: &Uid) -> Intent {
         uid: uid.clone(),
         resource_version: None,
         propagation: Propagation::Background,
+        grace_period_seconds: None,
     }
 }
 

@@ -74,6 +74,8 @@ pub enum Request {
         resource_version: Option<Arc<str>>,
         /// The propagation policy.
         propagation: Propagation,
+        /// The grace period of a pod, or `None` for the one in its spec.
+        grace_period_seconds: Option<u32>,
     },
 }
 
@@ -627,11 +629,13 @@ fn request(intent: &Intent) -> Request {
             uid,
             resource_version,
             propagation,
+            grace_period_seconds,
         } => Request::Delete {
             target: target.clone(),
             uid: uid.clone(),
             resource_version: resource_version.clone(),
             propagation: *propagation,
+            grace_period_seconds: *grace_period_seconds,
         },
     }
 }

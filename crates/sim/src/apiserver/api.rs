@@ -37,6 +37,7 @@ fn change(store: &mut Store, by: &'static str, request: &Request) -> Response {
             uid,
             resource_version,
             propagation,
+            grace_period_seconds,
             ..
         } => {
             let cascade = match propagation {
@@ -47,7 +48,7 @@ fn change(store: &mut Store, by: &'static str, request: &Request) -> Response {
                 uid: Some(uid.as_str().to_owned()),
                 version: resource_version.as_deref().map(str::to_owned),
                 cascade,
-                grace: None,
+                grace: grace_period_seconds.map(i64::from),
             };
             store.delete(by, &key, &deletion)
         }

@@ -307,6 +307,7 @@ impl<'a> PlanBuilder<'a> {
             uid: scaler.meta.uid.clone(),
             resource_version: None,
             propagation: Propagation::Background,
+            grace_period_seconds: None,
         };
         let event = events::scaler_deleted(self.ds(), &scaler.key().name, &leaf);
         Step::new(Reason::ScalerObsolete, intent).event_on_success(event)
@@ -379,6 +380,7 @@ fn delete(child: &Child, reason: Reason, event: Event) -> Step {
         } else {
             Propagation::Background
         },
+        grace_period_seconds: None,
     };
     Step::new(reason, intent).event_on_success(event)
 }

@@ -25,6 +25,7 @@ fn delete(kind: Kind, meta: &Meta, reason: Reason) -> Step {
             uid: meta.uid.clone(),
             resource_version: None,
             propagation: Propagation::Foreground,
+            grace_period_seconds: None,
         },
     )
 }

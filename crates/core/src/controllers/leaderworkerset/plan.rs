@@ -197,6 +197,7 @@ fn delete_worker_sts(sts: &StatefulSet) -> Step {
         uid: sts.meta.uid.clone(),
         resource_version: None,
         propagation: Propagation::Foreground,
+        grace_period_seconds: None,
     };
     Step::new(Reason::ParallelTermination, intent).on_error(OnError::Continue)
 }

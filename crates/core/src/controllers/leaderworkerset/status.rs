@@ -206,6 +206,7 @@ fn obsolete_revisions(
                 uid: revision.meta.uid.clone(),
                 resource_version: None,
                 propagation: Propagation::Background,
+                grace_period_seconds: None,
             };
             Step::new(Reason::RevisionObsolete, intent)
         })

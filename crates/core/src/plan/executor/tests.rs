@@ -48,6 +48,7 @@ fn delete() -> Step {
         uid: "u".into(),
         resource_version: None,
         propagation: Propagation::Foreground,
+        grace_period_seconds: None,
     };
     Step::new(Reason::GroupFailed, intent).event_on_success(new_event("deleted"))
 }
