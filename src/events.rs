@@ -1,7 +1,7 @@
 //! Records Kubernetes events without blocking reconciles.
 //!
-//! [`EventCorrelator`] deduplicates and rate-limits them, and a [`FairQueue`] keeps one namespace from
-//! delaying the events of another. Delivery is best effort.
+//! [`EventCorrelator`] deduplicates and rate-limits them, and a [`FairQueue`] keeps one namespace
+//! from delaying the events of another. Delivery is best effort.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -76,8 +76,8 @@ impl Health {
 
     fn live(&self) -> Vec<Check> {
         let last = Duration::from_millis(self.heartbeat.load(Ordering::Relaxed));
-        let is_beating = self.started.elapsed().saturating_sub(last) < HEARTBEAT_TIMEOUT;
-        vec![("healthz", true), ("eventloop", is_beating)]
+        let is_responsive = self.started.elapsed().saturating_sub(last) < HEARTBEAT_TIMEOUT;
+        vec![("healthz", true), ("eventloop", is_responsive)]
     }
 
     fn ready(&self) -> Vec<Check> {
@@ -287,13 +287,13 @@ mod tests {
     async fn liveness_fails_when_heartbeats_stop() {
         let health = Arc::new(Health::default());
         let is_live = |health: &Health| health.live().iter().all(|(_, passes)| *passes);
-        let beating = tokio::spawn({
+        let heartbeat = tokio::spawn({
             let health = health.clone();
             async move { health.heartbeat().await }
         });
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert!(is_live(&health));
-        beating.abort();
+        heartbeat.abort();
         tokio::time::sleep(Duration::from_secs(36)).await;
         assert!(!is_live(&health));
     }

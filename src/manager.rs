@@ -390,8 +390,8 @@ async fn start_probes(
     health: &Arc<Health>,
     report: &mpsc::Sender<StartError>,
 ) -> Result<(), StartError> {
-    let beating = health.clone();
-    tokio::spawn(async move { beating.heartbeat().await });
+    let liveness = health.clone();
+    tokio::spawn(async move { liveness.heartbeat().await });
     let address = configuration.health.health_probe_bind_address.clone();
     if listen::is_disabled(&address) {
         return Ok(());

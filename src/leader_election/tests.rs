@@ -138,7 +138,7 @@ async fn creates_renews_and_releases_the_lease() {
     let (server, fence) = (Server::default(), Fence::pending());
     let election = election(&server, &fence);
     let identity = election.identity.clone();
-    let leads_now = election.gauges.is_leader.clone();
+    let leader_gauge = election.gauges.is_leader.clone();
     let (lead, leads) = oneshot::channel();
     let (release, released) = oneshot::channel::<()>();
     let lead = move || lead.send(()).unwrap();
@@ -151,11 +151,11 @@ async fn creates_renews_and_releases_the_lease() {
     assert_eq!(server.spec("leaseDurationSeconds"), json!(15));
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert!(may_write(&fence), "the Lease was not renewed");
-    assert_eq!(leads_now.get(), 1);
+    assert_eq!(leader_gauge.get(), 1);
 
     release.send(()).unwrap();
     running.await.unwrap().unwrap();
-    assert_eq!(leads_now.get(), 0);
+    assert_eq!(leader_gauge.get(), 0);
     assert!(!may_write(&fence));
     assert_eq!(server.spec("holderIdentity"), json!(""));
     assert_eq!(server.spec("leaseDurationSeconds"), json!(1));
@@ -193,8 +193,8 @@ async fn loses_leadership_after_the_renew_deadline() {
     leads.await.unwrap();
     let start = Instant::now();
     server.stored().is_down = true;
-    let ended = running.await.unwrap();
-    assert!(matches!(ended, Err(LeaseError::Lost)));
+    let result = running.await.unwrap();
+    assert!(matches!(result, Err(LeaseError::Lost)));
     assert!(
         start.elapsed() <= Duration::from_secs(15),
         "{:?}",
@@ -212,8 +212,8 @@ async fn loses_leadership_to_another_holder() {
     );
     leads.await.unwrap();
     server.put(json!({"holderIdentity": "other", "leaseDurationSeconds": 15}));
-    let ended = running.await.unwrap();
-    assert!(matches!(ended, Err(LeaseError::Lost)));
+    let result = running.await.unwrap();
+    assert!(matches!(result, Err(LeaseError::Lost)));
     assert_eq!(server.spec("holderIdentity"), json!("other"));
 }
 

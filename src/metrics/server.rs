@@ -142,8 +142,8 @@ async fn handle(
     headers: HeaderMap,
 ) -> Response {
     let token = bearer(&headers);
-    if let Err(refusal) = state.access.check(token, method.as_str(), PATH).await {
-        let (code, text) = refusal.to_response();
+    if let Err(denial) = state.access.check(token, method.as_str(), PATH).await {
+        let (code, text) = denial.to_response();
         let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         return (code, format!("{text}\n")).into_response();
     }

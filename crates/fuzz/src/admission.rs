@@ -60,7 +60,8 @@ pub(crate) fn disaggregated_set(bytes: &[u8]) -> Result<()> {
     check(&set, old.as_ref(), disaggregatedset::validate)
 }
 
-/// Validates a set and reconciles it. Even an invalid set can be stored while the webhook is absent.
+/// Validates a set and reconciles it. Even an invalid set can be stored while the webhook is
+/// absent.
 fn check(set: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
     let set = &with_identity(set);
     for environment in environments() {

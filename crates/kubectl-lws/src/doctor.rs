@@ -1,10 +1,10 @@
 //! `kubectl lws doctor`: checks the installation.
 //!
-//! [`facts`] inspects the cluster with reads and dry runs. [`checks`] evaluates the results.
+//! [`installation`] inspects the cluster with reads and dry runs. [`checks`] evaluates the results.
 
 mod checks;
-mod facts;
 mod gang;
+mod installation;
 mod stored;
 mod watches;
 
@@ -45,7 +45,7 @@ pub async fn run(
     colors: Colors,
 ) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
-    let installation = facts::gather(&cluster, &arguments.system_namespace).await;
+    let installation = installation::gather(&cluster, &arguments.system_namespace).await;
     let mut checks = checks::checks(&installation);
     checks.extend(watches::checks(&cluster, &arguments.system_namespace).await);
     checks.extend(stored::checks(&cluster).await);
@@ -53,7 +53,7 @@ pub async fn run(
     output::print(&text)?;
     let is_broken = checks
         .iter()
-        .any(|check| check.verdict == CheckStatus::Broken);
+        .any(|check| check.status == CheckStatus::Broken);
     Ok(if is_broken {
         ExitCode::FAILURE
     } else {
@@ -64,15 +64,15 @@ pub async fn run(
 fn render(checks: &[Check], colors: Colors) -> String {
     let mut table = Table::new(&["CHECK", "STATUS", "DETAILS"]);
     for check in checks {
-        let style = match check.verdict {
+        let style = match check.status {
             CheckStatus::Good => Style::Success,
-            CheckStatus::Doubtful => Style::Warning,
+            CheckStatus::Warning => Style::Warning,
             CheckStatus::Broken => Style::Error,
             CheckStatus::Unknown => Style::Plain,
         };
         table.row(vec![
             check.area.into(),
-            Cell::styled(style, check.verdict.to_string()),
+            Cell::styled(style, check.status.to_string()),
             check.found.as_str().into(),
         ]);
         if let Some(advice) = &check.advice {

@@ -47,8 +47,8 @@ impl Colors {
     }
 
     /// Wraps `text` in the escape codes of a color, if colors are enabled.
-    pub fn paint(self, tone: Style, text: &str) -> String {
-        let style = match tone {
+    pub fn paint(self, style: Style, text: &str) -> String {
+        let style = match style {
             Style::Success => AnsiColor::Green.on_default(),
             Style::Warning => AnsiColor::Yellow.on_default(),
             Style::Error => AnsiColor::Red.on_default(),

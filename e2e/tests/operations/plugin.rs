@@ -190,7 +190,7 @@ async fn doctor_probes_the_webhooks() -> Result<()> {
                 .as_array()
                 .and_then(|checks| checks.iter().find(|check| check["area"] == area));
             assert_eq!(
-                check.map(|check| &check["verdict"]),
+                check.map(|check| &check["status"]),
                 Some(&json!("good")),
                 "{area}: {checks}"
             );

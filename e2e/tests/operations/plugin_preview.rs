@@ -270,7 +270,7 @@ async fn drive_ds_rollouts(ctx: &TestContext) -> Result<()> {
 /// availability.
 fn predicted_role_steps(report: &Value) -> Result<(Vec<RoleCounts>, BTreeMap<String, i64>)> {
     let slice = &report[0]["slices"][0];
-    assert_eq!(slice["course"], "rolled", "{report}");
+    assert_eq!(slice["outcome"], "rolled", "{report}");
     let list = |list: &Value| -> Vec<i64> {
         let list = list.as_array().into_iter().flatten();
         list.filter_map(Value::as_i64).collect()

@@ -40,7 +40,7 @@ fn stray_pod() -> Value {
 
 #[tokio::test]
 async fn unrelated_objects_cause_no_errors_or_writes() -> Result<()> {
-    on_own_cluster("unlabelled", async |ctx| {
+    on_own_cluster("unlabeled", async |ctx| {
         let (target, port) = (ctx.env().target(), ctx.env().metrics_port()?);
         let scraper = Scraper::bound(target)?;
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;

@@ -147,8 +147,8 @@ async fn change_placement(ctx: &TestContext) -> Result<()> {
 /// Checks that label removal, recreation, scaling and rollouts work after the takeover.
 async fn check_still_managed(ctx: &TestContext) -> Result<()> {
     let before = ctx.state().uids("plain", 1);
-    let unlabelled = json!({"metadata": {"labels": {"team": null}}});
-    ctx.patch(Kind::Lws, "plain", unlabelled).await?;
+    let unlabeled = json!({"metadata": {"labels": {"team": null}}});
+    ctx.patch(Kind::Lws, "plain", unlabeled).await?;
     ctx.wait_for("the leader StatefulSet loses the label", |state| {
         state.stateful_set("plain").label("team").is_none()
     })

@@ -55,7 +55,7 @@ impl Report {
 
     /// Runs a `cargo test` command and forwards its output. Fails if it selects no test.
     pub fn tests(&mut self, command: &mut Command) -> Result<()> {
-        let words = repository::command_line(command);
+        let command_line = repository::command_line(command);
         let mut child = command.stdout(Stdio::piped()).spawn()?;
         let stdout = child.stdout.take().context("cargo has no stdout")?;
         let mut any_ran = false;
@@ -64,8 +64,8 @@ impl Report {
             println!("{line}");
             any_ran |= self.record(&line);
         }
-        ensure!(child.wait()?.success(), "{words} failed");
-        ensure!(any_ran, "{words} ran no test");
+        ensure!(child.wait()?.success(), "{command_line} failed");
+        ensure!(any_ran, "{command_line} ran no test");
         Ok(())
     }
 

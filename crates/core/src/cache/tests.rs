@@ -145,7 +145,7 @@ fn annotated(key: &'static str, value: &str) -> Edit<'static> {
     )
 }
 
-fn labelled(key: &'static str, value: &str) -> Edit<'static> {
+fn labeled(key: &'static str, value: &str) -> Edit<'static> {
     (
         Box::leak(format!("/metadata/labels/{}", key.replace('/', "~1")).into_boxed_str()),
         value.into(),

@@ -110,7 +110,7 @@ impl Cache {
         let Some(lws_key) = delta.versions().next().map(|object| object.key().clone()) else {
             return;
         };
-        let concerns_groups = match (&delta.old, &delta.new) {
+        let affects_groups = match (&delta.old, &delta.new) {
             (Some(old), Some(new)) if old.unsupported == new.unsupported => {
                 old.meta.generation != new.meta.generation
                     || old.meta.is_terminating() != new.meta.is_terminating()
@@ -121,7 +121,7 @@ impl Cache {
             }
             (Some(_), None) | (None, None) => true,
         };
-        if concerns_groups {
+        if affects_groups {
             triggers.groups(self.pods.retained.get(&lws_key));
             triggers.groups(self.pods.pending.get(&lws_key));
             triggers.groups(self.pods.gated.get(&lws_key));

@@ -1,8 +1,8 @@
 //! The DisaggregatedSet controller.
 //!
 //! It manages one *child* LeaderWorkerSet per slice, revision and role. [`observe`] takes a
-//! snapshot of the cache, [`plan()`] decides the writes, and [`plan_status`] derives the status from
-//! their outcome. See `docs/design/disaggregatedset.md`.
+//! snapshot of the cache, [`plan()`] decides the writes, and [`plan_status`] derives the status
+//! from their outcome. See `docs/design/disaggregatedset.md`.
 
 pub mod children;
 mod claims;

@@ -316,14 +316,14 @@ mod tests {
 
     #[test]
     fn keeps_the_most_recently_terminated_container() {
-        let ended = |name: &str, at: &str, code: i32| {
+        let terminated = |name: &str, at: &str, code: i32| {
             serde_json::json!({"name": name, "restartCount": 1, "lastState": {"terminated":
                 {"exitCode": code, "reason": "OOMKilled", "finishedAt": at}}})
         };
         let statuses = [
-            ended("a", "2026-01-01T00:00:01Z", 1),
-            ended("b", "2026-01-01T00:00:09Z", 137),
-            ended("c", "2026-01-01T00:00:05Z", 2),
+            terminated("a", "2026-01-01T00:00:01Z", 1),
+            terminated("b", "2026-01-01T00:00:09Z", 137),
+            terminated("c", "2026-01-01T00:00:05Z", 2),
         ];
         let restart = pod(serde_json::json!({"phase": "Running", "containerStatuses": statuses}))
             .restart

@@ -1,4 +1,4 @@
-# CRT-9: the manager serves what cert-manager made.
+# The manager serves the certificate that cert-manager issues.
 apiVersion: v1
 kind: ConfigMap
 metadata:

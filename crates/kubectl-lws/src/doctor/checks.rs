@@ -8,8 +8,8 @@ use lws_api::names::{DS_GROUP, GROUP};
 use serde::Serialize;
 use x509_parser::pem::Pem;
 
-use super::facts::{DryRunResult, Installation, MUTATING, VALIDATING};
 use super::gang;
+use super::installation::{DryRunResult, Installation, MUTATING, VALIDATING};
 
 /// The CRDs of an installation.
 pub const CRDS: [&str; 3] = [
@@ -109,7 +109,7 @@ pub const REQUIRED_PERMISSIONS: &[Permission] = &[
 pub enum CheckStatus {
     Good,
     /// Works, but needs attention.
-    Doubtful,
+    Warning,
     /// Does not work. The command exits with 1.
     Broken,
     /// Could not be checked, or does not apply.
@@ -121,7 +121,7 @@ pub enum CheckStatus {
 pub struct Check {
     /// The checked component.
     pub area: &'static str,
-    pub verdict: CheckStatus,
+    pub status: CheckStatus,
     /// The observed state.
     pub found: String,
     /// The suggested fix.
@@ -130,11 +130,11 @@ pub struct Check {
 }
 
 impl Check {
-    pub fn new(area: &'static str, verdict: CheckStatus, found: impl Into<String>) -> Self {
+    pub fn new(area: &'static str, status: CheckStatus, found: impl Into<String>) -> Self {
         let found = found.into();
         Self {
             area,
-            verdict,
+            status,
             found,
             advice: None,
         }
@@ -186,7 +186,7 @@ fn version(installation: &Installation) -> Check {
         Some(minor) if minor < MIN_MINOR => Check::new(area, CheckStatus::Broken, text).advise(
             format!("1.{MIN_MINOR} is the oldest supported version; upgrade the cluster"),
         ),
-        Some(minor) if minor > MAX_MINOR => Check::new(area, CheckStatus::Doubtful, text)
+        Some(minor) if minor > MAX_MINOR => Check::new(area, CheckStatus::Warning, text)
             .advise(format!("the newest tested version is 1.{MAX_MINOR}")),
         Some(_) => Check::new(area, CheckStatus::Good, text),
         None => Check::new(area, CheckStatus::Unknown, text),
@@ -304,7 +304,7 @@ fn bundle(
         let check = Check::new(area, CheckStatus::Broken, format!("{name} has no caBundle"));
         return Some(check.advise("the manager injects it at startup; with cert-manager, check the cert-manager.io/inject-ca-from annotation"));
     }
-    expiry_check(area, name, bundle, now).filter(|check| check.verdict != CheckStatus::Good)
+    expiry_check(area, name, bundle, now).filter(|check| check.status != CheckStatus::Good)
 }
 
 fn expiry_check(area: &'static str, name: &str, pem: &[u8], now: Timestamp) -> Option<Check> {
@@ -329,7 +329,7 @@ fn expiry_check(area: &'static str, name: &str, pem: &[u8], now: Timestamp) -> O
     } else if left < EXPIRY_WARNING {
         Check::new(
             area,
-            CheckStatus::Doubtful,
+            CheckStatus::Warning,
             format!("{name}: expires at {not_after}"),
         )
         .advise("check that certificate renewal is working")
@@ -429,7 +429,7 @@ fn manager(installation: &Installation) -> Check {
         0 => Check::new(area, CheckStatus::Broken, found).advise(format!(
             "kubectl -n {namespace} describe deployment lws-controller-manager"
         )),
-        some if some < desired => Check::new(area, CheckStatus::Doubtful, found),
+        some if some < desired => Check::new(area, CheckStatus::Warning, found),
         _ => Check::new(area, CheckStatus::Good, found),
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::checks::{Check, CheckStatus};
-use super::facts::Installation;
+use super::installation::Installation;
 
 const AREA: &str = "gang scheduling";
 

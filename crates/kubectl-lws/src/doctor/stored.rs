@@ -53,7 +53,7 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
         if !decoded.errors.is_empty() {
             checks.push(Check::new(
                 AREA,
-                CheckStatus::Doubtful,
+                CheckStatus::Warning,
                 objects::describe_errors(kind, &decoded),
             ));
         }
@@ -62,7 +62,7 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
         let spec = object.data.get("spec").unwrap_or(&Value::Null);
         for problem in schema::incompatibilities(kind, spec)? {
             let found = format!("{kind} {namespace}/{name}: {problem}");
-            checks.push(Check::new(AREA, CheckStatus::Doubtful, found));
+            checks.push(Check::new(AREA, CheckStatus::Warning, found));
         }
     }
     if let Some(last) = checks.last_mut() {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::checks::{CRDS, Check, CheckStatus, REQUIRED_PERMISSIONS, checks};
-use super::facts::{DryRunResult, Installation, Lookup};
+use super::installation::{DryRunResult, Installation, Lookup};
 use super::render;
 use crate::output::Colors;
 
@@ -87,7 +87,7 @@ fn healthy() -> Installation {
 fn problems(installation: &Installation) -> Vec<Check> {
     checks(installation)
         .into_iter()
-        .filter(|check| check.verdict != CheckStatus::Good)
+        .filter(|check| check.status != CheckStatus::Good)
         .collect()
 }
 
@@ -187,7 +187,7 @@ fn reports_each_problem_with_advice() {
         (
             |f| f.now = "2039-12-25T00:00:00Z".parse().unwrap(),
             "serving certificate",
-            CheckStatus::Doubtful,
+            CheckStatus::Warning,
             "expires at 2040-01-01",
         ),
         (
@@ -240,16 +240,16 @@ fn reports_each_problem_with_advice() {
             "the manager cannot update pods/finalizers",
         ),
     ];
-    for (mutate, area, verdict, message) in cases {
+    for (mutate, area, status, message) in cases {
         let mut installation = healthy();
         mutate(&mut installation);
         let found = problems(&installation);
         let check = found.iter().find(|check| check.area == area);
         let check = check.unwrap_or_else(|| panic!("{area}: {message}"));
-        assert_eq!(check.verdict, verdict, "{check:?}");
+        assert_eq!(check.status, status, "{check:?}");
         assert!(check.found.contains(message), "{check:?}");
         assert!(
-            check.advice.is_some() || verdict == CheckStatus::Unknown,
+            check.advice.is_some() || status == CheckStatus::Unknown,
             "{check:?}"
         );
     }
@@ -284,7 +284,7 @@ fn forbidden_reads_are_inconclusive() {
     assert!(
         found
             .iter()
-            .all(|check| check.verdict == CheckStatus::Unknown && check.found.contains("forbidden"))
+            .all(|check| check.status == CheckStatus::Unknown && check.found.contains("forbidden"))
     );
 }
 

@@ -87,7 +87,7 @@ mod tests {
                 event(WATCH_RECOVERED, recovered, position),
                 event(WATCH_FAILED, "WatchPod", 10),
             ];
-            assert_eq!(evaluate(events, time(now))[0].verdict, expected);
+            assert_eq!(evaluate(events, time(now))[0].status, expected);
         }
     }
 }

@@ -30,7 +30,7 @@ fn render_report(report: &Report, colors: Colors) -> String {
     if !report.changes.is_empty() {
         text.push_str(&format!("Changes: {}\n", report.changes.join(", ")));
     }
-    if let Some(error) = &report.unclear {
+    if let Some(error) = &report.preview_error {
         text.push_str(&format!("Cannot preview: {error}\n"));
     }
     let desired = report.groups.as_ref().map(|groups| groups.desired);
@@ -50,19 +50,19 @@ fn render_report(report: &Report, colors: Colors) -> String {
 }
 
 fn groups(groups: &Groups, colors: Colors) -> String {
-    let mut text = match (groups.template_changed, groups.rolls.as_slice()) {
+    let mut text = match (groups.template_changed, groups.replaced.as_slice()) {
         (true, []) => "The template changes, but no group is recreated yet.\n".to_owned(),
         (true, [one]) => format!("The template changes: group {one} is recreated.\n"),
-        (true, rolls) => format!(
+        (true, replaced) => format!(
             "The template changes: groups {} are recreated, in this order.\n",
-            numbers(rolls)
+            numbers(replaced)
         ),
         (false, []) if groups.steps.is_empty() => return "No groups change.\n".to_owned(),
         (false, []) => "No group is recreated.\n".to_owned(),
         (false, [one]) => format!("The rollout continues: group {one} is recreated.\n"),
-        (false, rolls) => format!(
+        (false, replaced) => format!(
             "The rollout continues: groups {} are recreated.\n",
-            numbers(rolls)
+            numbers(replaced)
         ),
     };
     let mut table = Table::new(&[
@@ -115,7 +115,7 @@ fn hash_groups(groups: &HashGroups) -> String {
         parts.join(", "),
         groups.lowest_ready,
         groups.desired,
-        groups.most,
+        groups.max_groups,
         groups.ready
     )
 }
@@ -144,7 +144,7 @@ fn slice(slice: &Slice, colors: Colors) -> String {
             .collect();
         pairs.join(", ")
     };
-    match slice.course {
+    match slice.outcome {
         "created" => return format!("{heading} is created: {}\n", counts(&slice.to)),
         "removed" => return format!("{heading} is removed\n"),
         "scaled" => {

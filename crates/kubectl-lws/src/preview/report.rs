@@ -49,7 +49,7 @@ pub struct Report {
     pub slices: Vec<Slice>,
     /// The reason why the rollout cannot be predicted.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub unclear: Option<String>,
+    pub preview_error: Option<String>,
 }
 
 /// The baseline of the comparison.
@@ -71,7 +71,7 @@ pub struct Groups {
     pub desired: u32,
     pub template_changed: bool,
     /// Indexes of the recreated groups, in order.
-    pub rolls: Vec<u32>,
+    pub replaced: Vec<u32>,
     /// Number of currently ready groups.
     pub ready: u32,
     /// Minimum number of ready groups during the change.
@@ -110,7 +110,7 @@ pub struct HashGroups {
     /// Minimum number of ready groups during the change.
     pub lowest_ready: u32,
     /// Maximum number of groups during the change.
-    pub most: u32,
+    pub max_groups: u32,
 }
 
 /// The preview of one slice of a DisaggregatedSet.
@@ -119,7 +119,7 @@ pub struct HashGroups {
 pub struct Slice {
     pub slice: u32,
     /// `created`, `removed`, `scaled`, `rolled` or `unchanged`.
-    pub course: &'static str,
+    pub outcome: &'static str,
     /// Role names, in the order of the counts below.
     pub roles: Vec<String>,
     /// Groups before the change.
@@ -234,7 +234,7 @@ impl Report {
             groups: None,
             hash_groups: None,
             slices: Vec::new(),
-            unclear: None,
+            preview_error: None,
         }
     }
 
@@ -248,7 +248,7 @@ impl Report {
             }
         };
         if let Err(error) = result {
-            self.unclear = Some(error.to_string());
+            self.preview_error = Some(error.to_string());
         }
         let ordinal = self.groups.iter().map(|it| (it.ready, it.lowest_ready));
         let hash = self
@@ -273,7 +273,7 @@ impl Report {
                     .extend(super::slice_warnings::warnings(&previews));
                 self.slices = previews.into_iter().map(Slice::new).collect();
             }
-            Err(error) => self.unclear = Some(error.to_string()),
+            Err(error) => self.preview_error = Some(error.to_string()),
         }
     }
 }
@@ -304,7 +304,7 @@ impl HashGroups {
             removed: preview.removed,
             ready: preview.ready,
             lowest_ready: preview.min_ready,
-            most: preview.max_groups,
+            max_groups: preview.max_groups,
         })
     }
 }
@@ -325,20 +325,20 @@ impl Groups {
         } = ordinal::simulate(budget, start)?;
         let steps: Vec<Step> = rollout_steps
             .into_iter()
-            .map(|scene| Step {
-                replicas: scene.parameters.replicas,
-                partition: scene.parameters.partition,
-                replaced: scene.replaced,
-                created: scene.created,
-                removed: scene.removed,
-                not_ready: scene.waiting,
-                lowest_ready: scene.ready,
+            .map(|predicted| Step {
+                replicas: predicted.parameters.replicas,
+                partition: predicted.parameters.partition,
+                replaced: predicted.replaced,
+                created: predicted.created,
+                removed: predicted.removed,
+                not_ready: predicted.waiting,
+                lowest_ready: predicted.ready,
             })
             .collect();
         Ok(Self {
             desired: budget.desired_replicas,
             template_changed,
-            rolls: steps
+            replaced: steps
                 .iter()
                 .flat_map(|step| step.replaced.clone())
                 .collect(),
@@ -354,19 +354,19 @@ impl Slice {
         let SlicePreview {
             slice,
             roles,
-            outcome: course,
+            outcome,
         } = preview;
         let roles = roles.iter().map(|role| role.to_string()).collect();
-        let plain = |course, from, to| Self {
+        let plain = |outcome, from, to| Self {
             slice,
-            course,
+            outcome,
             roles,
             from,
             to,
             lowest_serving: Vec::new(),
             steps: Vec::new(),
         };
-        match course {
+        match outcome {
             SliceOutcome::Created(to) => plain("created", Vec::new(), to),
             SliceOutcome::Removed => plain("removed", Vec::new(), Vec::new()),
             SliceOutcome::Scaled { from, to } => plain("scaled", from, to),
@@ -472,7 +472,7 @@ mod tests {
             let old = manifest("a", &format!("replicas: {from}"));
             let report = report(&manifest("b", &format!("replicas: {to}")), Some(&old));
             assert_eq!((report.denial, report.groups), (None, None));
-            assert!(report.unclear.unwrap().contains("up to 1000 groups"));
+            assert!(report.preview_error.unwrap().contains("up to 1000 groups"));
         }
     }
 
@@ -488,7 +488,7 @@ mod tests {
             .collect();
         assert_eq!(pairs, [(6, 4), (6, 2), (6, 1), (6, 0), (4, 0)]);
         assert_eq!(
-            (groups.ready, groups.lowest_ready, groups.rolls),
+            (groups.ready, groups.lowest_ready, groups.replaced),
             (4, 2, vec![3, 2, 1, 0])
         );
     }
@@ -519,7 +519,7 @@ mod tests {
         let report = report(&new, Some(&manifest("a", "replicas: 4")));
         assert_eq!(report.changes, ["spec.replicas", "spec.startupPolicy"]);
         let groups = report.groups.unwrap();
-        assert!(!groups.template_changed && groups.rolls.is_empty());
+        assert!(!groups.template_changed && groups.replaced.is_empty());
         assert_eq!(groups.steps[0].created, [4]);
     }
 
@@ -545,9 +545,12 @@ mod tests {
         let spec = "replicas: 4, groupIdentity: Hash";
         let report = report(&manifest("b", spec), Some(&manifest("a", spec)));
         let groups = report.hash_groups.unwrap();
-        assert!(groups.template_changed && report.unclear.is_none());
+        assert!(groups.template_changed && report.preview_error.is_none());
         assert_eq!((groups.replaced, groups.created, groups.removed), (4, 0, 0));
-        assert_eq!((groups.ready, groups.lowest_ready, groups.most), (4, 3, 4));
+        assert_eq!(
+            (groups.ready, groups.lowest_ready, groups.max_groups),
+            (4, 3, 4)
+        );
     }
 
     #[test]
@@ -564,7 +567,7 @@ mod tests {
                 .hash_groups
                 .map(|groups| (groups.template_changed, groups.lowest_ready));
             assert_eq!(ordinal.or(hash), Some((true, 3)));
-            assert_eq!(report(&placed, None).unclear, None, "as a new set");
+            assert_eq!(report(&placed, None).preview_error, None, "as a new set");
         }
     }
 
@@ -588,7 +591,7 @@ mod tests {
             panic!("{report:?}");
         };
         assert_eq!(
-            (slice.course, slice.roles.as_slice()),
+            (slice.outcome, slice.roles.as_slice()),
             (
                 "rolled",
                 ["prefill".to_owned(), "decode".to_owned()].as_slice()

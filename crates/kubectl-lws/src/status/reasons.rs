@@ -362,11 +362,11 @@ fn unready(status: &PodStatus) -> Option<String> {
 
 fn not_started(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let messages = warnings(&snapshot.events, &pod.metadata);
-    let words = messages
+    let details = messages
         .iter()
         .next_back()
         .map(|(reason, message)| format!("{reason}: {message}"));
-    words.or_else(|| Some("containers are being created".to_owned()))
+    details.or_else(|| Some("containers are being created".to_owned()))
 }
 
 /// Returns the latest `FailedCreate` message of a workload.

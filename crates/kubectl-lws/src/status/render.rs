@@ -82,7 +82,7 @@ pub fn tree(report: &Report, wide: bool, colors: Colors) -> String {
 }
 
 fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
-    let (branch, trunk) = if is_last {
+    let (branch, indent) = if is_last {
         ("└─", "   ")
     } else {
         ("├─", "│  ")
@@ -99,19 +99,19 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
         restarts(group).into(),
     ]);
     for reason in &group.reasons {
-        table.text(Style::Error, format!("{trunk}! {reason}"));
+        table.text(Style::Error, format!("{indent}! {reason}"));
     }
     let last = group.pods.len().saturating_sub(1);
     for (position, member) in group.pods.iter().enumerate() {
         let branch = if position == last { "└─" } else { "├─" };
-        table.row(pod(member, &format!("{trunk}{branch} "), wide));
+        table.row(pod(member, &format!("{indent}{branch} "), wide));
         if let Some(reason) = &member.reason {
-            let trunk = if position == last {
-                format!("{trunk}   ")
+            let indent = if position == last {
+                format!("{indent}   ")
             } else {
-                format!("{trunk}│  ")
+                format!("{indent}│  ")
             };
-            table.text(Style::Error, format!("{trunk}! {reason}"));
+            table.text(Style::Error, format!("{indent}! {reason}"));
         }
     }
 }

@@ -42,8 +42,8 @@ impl Claims<'_> {
                 return None;
             }
             let has: Vec<&Value> = owners(claim).map(|owner| &owner["uid"]).collect();
-            let is_right = has == desired.iter().map(|o| &o["uid"]).collect::<Vec<_>>();
-            (!is_right && !is_terminating(claim)).then_some((name, claim))
+            let is_expected = has == desired.iter().map(|o| &o["uid"]).collect::<Vec<_>>();
+            (!is_expected && !is_terminating(claim)).then_some((name, claim))
         })?;
         let patch = json!({"metadata": {"uid": uid(claim), "ownerReferences": desired}});
         Some(Write::Patch(name, patch))

@@ -173,11 +173,11 @@ impl Sync<'_> {
 
     /// Returns whether `spec.replicas` changed since an active ReplicaSet was last sized.
     fn is_scaled(&self) -> bool {
-        let wanted = self.desired_replicas().to_string();
+        let expected = self.desired_replicas().to_string();
         let desired = |set: &Value| annotation(set, DESIRED).to_owned();
         self.active()
             .map(|(_, set)| desired(set))
-            .any(|desired| !desired.is_empty() && desired != wanted)
+            .any(|desired| !desired.is_empty() && desired != expected)
     }
 
     fn resize(&self, key: &Key, set: &Value, size: i64) -> Option<Write> {

@@ -49,11 +49,11 @@ pub fn next(
     let mut references = owners(object).peekable();
     references.peek()?;
     let waits = |o: &Arc<Value>| is_terminating(o) && finalizers(o).contains(&FOREGROUND);
-    let is_solid = |r: &Value| owner(r).is_some_and(|o| !waits(o));
-    let solid: Vec<&Value> = owners(object).filter(|r| is_solid(r)).collect();
-    if !solid.is_empty() {
-        let is_orphan = solid.len() < owners(object).count();
-        let kept = || json!({"metadata": {"ownerReferences": solid}});
+    let is_live_owner = |r: &Value| owner(r).is_some_and(|o| !waits(o));
+    let live_owners: Vec<&Value> = owners(object).filter(|r| is_live_owner(r)).collect();
+    if !live_owners.is_empty() {
+        let is_orphan = live_owners.len() < owners(object).count();
+        let kept = || json!({"metadata": {"ownerReferences": live_owners}});
         return is_orphan.then(|| Write::Orphan(key.clone(), kept()));
     }
     let is_waited_for = owners(object).any(|r| owner(r).is_some_and(waits));

@@ -22,7 +22,7 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
         pods.filter(move |(other, pod)| *other != key && is_live(pod))
             .filter_map(|(_, pod)| Some((&**pod, node_name(pod)?)))
     };
-    let is_here = |term: &Value, place: &str| {
+    let is_same_domain = |term: &Value, place: &str| {
         let topology = term["topologyKey"].as_str().unwrap_or_default();
         let here = domain(node, topology);
         !here.is_empty() && here == domain(place, topology)
@@ -35,12 +35,14 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
             let placements: Vec<&str> = found.map(|(_, place)| place).collect();
             // The first pod that matches its own affinity term can be placed anywhere.
             let is_first = placements.is_empty() && selects(term, pod);
-            is_first || placements.iter().any(|place| is_here(term, place))
+            is_first || placements.iter().any(|place| is_same_domain(term, place))
         })
-        && terms(pod, "podAntiAffinity")
-            .all(|term| !others().any(|(other, at)| selects(term, other) && is_here(term, at)))
+        && terms(pod, "podAntiAffinity").all(|term| {
+            !others().any(|(other, at)| selects(term, other) && is_same_domain(term, at))
+        })
         && others().all(|(other, at)| {
-            terms(other, "podAntiAffinity").all(|term| !selects(term, pod) || !is_here(term, at))
+            terms(other, "podAntiAffinity")
+                .all(|term| !selects(term, pod) || !is_same_domain(term, at))
         })
 }
 

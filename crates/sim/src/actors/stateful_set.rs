@@ -331,8 +331,8 @@ impl Sync<'_> {
     /// first and regardless of the budget.
     fn update_many(&self) -> Option<Write> {
         let from = self.start() + self.partition();
-        let mine = || self.desired_replicas().filter_map(|n| self.pods.get(&n));
-        let missing = mine().filter(|pod| !serves(pod)).count();
+        let desired_pods = || self.desired_replicas().filter_map(|n| self.pods.get(&n));
+        let missing = desired_pods().filter(|pod| !serves(pod)).count();
         let old = || {
             let pods = self.desired_replicas().rev().filter(|n| *n >= from);
             let pods = pods.filter_map(|n| self.pods.get(&n));

@@ -6,7 +6,7 @@ use crate::apiserver::Kind;
 
 /// The treatment of a field.
 #[derive(Clone, Copy)]
-enum Treatment {
+enum MaskAction {
     /// Ignores the field.
     Ignore,
     /// Ignores the field if it has this JSON value.
@@ -15,14 +15,14 @@ enum Treatment {
     Present,
 }
 
-use Treatment::{Ignore, IgnoreIf, Present};
+use MaskAction::{Ignore, IgnoreIf, Present};
 
 struct Rule {
     /// The kind, or `None` for all kinds.
     kind: Option<Kind>,
     /// A slash-separated path in which `*` matches every list item.
     path: &'static str,
-    treatment: Treatment,
+    action: MaskAction,
     #[expect(dead_code, reason = "documents the rule")]
     reason: &'static str,
 }
@@ -30,13 +30,13 @@ struct Rule {
 const fn rule(
     kind: Option<Kind>,
     path: &'static str,
-    treatment: Treatment,
+    action: MaskAction,
     reason: &'static str,
 ) -> Rule {
     Rule {
         kind,
         path,
-        treatment,
+        action,
         reason,
     }
 }
@@ -265,7 +265,7 @@ const CONDITIONS: [&str; 1] = ["Ready"];
 pub fn apply(kind: Kind, object: &mut Value) {
     for rule in RULES {
         if rule.kind.is_none_or(|of| of == kind) {
-            mask(object, rule.path, rule.treatment);
+            mask(object, rule.path, rule.action);
         }
     }
     for (_, spec) in POD_SPECS.iter().filter(|(of, _)| *of == kind) {
@@ -291,7 +291,7 @@ fn keep_conditions(pod: &mut Value) {
     }
 }
 
-fn mask(value: &mut Value, path: &str, treatment: Treatment) {
+fn mask(value: &mut Value, path: &str, action: MaskAction) {
     let (first, rest) = match path.split_once('/') {
         Some((first, rest)) => (first, Some(rest)),
         None => (path, None),
@@ -302,7 +302,7 @@ fn mask(value: &mut Value, path: &str, treatment: Treatment) {
         return items
             .into_iter()
             .flatten()
-            .for_each(|item| mask(item, rest, treatment));
+            .for_each(|item| mask(item, rest, action));
     }
     let name = first.replace("~1", "/");
     let Some(fields) = value.as_object_mut() else {
@@ -310,8 +310,8 @@ fn mask(value: &mut Value, path: &str, treatment: Treatment) {
     };
     match (rest, fields.get_mut(&name)) {
         (_, None) => {}
-        (Some(rest), Some(field)) => mask(field, rest, treatment),
-        (None, Some(field)) => match treatment {
+        (Some(rest), Some(field)) => mask(field, rest, action),
+        (None, Some(field)) => match action {
             Present => *field = json!("some"),
             Ignore => {
                 fields.remove(&name);

@@ -71,7 +71,7 @@ fn is_racy(named: &ObjectName, object: &Value, terminating: &BTreeSet<&str>) -> 
 /// Removes timing-dependent fields: the revisions of a terminating StatefulSet, and the generation
 /// of a leader StatefulSet, which depends on how many groups become ready between reconciles.
 fn remove_timing_dependent_fields(set: &mut Value) {
-    let is_ending = is_in_foreground_deletion(set);
+    let is_deleting = is_in_foreground_deletion(set);
     let is_leader_sts =
         str_at(set, "/metadata/ownerReferences/0/kind") == Some(Kind::LeaderWorkerSet.name());
     let mut leave = |parent: &str, fields: &[&str]| {
@@ -79,7 +79,7 @@ fn remove_timing_dependent_fields(set: &mut Value) {
             parent.retain(|name, _| !fields.contains(&name.as_str()));
         }
     };
-    if is_ending {
+    if is_deleting {
         leave("status", &["currentRevision", "updateRevision"]);
     }
     if is_leader_sts {

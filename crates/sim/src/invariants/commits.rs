@@ -231,13 +231,15 @@ fn counts(history: &mut History, before: &Value, new: &Value) -> Result<(), Viol
             key.rsplit_once('/')
                 .map(|(revision, _)| revision.to_owned())
         };
-        let heir = now.iter().find(|(heir, taken)| {
-            **taken == count && !before.contains_key(*heir) && revision(heir) == revision(&key)
+        let successor = now.iter().find(|(successor, taken)| {
+            **taken == count
+                && !before.contains_key(*successor)
+                && revision(successor) == revision(&key)
         });
         match now.get(&key) {
-            None if heir.is_some() => {
-                let heir = heir.map_or("", |(heir, _)| heir);
-                history.inherit(&key, heir);
+            None if successor.is_some() => {
+                let successor = successor.map_or("", |(successor, _)| successor);
+                history.inherit(&key, successor);
             }
             Some(now) if *now < count => {
                 let message = format!("the count of {key} fell from {count} to {now}");
@@ -327,10 +329,10 @@ fn worker_sts(store: &Store, history: &History, commit: &Commit) -> Result<(), V
             format!("{} has no controller", commit.key),
         ));
     };
-    let mine = |o: &Value| controller(o).is_some_and(|c| c["uid"] == owner);
+    let has_same_owner = |o: &Value| controller(o).is_some_and(|c| c["uid"] == owner);
     let of_leader = store
         .list(Kind::StatefulSet)
-        .filter(|(_, other)| mine(other))
+        .filter(|(_, other)| has_same_owner(other))
         .count();
     if of_leader > 1 {
         return Err(violated(

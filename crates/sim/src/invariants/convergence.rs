@@ -181,17 +181,17 @@ impl Converged<'_> {
     }
 
     fn pods(&self) -> impl Iterator<Item = &Arc<Value>> {
-        self.labelled().filter(|pod| controller(pod).is_some())
+        self.labeled().filter(|pod| controller(pod).is_some())
     }
 
-    fn labelled(&self) -> impl Iterator<Item = &Arc<Value>> {
+    fn labeled(&self) -> impl Iterator<Item = &Arc<Value>> {
         let pods = self.store.list(Kind::Pod).map(|(_, pod)| pod);
         pods.filter(|pod| label(pod, labels::NAME) == &*self.key.name)
     }
 
     /// Includes orphans, because a terminating leader is never adopted but still holds its name.
     fn has_exhausted(&self) -> bool {
-        self.labelled()
+        self.labeled()
             .any(|pod| annotation(pod, names::RESTART_BUDGET_EXHAUSTED) == "true")
     }
 
@@ -251,7 +251,7 @@ impl Converged<'_> {
             .count();
         let leaders = self.pods().filter(is_leader).count();
         // An orphaned, terminating leader still owns its worker StatefulSet.
-        let owners = self.labelled().filter(is_leader).count();
+        let owners = self.labeled().filter(is_leader).count();
         if sets > owners + 1 || i64::try_from(leaders).unwrap_or(0) > current_replicas {
             return Err(violated(
                 Invariant::NoExtraObjects,

@@ -3,7 +3,7 @@
 use super::prelude::*;
 
 /// Adds faults, and draws their duration and the cluster configuration.
-fn under(faults: Faults, case: Case, rng: &mut Rng) -> Case {
+fn add_faults(faults: Faults, case: Case, rng: &mut Rng) -> Case {
     let is_ds = case.setup.ds.is_some();
     let min_steps = if is_ds { 500 } else { 300 };
     case.faults(faults, min_steps + rng.below(1200))
@@ -56,7 +56,7 @@ pub fn lws(hash: bool, rng: &mut Rng) -> Case {
         // Restart counts are handed over only if groups fail repeatedly.
         faults.pod_failure = 50;
     }
-    under(faults, Case::lws(spec), rng)
+    add_faults(faults, Case::lws(spec), rng)
 }
 
 /// Adds an autoscaler with a changing load, and node outages, to [`lws`].
@@ -69,7 +69,7 @@ pub fn autoscaled(hash: bool, rng: &mut Rng) -> Case {
 /// Rolls out a new image after `delay` seconds, without pod failures or further edits.
 pub fn rollout(spec: LwsSpec, delay: u64, rng: &mut Rng) -> Case {
     let case = Case::lws(spec).then([Wait(delay), image("v2")]);
-    under(Faults::control_plane(), case, rng)
+    add_faults(Faults::control_plane(), case, rng)
 }
 
 /// Draws a gang-scheduled LeaderWorkerSet on nodes with limited capacity.
@@ -134,7 +134,7 @@ pub fn gang(rng: &mut Rng) -> Case {
     if rng.chance(300) {
         case.setup.termination_seconds = rng.below(30);
     }
-    under(faults, case, rng)
+    add_faults(faults, case, rng)
 }
 
 /// Draws `spec.scheduling` for groups of `size` pods.
@@ -252,7 +252,7 @@ pub fn ds(rng: &mut Rng) -> Case {
             }
         }
     }
-    under(faults, case, rng)
+    add_faults(faults, case, rng)
 }
 
 /// Draws a DisaggregatedSet rollout in which only the controller removes groups.
@@ -269,7 +269,7 @@ pub fn ds_rollout(rng: &mut Rng) -> Case {
     let case = Case::ds(spec.manifest())
         .with_ds(|ds| ds.strict_budgets = true)
         .then([Wait(30), images("v2")]);
-    under(faults, case, rng).with(|setup| setup.fault_steps += 650)
+    add_faults(faults, case, rng).with(|setup| setup.fault_steps += 650)
 }
 
 /// Draws a DisaggregatedSet rollout whose children are run by the real controllers.
@@ -286,5 +286,5 @@ pub fn ds_full_stack(rng: &mut Rng) -> Case {
     let case = Case::ds(manifest)
         .with_ds(|ds| ds.children = ChildMode::Real)
         .then([Wait(5), images("v2")]);
-    under(faults, case, rng)
+    add_faults(faults, case, rng)
 }

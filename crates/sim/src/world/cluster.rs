@@ -38,9 +38,10 @@ impl World {
                     }
                     Err(_) => {
                         let of_group = self.store.get(&set).is_some_and(|set| {
-                            let is_blind = self.history.planned_from_stale_cache.contains(uid(set));
+                            let is_from_stale_cache =
+                                self.history.planned_from_stale_cache.contains(uid(set));
                             let owner = controller(set);
-                            !is_blind && owner.is_some_and(|o| o["kind"] == "Pod")
+                            !is_from_stale_cache && owner.is_some_and(|o| o["kind"] == "Pod")
                         });
                         let (attempts, until) = self.failed_creates.entry(set).or_default();
                         *attempts += 1;

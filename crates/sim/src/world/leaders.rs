@@ -35,7 +35,7 @@ impl World {
 
     /// Returns whether a pod's ReplicaSet is backing off after a failed create.
     pub(super) fn is_backing_off(&self, pod: &serde_json::Value) -> bool {
-        let until = owning_replica_set(pod).and_then(|maker| self.failed_creates.get(&maker));
+        let until = owning_replica_set(pod).and_then(|owner_id| self.failed_creates.get(&owner_id));
         until.is_some_and(|(_, until)| *until > self.now)
     }
 
@@ -65,18 +65,18 @@ impl World {
     }
 
     fn generate(&mut self, by: &'static str, key: &Key, body: serde_json::Value) {
-        let maker = owning_replica_set(&body);
+        let owner_id = owning_replica_set(&body);
         let created = if self.active_faults.pods_rejected > self.now {
             Err(quota_error())
         } else {
             api::generate(&mut self.store, by, key, body)
         };
-        let Some(maker) = maker else { return };
+        let Some(owner_id) = owner_id else { return };
         if created.is_ok() {
-            self.failed_creates.remove(&maker);
+            self.failed_creates.remove(&owner_id);
             return;
         }
-        let (attempts, until) = self.failed_creates.entry(maker).or_default();
+        let (attempts, until) = self.failed_creates.entry(owner_id).or_default();
         *attempts += 1;
         let pause = Duration::from_millis(5).saturating_mul(1 << (*attempts).min(17));
         *until = self.now + pause.min(Duration::from_secs(1000));

@@ -373,7 +373,7 @@ fn denies_long_or_colliding_scaler_names() {
         message(&collision),
         "spec.roles[1].subRoles[0].name: Invalid value: \"b\": scaler name demo-a-b is already used by another role"
     );
-    let other_way = with_roles(&[
+    let reversed = with_roles(&[
         role_with(
             "a",
             sub_roles(json!([{"name": "b", "scaling": {"mode": "External"}}])),
@@ -381,7 +381,7 @@ fn denies_long_or_colliding_scaler_names() {
         role_with("a-b", external.clone()),
     ]);
     assert_eq!(
-        message(&other_way),
+        message(&reversed),
         "spec.roles[1].name: Invalid value: \"a-b\": scaler name demo-a-b is already used by another role"
     );
     let long = "x".repeat(250);
@@ -642,11 +642,11 @@ fn invalid_stored_object_stays_editable() {
         json_patch::merge(&mut object, &patch);
         object
     };
-    let labelled = with(
+    let labeled = with(
         &broken,
         json!({"metadata": {"labels": {"a": "b"}, "finalizers": ["x/y"]}}),
     );
-    assert!(update(&broken, &labelled).is_empty());
+    assert!(update(&broken, &labeled).is_empty());
     let terminating =
         json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}, "spec": {"slices": 3}});
     assert!(update(&broken, &with(&broken, terminating)).is_empty());
@@ -693,11 +693,11 @@ fn warns_of_ignored_replicas_and_labels() {
         ["role decode: spec.replicas 2 is ignored, the sum of its sub-roles is used"]
     );
     let labels = json!({"metadata": {"labels": {ds_label::SLICE: "7", "x": "y"}}});
-    let labelled = role(
+    let labeled = role(
         json!({"metadata": labels["metadata"], "spec": {"leaderWorkerTemplate": {"workerTemplate": labels}}}),
     );
     assert_eq!(
-        warnings(&labelled),
+        warnings(&labeled),
         ["role decode: the controller overwrites label disaggregatedset.x-k8s.io/slice"]
     );
 }

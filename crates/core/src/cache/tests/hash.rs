@@ -126,7 +126,7 @@ fn pod_lookup_excludes_an_lws_with_a_longer_name() {
     cache.apply_pods(Change::Applied(leader(
         "o",
         "o",
-        &[labelled(label::NAME, "xx")],
+        &[labeled(label::NAME, "xx")],
     )));
     let (sts, other) = (key("x"), key("xx"));
     assert_eq!(

@@ -158,14 +158,14 @@ proptest! {
             let before = cache.clone();
             let triggers = apply_event(&mut cache, &mut stored, event);
             for pod in before.pods.objects.values().filter(|pod| !pod.is_leader()) {
-                let still_there = stored.get(pod.key()).is_some_and(|now| now.meta.uid == pod.meta.uid);
+                let still_exists = stored.get(pod.key()).is_some_and(|now| now.meta.uid == pod.meta.uid);
                 let group = before.pods.groups.iter().find(|(_, group)| group.workers(&before).any(|p| p == pod));
                 let (group, _) = group.expect("every worker has a group");
                 let same_leader = |cache: &Cache| cache.pod(group)
                     .filter(|leader| leader.is_leader() && !leader.meta.is_terminating())
                     .map(|leader| leader.meta.uid.clone());
                 let kept = same_leader(&before).is_some() && same_leader(&before) == same_leader(&cache);
-                if still_there || !kept {
+                if still_exists || !kept {
                     continue;
                 }
                 let mut tombstones = cache.group(group).into_iter().flat_map(|group| group.tombstones());

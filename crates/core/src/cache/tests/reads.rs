@@ -14,7 +14,7 @@ fn finds_objects_by_label_name_and_uid() {
     cache.apply_pods(Change::Applied(leader(
         "9",
         "other",
-        &[labelled(label::NAME, "y")],
+        &[labeled(label::NAME, "y")],
     )));
     cache.apply_revisions(Change::relisted(vec![revision("x-b"), revision("x-a")]));
     let x = key("x");
@@ -97,7 +97,7 @@ fn label_change_reindexes_the_object() {
         "0",
         "w0",
         "s0",
-        &[version("2"), labelled(label::GROUP_INDEX, "7")],
+        &[version("2"), labeled(label::GROUP_INDEX, "7")],
     )));
     assert_eq!(
         names(cache.pods_with_index(&key("x"), "0").map(|pod| &pod.meta)),
@@ -109,7 +109,7 @@ fn label_change_reindexes_the_object() {
     );
     cache.apply_stateful_sets(Change::Applied(leader_sts(&[
         version("2"),
-        labelled(label::NAME, "y"),
+        labeled(label::NAME, "y"),
     ])));
     assert_eq!(
         names(cache.stateful_sets_of(&key("x")).map(|sts| &sts.meta)),
@@ -228,13 +228,13 @@ fn delete_is_observed_when_terminating_absent_or_replaced() {
 
 #[test]
 fn conflict_is_resolved_by_any_other_version() {
-    let refused = written("l0", Expectation::NotVersion("1".into()));
+    let rejected = written("l0", Expectation::NotVersion("1".into()));
     let mut cache = Cache::default();
-    assert!(cache.has_observed(&refused));
+    assert!(cache.has_observed(&rejected));
     cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
-    assert!(!cache.has_observed(&refused));
+    assert!(!cache.has_observed(&rejected));
     cache.apply_pods(Change::Applied(leader("0", "l0", &[version("2")])));
-    assert!(cache.has_observed(&refused));
+    assert!(cache.has_observed(&rejected));
 }
 
 #[test]

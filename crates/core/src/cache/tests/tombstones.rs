@@ -53,16 +53,16 @@ fn deleted_worker_leaves_a_tombstone() {
 #[test]
 fn removing_the_name_label_counts_as_a_deletion() {
     let mut cache = one_group();
-    let mut unlabelled = worker("0", "w0", "s0", &[version("2")]);
-    unlabelled.meta.labels = Default::default();
-    cache.apply_pods(Change::Deleted(unlabelled));
+    let mut unlabeled = worker("0", "w0", "s0", &[version("2")]);
+    unlabeled.meta.labels = Default::default();
+    cache.apply_pods(Change::Deleted(unlabeled));
     assert_eq!(tombstones(&cache), of_w0());
     let group = cache.group(&key("x-0")).unwrap();
     let tombstone = group.tombstones().next().unwrap();
     assert_eq!(
         tombstone.pod.meta.label(label::GROUP_INDEX),
         "0",
-        "the labelled state is kept"
+        "the labeled state is kept"
     );
 }
 
@@ -131,7 +131,7 @@ fn tombstones_are_removed_with_the_leader() {
         ),
         (Change::Applied(leader("0", "l1", &[])), "another leader"),
         (
-            Change::Applied(leader("0", "l0", &[labelled(label::WORKER_INDEX, "1")])),
+            Change::Applied(leader("0", "l0", &[labeled(label::WORKER_INDEX, "1")])),
             "no leader any more",
         ),
         (

@@ -37,11 +37,7 @@ fn five_groups() -> Cache {
         leader("3", "l3", &[]),
         worker("3", "w3", "s3", &[retained()]),
         leader("4", "l4", &[retained()]),
-        leader(
-            "9",
-            "l9",
-            &[labelled(label::NAME, "y"), gated(), retained()],
-        ),
+        leader("9", "l9", &[labeled(label::NAME, "y"), gated(), retained()]),
     ]));
     cache
 }
@@ -62,7 +58,7 @@ fn lws_change_triggers_itself_and_its_waiting_groups() {
         (Change::relisted(vec![]), &all, "absent from a relist"),
         (Change::Applied(lws(&[version("2")])), &only_set, "status"),
         (
-            Change::Applied(lws(&[version("2"), labelled("team", "a")])),
+            Change::Applied(lws(&[version("2"), labeled("team", "a")])),
             &only_set,
             "label",
         ),
@@ -115,7 +111,7 @@ fn new_generation_resets_the_backoff() {
 #[test]
 fn stateful_set_triggers_its_owners_and_waiting_groups() {
     let of_leaders = expected_triggers(&["x"], &["x-1", "x-3", "x-4"]);
-    let unlabelled = |sts: StatefulSet| {
+    let unlabeled = |sts: StatefulSet| {
         let meta = Meta {
             labels: Default::default(),
             ..sts.meta.clone()
@@ -150,7 +146,7 @@ fn stateful_set_triggers_its_owners_and_waiting_groups() {
             "label only",
         ),
         (
-            Change::Applied(unlabelled(worker_sts("0", "s0", "l0"))),
+            Change::Applied(unlabeled(worker_sts("0", "s0", "l0"))),
             expected_triggers(&[], &[]),
             "no label",
         ),
@@ -202,14 +198,14 @@ fn old_and_new_owners_are_both_triggered() {
         "x-0",
         "s0",
         owner("Pod", "y-0", "m0"),
-        &[version("2"), labelled(label::NAME, "y")],
+        &[version("2"), labeled(label::NAME, "y")],
     );
     assert_eq!(
         cache.apply_stateful_sets(Change::Applied(moved)),
         expected_triggers(&["x", "y"], &["x-0", "y-0"])
     );
     cache.apply_pods(Change::Applied(leader("0", "l0", &[])));
-    let moved = leader("0", "l0", &[version("2"), labelled(label::NAME, "y")]);
+    let moved = leader("0", "l0", &[version("2"), labeled(label::NAME, "y")]);
     assert_eq!(
         cache.apply_pods(Change::Applied(moved)),
         expected_triggers(&["x", "y"], &["x-0"])
@@ -339,7 +335,7 @@ fn only_relevant_pod_changes_trigger_the_lws() {
         ),
         (changed(terminating()), true, "leader terminating"),
         (
-            changed(labelled(label::REVISION, "r2")),
+            changed(labeled(label::REVISION, "r2")),
             true,
             "leader of another revision",
         ),
@@ -357,7 +353,7 @@ fn only_relevant_pod_changes_trigger_the_lws() {
 
 #[test]
 fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
-    let part = || labelled(ds_label::NAME, "pd");
+    let part = || labeled(ds_label::NAME, "pd");
     let not_scheduled = json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
     let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
@@ -365,7 +361,7 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
         (("/status", ready), true, "ready"),
         (("/status/conditions", not_scheduled), true, "unschedulable"),
         (terminating(), true, "terminating"),
-        (labelled(ds_label::SUBROLE, "a"), true, "assigned"),
+        (labeled(ds_label::SUBROLE, "a"), true, "assigned"),
         (("/status/phase", "Running".into()), false, "running"),
         (annotated(annotation::RECOVER, "true"), false, "annotated"),
     ] {

@@ -227,9 +227,9 @@ mod tests {
     fn scalers_of_static_or_removed_roles_are_obsolete() {
         let ds = sample_ds();
         let of_static = scaler("pd", "b", "", 5);
-        let of_nothing = scaler("pd", "gone", "", 5);
-        let scalers = Scalers::new(&ds, &[of_static.clone(), of_nothing.clone()]);
-        assert_eq!(scalers.obsolete(), [of_static, of_nothing]);
+        let of_removed_role = scaler("pd", "gone", "", 5);
+        let scalers = Scalers::new(&ds, &[of_static.clone(), of_removed_role.clone()]);
+        assert_eq!(scalers.obsolete(), [of_static, of_removed_role]);
     }
 
     fn sized(revision: &str, role: &str, initial: &str, replicas: i32) -> Child {

@@ -75,7 +75,7 @@ pub(crate) fn resolve_target(snapshot: &mut Snapshot) {
     snapshot.name_conflicts = name_conflicts(snapshot);
 }
 
-/// Reads the cache. Until [`resolve_target`], `target` is empty and `occupied` holds every
+/// Reads the cache. Until [`resolve_target`], `target` is empty and `name_conflicts` holds every
 /// LeaderWorkerSet whose name starts like that of a child.
 pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
     let ds = cache.disaggregated_set(key)?.clone();

@@ -70,7 +70,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let resolved = group.tombstones().filter(|t| cache.can_classify(t));
     let tombstones: Vec<_> = resolved.cloned().collect();
     let lws_key = |pod: &Arc<Pod>| pod.meta.lws_key();
-    let lws_ref = leader.map_or_else(
+    let lws_key = leader.map_or_else(
         || {
             workers
                 .iter()
@@ -79,10 +79,10 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         },
         lws_key,
     );
-    let lws = lws_ref.as_ref().and_then(|lws_ref| cache.lws(lws_ref));
-    let worker_set = leader.and_then(|leader| worker_sts(leader, cache));
+    let lws = lws_key.as_ref().and_then(|key| cache.lws(key));
+    let worker_sts = leader.and_then(|leader| worker_sts(leader, cache));
     let holders = leader
-        .filter(|_| worker_set.is_none())
+        .filter(|_| worker_sts.is_none())
         .map_or_else(Vec::new, |leader| name_holders(leader, cache));
     let mut snapshot = GroupSnapshot {
         revision: leader
@@ -90,21 +90,21 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
             .and_then(|(leader, lws)| revision(lws, leader, cache)),
         lws: lws.cloned(),
         namespace_terminating: cache.is_namespace_terminating(&key.namespace),
-        leader_sts: lws_ref
+        leader_sts: lws_key
             .as_ref()
-            .and_then(|lws_ref| cache.stateful_set(lws_ref))
+            .and_then(|key| cache.stateful_set(key))
             .cloned(),
-        deployment: lws_ref
+        deployment: lws_key
             .as_ref()
-            .and_then(|lws_ref| cache.deployment(lws_ref))
+            .and_then(|key| cache.deployment(key))
             .cloned(),
         replica_set: leader
             .and_then(|leader| replica_set(leader, cache))
             .cloned(),
         leaders: leader.map_or_else(Vec::new, |leader| leaders(leader, cache)),
         peers: leader.map_or_else(Vec::new, |leader| peers(leader, cache)),
-        worker_sts: worker_set.map(|sts| cache.with_ready_workers(sts)),
-        endangers_claims: worker_set.is_some_and(|lws_ref| cache.endangers_claims(lws_ref)),
+        worker_sts: worker_sts.map(|sts| cache.with_ready_workers(sts)),
+        endangers_claims: worker_sts.is_some_and(|sts| cache.endangers_claims(sts)),
         deleted_worker_sts: leader
             .and_then(|leader| cache.worker_sts_deletions(&leader.meta.uid))
             .copied(),

@@ -37,7 +37,7 @@ impl Orphans {
         Self {
             stateful_sets: cache
                 .stateful_sets_of(labeled)
-                .filter(|labeled| labeled.meta.is_adoptable() && !cache.endangers_claims(labeled))
+                .filter(|sts| sts.meta.is_adoptable() && !cache.endangers_claims(sts))
                 .cloned()
                 .collect(),
             pods: keys(Kind::Pod)

@@ -152,13 +152,13 @@ fn reconcile(
         "annotations": {annotation::DELETE_WHEN_SCALED: should_mark.then_some(root.uid.as_str())},
     }});
     // No group may be replaced while its StatefulSet still owns a claim.
-    let if_failed = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != root.uid) {
+    let on_error = if controller.is_some_and(|uid| *uid != lws.meta.uid && *uid != root.uid) {
         OnError::SkipToStatus
     } else {
         OnError::Continue
     };
     let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, meta, body);
-    Some(Step::new(Reason::ClaimDiffers, intent).on_error(if_failed))
+    Some(Step::new(Reason::ClaimDiffers, intent).on_error(on_error))
 }
 
 /// Returns whether the LWS or one of its StatefulSets controls the claim.

@@ -105,11 +105,11 @@ fn group(
 ) -> Option<Group> {
     let index = leader.meta.group_index()?;
     let has_workers = size_of(snapshot, leader) > 1;
-    let worker_set = worker_sts(snapshot, leader);
+    let worker_sts = worker_sts(snapshot, leader);
     let name = format!("{}-{index}", snapshot.lws.key().name);
     let matches_index = *name == *leader.key().name
-        && (!has_workers || worker_set.is_none_or(|sts| sts.meta.group_index() == Some(index)));
-    let is_complete = !has_workers || worker_set.is_some();
+        && (!has_workers || worker_sts.is_none_or(|sts| sts.meta.group_index() == Some(index)));
+    let is_complete = !has_workers || worker_sts.is_some();
     let is_current = |sts: &StatefulSet| sts.meta.label(label::REVISION) == revision_key;
     let has_updated_leader = leader.meta.label(label::REVISION) == revision_key
         && leader_sts.is_none_or(|sts| !sts.supersedes(&leader.meta));
@@ -120,10 +120,10 @@ fn group(
         has_updated_leader,
         is_recreating: leader.meta.is_terminating() && !leader.is_exhausted(),
         is_ready: leader.is_running_and_ready()
-            && (!has_workers || worker_set.is_some_and(StatefulSet::is_ready)),
+            && (!has_workers || worker_sts.is_some_and(StatefulSet::is_ready)),
         is_terminating: leader.meta.is_terminating()
-            || worker_set.is_some_and(|sts| sts.meta.is_terminating()),
-        is_updated: has_updated_leader && (!has_workers || worker_set.is_some_and(is_current)),
+            || worker_sts.is_some_and(|sts| sts.meta.is_terminating()),
+        is_updated: has_updated_leader && (!has_workers || worker_sts.is_some_and(is_current)),
         is_exhausted: leader.meta.annotation(annotation::RESTART_BUDGET_EXHAUSTED) == "true",
     })
 }

@@ -1,7 +1,7 @@
 //! Builds the replica counts and conditions of a LeaderWorkerSet's status.
 //!
-//! Each identity summarizes its groups in a [`StatusSummary`] (Ordinal here, Hash in `hash::status`), which
-//! is then merged into the stored status.
+//! Each identity summarizes its groups in a [`StatusSummary`] (Ordinal here, Hash in
+//! `hash::status`), which is then merged into the stored status.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -53,13 +53,13 @@ impl GroupCounts {
         if !group.is_complete {
             return self;
         }
-        let rolls = is_desired && group.index >= limits.user_partition;
+        let is_in_rollout = is_desired && group.index >= limits.user_partition;
         self.ready += u32::from(group.is_ready);
         self.updated += u32::from(group.is_updated);
         self.serving += u32::from(is_desired && group.is_ready && !group.is_exhausted);
-        self.to_update += u32::from(rolls);
-        self.to_update_updated += u32::from(rolls && group.is_updated);
-        self.to_update_done += u32::from(rolls && group.is_updated && group.is_ready);
+        self.to_update += u32::from(is_in_rollout);
+        self.to_update_updated += u32::from(is_in_rollout && group.is_updated);
+        self.to_update_done += u32::from(is_in_rollout && group.is_updated && group.is_ready);
         self
     }
 

@@ -57,7 +57,7 @@ struct FieldManager {
 
 impl FieldManager {
     /// Returns whether this entry comes from the controller's create request.
-    fn is_our_create(&self) -> bool {
+    fn is_create_by_manager(&self) -> bool {
         self.manager.as_deref() == Some(FIELD_MANAGER)
             && self.operation.as_deref() == Some("Update")
             && self.subresource.as_deref().is_none_or(str::is_empty)
@@ -94,7 +94,7 @@ impl From<Wire> for Metadata {
                 .managed_fields
                 .iter()
                 .flatten()
-                .any(FieldManager::is_our_create),
+                .any(FieldManager::is_create_by_manager),
             tool_keys: keys
                 .filter(|key| is_tool_key(key))
                 .map(|key| key.as_str().into())

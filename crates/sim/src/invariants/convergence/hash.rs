@@ -86,7 +86,7 @@ impl Converged<'_> {
     /// Returns whether orphaned pods exist. They block replacements and keep a rollout from
     /// finishing, so full convergence cannot be expected.
     fn has_orphans(&self) -> bool {
-        self.labelled().any(|pod| controller(pod).is_none())
+        self.labeled().any(|pod| controller(pod).is_none())
     }
 
     fn whole_group(&self, leader: &Arc<Value>, key: &str, size: i64) -> Result<(), Violation> {
@@ -132,7 +132,7 @@ impl Converged<'_> {
 
     /// Checks the number of StatefulSets and Services. Without `exact`, Services may be missing.
     fn children_of_leaders(&self, exact: bool) -> Result<(), Violation> {
-        let leaders = self.labelled().filter(|pod| leads(pod)).count();
+        let leaders = self.labeled().filter(|pod| leads(pod)).count();
         let of = |kind| {
             let all = self.store.list(kind);
             all.filter(|(_, object)| label(object, labels::NAME) == &*self.key.name)
@@ -148,12 +148,12 @@ impl Converged<'_> {
         let unique =
             str_at(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
         let (services, desired) = (of(Kind::Service), if unique { leaders } else { 1 });
-        let is_right = if exact {
+        let is_expected = if exact {
             services == desired
         } else {
             services <= desired
         };
-        if is_right {
+        if is_expected {
             Ok(())
         } else {
             let message = format!("{services} Services instead of {desired}");

@@ -65,7 +65,7 @@ fn replica_set_id(pod: &Pod) -> (&str, &str) {
 /// Checks that ungated leaders fit within `replicas` and that one stays gated per terminating
 /// group.
 fn admission(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Violation> {
-    let wanted = snapshot.lws.spec.replicas();
+    let desired_replicas = snapshot.lws.spec.replicas();
     let reject = |message: String| Err(violated(Invariant::ReplacementGate, message));
     let desired = snapshot.deployment.as_ref();
     let desired = desired.map_or("", |deployment| deployment.meta.label(label::REVISION));
@@ -88,9 +88,9 @@ fn admission(snapshot: &Snapshot, ungated: &[&Arc<Pod>]) -> Result<(), Violation
             .get(&replica_set_id(pod))
             .copied()
             .unwrap_or_default();
-        if count > wanted {
+        if count > desired_replicas {
             return reject(format!(
-                "{name} is ungated as one of {count} groups of {wanted}"
+                "{name} is ungated as one of {count} groups of {desired_replicas}"
             ));
         }
     }

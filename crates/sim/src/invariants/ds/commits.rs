@@ -251,10 +251,10 @@ fn check_creation(
             .all(|name| label(other, name) == label(child, name))
             && controller(other).map(|by| &by["uid"]) == controller(child).map(|by| &by["uid"])
     };
-    let twins = store
+    let duplicates = store
         .list(Kind::LeaderWorkerSet)
         .filter(|(_, other)| is_same(other));
-    if twins.count() > 1 {
+    if duplicates.count() > 1 {
         return Err(violated(
             Invariant::ChildCreation,
             format!("{} is a duplicate", commit.key),
@@ -299,12 +299,12 @@ fn check_revision(
     let hash = history.hashes.entry((set.clone(), content.clone()));
     let hash = hash.or_insert_with(|| target.hash.clone()).clone();
     let of_hash = |((of, _), other): (&(String, String), &String)| *of == set && *other == hash;
-    let stands_for = history
+    let templates_with_hash = history
         .hashes
         .iter()
         .filter(|entry| of_hash(*entry))
         .count();
-    if hash != target.hash || stands_for > 1 {
+    if hash != target.hash || templates_with_hash > 1 {
         let message = format!("{} and {hash} both identify {content}", target.hash);
         return Err(violated(Invariant::ChildCreation, message));
     }

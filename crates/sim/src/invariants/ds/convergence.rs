@@ -224,10 +224,10 @@ impl Converged<'_> {
             .iter()
             .filter(|pod| is_ready(pod) && !is_terminating(pod))
             .count();
-        let is_right = i64::try_from(ready) == Ok(groups)
+        let is_expected = i64::try_from(ready) == Ok(groups)
             && pods.len() == ready
             && intended == groups.to_string();
-        if groups != desired || !is_right {
+        if groups != desired || !is_expected {
             return Err(violated(
                 Invariant::Converges,
                 format!(

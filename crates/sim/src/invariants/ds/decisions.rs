@@ -329,7 +329,8 @@ fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
                 .map(|child| i64::from(part(child)))
                 .sum()
         };
-        let desired = read::desired(observed, role).map(|wanted| wanted * slices);
+        let desired =
+            read::desired(observed, role).map(|desired_replicas| desired_replicas * slices);
         let target = Some(observed.target.revision.as_str());
         let replicas = role_children(|child| child.lws.status.replicas, None);
         let ready = role_children(|child| child.lws.status.ready_replicas, None);

@@ -126,15 +126,15 @@ pub fn slice(observed: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
             ));
             continue;
         };
-        let mut wanted = desired(observed, role)?;
-        let (surge, unavailable) = limits(role, wanted);
+        let mut desired_replicas = desired(observed, role)?;
+        let (surge, unavailable) = limits(role, desired_replicas);
         let old_groups: i64 = old.iter().filter_map(|old| old.spec.get(index)).sum();
         if is_coupled && role.scaling_mode() == ScalingMode::External && old_groups > 0 {
-            wanted = wanted.max(new.spec.get(index).copied().unwrap_or(0));
+            desired_replicas = desired_replicas.max(new.spec.get(index).copied().unwrap_or(0));
         }
         rows.push(RoleLimits {
             name: (*name).to_owned(),
-            desired: wanted,
+            desired: desired_replicas,
             surge,
             unavailable,
             is_unschedulable: target
@@ -215,7 +215,7 @@ fn reported_ready(child: &Child) -> i64 {
 /// Returns each role with its `maxUnavailable`.
 pub fn budgets(observed: &Snapshot) -> impl Iterator<Item = (&Role, i64)> {
     observed.ds.spec.roles.iter().map(|role| {
-        let wanted = desired(observed, role).unwrap_or(0);
-        (role, limits(role, wanted).1)
+        let desired_replicas = desired(observed, role).unwrap_or(0);
+        (role, limits(role, desired_replicas).1)
     })
 }

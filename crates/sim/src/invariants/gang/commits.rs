@@ -96,7 +96,7 @@ fn check_membership(
             format!("{} references no PodGroup", commit.key),
         ));
     };
-    if level == Level::GangLws {
+    if level == Level::Lws {
         return Ok(());
     }
     if is_leader(pod) {
@@ -116,7 +116,7 @@ fn check_membership(
     let leader = pods.find(|other| leader.as_deref() == Some(uid(other)));
     let of_leader = leader.map(|leader| match level {
         Level::Role => group_of_workers(leader),
-        Level::GangLws | Level::Group => pod_group_name(leader).map(str::to_owned),
+        Level::Lws | Level::Group => pod_group_name(leader).map(str::to_owned),
     });
     match of_leader {
         Some(of_leader) if of_leader.as_deref() != Some(group) => Err(violated(
@@ -183,13 +183,13 @@ fn check_pod_group_exists(
         return Ok(());
     };
     let key = Key::new(Kind::PodGroup, &commit.key.namespace, group);
-    let is_excused = history
+    let is_exempt = history
         .deleted_externally
         .values()
         .any(|name| name == group);
     match store.get(&key) {
         Some(_) => Ok(()),
-        None if is_excused => Ok(()),
+        None if is_exempt => Ok(()),
         None => Err(violated(
             Invariant::GangMembership,
             format!("{} runs without its PodGroup", commit.key),

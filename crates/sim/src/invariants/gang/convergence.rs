@@ -96,7 +96,7 @@ impl GangLws<'_> {
         Ok(is_blocked)
     }
 
-    fn labelled(&self) -> impl Iterator<Item = &Arc<Value>> {
+    fn labeled(&self) -> impl Iterator<Item = &Arc<Value>> {
         let pods = self.store.list(Kind::Pod);
         pods.filter(|(key, pod)| {
             key.namespace == self.key.namespace && label(pod, labels::NAME) == &*self.key.name
@@ -105,19 +105,19 @@ impl GangLws<'_> {
     }
 
     fn pods(&self) -> impl Iterator<Item = &Arc<Value>> {
-        self.labelled().filter(|pod| controller(pod).is_some())
+        self.labeled().filter(|pod| controller(pod).is_some())
     }
 
     /// Returns whether an orphaned pod exists. It protects its PodGroup, which blocks deletion.
     fn has_orphans(&self) -> bool {
-        self.labelled().any(|pod| controller(pod).is_none())
+        self.labeled().any(|pod| controller(pod).is_none())
     }
 
     /// Returns the size of a gang of the whole set, which excludes exhausted groups.
     fn total_min_count(&self) -> i64 {
         let groups: Vec<i64> = self.live_leaders().map(|leader| size_of(leader)).collect();
         let exhausted: i64 = self
-            .labelled()
+            .labeled()
             .map(|pod| i64::from(self.is_exhausted(pod)))
             .sum();
         let mut lws = self.lws.clone();
@@ -127,12 +127,12 @@ impl GangLws<'_> {
 
     /// Returns the leaders of exhausted groups, whose PodGroups the controller does not repair.
     fn retained_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
-        self.labelled()
+        self.labeled()
             .filter(|pod| is_leader(pod) && is_terminating(pod))
     }
 
     fn live_leaders(&self) -> impl Iterator<Item = &Arc<Value>> {
-        self.labelled()
+        self.labeled()
             .filter(|pod| is_leader(pod) && !is_terminating(pod))
     }
 
@@ -250,20 +250,19 @@ impl GangLws<'_> {
     fn no_others(&self) -> Result<(), Violation> {
         let of_workers: BTreeSet<String> = match level(self.lws) {
             Some(Level::Role) => {
-                let leaders = self.labelled().filter(|pod| is_leader(pod));
+                let leaders = self.labeled().filter(|pod| is_leader(pod));
                 leaders
                     .filter_map(|leader| group_of_workers(leader))
                     .collect()
             }
-            Some(Level::GangLws | Level::Group) | None => BTreeSet::new(),
+            Some(Level::Lws | Level::Group) | None => BTreeSet::new(),
         };
-        let of_set =
-            level(self.lws) == Some(Level::GangLws) && number(self.lws, "/spec/replicas") > 0;
+        let of_set = level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0;
         let stray = self.store.list(Kind::PodGroup).find(|(key, group)| {
-            let names_it = |pod: &Arc<Value>| pod_group_name(pod) == Some(&*key.name);
+            let is_member = |pod: &Arc<Value>| pod_group_name(pod) == Some(&*key.name);
             self.is_owned(group)
                 && label(group, labels::NAME) == &*self.key.name
-                && !self.labelled().any(names_it)
+                && !self.labeled().any(is_member)
                 && !of_workers.contains(&*key.name)
                 && !(of_set && key.name.ends_with("-lws"))
         });
@@ -284,7 +283,7 @@ impl GangLws<'_> {
         };
         let of_workers = match level(self.lws) {
             Some(Level::Role) => group_of_workers(leader),
-            Some(Level::GangLws | Level::Group) | None => None,
+            Some(Level::Lws | Level::Group) | None => None,
         };
         pod_group_name(leader).is_some_and(terminates)
             || of_workers.is_some_and(|name| terminates(&name))
@@ -293,13 +292,12 @@ impl GangLws<'_> {
     /// Returns whether the single PodGroup of this LeaderWorkerSet is terminating. An orphaned pod
     /// can keep it in that state even if no leader exists.
     fn is_single_pod_group_terminating(&self) -> bool {
-        let of_set =
-            level(self.lws) == Some(Level::GangLws) && number(self.lws, "/spec/replicas") > 0;
+        let of_set = level(self.lws) == Some(Level::Lws) && number(self.lws, "/spec/replicas") > 0;
         let references_owned = |pod: &Value| {
             let group = pod_group_name(pod).and_then(|name| self.group_named(name));
             group.is_some_and(|group| self.is_owned(group))
         };
-        let mut pods = self.labelled();
+        let mut pods = self.labeled();
         of_set
             && pods.any(|pod| {
                 is_live(pod) && references_owned(pod) && self.has_terminating_pod_group(pod)
@@ -318,12 +316,12 @@ impl GangLws<'_> {
         } else {
             ("True", "SchedulingPrerequisitesCreated")
         };
-        let is_right = found.is_some_and(|condition| {
+        let is_expected = found.is_some_and(|condition| {
             condition["status"] == desired.0
                 && condition["reason"] == desired.1
                 && condition["observedGeneration"] == self.lws["metadata"]["generation"]
         });
-        if is_right {
+        if is_expected {
             Ok(())
         } else {
             Err(violated(
@@ -343,7 +341,7 @@ impl GangLws<'_> {
             controller(pod).is_none() && label(pod, labels::GROUP_INDEX) == group
         };
         if gates.is_some_and(|gates| gates.iter().any(is_gated)) {
-            return if self.labelled().any(is_orphan) {
+            return if self.labeled().any(is_orphan) {
                 Ok(true)
             } else {
                 Err(violated(
@@ -353,12 +351,12 @@ impl GangLws<'_> {
             };
         }
         let waits = self.lws["spec"]["startupPolicy"] == "LeaderReady" && !is_ready(leader);
-        let is_excused = self.is_exhausted(leader) || waits || !is_live(leader);
+        let is_exempt = self.is_exhausted(leader) || waits || !is_live(leader);
         let pods = self
             .pods()
             .filter(|pod| label(pod, labels::GROUP_INDEX) == group)
             .count();
-        if !is_excused && i64::try_from(pods) != Ok(size_of(leader)) {
+        if !is_exempt && i64::try_from(pods) != Ok(size_of(leader)) {
             let message = format!("group of {name} has {pods} pods of {}", size_of(leader));
             return Err(violated(Invariant::Converges, message));
         }

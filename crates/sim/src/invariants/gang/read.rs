@@ -10,7 +10,7 @@ use crate::actors::{annotation, label, number};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// The whole LeaderWorkerSet.
-    GangLws,
+    Lws,
     /// A group.
     Group,
     /// Either the leader or the workers of a group.
@@ -27,7 +27,7 @@ pub fn level(lws: &Value) -> Option<Level> {
         "disruptionMode",
     ];
     if has(scheduling, &own) {
-        Some(Level::GangLws)
+        Some(Level::Lws)
     } else if has(&scheduling["replica"], &["leader", "worker"]) {
         Some(Level::Role)
     } else {
@@ -60,11 +60,11 @@ pub fn is_constrained(lws: &Value) -> bool {
 }
 
 /// Returns the expected Workload templates and their `minCount`, for `size` pods per group and
-/// `whole` pods in total.
+/// `total_min_count` pods in total.
 pub fn templates(lws: &Value, size: i64, total_min_count: i64) -> Vec<(&'static str, Option<i64>)> {
     let all: &[(&'static str, i64)] = match level(lws) {
         None => &[],
-        Some(Level::GangLws) => &[("lws", total_min_count)],
+        Some(Level::Lws) => &[("lws", total_min_count)],
         Some(Level::Group) => &[("replica", size)],
         Some(Level::Role) => &[("leader", 1), ("worker", size - 1)],
     };
@@ -130,7 +130,7 @@ mod tests {
         );
         assert_eq!(
             of(json!({"schedulingConstraints": {}})),
-            (Some(Level::GangLws), vec![("lws", None)])
+            (Some(Level::Lws), vec![("lws", None)])
         );
         assert_eq!(
             of(json!({"replica": {"worker": {"schedulingPolicy": {"gang": {}}}}})),

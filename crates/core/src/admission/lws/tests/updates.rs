@@ -144,10 +144,10 @@ fn identity_is_immutable() {
 #[test]
 fn invalid_stored_object_stays_editable() {
     let broken = subgroups(4, 3_000);
-    let mut relabelled = broken.clone();
-    relabelled["metadata"]["annotations"] = json!({"note": "mine"});
-    relabelled["metadata"]["finalizers"] = json!(["example.com/hold"]);
-    assert!(update(&broken, &relabelled).is_empty(), "spec unchanged");
+    let mut relabeled = broken.clone();
+    relabeled["metadata"]["annotations"] = json!({"note": "mine"});
+    relabeled["metadata"]["finalizers"] = json!(["example.com/hold"]);
+    assert!(update(&broken, &relabeled).is_empty(), "spec unchanged");
 
     let mut older = broken.clone();
     older["spec"]
@@ -155,20 +155,20 @@ fn invalid_stored_object_stays_editable() {
         .unwrap()
         .remove("groupIdentity");
     assert!(
-        update(&older, &relabelled).is_empty(),
+        update(&older, &relabeled).is_empty(),
         "spec unchanged after defaulting"
     );
 
-    let mut badly_labelled = relabelled.clone();
-    badly_labelled["metadata"]["labels"] = json!({"a b": "c"});
+    let mut badly_labeled = relabeled.clone();
+    badly_labeled["metadata"]["labels"] = json!({"a b": "c"});
     assert_eq!(
-        update(&broken, &badly_labelled),
+        update(&broken, &badly_labeled),
         ["metadata.labels: Invalid value"],
         "metadata is always validated"
     );
 
     for key in ["exclusive-topology", "subgroup-exclusive-topology"] {
-        let mut annotated = relabelled.clone();
+        let mut annotated = relabeled.clone();
         annotated["metadata"]["annotations"][format!("leaderworkerset.sigs.k8s.io/{key}")] =
             "rack".into();
         assert!(

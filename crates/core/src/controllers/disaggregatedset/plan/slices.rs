@@ -100,10 +100,10 @@ impl<'a> PlanBuilder<'a> {
             self.sync_in_place_fields(&mut slice);
             self.plan.steps.extend(slice.patches.into_steps());
             self.plan.steps.extend(slice.others);
-            let part = slice.slice + 1;
+            let batch_index = slice.slice + 1;
             for step in self.plan.steps.iter_mut().skip(first) {
                 batch.record(step);
-                step.batch = part;
+                step.batch = batch_index;
                 step.on_error = match slice_plan.on_failure {
                     OnFailure::Continue => OnError::Continue,
                     OnFailure::SkipRemaining => OnError::SkipBatch,
@@ -114,14 +114,16 @@ impl<'a> PlanBuilder<'a> {
 
     fn summarize(&self, child: &Child, now: Timestamp) -> slice::Child {
         let observation = self.snapshot.observation(child);
-        let unschedulable_since = observation.and_then(|seen| seen.unschedulable_since);
-        let known = observation.filter(|seen| !seen.is_stale);
-        let ready = known.map(|seen| Readiness {
-            ready: seen.ready().into(),
-            committed: seen.committed().into(),
-            unready: seen.unready().into(),
-            unready_tail: seen.unready_tail(child.lws.spec.group_identity()).into(),
-            is_unscheduled: seen.is_unscheduled(),
+        let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
+        let known = observation.filter(|observed| !observed.is_stale);
+        let ready = known.map(|observed| Readiness {
+            ready: observed.ready().into(),
+            committed: observed.committed().into(),
+            unready: observed.unready().into(),
+            unready_tail: observed
+                .unready_tail(child.lws.spec.group_identity())
+                .into(),
+            is_unscheduled: observed.is_unscheduled(),
         });
         slice::Child {
             has_unschedulable_pod: unschedulable_since

@@ -148,8 +148,8 @@ fn annotations(child: &Child, write: &ChildPatch) -> Map<String, Value> {
     let current = &child.lws.meta.annotations;
     desired
         .into_iter()
-        .filter(|(key, json_value)| current.get(key) != json_value.as_deref())
-        .map(|(key, json_value)| (key.to_owned(), json!(json_value)))
+        .filter(|(key, value)| current.get(key) != value.as_deref())
+        .map(|(key, value)| (key.to_owned(), json!(value)))
         .collect()
 }
 

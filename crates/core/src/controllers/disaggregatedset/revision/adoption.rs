@@ -151,7 +151,7 @@ fn take_template_metadata(spec: &mut Value) -> BTreeSet<(String, String, String)
 
 /// Checks that the role and the child have equal labels and annotations, except managed ones.
 fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
-    let is_users = |&(key, value): &(&str, &str)| {
+    let is_user_defined = |&(key, value): &(&str, &str)| {
         (key, value) != (APP_LABEL, app)
             && !key.starts_with(MANAGED_PREFIX)
             && key != annotation::GROUP_RESTART_COUNTS
@@ -161,8 +161,8 @@ fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
             && key != annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY
     };
     let same = |desired: Vec<(&str, &str)>, current: &CompactMap| {
-        let current = current.iter().filter(is_users);
-        current.eq(desired.into_iter().filter(is_users))
+        let current = current.iter().filter(is_user_defined);
+        current.eq(desired.into_iter().filter(is_user_defined))
     };
     same(labels(role), &child.lws.meta.labels)
         && same(annotations(role), &child.lws.meta.annotations)

@@ -192,11 +192,11 @@ impl Child {
     fn groups_of(&self, sub_role: Option<&Arc<str>>) -> Option<Groups> {
         let ready = self.readiness?;
         let spec = self.replicas_of(sub_role);
-        let (raw, committed, unready) = match (sub_role, self.valid_sub_role_state()) {
+        let (observed_ready, committed, unready) = match (sub_role, self.valid_sub_role_state()) {
             (Some(name), Some(sub_role_state)) => {
-                let (raw, committed) = sub_role_state.ready(name);
+                let (observed_ready, committed) = sub_role_state.ready(name);
                 (
-                    raw,
+                    observed_ready,
                     committed,
                     spec.saturating_sub(committed).min(ready.unready),
                 )
@@ -206,7 +206,7 @@ impl Child {
         };
         Some(Groups {
             replicas: spec,
-            ready: raw,
+            ready: observed_ready,
             committed: committed.min(spec),
             unready: unready.min(spec),
             unready_tail: self.unready_tail_of(sub_role, ready).min(spec),

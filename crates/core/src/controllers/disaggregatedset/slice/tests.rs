@@ -608,8 +608,8 @@ fn converge_fully(slice: &mut Slice) -> Vec<SliceEvent> {
         let slice_plan = plan(slice);
         slice.apply(&slice_plan);
         assert_eq!(slice_plan.errors, []);
-        let told = slice_plan.events.into_iter();
-        events.extend(told.filter(|event| !matches!(event, SliceEvent::DrainBlocked { .. })));
+        let emitted = slice_plan.events.into_iter();
+        events.extend(emitted.filter(|event| !matches!(event, SliceEvent::DrainBlocked { .. })));
         if slice_plan.actions.is_empty() && !slice_plan.needs_requeue {
             return events;
         }

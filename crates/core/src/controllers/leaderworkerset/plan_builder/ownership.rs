@@ -75,10 +75,10 @@ fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
     });
     let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, body);
     // No group may be replaced while that would delete its claims.
-    let if_failed = if sts.deletes_claims {
+    let on_error = if sts.deletes_claims {
         OnError::SkipToStatus
     } else {
         OnError::Continue
     };
-    Some(Step::new(Reason::WorkerStsDiffers, intent).on_error(if_failed))
+    Some(Step::new(Reason::WorkerStsDiffers, intent).on_error(on_error))
 }

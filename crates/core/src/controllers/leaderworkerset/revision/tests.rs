@@ -47,11 +47,11 @@ fn is_changed(stored_data: &Value, live: &Lws) -> bool {
 #[test]
 fn orphaned_stateful_set_revisions_are_ignored() {
     let live = lws(demo());
-    let mine = owned("key", 1, &live.spec);
+    let owned_revision = owned("key", 1, &live.spec);
     let left = stored("key", 2, None, &json!({"spec": {"template": {"spec": {}}}}));
-    let found = current(&live, &[mine.clone(), left], Some("key"));
+    let found = current(&live, &[owned_revision.clone(), left], Some("key"));
     assert!(!found.template_changed);
-    assert_eq!(found.object, RevisionObject::Existing(mine));
+    assert_eq!(found.object, RevisionObject::Existing(owned_revision));
 }
 
 #[test]

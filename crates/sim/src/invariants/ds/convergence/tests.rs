@@ -61,15 +61,15 @@ fn scaled_to_zero(policy: &'static str, image: &str, old: i64) -> Fixture {
     let mut set = DsSpec::new([Role::new("a", 1, (1, 0)), Role::new("b", 2, (0, 1))]);
     set.roles[1].external = true;
     set.policy = policy;
-    let mut scene = Fixture::new(&set, &["v1", image]);
+    let mut fixture = Fixture::new(&set, &["v1", image]);
     let scaler = user::key(Kind::RoleScaler, "demo-b");
     let body = json!({"metadata": {}, "spec": {"replicas": 0}});
-    scene.store.create("lws-a", scaler, body).unwrap();
+    fixture.store.create("lws-a", scaler, body).unwrap();
     for role in ["a", "b"] {
-        scene.child("old", role, old);
-        scene.child("new", role, 1);
+        fixture.child("old", role, old);
+        fixture.child("new", role, 1);
     }
-    scene
+    fixture
 }
 
 #[test]
@@ -80,9 +80,9 @@ fn only_deferred_broken_groups_may_stall_a_rollout() {
         ("Deferred", BROKEN, 0, Some(Invariant::Converges)),
         ("Deferred", "v2", 1, Some(Invariant::Converges)),
     ] {
-        let scene = scaled_to_zero(policy, image, old);
+        let fixture = scaled_to_zero(policy, image, old);
         assert_eq!(
-            scene.violated_invariant(),
+            fixture.violated_invariant(),
             found,
             "{policy}, {image}, {old} old groups"
         );
@@ -98,22 +98,22 @@ fn interrupted(plan: Option<&str>) -> Fixture {
         Role::new("c", 2, (1, 0)),
     ]);
     set.roles[0].sub_roles = vec![("s", 1), ("l", 1)];
-    let mut scene = Fixture::new(&set, &[]);
-    let first = scene.child("first", "a", 2);
-    scene.child("first", "b", 1);
+    let mut fixture = Fixture::new(&set, &[]);
+    let first = fixture.child("first", "a", 2);
+    fixture.child("first", "b", 1);
     let body = json!({"metadata": {"annotations": {annotations::SUBROLE_PLAN: plan}}});
-    scene.store.patch("lws-a", &first, false, &body).unwrap();
+    fixture.store.patch("lws-a", &first, false, &body).unwrap();
     let labels = json!({names::NAME: &*first.name, names::WORKER_INDEX: "0"});
     let pod = json!({"metadata": {"labels": labels}, "spec": {"containers": []}});
     let name = user::key(Kind::Pod, &format!("{}-0", first.name));
-    scene.store.create("child-controller", name, pod).unwrap();
-    scene.child("second", "a", 2);
-    scene.child("second", "b", 0);
-    scene.child("second", "c", 1);
+    fixture.store.create("child-controller", name, pod).unwrap();
+    fixture.child("second", "a", 2);
+    fixture.child("second", "b", 0);
+    fixture.child("second", "c", 1);
     for role in ["a", "b", "c"] {
-        scene.child("new", role, 0);
+        fixture.child("new", role, 0);
     }
-    scene
+    fixture
 }
 
 #[test]

@@ -64,7 +64,8 @@ pub struct Installation {
     pub scheduling: Vec<String>,
     /// Kinds of `scheduling.volcano.sh/v1beta1` that are served.
     pub volcano: Vec<String>,
-    /// Access review results in the order of [`REQUIRED_PERMISSIONS`]. Empty if the manager was not found.
+    /// Access review results in the order of [`REQUIRED_PERMISSIONS`]. Empty if the manager was not
+    /// found.
     pub access: Vec<Result<bool, String>>,
     /// The namespace of the manager.
     pub namespace: String,
