@@ -8,6 +8,8 @@ mod cause;
 pub mod conditions;
 pub mod events;
 pub mod executor;
+#[cfg(test)]
+pub(crate) mod fixture;
 pub mod outcome;
 pub mod ownership;
 pub(crate) mod scheduling_gate;

@@ -71,6 +71,11 @@ pub fn is_ready(pod: &Value) -> bool {
             .any(|c| c["type"] == "Ready" && c["status"] == "True")
 }
 
+/// Returns whether a pod is the leader of its group.
+pub fn is_leader(pod: &Value) -> bool {
+    label(pod, lws_api::names::label::WORKER_INDEX) == "0"
+}
+
 /// Returns the restart count of the first container.
 pub fn restarts(pod: &Value) -> i64 {
     number(pod, "/status/containerStatuses/0/restartCount")

@@ -4,7 +4,7 @@ use anyhow::Result;
 use lws_e2e::{DsBuilder, Kind, Object, TestContext, on_shared_cluster};
 use serde_json::json;
 
-use crate::lws::autoscaling::{report_usage, serve_metrics};
+use crate::lws::autoscaling::{cpu_autoscaler, report_usage, serve_metrics};
 
 fn two_roles() -> DsBuilder {
     DsBuilder::new("pd", &[("prefill", 3), ("decode", 2)])
@@ -139,22 +139,7 @@ async fn autoscaler_scales_a_role() -> Result<()> {
         let set = DsBuilder::new("pd", &[("prefill", 1), ("decode", 1)]).pods(json!({"spec": {"containers": containers}}));
         ctx.create(external(set)).await?;
         ctx.wait_for_ds_available("pd").await?;
-        let target = json!({"type": "Utilization", "averageUtilization": 50});
-        let autoscaler = json!({
-            "apiVersion": "autoscaling/v2",
-            "kind": "HorizontalPodAutoscaler",
-            "metadata": {"name": "prefill"},
-            "spec": {
-                "scaleTargetRef": {
-                    "apiVersion": "disaggregatedset.x-k8s.io/v1",
-                    "kind": "DisaggregatedSetRoleScaler",
-                    "name": "pd-prefill",
-                },
-                "minReplicas": 1,
-                "maxReplicas": 5,
-                "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": target}}],
-            },
-        });
+        let autoscaler = cpu_autoscaler("disaggregatedset.x-k8s.io/v1", "DisaggregatedSetRoleScaler", "pd-prefill");
         let child = ctx.state().children_of_role("pd", "prefill")[0].name().to_owned();
         report_usage(ctx, &child, 150).await?;
         ctx.create(autoscaler).await?;

@@ -40,6 +40,22 @@ pub(crate) async fn serve_metrics(ctx: &TestContext) -> Result<()> {
     Ok(())
 }
 
+/// Builds a HorizontalPodAutoscaler for 1 to 5 replicas at 50% CPU utilization.
+pub(crate) fn cpu_autoscaler(api_version: &str, kind: &str, name: &str) -> serde_json::Value {
+    let target = json!({"type": "Utilization", "averageUtilization": 50});
+    json!({
+        "apiVersion": "autoscaling/v2",
+        "kind": "HorizontalPodAutoscaler",
+        "metadata": {"name": name},
+        "spec": {
+            "scaleTargetRef": {"apiVersion": api_version, "kind": kind, "name": name},
+            "minReplicas": 1,
+            "maxReplicas": 5,
+            "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": target}}],
+        },
+    })
+}
+
 /// Reports CPU usage for the pods of an LWS. Workers report 100 times the leader's usage, so
 /// counting them by mistake changes the autoscaler's decision.
 pub(crate) async fn report_usage(
@@ -89,22 +105,7 @@ async fn check_scaling_by_leader_cpu(ctx: &TestContext, set: LwsBuilder) -> Resu
         .await?;
     ctx.wait_for_available("demo").await?;
     let revision = ctx.state().revisions_of("demo")[0].name().to_owned();
-    let target = json!({"type": "Utilization", "averageUtilization": 50});
-    let autoscaler = json!({
-        "apiVersion": "autoscaling/v2",
-        "kind": "HorizontalPodAutoscaler",
-        "metadata": {"name": "demo"},
-        "spec": {
-            "scaleTargetRef": {
-                "apiVersion": "leaderworkerset.x-k8s.io/v1",
-                "kind": "LeaderWorkerSet",
-                "name": "demo",
-            },
-            "minReplicas": 1,
-            "maxReplicas": 5,
-            "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": target}}],
-        },
-    });
+    let autoscaler = cpu_autoscaler("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet", "demo");
     report_usage(ctx, "demo", 150).await?;
     ctx.create(autoscaler).await?;
     wait_for_replicas(ctx, 3).await?;

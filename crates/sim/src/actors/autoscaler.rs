@@ -8,7 +8,7 @@ use std::sync::Arc;
 use lws_api::names::label as labels;
 use serde_json::Value;
 
-use super::{is_ready, label, number};
+use super::{is_leader, is_ready, label, number};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// The autoscaler's `maxReplicas`.
@@ -52,10 +52,6 @@ fn pods<'a>(store: &'a Store, set: &Key) -> Vec<&'a Arc<Value>> {
     let all = all.map(|(_, pod)| pod);
     all.filter(|pod| !is_terminating(pod) && str_at(pod, "/status/phase") != Some("Failed"))
         .collect()
-}
-
-fn is_leader(pod: &Value) -> bool {
-    label(pod, labels::WORKER_INDEX) == "0"
 }
 
 fn is_selected(pod: &Value, selector: &str) -> bool {

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::{History, Invariant, Violation, violated};
 use crate::actors::kubelet::BROKEN;
 use crate::actors::scheduler::members;
-use crate::actors::{annotation, controller, is_ready, label, number, uid};
+use crate::actors::{annotation, controller, is_leader, is_ready, label, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
 /// Checks a converged cluster. `leading` holds the indexes of the active managers.
@@ -93,10 +93,6 @@ fn recreated(store: &Store, history: &History, leading: &BTreeSet<usize>) -> Res
         )),
         None => Ok(()),
     }
-}
-
-fn is_leader(pod: &&Arc<Value>) -> bool {
-    label(pod, labels::WORKER_INDEX) == "0"
 }
 
 struct Converged<'a> {
@@ -249,9 +245,9 @@ impl Converged<'_> {
             .list(Kind::StatefulSet)
             .filter(|(_, set)| label(set, labels::NAME) == &*self.key.name)
             .count();
-        let leaders = self.pods().filter(is_leader).count();
+        let leaders = self.pods().filter(|pod| is_leader(pod)).count();
         // An orphaned, terminating leader still owns its worker StatefulSet.
-        let owners = self.labeled().filter(is_leader).count();
+        let owners = self.labeled().filter(|pod| is_leader(pod)).count();
         if sets > owners + 1 || i64::try_from(leaders).unwrap_or(0) > current_replicas {
             return Err(violated(
                 Invariant::NoExtraObjects,
@@ -265,7 +261,7 @@ impl Converged<'_> {
         let unique =
             str_at(self.lws, "/spec/networkConfig/subdomainPolicy") == Some("UniquePerReplica");
         let services = self.store.list(Kind::Service).count();
-        let leaders = self.pods().filter(is_leader);
+        let leaders = self.pods().filter(|pod| is_leader(pod));
         // The Service of a retained leader may already have been collected.
         let (terminating, live): (Vec<_>, Vec<_>) = leaders.partition(|pod| is_terminating(pod));
         let (min, max) = if unique {

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use lws_api::names::label as labels;
 use serde_json::Value;
 
 use super::case::Check;
-use crate::actors::{label, number, uid};
+pub use crate::actors::is_leader;
+use crate::actors::{number, uid};
 use crate::apiserver::{Change, Commit, Kind, str_at};
 use crate::invariants::updated::{IMAGE, serves};
 use crate::world::World;
@@ -48,10 +48,6 @@ pub fn commits(world: &World, kind: Kind) -> impl Iterator<Item = &Commit> {
         .log()
         .iter()
         .filter(move |commit| commit.key.kind == kind)
-}
-
-pub fn is_leader(pod: &Value) -> bool {
-    label(pod, labels::WORKER_INDEX) == "0"
 }
 
 /// Returns how often the leader of an Ordinal group was deleted.

@@ -7,12 +7,8 @@ use serde_json::Value;
 
 use super::{Converged, Invariant, Violation, violated};
 use crate::actors::deployment::resolve;
-use crate::actors::{annotation, controller, is_ready, label, number, uid};
+use crate::actors::{annotation, controller, is_leader, is_ready, label, number, uid};
 use crate::apiserver::{Kind, is_terminating, str_at};
-
-fn leads(pod: &Value) -> bool {
-    label(pod, labels::WORKER_INDEX) == "0"
-}
 
 impl Converged<'_> {
     /// Checks that exactly the desired groups exist, all ready and updated.
@@ -35,7 +31,7 @@ impl Converged<'_> {
             self.degraded(replicas)?;
             return self.children_of_leaders(false);
         }
-        let leaders: Vec<_> = self.pods().filter(|pod| leads(pod)).collect();
+        let leaders: Vec<_> = self.pods().filter(|pod| is_leader(pod)).collect();
         if i64::try_from(leaders.len()) != Ok(replicas) {
             return Err(violated(
                 Invariant::Converges,
@@ -63,7 +59,7 @@ impl Converged<'_> {
     fn degraded(&self, replicas: i64) -> Result<(), Violation> {
         let is_retained = |pod: &Value| annotation(pod, names::RESTART_BUDGET_EXHAUSTED) == "true";
         let count = |holds: &dyn Fn(&Value) -> bool| {
-            let leaders = self.pods().filter(|pod| leads(pod) && holds(pod));
+            let leaders = self.pods().filter(|pod| is_leader(pod) && holds(pod));
             i64::try_from(leaders.count()).unwrap_or(0)
         };
         let kept = count(&is_retained);
@@ -132,7 +128,7 @@ impl Converged<'_> {
 
     /// Checks the number of StatefulSets and Services. Without `exact`, Services may be missing.
     fn children_of_leaders(&self, exact: bool) -> Result<(), Violation> {
-        let leaders = self.labeled().filter(|pod| leads(pod)).count();
+        let leaders = self.labeled().filter(|pod| is_leader(pod)).count();
         let of = |kind| {
             let all = self.store.list(kind);
             all.filter(|(_, object)| label(object, labels::NAME) == &*self.key.name)

@@ -5,9 +5,9 @@ use lws_core::plan::Reason;
 use serde_json::Value;
 
 use super::History;
-use super::read::{Level, group_of_workers, is_leader, level, size_of};
+use super::read::{Level, group_of_workers, level, size_of};
 use crate::actors::scheduler::{is_live, members, min_count, node_name, pod_group_name};
-use crate::actors::{controller, label, uid};
+use crate::actors::{controller, is_leader, label, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
 use crate::invariants;
 use crate::invariants::{Invariant, Violation, WriteContext, violated};

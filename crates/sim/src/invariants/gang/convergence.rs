@@ -8,12 +8,12 @@ use serde_json::Value;
 
 use super::History;
 use super::read::{
-    Level, group_of_workers, is_constrained, is_leader, level, size_of, templates, total_min_count,
+    Level, group_of_workers, is_constrained, level, size_of, templates, total_min_count,
 };
 use crate::actors::scheduler::{
     is_live, members, min_count, node_name, pod_capacity, pod_group_name,
 };
-use crate::actors::{annotation, controller, is_ready, label, number, owners, uid};
+use crate::actors::{annotation, controller, is_leader, is_ready, label, number, owners, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 use crate::invariants::{self, Invariant, Violation, violated};
 

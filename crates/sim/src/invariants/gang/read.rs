@@ -79,11 +79,6 @@ pub fn size_of(leader: &Value) -> i64 {
     annotation(leader, names::SIZE).parse().unwrap_or(1)
 }
 
-/// Returns whether a pod is a leader.
-pub fn is_leader(pod: &Value) -> bool {
-    label(pod, labels::WORKER_INDEX) == "0"
-}
-
 /// Returns the total number of pods that is guaranteed during a resize, given the current sizes.
 pub fn total_min_count(lws: &Value, groups: &[i64]) -> i64 {
     let desired = number(lws, "/spec/replicas");

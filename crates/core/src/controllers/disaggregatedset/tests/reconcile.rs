@@ -14,6 +14,7 @@ use crate::controllers::disaggregatedset::children::Child;
 use crate::controllers::disaggregatedset::{DsPlan, Snapshot, plan, plan_status};
 use crate::model::Ds;
 use crate::plan::executor::Executor;
+use crate::plan::fixture::format_step;
 use crate::plan::outcome::{ErrorKind, Failure, Outcome};
 use crate::plan::{Intent, OnError, Reason, Step};
 
@@ -26,19 +27,7 @@ pub(super) fn planned(observed: &Snapshot) -> DsPlan {
 
 /// Formats each step as `verb kind name`.
 pub(super) fn verbs(steps: &[Step]) -> Vec<String> {
-    let verb = |step: &Step| {
-        let verb = match &step.intent {
-            Intent::Create { .. } => "create",
-            Intent::Apply { .. } => "apply",
-            Intent::Patch { .. } => "patch",
-            Intent::DryRun { .. } => "dry-run",
-            Intent::SetCondition { .. } => "condition",
-            Intent::Delete { .. } => "delete",
-        };
-        let target = step.intent.target();
-        format!("{verb} {} {}", target.kind.name(), target.key.name)
-    };
-    steps.iter().map(verb).collect()
+    steps.iter().map(format_step).collect()
 }
 
 pub(super) fn body(step: &Step) -> &Value {

@@ -3,7 +3,7 @@
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, Reconciled, assert_no_op, owner, restarted, uids};
+use super::fixture::{Fixture, Reconciled, assert_no_op, owner, restarted, running_group, uids};
 use crate::model::{Kind, Uid};
 use crate::plan::{Intent, Propagation};
 
@@ -11,12 +11,6 @@ const PENDING: &str = "Pending";
 
 fn policy(policy: &str) -> Value {
     json!({"leaderWorkerTemplate": {"restartPolicy": policy}})
-}
-
-fn on_pod_restart() -> Fixture {
-    let mut fixture = Fixture::new(json!({}));
-    fixture.group(0);
-    fixture
 }
 
 fn after_start() -> Fixture {
@@ -39,7 +33,7 @@ fn assert_recreated(result: &Reconciled, pod: &str) {
 
 #[test]
 fn terminating_worker_deletes_the_leader_in_the_foreground() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.terminate(Kind::Pod, "x-0-1");
     let result = fixture.reconcile("x-0");
     assert_recreated(&result, "x-0-1");
@@ -57,7 +51,7 @@ fn terminating_worker_deletes_the_leader_in_the_foreground() {
 
 #[test]
 fn default_policy_does_not_wait_for_pending_workers() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.edit_pod("x-0-2", json!({"status": {"phase": PENDING}}));
     fixture.restart("x-0-1");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
@@ -136,7 +130,7 @@ fn skipped_recreation_warns_of_an_unschedulable_member() {
 #[test]
 fn annotation_with_any_value_enables_after_start() {
     for value in ["true", "false", ""] {
-        let mut fixture = on_pod_restart();
+        let mut fixture = running_group();
         fixture.edit(
             Kind::LeaderWorkerSet,
             "x",
@@ -171,7 +165,7 @@ fn malformed_size_annotation_falls_back_to_the_revision() {
 
 #[test]
 fn worker_of_another_revision_is_ignored() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.revision("r2", 2);
     fixture.edit_pod(
         "x-0",
@@ -183,7 +177,7 @@ fn worker_of_another_revision_is_ignored() {
 
 #[test]
 fn worker_of_the_previous_leader_is_ignored() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.terminate(Kind::StatefulSet, "x-0");
     fixture.terminate(Kind::Pod, "x-0-1");
     fixture.leader(0, "r", 3);
@@ -198,7 +192,7 @@ fn worker_of_the_previous_leader_is_ignored() {
 
 #[test]
 fn failures_are_ignored_while_the_leader_terminates() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.terminate(Kind::Pod, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.terminate(Kind::Pod, "x-0-1");
@@ -256,7 +250,7 @@ fn restart_policy_comes_from_the_group_revision() {
     fixture.restart("x-0-1");
     assert_no_op(&fixture.reconcile("x-0"));
 
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.edit_spec(policy("None"));
     fixture.restart("x-0-1");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
@@ -264,7 +258,7 @@ fn restart_policy_comes_from_the_group_revision() {
 
 #[test]
 fn live_policy_applies_if_the_revision_is_unknown() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.remove(Kind::ControllerRevision, "x-r-1");
     fixture.restart("x-0-1");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
@@ -301,7 +295,7 @@ fn only_restarts_and_worker_deletions_are_failures() {
         ("x-0", containers(1), false, true),
         ("x-0", containers(1), true, false),
     ] {
-        let mut fixture = on_pod_restart();
+        let mut fixture = running_group();
         fixture.edit_pod(pod, json!({"status": status}));
         if deleted {
             fixture.terminate(Kind::Pod, pod);
@@ -323,7 +317,7 @@ fn worker_counts_only_if_its_owners_lead_to_the_leader() {
         (owner("StatefulSet", "x-0", "deleted"), false),
         (Value::Null, false),
     ] {
-        let mut fixture = on_pod_restart();
+        let mut fixture = running_group();
         fixture.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": owners}}));
         fixture.terminate(Kind::Pod, "x-0-1");
         assert_eq!(
@@ -336,7 +330,7 @@ fn worker_counts_only_if_its_owners_lead_to_the_leader() {
 
 #[test]
 fn tombstone_detects_a_worker_that_was_already_replaced() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.remove(Kind::Pod, "x-0-1");
     fixture.worker(0, 1, "r", 3);
     let result = fixture.reconcile("x-0");
@@ -347,7 +341,7 @@ fn tombstone_detects_a_worker_that_was_already_replaced() {
 
 #[test]
 fn tombstone_is_handled_once() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.edit_pod("x-0-1", json!({"metadata": {"ownerReferences": null}}));
     fixture.remove(Kind::Pod, "x-0-1");
     let result = fixture.reconcile("x-0");
@@ -379,7 +373,7 @@ fn tombstone_is_kept_while_recreation_fails() {
 
 #[test]
 fn several_failures_cause_one_recreation() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.restart("x-0-2");
     fixture.terminate(Kind::Pod, "x-0-1");
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
@@ -399,7 +393,7 @@ fn lowest_failed_ordinal_is_reported() {
 
 #[test]
 fn workers_without_a_leader_are_ignored() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.restart("x-0-1");
     fixture.remove(Kind::Pod, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
@@ -430,7 +424,7 @@ fn failed_worker_without_a_leader_name_is_reported() {
 
 #[test]
 fn pods_without_required_labels_are_reported() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     fixture.edit_pod("x-0-1", json!({"metadata": {"labels": {label::NAME: ""}}}));
     fixture.edit_pod(
         "x-0-2",
@@ -460,7 +454,7 @@ fn foreign_leader_is_ignored() {
         owner("StatefulSet", "other", "other"),
         owner("StatefulSet", "x", "older leaders"),
     ] {
-        let mut fixture = on_pod_restart();
+        let mut fixture = running_group();
         fixture.edit_pod("x-0", json!({"metadata": {"ownerReferences": owner}}));
         fixture.restart("x-0");
         fixture.restart("x-0-1");
@@ -473,7 +467,7 @@ fn foreign_leader_is_ignored() {
 #[test]
 fn leaders_of_an_adoptable_sts_are_reconciled() {
     for (selector, recreated) in [(label::WORKER_INDEX, true), ("app", false)] {
-        let mut fixture = on_pod_restart();
+        let mut fixture = running_group();
         let mut desired = json!({label::NAME: "x"});
         desired[selector] = json!("0");
         fixture.edit(
@@ -499,7 +493,7 @@ fn leaders_of_an_adoptable_sts_are_reconciled() {
 /// Controllers such as Kueue add their own metadata and scheduling fields to pods.
 #[test]
 fn changes_by_other_controllers_are_ignored() {
-    let mut fixture = on_pod_restart();
+    let mut fixture = running_group();
     for pod in ["x-0", "x-0-1"] {
         fixture.edit_pod(
             pod,

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::cache::{Cache, Change};
 use crate::controllers::group::{GroupPlan, GroupSnapshot, observe, plan};
 use crate::model::{Kind, ObjectKey, Uid, VolcanoGroup, wire};
+use crate::plan::fixture::format_step;
 use crate::plan::{Intent, Reason, Step};
 
 /// The Unix time of second 0.
@@ -38,6 +39,13 @@ pub struct Fixture {
     pub second: i64,
     versions: u64,
     incarnations: u64,
+}
+
+/// Builds the default LeaderWorkerSet with group 0 running.
+pub fn running_group() -> Fixture {
+    let mut fixture = Fixture::new(json!({}));
+    fixture.group(0);
+    fixture
 }
 
 /// The plan of one reconcile.
@@ -77,7 +85,7 @@ impl Reconciled {
         let steps = self.plan.plan.steps.iter();
         steps
             .filter(|step| step.reason != Reason::WorkersRecorded)
-            .map(write)
+            .map(format_step)
             .collect()
     }
 
@@ -95,19 +103,6 @@ impl Reconciled {
     pub fn requeue_seconds(&self) -> Option<u64> {
         self.plan.plan.requeue_after.map(|wait| wait.as_secs())
     }
-}
-
-fn write(step: &Step) -> String {
-    let verb = match &step.intent {
-        Intent::Create { .. } => "create",
-        Intent::Apply { .. } => "apply",
-        Intent::Patch { .. } => "patch",
-        Intent::DryRun { .. } => "dry-run",
-        Intent::SetCondition { .. } => "condition",
-        Intent::Delete { .. } => "delete",
-    };
-    let target = step.intent.target();
-    format!("{verb} {} {}", target.kind.name(), target.key.name)
 }
 
 impl Fixture {

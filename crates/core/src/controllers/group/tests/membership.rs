@@ -3,7 +3,7 @@
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, REVISION, key, owner};
+use super::fixture::{Fixture, REVISION, key, owner, running_group};
 use super::hash;
 use crate::cache::Change;
 use crate::model::Kind;
@@ -18,12 +18,6 @@ fn copy(fixture: &mut Fixture, original: &str, name: &str, patch: Value) {
     );
     json_patch::merge(&mut pod, &patch);
     fixture.put(Kind::Pod, pod);
-}
-
-fn running_group() -> Fixture {
-    let mut fixture = Fixture::new(json!({}));
-    fixture.group(0);
-    fixture
 }
 
 /// Counts the leaders as the controllers do, and the members as the plugin does.

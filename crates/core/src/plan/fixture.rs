@@ -1,0 +1,17 @@
+//! Test helpers that the controllers share.
+
+use super::{Intent, Step};
+
+/// Formats a step as `<verb> <kind> <name>`.
+pub(crate) fn format_step(step: &Step) -> String {
+    let verb = match &step.intent {
+        Intent::Create { .. } => "create",
+        Intent::Apply { .. } => "apply",
+        Intent::Patch { .. } => "patch",
+        Intent::DryRun { .. } => "dry-run",
+        Intent::SetCondition { .. } => "condition",
+        Intent::Delete { .. } => "delete",
+    };
+    let target = step.intent.target();
+    format!("{verb} {} {}", target.kind.name(), target.key.name)
+}
