@@ -45,13 +45,13 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             subresource,
             body,
         } => {
-            let part = match subresource {
+            let suffix = match subresource {
                 Subresource::None => "",
                 Subresource::Status => "/status",
             };
             (
                 Method::PATCH,
-                format!("{}{part}?{query}", object(target)?),
+                format!("{}{suffix}?{query}", object(target)?),
                 "application/merge-patch+json",
                 bytes(body),
             )

@@ -62,7 +62,7 @@ impl Webhook {
     pub(crate) fn handle(
         self,
         body: &[u8],
-        environment: &Capabilities,
+        capabilities: &Capabilities,
         metrics: &Metrics,
     ) -> Result<Vec<u8>, Box<Status>> {
         let size = JsonSize::estimate(body);
@@ -97,7 +97,7 @@ impl Webhook {
                 "expected an AdmissionReview of admission.k8s.io/v1",
             ));
         }
-        let response = self.admit(&request, &object, &old, environment, metrics)?;
+        let response = self.admit(&request, &object, &old, capabilities, metrics)?;
         self.log(&request, &response);
         Ok(encode(response))
     }
@@ -107,7 +107,7 @@ impl Webhook {
         request: &AdmissionRequest<DynamicObject>,
         object: &Value,
         old: &Value,
-        environment: &Capabilities,
+        capabilities: &Capabilities,
         metrics: &Metrics,
     ) -> Result<AdmissionResponse, Box<Status>> {
         let mut response = AdmissionResponse::from(request);
@@ -135,16 +135,16 @@ impl Webhook {
                     namespace: request.namespace.as_deref().unwrap_or_default(),
                     random: random()?,
                 };
-                match pod::mutate(&request, environment) {
+                match pod::mutate(&request, capabilities) {
                     Ok(patch) => patch,
                     Err(denial) => return Ok(deny(response, "metadata", denial.to_string())),
                 }
             }
             Self::ValidateLws | Self::ValidateDs => {
                 let errors = if self == Self::ValidateLws {
-                    lws::validate(object, old, environment)
+                    lws::validate(object, old, capabilities)
                 } else {
-                    disaggregatedset::validate(object, old, environment)
+                    disaggregatedset::validate(object, old, capabilities)
                 };
                 for warning in errors.warnings().iter().take(MAX_WARNINGS) {
                     response

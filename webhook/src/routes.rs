@@ -34,7 +34,7 @@ const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 
 /// The admission endpoints and the resources that they share.
 #[derive(Debug)]
 pub struct Admission {
-    environment: watch::Receiver<Capabilities>,
+    capabilities: watch::Receiver<Capabilities>,
     metrics: Metrics,
     buffers: Arc<Budget>,
     workers: Workers,
@@ -44,10 +44,10 @@ impl Admission {
     /// The connection limit for a server with these endpoints.
     pub const MAX_CONNECTIONS: usize = 512;
 
-    /// Creates the endpoints. Each request uses the latest value of `environment`.
-    pub fn new(environment: watch::Receiver<Capabilities>, metrics: Metrics) -> Self {
+    /// Creates the endpoints. Each request uses the latest value of `capabilities`.
+    pub fn new(capabilities: watch::Receiver<Capabilities>, metrics: Metrics) -> Self {
         Self {
-            environment,
+            capabilities,
             metrics,
             buffers: Budget::new(BUFFER_BYTES),
             workers: Workers::new(),
@@ -137,8 +137,8 @@ impl Admission {
         let (body, permit) = queued.await.ok_or_else(overloaded)??;
 
         // The thread owns the permit, because it keeps running if the client disconnects.
-        let (environment, metrics) = (*self.environment.borrow(), self.metrics.clone());
-        let handler = move || (webhook.handle(&body, &environment, &metrics), permit);
+        let (capabilities, metrics) = (*self.capabilities.borrow(), self.metrics.clone());
+        let handler = move || (webhook.handle(&body, &capabilities, &metrics), permit);
         let (response, _permit) = run_blocking(&self.metrics, handler).await?;
 
         // Closing the connection is the only way to free a response that the client does not read.

@@ -6,7 +6,7 @@ use lws_core::model::{Capabilities, ErrorList, FieldError};
 use serde_json::{Value, json};
 
 use crate::controllers;
-use crate::webhook::{NAMESPACE, admit, environments, parse, patched};
+use crate::webhook::{NAMESPACE, admit, capability_sets, parse, patched};
 
 type Validator = fn(&Value, Option<&Value>, &Capabilities) -> ErrorList;
 
@@ -15,8 +15,8 @@ pub(crate) fn pod(bytes: &[u8]) -> Result<()> {
     let Some(pod) = object(bytes) else {
         return Ok(());
     };
-    for environment in environments() {
-        if let Ok(admitted) = admit(&pod, &environment)? {
+    for capabilities in capability_sets() {
+        if let Ok(admitted) = admit(&pod, &capabilities)? {
             keeps_containers(&pod, &admitted)?;
         }
     }
@@ -64,17 +64,17 @@ pub(crate) fn disaggregated_set(bytes: &[u8]) -> Result<()> {
 /// absent.
 fn check(set: &Value, old: Option<&Value>, validate: Validator) -> Result<()> {
     let set = &with_identity(set);
-    for environment in environments() {
-        let errors = validate(set, old, &environment);
-        let unchanged = validate(set, Some(set), &environment);
+    for capabilities in capability_sets() {
+        let errors = validate(set, old, &capabilities);
+        let unchanged = validate(set, Some(set), &capabilities);
         let is_in_metadata = |error: &FieldError| error.path.starts_with("metadata");
         ensure!(
             unchanged.iter().all(is_in_metadata),
             "an update that changes nothing is denied: {unchanged}"
         );
         let is_accepted = old.is_none() && errors.is_empty();
-        controllers::run(std::slice::from_ref(set), environment, is_accepted)
-            .with_context(|| format!("accepted: {is_accepted}, {environment:?}"))?;
+        controllers::run(std::slice::from_ref(set), capabilities, is_accepted)
+            .with_context(|| format!("accepted: {is_accepted}, {capabilities:?}"))?;
     }
     Ok(())
 }

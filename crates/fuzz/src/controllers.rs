@@ -26,7 +26,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::webhook::{admit, environments, parse};
+use crate::webhook::{admit, capability_sets, parse};
 
 /// Enough rounds for a DisaggregatedSet to get the workers of its first group.
 const ROUNDS: usize = 5;
@@ -43,20 +43,20 @@ pub(crate) fn stored(bytes: &[u8]) -> Result<()> {
     let Some(Value::Array(objects)) = parse(bytes) else {
         return Ok(());
     };
-    environments()
+    capability_sets()
         .into_iter()
-        .try_for_each(|environment| run(&objects, environment, false))
+        .try_for_each(|capabilities| run(&objects, capabilities, false))
 }
 
 /// Stores `objects` without admission and reconciles them. If they `passed_admission`, plans must
 /// have no errors and pods must be admitted.
 pub(crate) fn run(
     objects: &[Value],
-    environment: Capabilities,
+    capabilities: Capabilities,
     passed_admission: bool,
 ) -> Result<()> {
     let mut store = Store::new(direct::NOW);
-    store.set_admission(environment);
+    store.set_admission(capabilities);
     for object in objects {
         if let Ok(key) = Key::try_from(object)
             && fits_list_limits(object)
@@ -73,7 +73,7 @@ pub(crate) fn run(
         new_workloads: Vec::new(),
     };
     let mut runtime = direct::runtime();
-    runtime.cache_mut().set_capabilities(environment);
+    runtime.cache_mut().set_capabilities(capabilities);
     let mut version = 0;
     for _ in 0..ROUNDS {
         if version == harness.store.version() {

@@ -14,7 +14,7 @@ pub(crate) const NAMESPACE: &str = "default";
 const MAX_PATCH_BYTES: usize = 8 << 20;
 
 /// Returns the configurations without a gang scheduler and with each provider.
-pub(crate) fn environments() -> [Capabilities; 3] {
+pub(crate) fn capability_sets() -> [Capabilities; 3] {
     let with = |provider, workload| Capabilities {
         workload_aware_scheduling: true,
         scheduler_provider: Some(provider),
@@ -31,14 +31,17 @@ pub(crate) fn environments() -> [Capabilities; 3] {
 }
 
 /// Returns the mutated pod or the denial. Checks that the mutation is idempotent.
-pub(crate) fn admit(pod: &Value, environment: &Capabilities) -> Result<Result<Value, pod::Denial>> {
+pub(crate) fn admit(
+    pod: &Value,
+    capabilities: &Capabilities,
+) -> Result<Result<Value, pod::Denial>> {
     let mutate = |pod| {
         let request = pod::Request {
             pod,
             namespace: NAMESPACE,
             random: 7,
         };
-        pod::mutate(&request, environment)
+        pod::mutate(&request, capabilities)
     };
     let admitted = match mutate(pod) {
         Ok(patch) => patched(pod, patch)?,

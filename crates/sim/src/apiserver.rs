@@ -127,8 +127,8 @@ impl Store {
     }
 
     /// Configures the admission webhooks.
-    pub fn set_admission(&mut self, environment: Capabilities) {
-        self.admission = environment;
+    pub fn set_admission(&mut self, capabilities: Capabilities) {
+        self.admission = capabilities;
     }
 
     /// Sets the clock for creation and deletion timestamps.

@@ -135,7 +135,7 @@ impl World {
             assert!(created.is_ok(), "failed to create a node");
         }
         if let Some(config) = &setup.gangs {
-            store.set_admission(GangConfig::environment());
+            store.set_admission(GangConfig::capabilities());
             gangs::set_capacity(&mut store, &config.capacity);
         }
         let mut rng = Rng::new(setup.seed);
@@ -252,9 +252,9 @@ impl World {
         if self.setup.election {
             return;
         }
-        let leads = |m: &Option<ManagerState>| m.as_ref().is_some_and(|m| m.is_active);
-        if self.processes.iter().filter(|m| leads(m)).count() > 1
-            && let Some(first) = self.processes.iter().position(leads)
+        let is_active = |m: &Option<ManagerState>| m.as_ref().is_some_and(|m| m.is_active);
+        if self.processes.iter().filter(|m| is_active(m)).count() > 1
+            && let Some(first) = self.processes.iter().position(is_active)
         {
             self.stop_process(first);
         }

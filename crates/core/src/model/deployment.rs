@@ -58,7 +58,7 @@ impl From<wire::Deployment> for Deployment {
         let wire::Metadata {
             meta,
             hash,
-            needs_managed_fields_upgrade: needs_managed_fields_upgrade,
+            needs_managed_fields_upgrade,
             ..
         } = deployment.metadata;
         let template = spec.template.as_ref();

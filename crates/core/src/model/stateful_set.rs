@@ -98,7 +98,7 @@ impl From<wire::StatefulSet> for StatefulSet {
         let wire::Metadata {
             meta,
             hash,
-            needs_managed_fields_upgrade: needs_managed_fields_upgrade,
+            needs_managed_fields_upgrade,
             tool_keys,
             ..
         } = sts.metadata;

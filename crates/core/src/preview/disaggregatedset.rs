@@ -184,8 +184,8 @@ fn initial_scaler_replicas(before: &[RoleTarget], ds: &Ds, leaf: &LeafKey) -> Op
         (Some(role), Some(_)) if !role.counts().is_empty() => role
             .leaves
             .iter()
-            .find(|part| part.key == *leaf)
-            .map_or(1, |part| part.replicas.max(1)),
+            .find(|leaf_target| leaf_target.key == *leaf)
+            .map_or(1, |leaf_target| leaf_target.replicas.max(1)),
         (Some(role), Some(sub_role)) => {
             let size = u32::try_from(role.replicas).ok()?;
             scalers::initial_split(spec, size, sub_role).into()

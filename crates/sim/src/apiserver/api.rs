@@ -145,11 +145,11 @@ pub fn generate(store: &mut Store, by: &'static str, key: &Key, mut body: Value)
 
 /// Admits and applies a merge patch.
 pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Response {
-    let environment = store.admission();
+    let capabilities = store.admission();
     store.admit_patch(by, key, false, body, |new, old| {
         if key.kind == Kind::LeaderWorkerSet {
             lws::default(new);
-            validate(new, Some(old), &environment)?;
+            validate(new, Some(old), &capabilities)?;
         }
         if key.kind == Kind::StatefulSet
             && let Some(patch) = leader_sts::mutate(new, old)
@@ -157,7 +157,7 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Re
             json_patch::patch(new, &patch).map_err(|error| rejected(error.to_string()))?;
         }
         if key.kind == Kind::DisaggregatedSet {
-            validate_ds(new, Some(old), &environment)?;
+            validate_ds(new, Some(old), &capabilities)?;
         }
         Ok(())
     })
@@ -176,9 +176,9 @@ pub fn edit(store: &mut Store, key: &Key, spec: &Value) -> Response {
 fn validate(
     new: &Value,
     old: Option<&Arc<Value>>,
-    environment: &Capabilities,
+    capabilities: &Capabilities,
 ) -> Result<(), Failure> {
-    let errors = lws::validate(new, old.map(|old| &**old), environment);
+    let errors = lws::validate(new, old.map(|old| &**old), capabilities);
     match errors.iter().next() {
         Some(finding) => Err(rejected(format!("{}: {}", finding.path, finding.detail))),
         None => Ok(()),
@@ -188,9 +188,9 @@ fn validate(
 fn validate_ds(
     new: &Value,
     old: Option<&Arc<Value>>,
-    environment: &Capabilities,
+    capabilities: &Capabilities,
 ) -> Result<(), Failure> {
-    let errors = disaggregatedset::validate(new, old.map(|old| &**old), environment);
+    let errors = disaggregatedset::validate(new, old.map(|old| &**old), capabilities);
     match errors.iter().next() {
         Some(finding) => Err(rejected(format!("{}: {}", finding.path, finding.detail))),
         None => Ok(()),

@@ -166,14 +166,14 @@ impl Case {
             // Without the feature gate, Kubernetes itself waits for an unschedulable surge group.
             setup.max_unavailable_gate =
                 seed % 4 < 2 || setup.gated_from.is_some() || setup.gangs.is_some();
-            let (lag, cut, steps) = if setup.ds.is_some() {
+            let (lag, disconnect, steps) = if setup.ds.is_some() {
                 (10, 0, 3000)
             } else {
                 (20, 5, 1500)
             };
             let faults = Faults {
                 lag,
-                disconnect: cut,
+                disconnect,
                 coalesce: 300,
                 slow: true,
                 ..Faults::default()

@@ -26,9 +26,9 @@ impl World {
         if self.setup.gangs.is_none() {
             return Vec::new();
         }
-        let moves = scheduler::next(&self.store, &self.assumed);
+        let operations = scheduler::next(&self.store, &self.assumed);
         let released = scheduler::released(&self.store);
-        moves
+        operations
             .into_iter()
             .map(|step| (Action::Schedule(step), 5))
             .chain(

@@ -120,10 +120,10 @@ impl World {
     /// Crashes the active manager.
     pub fn kill_leader(&mut self) {
         let mut processes = self.processes.iter();
-        let leads = |manager: &Option<ManagerState>| {
+        let is_active = |manager: &Option<ManagerState>| {
             manager.as_ref().is_some_and(|manager| manager.is_active)
         };
-        if let Some(index) = processes.position(leads) {
+        if let Some(index) = processes.position(is_active) {
             self.crash(index);
         }
     }
@@ -225,14 +225,14 @@ impl World {
         let Some(Some(manager)) = self.processes.get_mut(index) else {
             return Ok(());
         };
-        let Some((flight, mut request)) =
+        let Some((request_state, mut request)) =
             (manager.reconciles.get(work)).map(|w| (w.request_state.clone(), w.request))
         else {
             return Ok(());
         };
         let mut result = Ok(());
         let mut point = None;
-        match flight {
+        match request_state {
             RequestState::Idle => {
                 let is_sent = manager.send(work, now, time, &mut |decision| {
                     if !self.setup.standalone {
@@ -347,7 +347,7 @@ impl World {
         let step = in_flight.and_then(|w| w.step());
         let reason = step.map(|step| step.reason);
         let cause = step.and_then(|step| step.cause.as_ref().map(ToString::to_string));
-        let decided = match step.map(|step| &step.intent) {
+        let planned_uid = match step.map(|step| &step.intent) {
             Some(Intent::Delete { uid, .. }) => Some(uid.as_str().to_owned()),
             _ => None,
         };
@@ -382,7 +382,7 @@ impl World {
         }
         self.check_commits(&WriteContext {
             reason,
-            planned_uid: decided,
+            planned_uid,
             observed_revision,
             pod_watch_version,
             ds_snapshot,
@@ -431,10 +431,10 @@ impl World {
 
     fn cut_off(&mut self, index: usize, work: usize) -> Result<(), Violation> {
         let manager = self.processes.get(index).and_then(Option::as_ref);
-        let flight = manager
+        let request_state = manager
             .and_then(|manager| manager.reconciles.get(work))
             .map(|work| work.request_state.clone());
-        match flight {
+        match request_state {
             Some(RequestState::Sent(request)) if self.rng.chance(500) => {
                 self.commit(index, work, &request)?;
             }

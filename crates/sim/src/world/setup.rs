@@ -243,7 +243,7 @@ impl GangConfig {
     pub const AMPLE: NodeCapacity = [24; 3];
 
     /// Returns the manager configuration that enables native gang scheduling.
-    pub fn environment() -> Capabilities {
+    pub fn capabilities() -> Capabilities {
         Capabilities {
             workload_aware_scheduling: true,
             scheduler_provider: Some(SchedulerProvider::Kubernetes),

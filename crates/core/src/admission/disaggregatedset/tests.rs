@@ -399,12 +399,12 @@ fn denies_long_or_colliding_scaler_names() {
         actual.contains("scaler name would have 257 characters, the maximum is 253"),
         "{actual}"
     );
-    let part = ds_with(
+    let with_sub_role = ds_with(
         json!({"metadata": {"name": "x".repeat(250)}}),
         sub_roles(json!([{"name": "a", "scaling": {"mode": "External"}}])),
     );
     assert_eq!(
-        create(&part)[1],
+        create(&with_sub_role)[1],
         "spec.roles[0].subRoles[0].name: Invalid value"
     );
 }
@@ -412,8 +412,8 @@ fn denies_long_or_colliding_scaler_names() {
 #[test]
 fn denies_multiple_slices_with_external_scaling() {
     let external = json!({"scaling": {"mode": "External"}});
-    let part = sub_roles(json!([{"name": "a", "scaling": {"mode": "External"}}]));
-    for role in [external.clone(), part] {
+    let with_sub_role = sub_roles(json!([{"name": "a", "scaling": {"mode": "External"}}]));
+    for role in [external.clone(), with_sub_role] {
         let actual = message(&ds_with(json!({"spec": {"slices": 2}}), role));
         assert_eq!(
             actual,

@@ -48,7 +48,7 @@ fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
     if own_incarnation {
         start_incarnation(pod, random);
     }
-    let part = match (level, pod.role) {
+    let scope = match (level, pod.role) {
         (Level::Set, _) => PodGroupScope::Lws,
         (Level::Replica, _) => PodGroupScope::Group,
         (Level::Role, Role::Leader) => PodGroupScope::Leader,
@@ -58,7 +58,7 @@ fn join_native(pod: &mut Pod<'_>, level: Level, random: u128) {
         label_value(pod, label::GROUP_INDEX),
         label_value(pod, label::REVISION),
     );
-    let name = pod_group_name(workload(pod), part, group, revision);
+    let name = pod_group_name(workload(pod), scope, group, revision);
     pod.set(&["spec", "schedulingGroup"], json!({"podGroupName": name}));
 }
 

@@ -14,8 +14,8 @@ struct PodParams {
     name: usize,
     incarnation: u8,
     version: u8,
-    leads: bool,
-    set: bool,
+    is_leader: bool,
+    in_main_lws: bool,
     flags: u8,
 }
 
@@ -33,8 +33,8 @@ impl PodParams {
         let name = NAMES[self.name];
         let has = |bit: u8| self.flags & (1 << bit) != 0;
         let labels = [
-            (label::NAME, if self.set { "x" } else { "y" }),
-            (label::WORKER_INDEX, if self.leads { "0" } else { "1" }),
+            (label::NAME, if self.in_main_lws { "x" } else { "y" }),
+            (label::WORKER_INDEX, if self.is_leader { "0" } else { "1" }),
             (label::GROUP_INDEX, "0"),
         ];
         let pending = has(3).then_some((annotation::GROUP_RECREATE_PENDING, "true"));
@@ -71,7 +71,7 @@ fn pairs(pairs: &[(&str, &str)]) -> CompactMap {
     CompactMap::all(Some(&map.collect()))
 }
 
-fn shape() -> impl Strategy<Value = PodParams> {
+fn params() -> impl Strategy<Value = PodParams> {
     (
         0..NAMES.len(),
         0..3u8,
@@ -81,40 +81,40 @@ fn shape() -> impl Strategy<Value = PodParams> {
         0..32u8,
     )
         .prop_map(
-            |(name, incarnation, version, leads, sts, flags)| PodParams {
+            |(name, incarnation, version, is_leader, in_main_lws, flags)| PodParams {
                 name,
                 incarnation,
                 version,
-                leads,
-                set: sts,
+                is_leader,
+                in_main_lws,
                 flags,
             },
         )
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    let list = prop::collection::btree_map(0..NAMES.len(), shape(), 0..NAMES.len());
+    let list = prop::collection::btree_map(0..NAMES.len(), params(), 0..NAMES.len());
     let list = list.prop_map(|list| {
         list.into_iter()
-            .map(|(name, shape)| PodParams { name, ..shape })
+            .map(|(name, params)| PodParams { name, ..params })
             .collect::<Vec<_>>()
     });
     prop_oneof![
-        4 => shape().prop_map(Event::Apply),
-        2 => shape().prop_map(Event::Delete),
+        4 => params().prop_map(Event::Apply),
+        2 => params().prop_map(Event::Delete),
         1 => list.prop_map(Event::Relist),
     ]
 }
 
 fn apply_event(cache: &mut Cache, stored: &mut BTreeMap<ObjectKey, Pod>, event: Event) -> Triggers {
     match event {
-        Event::Apply(shape) => {
-            stored.insert(shape.pod().key().clone(), shape.pod());
-            cache.apply_pods(Change::Applied(shape.pod()))
+        Event::Apply(params) => {
+            stored.insert(params.pod().key().clone(), params.pod());
+            cache.apply_pods(Change::Applied(params.pod()))
         }
-        Event::Delete(shape) => {
-            let last = stored.remove(shape.pod().key());
-            cache.apply_pods(Change::Deleted(last.unwrap_or_else(|| shape.pod())))
+        Event::Delete(params) => {
+            let last = stored.remove(params.pod().key());
+            cache.apply_pods(Change::Deleted(last.unwrap_or_else(|| params.pod())))
         }
         Event::Relist(shapes) => {
             let pods: Vec<_> = shapes.iter().map(PodParams::pod).collect();

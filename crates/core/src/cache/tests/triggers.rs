@@ -353,7 +353,7 @@ fn only_relevant_pod_changes_trigger_the_lws() {
 
 #[test]
 fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
-    let part = || labeled(ds_label::NAME, "pd");
+    let ds_name_label = || labeled(ds_label::NAME, "pd");
     let not_scheduled = json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
     let ready = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
@@ -366,8 +366,8 @@ fn only_relevant_pod_changes_trigger_the_disaggregated_set() {
         (annotated(annotation::RECOVER, "true"), false, "annotated"),
     ] {
         let mut cache = Cache::default();
-        cache.apply_pods(Change::Applied(worker("0", "w0", "s0", &[part()])));
-        let changed = worker("0", "w0", "s0", &[part(), version("2"), edit]);
+        cache.apply_pods(Change::Applied(worker("0", "w0", "s0", &[ds_name_label()])));
+        let changed = worker("0", "w0", "s0", &[ds_name_label(), version("2"), edit]);
         let actual = cache.apply_pods(Change::Applied(changed));
         assert_eq!(actual.ds.contains(&key("pd")), triggered, "{case}");
     }

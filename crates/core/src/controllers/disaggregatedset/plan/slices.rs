@@ -171,8 +171,8 @@ impl<'a> PlanBuilder<'a> {
             SliceAction::Create {
                 role,
                 replicas: starting,
-                initial_replicas: intended,
-            } => self.create(&role, starting, intended, slice),
+                initial_replicas,
+            } => self.create(&role, starting, initial_replicas, slice),
             SliceAction::Update {
                 child,
                 initial,
@@ -211,7 +211,7 @@ impl<'a> PlanBuilder<'a> {
         &mut self,
         name: &str,
         starting: u64,
-        intended: u64,
+        initial_replicas: u64,
         slice: &mut SliceWrites<'a, '_>,
     ) {
         let (ds, target) = (self.ds(), &self.snapshot.target);
@@ -229,7 +229,7 @@ impl<'a> PlanBuilder<'a> {
             revision: &target.revision,
             content_hash: &target.hash,
             replicas: saturating_u32(starting),
-            initial_replicas: saturating_u32(intended),
+            initial_replicas: saturating_u32(initial_replicas),
             budget: resolve_limits(Some((role, desired))),
         });
         let intent = Intent::Create {

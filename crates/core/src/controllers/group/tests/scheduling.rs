@@ -146,9 +146,9 @@ fn scheduling_errors_keep_the_leader_gated() {
         served: ServedKinds::default(),
         ..native()
     };
-    let with = |environment| {
+    let with = |capabilities| {
         let mut fixture = replica();
-        fixture.cache.set_capabilities(environment);
+        fixture.cache.set_capabilities(capabilities);
         fixture
     };
     let mut dropped_by_pod = replica();

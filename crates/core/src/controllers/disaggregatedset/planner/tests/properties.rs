@@ -92,11 +92,11 @@ impl Model {
             }
         };
         let desired: Vec<u64> = (0..roles).map(|_| size(rng)).collect();
-        let budgets = (0..roles).map(|_| match (rng.up_to(3), rng.up_to(3)) {
+        let role_limits = (0..roles).map(|_| match (rng.up_to(3), rng.up_to(3)) {
             (0, 0) => (1, 0),
             limits => limits,
         });
-        let budgets = budgets.collect();
+        let role_limits = role_limits.collect();
         let mut old = Vec::new();
         for _ in 0..=rng.up_to(2) {
             let initial: Vec<u64> = if rng.one_in(2) {
@@ -126,7 +126,7 @@ impl Model {
             } else {
                 ScaleDownPolicy::Deferred
             },
-            limits: budgets,
+            limits: role_limits,
             target: Revision::empty(roles),
             old,
             desired,
