@@ -13,6 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::leaderworkerset::LeaderWorkerSetSpec;
+use crate::progress::RolloutProgress;
 use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, rules};
 
 /// Desired state of the DisaggregatedSet.
@@ -379,6 +380,9 @@ pub struct DisaggregatedSetStatus {
     /// (extension).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub role_summary: String,
+    /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout_progress: Option<RolloutProgress>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
     /// than upstream v1.0.0), Reconciling, Stalled and ReplicaFailure.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -27,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use crate::placement::GroupPlacement;
+use crate::progress::RolloutProgress;
 pub use crate::scheduling::*;
 use crate::schema::{conditions, empty_as_absent, is_zero, remove_description};
 use crate::template::{ClaimTemplate, PodTemplate};
@@ -617,6 +618,9 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_RECENT_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
     pub recent_failures: Vec<RecentFailure>,
+    /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout_progress: Option<RolloutProgress>,
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ pub mod leaderworkerset;
 pub mod messages;
 pub mod names;
 pub mod placement;
+pub mod progress;
 pub mod rolescaler;
 pub mod scheduling;
 mod schema;

@@ -112,6 +112,8 @@ pub mod annotation {
     pub const VOLCANO_PREFIX: &str = "volcano.sh/";
     /// On a PersistentVolumeClaim: the UID of the LeaderWorkerSet that deletes it on scale-down.
     pub const DELETE_WHEN_SCALED: &str = "leaderworkerset.sigs.k8s.io/delete-when-scaled";
+    /// The user's description of a change, on a set. Copied to its current ControllerRevision.
+    pub const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
     /// The manifest stored by client-side apply. Never copied to child objects.
     pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
     /// Name of the PodGroup template to use from the Workload of an owner of the LeaderWorkerSet.

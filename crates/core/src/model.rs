@@ -1,5 +1,6 @@
 //! Cached objects, trimmed to the fields that the controllers read, and shared value types.
 
+pub mod availability;
 mod capabilities;
 pub mod decode;
 mod deployment;

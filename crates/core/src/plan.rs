@@ -10,8 +10,10 @@ pub mod events;
 pub mod executor;
 #[cfg(test)]
 pub(crate) mod fixture;
+pub mod history;
 pub mod outcome;
 pub mod ownership;
+pub mod progress;
 pub(crate) mod scheduling_gate;
 mod unsupported;
 
@@ -296,6 +298,8 @@ impl Step {
 pub enum Reason {
     /// No ControllerRevision stores the template.
     RevisionMissing,
+    /// The number or change cause of the current ControllerRevision is out of date.
+    RevisionDiffers,
     /// A rollout has completed, so older ControllerRevisions are deleted.
     RevisionObsolete,
     /// The leader workload does not exist.

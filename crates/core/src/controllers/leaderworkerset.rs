@@ -13,6 +13,7 @@ mod events;
 pub(crate) mod groups;
 pub(crate) mod hash;
 mod health;
+pub mod history;
 pub(crate) mod leader_workload;
 pub(crate) mod ordinal;
 mod plan;

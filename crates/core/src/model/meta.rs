@@ -279,6 +279,7 @@ impl Meta {
 fn is_cached_key(key: &str) -> bool {
     key.starts_with("leaderworkerset.sigs.k8s.io/")
         || key.starts_with("disaggregatedset.x-k8s.io/")
+        || key == annotation::CHANGE_CAUSE
         || key == annotation::POD_DELETION_COST
         || key == annotation::VOLCANO_GROUP_NAME
         || key == label::POD_TEMPLATE_HASH

@@ -61,6 +61,8 @@ pub struct Pod {
     pub phase: Phase,
     /// Condition `Ready` is True.
     pub ready: bool,
+    /// The time at which condition `Ready` last changed its status.
+    pub ready_transition: Option<jiff::Timestamp>,
     /// Condition `ContainersReady` is True.
     pub containers_ready: bool,
     /// The transition time of `PodScheduled`, if it is False with the reason `Unschedulable`.
@@ -171,6 +173,8 @@ impl From<wire::Pod> for Pod {
                 .into(),
             phase: phase(status.phase.as_deref()),
             ready: condition("Ready").is_some(),
+            ready_transition: reported("Ready")
+                .and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
             containers_ready: condition("ContainersReady").is_some(),
             unschedulable_since: unschedulable_since(&status),
             scheduling_failed: reported("PodScheduled").is_some_and(|c| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1 as apps;
-use lws_api::names::label;
+use lws_api::names::{annotation, label};
 use serde_json::Value;
 
 use super::Meta;
@@ -23,6 +23,11 @@ impl Revision {
     /// Returns the revision key, which is the `template-revision-hash` label.
     pub fn key(&self) -> &str {
         self.meta.label(label::REVISION)
+    }
+
+    /// Returns the user's description of the change that led to this revision.
+    pub fn change_cause(&self) -> Option<&str> {
+        self.meta.annotations.get(annotation::CHANGE_CAUSE)
     }
 }
 

@@ -8,6 +8,7 @@ use std::num::{NonZeroI32, NonZeroI64};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, RoleStatus};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
+use lws_api::progress::RolloutProgress;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -18,6 +19,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     #[serde(rename_all = "camelCase")]
     struct Patch<'a> {
         conditions: Option<&'a Vec<Condition>>,
+        rollout_progress: Option<Value>,
         ready_replicas: Option<NonZeroI32>,
         available_replicas: Option<NonZeroI32>,
         updated_replicas: Option<NonZeroI32>,
@@ -27,6 +29,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     }
     let LeaderWorkerSetStatus {
         conditions,
+        rollout_progress,
         ready_replicas,
         available_replicas,
         updated_replicas,
@@ -38,6 +41,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     } = status;
     status_patch(Patch {
         conditions: non_empty(conditions),
+        rollout_progress: rollout_progress.as_ref().map(progress_patch),
         ready_replicas: NonZeroI32::new(*ready_replicas),
         available_replicas: NonZeroI32::new(*available_replicas),
         updated_replicas: NonZeroI32::new(*updated_replicas),
@@ -59,6 +63,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         updated_replicas: Option<NonZeroI32>,
         role_summary: &'a str,
         conditions: Option<&'a Vec<Condition>>,
+        rollout_progress: Option<Value>,
     }
     let DisaggregatedSetStatus {
         observed_generation,
@@ -68,6 +73,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         updated_replicas,
         role_summary,
         conditions,
+        rollout_progress,
     } = status;
     status_patch(Patch {
         observed_generation: NonZeroI64::new(*observed_generation),
@@ -77,6 +83,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         updated_replicas: NonZeroI32::new(*updated_replicas),
         role_summary,
         conditions: non_empty(conditions),
+        rollout_progress: rollout_progress.as_ref().map(progress_patch),
     })
 }
 
@@ -101,6 +108,15 @@ pub(crate) fn scaler_status_patch(status: &DisaggregatedSetRoleScalerStatus) -> 
         selector,
         observed_generation: NonZeroI64::new(*observed_generation),
         conditions,
+    })
+}
+
+fn progress_patch(progress: &RolloutProgress) -> Value {
+    json!({
+        "target": progress.target,
+        "replicas": NonZeroI64::new(progress.replicas),
+        "score": NonZeroI64::new(progress.score),
+        "lastProgressTime": progress.last_progress_time,
     })
 }
 

@@ -29,6 +29,13 @@ pub(super) fn check(
     if new.partition() < 0 {
         errors.invalid(path("partition"), new.partition(), "must not be negative");
     }
+    check_timing(
+        "spec",
+        new.min_ready_seconds,
+        new.progress_deadline_seconds,
+        new.revision_history_limit,
+        errors,
+    );
     // The scale subresource bypasses this webhook and can round a percentage down to 0. That must
     // not block later updates of other fields.
     let inputs = |spec: &LeaderWorkerSetSpec| {
@@ -42,6 +49,33 @@ pub(super) fn check(
         && blocks_rollout(&unavailable, &surge, new.replicas())
     {
         errors.invalid(path("maxUnavailable"), unavailable, BOTH_ZERO);
+    }
+}
+
+/// Validates `minReadySeconds`, `progressDeadlineSeconds` and `revisionHistoryLimit` of the spec
+/// at `path`.
+pub(in crate::admission) fn check_timing(
+    path: &str,
+    min_ready: Option<i32>,
+    deadline: Option<i32>,
+    history: Option<i32>,
+    errors: &mut ErrorList,
+) {
+    for (field, value) in [
+        ("minReadySeconds", min_ready),
+        ("revisionHistoryLimit", history),
+    ] {
+        if let Some(value @ ..0) = value {
+            errors.invalid(format!("{path}.{field}"), value, "must not be negative");
+        }
+    }
+    let min_ready = min_ready.unwrap_or(0).max(0);
+    if let Some(deadline) = deadline.filter(|deadline| *deadline <= min_ready) {
+        errors.invalid(
+            format!("{path}.progressDeadlineSeconds"),
+            deadline,
+            format!("must be greater than minReadySeconds ({min_ready})"),
+        );
     }
 }
 

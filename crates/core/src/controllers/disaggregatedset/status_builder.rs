@@ -36,6 +36,7 @@ pub(super) fn ds_status(
         updated_replicas: sum(|role| role.updated_replicas),
         role_summary: roles().map(summarize).collect::<Vec<_>>().join(","),
         role_statuses,
+        rollout_progress: None,
         conditions: snapshot.ds.status.conditions.clone(),
     };
     let entries = status.entries();

@@ -326,6 +326,7 @@ pub(super) fn build_status(
         available_replicas: lws.status.available_replicas,
         recent_failures: lws.status.recent_failures.clone(),
         conditions,
+        rollout_progress: None,
         ready_replicas: state.ready,
         updated_replicas: state.updated,
         replicas: state.replicas,

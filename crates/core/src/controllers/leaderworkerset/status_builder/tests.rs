@@ -349,7 +349,7 @@ fn patch_removes_zero_and_empty_fields() {
             .values()
             .all(Value::is_null)
     );
-    assert_eq!(empty["status"].as_object().unwrap().len(), 7);
+    assert_eq!(empty["status"].as_object().unwrap().len(), 8);
     let status = status_for(&lws(demo()), "Nn", &[]).status;
     let mut stored = json!({"status": {"readyReplicas": 9, "replicas": 9}});
     json_patch::merge(&mut stored, &lws_status_patch(&status));

@@ -1,0 +1,25 @@
+//! `status.rolloutProgress` of both kinds of set, an extension.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::schema::is_zero;
+
+/// The state that progressDeadlineSeconds is measured from.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RolloutProgress {
+    /// Opaque identifier of the rollout.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub target: String,
+    /// Number of groups that the score refers to.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub replicas: i64,
+    /// Opaque measure of the furthest point that the rollout has reached.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub score: i64,
+    /// Time of the last progress. Absent once the rollout is complete or has reached its partition.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_progress_time: Option<Time>,
+}

@@ -1,0 +1,78 @@
+//! Applies `minReadySeconds` to a group.
+//!
+//! The clock is the transition time of each pod's `Ready` condition, so it survives a restart of
+//! the manager and starts again whenever a member was unready.
+
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::Pod;
+
+/// Returns the time from which all `pods` have been ready for `min_ready_seconds`.
+///
+/// Returns `None` if a pod is unready or, as in Kubernetes, reports no transition time. Without a
+/// minimum, ready pods are available regardless of the clocks of their nodes.
+pub fn available_at<'a>(
+    pods: impl IntoIterator<Item = &'a Pod>,
+    min_ready_seconds: Option<i32>,
+) -> Option<Timestamp> {
+    let minimum = SignedDuration::from_secs(min_ready_seconds.unwrap_or(0).into());
+    pods.into_iter().try_fold(Timestamp::MIN, |latest, pod| {
+        if !pod.is_running_and_ready() {
+            None
+        } else if minimum.is_positive() {
+            Some(latest.max(pod.ready_transition?.checked_add(minimum).ok()?))
+        } else {
+            Some(latest)
+        }
+    })
+}
+
+/// Returns the delay until the earliest of `times` that is still in the future.
+pub fn until_next(times: impl IntoIterator<Item = Timestamp>, now: Timestamp) -> Option<Duration> {
+    let next = times.into_iter().filter(|time| *time > now).min()?;
+    Some(next.duration_since(now).unsigned_abs())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::model::wire;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    fn pod(status: &str, since: Option<i64>) -> Pod {
+        let since = since.map(|second| at(second).to_string());
+        let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": since});
+        let pod = json!({"status": {"phase": "Running", "conditions": [ready]}});
+        serde_json::from_value::<wire::Pod>(pod).unwrap().into()
+    }
+
+    #[test]
+    fn last_member_to_become_ready_determines_availability() {
+        for (worker, minimum, expected) in [
+            (pod("True", Some(5)), Some(30), Some(at(40))),
+            (pod("True", Some(25)), Some(30), Some(at(55))),
+            (pod("False", Some(5)), Some(30), None),
+            (pod("True", None), Some(30), None),
+            (pod("True", None), None, Some(Timestamp::MIN)),
+            (pod("True", Some(5)), Some(-1), Some(Timestamp::MIN)),
+            (pod("False", Some(5)), Some(0), None),
+        ] {
+            let group = [pod("True", Some(10)), worker];
+            assert_eq!(available_at(&group, minimum), expected, "{group:?}");
+        }
+    }
+
+    #[test]
+    fn delay_ignores_times_that_have_passed() {
+        let times = [at(9), at(30), at(10), at(17)];
+        assert_eq!(until_next(times, at(10)), Some(Duration::from_secs(7)));
+        assert_eq!(until_next(times, at(30)), None);
+    }
+}

@@ -1,0 +1,65 @@
+//! Numbers and prunes the ControllerRevisions of both kinds of set, as a Deployment does with its
+//! ReplicaSets.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use lws_api::names::annotation::CHANGE_CAUSE;
+use serde_json::json;
+
+use super::{Intent, OnError, Propagation, Reason, Step};
+use crate::model::{Kind, Meta, Revision, Target, Uid};
+
+/// Gives `current` the highest number, which it lacks after a rollback, and the change cause of
+/// `owner`. Returns `None` if it has both, or if `owner` does not control it.
+pub fn promote(revisions: &[Arc<Revision>], current: &Revision, owner: &Meta) -> Option<Step> {
+    let number = controlled_by(revisions, &owner.uid)
+        .filter(|other| other.meta.key != current.meta.key)
+        .map(|other| other.number.saturating_add(1))
+        .fold(current.number, i64::max);
+    let cause = owner
+        .annotations
+        .get(CHANGE_CAUSE)
+        .or(current.change_cause());
+    let differs = number != current.number || cause != current.change_cause();
+    (differs && current.meta.is_controlled_by(&owner.uid)).then(|| {
+        let body = json!({"revision": number, "metadata": {"annotations": {CHANGE_CAUSE: cause}}});
+        let intent = Intent::patch_unchanged(Kind::ControllerRevision, &current.meta, body);
+        Step::new(Reason::RevisionDiffers, intent).on_error(OnError::Continue)
+    })
+}
+
+/// Deletes the unused revisions that `owner` controls, except for the `limit` newest.
+pub fn prune(
+    revisions: &[Arc<Revision>],
+    owner: &Uid,
+    limit: Option<i32>,
+    in_use: impl Fn(&Revision) -> bool,
+) -> Vec<Step> {
+    let mut unused: Vec<_> = controlled_by(revisions, owner)
+        .filter(|revision| !in_use(revision))
+        .collect();
+    unused.sort_by_key(|revision| Reverse(revision.number));
+    let kept = usize::try_from(limit.unwrap_or(0)).unwrap_or(0);
+    let delete = |revision: &Revision| {
+        let intent = Intent::Delete {
+            target: Target {
+                kind: Kind::ControllerRevision,
+                key: revision.meta.key.clone(),
+            },
+            uid: revision.meta.uid.clone(),
+            resource_version: None,
+            propagation: Propagation::Background,
+        };
+        Step::new(Reason::RevisionObsolete, intent)
+    };
+    unused.into_iter().skip(kept).rev().map(delete).collect()
+}
+
+fn controlled_by<'a>(
+    revisions: &'a [Arc<Revision>],
+    owner: &Uid,
+) -> impl Iterator<Item = &'a Revision> {
+    let all = revisions.iter().map(Arc::as_ref);
+    all.filter(move |revision| revision.meta.is_controlled_by(owner))
+}

@@ -1,0 +1,185 @@
+//! Measures `progressDeadlineSeconds` for both kinds of set.
+//!
+//! The status records the furthest point that a rollout has reached, and when. Only getting beyond
+//! that point is progress. Comparing with the previous status, as a Deployment does, would let a
+//! group that repeatedly becomes ready and crashes postpone the deadline indefinitely.
+
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use lws_api::progress::RolloutProgress;
+
+use super::conditions::{Cause, put};
+use crate::model::availability::until_next;
+
+/// The reason of the conditions and the event of a rollout that missed its deadline.
+pub const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
+
+/// The observed state of a rollout. All numbers count groups.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rollout {
+    /// Identifies the goal, such as a revision. A new target restarts the clock.
+    pub target: String,
+    /// Groups that are meant to run. The other counts are comparable only while it is unchanged.
+    pub replicas: u32,
+    /// Groups that remain to be replaced.
+    pub outdated: u32,
+    /// Groups of the target revision.
+    pub updated: u32,
+    /// Updated groups that are ready.
+    pub ready: u32,
+    /// Updated groups that are available.
+    pub available: u32,
+    /// The target is reached.
+    pub is_complete: bool,
+}
+
+impl Rollout {
+    /// Returns the next `status.rolloutProgress`, or `None` without a deadline (in seconds).
+    ///
+    /// As for a Deployment, scaling and failures after a complete rollout have no deadline.
+    pub fn track(
+        &self,
+        stored: Option<&RolloutProgress>,
+        deadline: Option<i32>,
+        now: Timestamp,
+    ) -> Option<RolloutProgress> {
+        deadline?;
+        let stored = stored.filter(|stored| stored.target == self.target);
+        let running = stored.filter(|stored| stored.last_progress_time.is_some());
+        let was_complete = stored.is_some() && running.is_none();
+        if self.is_complete || (was_complete && self.outdated == 0) {
+            return Some(RolloutProgress {
+                target: self.target.clone(),
+                ..RolloutProgress::default()
+            });
+        }
+        let mut next = RolloutProgress {
+            target: self.target.clone(),
+            replicas: self.replicas.into(),
+            score: i64::from(self.updated) + i64::from(self.ready) + i64::from(self.available)
+                - i64::from(self.outdated),
+            last_progress_time: Some(Time(now)),
+        };
+        if let Some(best) = running.filter(|best| best.score >= next.score) {
+            next.last_progress_time.clone_from(&best.last_progress_time);
+            // After a scale-down, the earlier score may be out of reach.
+            if best.replicas <= next.replicas {
+                next.score = best.score;
+            }
+        }
+        Some(next)
+    }
+}
+
+fn expires_at(progress: Option<&RolloutProgress>, deadline: Option<i32>) -> Option<Timestamp> {
+    let since = progress?.last_progress_time.as_ref()?.0;
+    let deadline = SignedDuration::from_secs(deadline?.into());
+    since.checked_add(deadline).ok()
+}
+
+/// Returns the requeue delay for a deadline that has not passed yet.
+pub fn time_left(
+    progress: Option<&RolloutProgress>,
+    deadline: Option<i32>,
+    now: Timestamp,
+) -> Option<Duration> {
+    until_next(expires_at(progress, deadline), now)
+}
+
+/// Returns the cause for `Stalled` if the deadline has passed.
+pub fn exceeded(
+    progress: Option<&RolloutProgress>,
+    deadline: Option<i32>,
+    now: Timestamp,
+) -> Option<Cause> {
+    let seconds = deadline?;
+    (expires_at(progress, deadline)? <= now).then(|| {
+        let message = format!("The rollout exceeded its progress deadline of {seconds}s");
+        Cause::new(DEADLINE_EXCEEDED, message)
+    })
+}
+
+/// Sets `Progressing` to false with `cause`. Returns whether the reason is new.
+///
+/// Call it instead of setting the ordinary `Progressing` condition. Setting both would change the
+/// transition time in every reconcile.
+pub fn set_not_progressing(
+    conditions: &mut Vec<Condition>,
+    cause: &Cause,
+    generation: i64,
+    now: Timestamp,
+) -> bool {
+    let is_new = conditions.iter().all(|old| old.reason != cause.reason);
+    let condition = Condition {
+        type_: "Progressing".to_owned(),
+        status: "False".to_owned(),
+        reason: cause.reason.clone(),
+        message: cause.message.clone(),
+        observed_generation: Some(generation),
+        last_transition_time: Time(now),
+    };
+    put(conditions, condition);
+    is_new
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    /// `O` is outdated. Updated groups are `n` (unready), `r` (ready) or `N` (available).
+    fn rollout(target: &str, groups: &str) -> Rollout {
+        let count = |kinds: &str| u32::try_from(groups.matches(|c| kinds.contains(c)).count());
+        Rollout {
+            target: target.to_owned(),
+            replicas: count("OnrN-").unwrap(),
+            outdated: count("O").unwrap(),
+            updated: count("nrN").unwrap(),
+            ready: count("rN").unwrap(),
+            available: count("N").unwrap(),
+            is_complete: groups.chars().all(|group| group == 'N'),
+        }
+    }
+
+    #[test]
+    fn only_getting_further_restarts_the_clock() {
+        let mut stored = None;
+        for (now, target, groups, since, what) in [
+            (0, "a", "OOO", Some(0), "start"),
+            (1, "a", "OO-", Some(1), "old group deleted"),
+            (2, "a", "OOn", Some(2), "new group created"),
+            (3, "a", "OOr", Some(3), "ready"),
+            (4, "a", "OO-", Some(3), "crash"),
+            (5, "a", "OOr", Some(3), "ready again"),
+            (6, "a", "OON", Some(6), "available"),
+            (7, "a", "OO", Some(6), "scale-down"),
+            (8, "a", "On", Some(8), "progress below the earlier score"),
+            (9, "b", "OO", Some(9), "new target"),
+            (10, "b", "NN", None, "complete"),
+            (11, "b", "Nn", None, "later failure"),
+            (12, "b", "NN-", None, "later scale-up"),
+            (13, "b", "OOO", Some(13), "restart of the leader workload"),
+        ] {
+            stored = rollout(target, groups).track(stored.as_ref(), Some(60), at(now));
+            let actual = stored.clone().unwrap().last_progress_time;
+            assert_eq!(actual, since.map(at).map(Time), "{what}");
+        }
+        assert_eq!(rollout("b", "O").track(stored.as_ref(), None, at(14)), None);
+    }
+
+    #[test]
+    fn deadline_is_either_pending_or_exceeded() {
+        let progress = rollout("a", "O").track(None, Some(60), at(10));
+        for (now, left) in [(10, Some(60)), (69, Some(1)), (70, None), (500, None)] {
+            let (progress, now) = (progress.as_ref(), at(now));
+            let expected = left.map(Duration::from_secs);
+            assert_eq!(time_left(progress, Some(60), now), expected);
+            assert_eq!(exceeded(progress, Some(60), now).is_some(), left.is_none());
+        }
+    }
+}
