@@ -87,7 +87,7 @@ fn leader_owned_pod_groups_are_left_to_the_group_controller() {
     for lws in [demo_with(json!({})), demo_with(hash)] {
         let writes = reconcile(&with_volcano(without_children(lws))).writes();
         assert!(writes.iter().all(|write| !write.contains("PodGroup")));
-        assert!(writes.iter().any(|write| write.contains("leader_set")));
+        assert!(writes.iter().any(|write| write.contains("leader_workload")));
     }
 }
 
