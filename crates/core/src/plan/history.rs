@@ -50,6 +50,7 @@ pub fn prune(
             uid: revision.meta.uid.clone(),
             resource_version: None,
             propagation: Propagation::Background,
+            grace_period_seconds: None,
         };
         Step::new(Reason::RevisionObsolete, intent)
     };
