@@ -90,16 +90,17 @@ pub struct DisaggregatedSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<PlacementPolicy>,
     /// Seconds that all pods of a group must be ready before it counts as available (extension).
-    /// Defaults to 0.
+    /// A role's spec can override it. Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
     /// Seconds without progress after which a rollout is reported as stalled (extension). It is not
-    /// rolled back. Unlimited if unset.
+    /// rolled back. A role's spec can override it. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
-    /// Number of unused revisions to keep for a rollback (extension). Defaults to 0.
+    /// Number of unused revisions to keep for a rollback (extension). If roles override it, the
+    /// highest limit of any role applies. Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub revision_history_limit: Option<i32>,
@@ -109,6 +110,33 @@ impl DisaggregatedSetSpec {
     /// Returns the number of slices, by default 1.
     pub fn slices(&self) -> i32 {
         self.slices.unwrap_or(1)
+    }
+
+    /// Returns the `minReadySeconds` of a role, which defaults to that of the set.
+    pub fn min_ready_seconds_for(&self, role: &Role) -> Option<i32> {
+        let own = role.spec.as_ref().and_then(|spec| spec.min_ready_seconds);
+        own.or(self.min_ready_seconds)
+    }
+
+    /// Returns the `progressDeadlineSeconds` of a role, which defaults to that of the set.
+    pub fn progress_deadline_for(&self, role: &Role) -> Option<i32> {
+        let own = role
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.progress_deadline_seconds);
+        own.or(self.progress_deadline_seconds)
+    }
+
+    /// Returns the highest `revisionHistoryLimit` of any role, because a revision covers all roles.
+    pub fn effective_history_limit(&self) -> Option<i32> {
+        let limits = self.roles.iter().filter_map(|role| {
+            let own = role
+                .spec
+                .as_ref()
+                .and_then(|spec| spec.revision_history_limit);
+            own.or(self.revision_history_limit)
+        });
+        limits.max()
     }
 
     /// Returns when a scale-down takes effect during a rollout.
@@ -438,8 +466,8 @@ pub struct ReplicaStatus {
     /// Number of groups at the desired revision.
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
-    /// Ready groups whose slice and revision have a ready group of every required role. Newer than
-    /// v1.0.0.
+    /// Groups that have been ready for minReadySeconds, and whose slice and revision have a ready
+    /// group of every required role. Newer than v1.0.0.
     #[serde(skip_serializing_if = "is_zero")]
     pub available_replicas: i32,
     /// Desired groups minus maxUnavailable, over all slices. Absent while the target is unknown.

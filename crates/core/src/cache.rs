@@ -72,6 +72,8 @@ pub struct Cache {
     disaggregated_sets: Objects<Ds>,
     /// LeaderWorkerSets by DisaggregatedSet name label.
     children_of: Index<ObjectKey>,
+    /// ControllerRevisions by DisaggregatedSet name label.
+    ds_revisions: Index<ObjectKey>,
     scalers: Objects<RoleScaler>,
     /// Role scalers by DisaggregatedSet name label.
     scalers_of: Index<ObjectKey>,
@@ -260,6 +262,16 @@ impl Cache {
         self.children_of.get(ds).filter_map(|key| self.lws(key))
     }
 
+    /// Returns the ControllerRevisions of a DisaggregatedSet, by name label.
+    pub fn ds_revisions<'a>(
+        &'a self,
+        ds: &ObjectKey,
+    ) -> impl Iterator<Item = &'a Arc<Revision>> + use<'a> {
+        self.ds_revisions
+            .get(ds)
+            .filter_map(|key| self.revisions.get(key))
+    }
+
     /// Returns a DisaggregatedSetRoleScaler.
     pub fn scaler(&self, key: &ObjectKey) -> Option<&Arc<RoleScaler>> {
         self.scalers.get(key)
@@ -428,12 +440,18 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of ControllerRevisions. Only an orphan triggers a reconcile.
+    /// Applies a change of ControllerRevisions. Only an orphan triggers a LeaderWorkerSet.
     pub fn apply_revisions(&mut self, change: Change<Revision>) -> Triggers {
         self.record_latest_version(Kind::ControllerRevision, &change);
         let mut triggers = Triggers::default();
         for delta in deltas(&self.revisions, change) {
             replace(&mut self.revisions, &delta);
+            update_index(&mut self.ds_revisions, &delta, ds_of_revision);
+            triggers.ds.extend(
+                delta
+                    .versions()
+                    .filter_map(|object| ds_of_revision(&object.meta)),
+            );
             update_index(&mut self.revisions_of, &delta, Meta::lws_key);
             self.index_orphan(Kind::ControllerRevision, &delta, &mut triggers);
         }
@@ -574,6 +592,11 @@ impl Cache {
 /// Returns the LeaderWorkerSet and `pod-template-hash` of a ReplicaSet or Hash leader.
 fn template_key(meta: &Meta) -> Option<(ObjectKey, Box<str>)> {
     Some((meta.lws_key()?, meta.label(label::POD_TEMPLATE_HASH).into()))
+}
+
+/// Returns the DisaggregatedSet of a ControllerRevision, unless it belongs to one of the children.
+fn ds_of_revision(meta: &Meta) -> Option<ObjectKey> {
+    meta.ds_key().filter(|_| meta.lws_key().is_none())
 }
 
 fn replace<T: Object>(objects: &mut Objects<T>, delta: &Delta<T>) {

@@ -8,6 +8,7 @@ pub mod affinity;
 pub mod child_lws;
 pub mod claims;
 pub mod dry_run;
+pub(crate) mod ds_revision;
 pub mod leader_deployment;
 pub mod leader_sts;
 pub mod leader_template;

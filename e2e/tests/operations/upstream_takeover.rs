@@ -32,6 +32,8 @@ pub fn preserved_state(ctx: &TestContext) -> PreservedState {
     let uids = |kind| {
         let objects = state.all(kind);
         objects
+            // A DisaggregatedSet gains its revision history.
+            .filter(|object| object.at("/metadata/ownerReferences/0/kind") != "DisaggregatedSet")
             .map(|object| (object.name().to_owned(), object.uid().to_owned()))
             .collect()
     };

@@ -7,6 +7,7 @@
 pub mod children;
 mod claims;
 mod events;
+pub mod history;
 pub mod max_unavailable;
 mod plan;
 pub mod planner;
@@ -19,6 +20,7 @@ mod status;
 mod status_builder;
 pub mod sub_roles;
 pub mod targets;
+mod timing;
 
 pub use plan::{DsPlan, plan};
 pub use snapshot::{Snapshot, observe};

@@ -103,6 +103,10 @@ impl ChildLws<'_> {
 
     fn spec(&self) -> Option<LeaderWorkerSetSpec> {
         let mut spec = self.role.spec.clone()?;
+        spec.min_ready_seconds = self.ds.spec.min_ready_seconds_for(self.role);
+        // A child has one revision. The deadline and the history belong to the DisaggregatedSet.
+        spec.progress_deadline_seconds = None;
+        spec.revision_history_limit = None;
         if let Some(strategy) = &mut spec.rollout_strategy
             && let Some(configuration) = &mut strategy.rolling_update_configuration
         {

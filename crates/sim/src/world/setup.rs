@@ -132,6 +132,7 @@ impl Setup {
                     RoleScaler,
                     LeaderWorkerSet,
                     StatefulSet,
+                    ControllerRevision,
                     Pod,
                 ],
             },

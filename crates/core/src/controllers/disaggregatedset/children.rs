@@ -86,6 +86,15 @@ impl Child {
         u32::try_from(self.lws.spec.replicas()).unwrap_or_default()
     }
 
+    /// Returns the groups that the status reports as ready for at least `minReadySeconds`.
+    pub fn available_replicas(&self) -> i32 {
+        match self.lws.spec.min_ready_seconds {
+            Some(1..) => self.lws.status.available_replicas,
+            // A status that upstream wrote has no `availableReplicas`.
+            _ => self.lws.status.ready_replicas,
+        }
+    }
+
     /// Returns the `initial-replicas` annotation, or `None` if it is missing or invalid.
     pub fn initial_replicas(&self) -> Option<u32> {
         let value = self

@@ -1,11 +1,13 @@
 //! Builds the Kubernetes events of a DisaggregatedSet.
 
+use lws_api::disaggregatedset::DisaggregatedSetStatus;
 use lws_api::names::{ds_annotation, ds_label};
 
 use super::children::Child;
 use super::targets::LeafKey;
 use crate::model::{Ds, Kind, RoleScaler, Target};
 use crate::plan::events::{Action, Event, Reference};
+use crate::plan::progress::DEADLINE_EXCEEDED;
 
 impl From<&RoleScaler> for Reference {
     fn from(scaler: &RoleScaler) -> Self {
@@ -166,6 +168,24 @@ pub(super) fn foreign_child(ds: &Ds, name: &str) -> String {
 pub(super) fn child_not_created(ds: &Ds, name: &str) -> Event {
     let message = format!("Failed to create LeaderWorkerSet {name}");
     Event::warning(ds, "LWSCreateFailed", Action::Create, message)
+}
+
+/// Reports a failed create. The executor appends the API server's message.
+pub(super) fn revision_not_created(ds: &Ds, name: &str) -> Event {
+    let message = format!("Failed to create ControllerRevision {name}");
+    Event::warning(ds, "FailedCreate", Action::Create, message)
+}
+
+/// Reports a missed deadline if `status` is the first to show it.
+pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Option<Event> {
+    let [old, new] = [&ds.status, status].map(|status| {
+        status
+            .conditions
+            .iter()
+            .find(|condition| condition.reason == DEADLINE_EXCEEDED)
+    });
+    let message = new.filter(|_| old.is_none())?.message.clone();
+    Some(Event::warning(ds, DEADLINE_EXCEEDED, Action::Wait, message))
 }
 
 pub(super) fn children_ignored(ds: &Ds, names: &[std::sync::Arc<str>]) -> Event {

@@ -3,6 +3,7 @@
 //! The order is: adopt objects, delete removed slices, reconcile scalers, then plan each slice.
 //! Each child is patched at most once, because the patch requires the cached `resourceVersion`.
 
+mod history;
 mod orphans;
 mod patches;
 mod slices;
@@ -23,7 +24,7 @@ use super::max_unavailable::MaxUnavailable;
 use super::scalers::Scalers;
 use super::snapshot::Snapshot;
 use super::targets::{DesiredRole, LeafKey, RoleTarget};
-use super::{events, revision, scalers, targets};
+use super::{events, revision, scalers, targets, timing};
 use crate::model::{Ds, Kind, Lws, RoleScaler, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::ExpectedController;
@@ -105,10 +106,16 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
         // Roles roll out together, so one unknown replica count blocks all of them.
         None => builder.plan.requeue_after = Some(IN_PROGRESS_REQUEUE),
     }
+    builder.record_history();
     if !is_decoded || is_paused(snapshot) {
         builder.plan = Plan::default();
     }
     let rejection = builder.check_templates();
+    let delays = [
+        builder.plan.requeue_after,
+        timing::requeue_after(snapshot, now),
+    ];
+    builder.plan.requeue_after = delays.into_iter().flatten().min();
     DsPlan {
         plan: builder.plan,
         blocked: builder.blocked,

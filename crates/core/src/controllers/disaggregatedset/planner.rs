@@ -61,7 +61,8 @@ pub struct Groups {
     pub replicas: u64,
     /// Ready groups, including those that are about to be removed.
     pub ready: u64,
-    /// Ready groups that no scale-down or deletion in flight can remove.
+    /// Ready groups that no scale-down or deletion in flight can remove. Groups of the target
+    /// revision count only after `minReadySeconds`.
     pub committed: u64,
     /// Replicas that are missing, unready or terminating.
     pub unready: u64,

@@ -14,6 +14,7 @@ use lws_api::names::{annotation, ds_label};
 
 use self::workload::Workload;
 use crate::cache::Cache;
+use crate::model::availability::available_at;
 use crate::model::{Lws, Phase, Pod, StatefulSet};
 use crate::plan::conditions::{REPLICA_FAILURE, find_true};
 
@@ -37,6 +38,20 @@ impl Group {
     /// Lists the leader and the workers.
     pub fn pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
         std::iter::once(&self.leader).chain(&self.workers)
+    }
+
+    /// Returns the time from which all pods have been ready for `min_ready_seconds`.
+    pub fn available_at(&self, min_ready_seconds: Option<i32>) -> Option<Timestamp> {
+        available_at(self.pods().map(Arc::as_ref), min_ready_seconds)
+    }
+
+    /// Checks whether the group has been ready for `min_ready_seconds`.
+    pub fn is_available(&self, min_ready_seconds: Option<i32>, now: Timestamp) -> bool {
+        self.is_ready
+            && (min_ready_seconds.is_none()
+                || self
+                    .available_at(min_ready_seconds)
+                    .is_some_and(|time| time <= now))
     }
 
     /// Returns whether the leader is neither terminating nor finished.
@@ -82,10 +97,15 @@ impl Observation {
     /// Counts the ready groups that will remain. Returns 0 until the leader workload has observed
     /// the replica count, because it may still act on an earlier one.
     pub fn committed(&self) -> u32 {
+        self.committed_where(|_| true)
+    }
+
+    /// Counts the [committed](Self::committed) groups that satisfy `predicate`.
+    pub fn committed_where(&self, predicate: impl Fn(&Group) -> bool) -> u32 {
         if !self.is_acknowledged {
             return 0;
         }
-        let stays = |group: &&Group| group.is_ready && group.is_retained;
+        let stays = |group: &&Group| group.is_ready && group.is_retained && predicate(group);
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use lws_api::names::ds_annotation;
 
+pub(super) use self::adoption::original_role;
 use super::children::{Child, Children, newest_first};
 use crate::model::Ds;
 use crate::plan::conditions::{RECONCILING, STALLED, find_true};

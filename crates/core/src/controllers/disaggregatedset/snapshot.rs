@@ -11,7 +11,7 @@ use super::readiness;
 use super::readiness::Observation;
 use super::revision::Target;
 use crate::cache::Cache;
-use crate::model::{Ds, Lws, ObjectKey, RoleScaler};
+use crate::model::{Ds, Lws, ObjectKey, Revision, RoleScaler};
 use crate::resources::{child_lws, role_scaler};
 
 /// The input of one reconcile.
@@ -33,6 +33,8 @@ pub struct Snapshot {
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
     pub scalers_by_name: BTreeMap<Arc<str>, Arc<RoleScaler>>,
+    /// ControllerRevisions that have the DisaggregatedSet's name label, regardless of owner.
+    pub revisions: Vec<Arc<Revision>>,
     /// Children without a slice that an event has reported. The runtime fills this in.
     pub reported_children: Vec<Arc<str>>,
     /// Groups by child name, only for children that are in a rollout or have sub-roles.
@@ -98,6 +100,7 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
             .collect(),
         scalers: cache.scalers_of(key).cloned().collect(),
         scalers_by_name: scalers_by_name(&ds, cache),
+        revisions: cache.ds_revisions(key).cloned().collect(),
         reported_children: Vec::new(),
         observations,
         children,

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::plan::{DsPlan, StatusInput};
 use super::snapshot::Snapshot;
-use super::status_builder;
+use super::{events, status_builder};
 use crate::model::{Kind, Target};
 use crate::plan::conditions::{Cause, REPLICA_FAILURE, find_true};
 use crate::plan::events::Action;
@@ -57,6 +57,10 @@ fn failure(snapshot: &Snapshot, plan: &DsPlan, outcome: &Outcome) -> Option<Caus
     }
     let failure = outcome.failure.as_ref()?;
     let intent = &plan.plan.steps.get(outcome.failed_at?)?.intent;
+    // The groups do not depend on the history, so it must not hold up a release.
+    if intent.target().kind == Kind::ControllerRevision {
+        return None;
+    }
     let is_transient = matches!(failure.kind, ErrorKind::Unknown | ErrorKind::Throttled);
     let stored = find_true(&snapshot.ds.status.conditions, REPLICA_FAILURE);
     // The message of a transient error can differ on each retry, and each status write would
@@ -151,5 +155,7 @@ fn ds_status_step(
     };
     let mut step = Step::new(Reason::StatusDiffers, intent);
     step.on_success.extend(event);
+    step.on_success
+        .extend(events::deadline_exceeded(ds, &status));
     Some(step)
 }

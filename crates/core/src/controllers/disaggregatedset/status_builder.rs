@@ -11,10 +11,12 @@ use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 use super::children::Child;
 use super::snapshot::Snapshot;
 use super::targets::{DesiredRole, LeafKey, unresolved};
+use super::timing;
 use crate::model::RoleScaler;
 use crate::plan::batch::truncate_messages;
 use crate::plan::conditions;
 use crate::plan::conditions::{Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true};
+use crate::plan::progress::exceeded;
 
 /// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
 /// and `stalled` why the rollout cannot start.
@@ -26,7 +28,7 @@ pub(super) fn ds_status(
     now: Timestamp,
 ) -> DisaggregatedSetStatus {
     let generation = snapshot.ds.meta.generation;
-    let role_statuses = replicas::role_statuses(snapshot, desired);
+    let role_statuses = replicas::role_statuses(snapshot, desired, now);
     let roles = || role_statuses.iter().map(|role| &role.total);
     let sum = |count: fn(&ReplicaStatus) -> i32| roles().map(count).fold(0, i32::saturating_add);
     let mut status = DisaggregatedSetStatus {
@@ -43,9 +45,24 @@ pub(super) fn ds_status(
     let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
     let child_failure = child_condition(snapshot, REPLICA_FAILURE);
     let pending = pending(&entries, desired)
+        .or_else(|| soaking(snapshot, &entries))
         .or_else(|| stalled.clone())
         .or_else(|| child_failure.clone());
     let failure = failure.or(child_failure);
+    status.rollout_progress = timing::track(snapshot, pending.is_none(), now);
+    let overdue = exceeded(
+        status.rollout_progress.as_ref(),
+        timing::deadline(snapshot),
+        now,
+    )
+    .zip(failure.as_ref().or(pending.as_ref()))
+    .map(|(cause, detail)| {
+        Cause::new(
+            &cause.reason,
+            format!("{}. {}", cause.message, detail.message),
+        )
+    });
+    let stalled = stalled.or_else(|| overdue.clone());
     // kstatus stops at the first of Reconciling and Stalled that is True, so they are exclusive.
     let reconciling = failure
         .clone()
@@ -68,9 +85,13 @@ pub(super) fn ds_status(
         (value == "True" || stored.any(|condition| condition.type_ == kind))
             .then(|| (value, progress.clone()))
     };
+    let progressing = match overdue {
+        Some(cause) => Some(("False", cause)),
+        None => progress("Progressing", progressing),
+    };
     let while_true = |cause: Option<Cause>| cause.map(|cause| ("True", cause));
     for (kind, state) in [
-        ("Progressing", progress("Progressing", progressing)),
+        ("Progressing", progressing),
         ("Available", progress("Available", available)),
         ("SubRolesAssigned", assignment(snapshot)),
         ("MinimumReplicasAvailable", Some(minimum(&entries))),
@@ -123,6 +144,19 @@ fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Cause> 
         "RolloutInProgress",
         format!("Waiting for {roles}"),
     ))
+}
+
+/// Names the roles whose groups have not all been ready for `minReadySeconds`.
+fn soaking(snapshot: &Snapshot, entries: &[ReplicaStatus]) -> Option<Cause> {
+    let spec = &snapshot.ds.spec;
+    let roles = list(entries, |entry| {
+        let role = spec.roles.iter().find(|role| role.name == entry.name)?;
+        let (available, ready) = (entry.available_replicas, entry.ready_replicas);
+        (spec.min_ready_seconds_for(role)? > 0 && available < ready)
+            .then(|| format!("{available} of {ready} available"))
+    })?;
+    let message = format!("Waiting for minReadySeconds of {roles}");
+    Some(Cause::new("RolloutInProgress", message))
 }
 
 fn minimum(entries: &[ReplicaStatus]) -> (&'static str, Cause) {
@@ -234,7 +268,7 @@ pub(super) fn scaler_status(
     scaler: &RoleScaler,
     now: Timestamp,
 ) -> DisaggregatedSetRoleScalerStatus {
-    let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref());
+    let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref(), now);
     let mut conditions = scaler.status.conditions.clone();
     let value = ("Bound", "Scaler bound to a live DisaggregatedSet role");
     put(

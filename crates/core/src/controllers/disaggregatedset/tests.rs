@@ -1,6 +1,8 @@
 //! Tests of the controller as a whole, and the objects that tests of its parts share.
 
 pub(crate) mod fixture;
+mod history;
 mod limits;
 mod reconcile;
 mod sub_roles;
+mod timing;

@@ -18,7 +18,7 @@ use crate::controllers::disaggregatedset::slice::{
     OnFailure, Readiness, Scale, Slice, SliceAction, SliceError, SliceEvent,
 };
 use crate::controllers::disaggregatedset::targets::{RoleTarget, RolloutLimits};
-use crate::controllers::disaggregatedset::{events, slice};
+use crate::controllers::disaggregatedset::{events, slice, timing};
 use crate::model::{Kind, Target};
 use crate::plan::batch::CreateBatch;
 use crate::plan::events::Event;
@@ -70,19 +70,22 @@ impl<'a> PlanBuilder<'a> {
                 retry_after: None,
             });
             self.plan.errors.extend(errors);
+            for event in &mut slice_plan.events {
+                if let SliceEvent::DrainBlocked { reason } = event {
+                    // A long minReadySeconds must not fire the alert for blocked rollouts.
+                    if timing::is_slice_soaking(self.snapshot, slice, now) {
+                        reason.push_str(" (waiting for minReadySeconds)");
+                    } else if self.blocked.last() != Some(&slice) {
+                        self.blocked.push(slice);
+                    }
+                }
+            }
             let events: Vec<Event> = slice_plan
                 .events
                 .iter()
                 .map(|event| self.build_event(slice, event))
                 .collect();
             self.plan.events.extend(events);
-            if slice_plan
-                .events
-                .iter()
-                .any(|event| matches!(event, SliceEvent::DrainBlocked { .. }))
-            {
-                self.blocked.push(slice);
-            }
             let first = self.plan.steps.len();
             let mut slice = SliceWrites {
                 slice,
@@ -118,7 +121,9 @@ impl<'a> PlanBuilder<'a> {
         let known = observation.filter(|observed| !observed.is_stale);
         let ready = known.map(|observed| Readiness {
             ready: observed.ready().into(),
-            committed: observed.committed().into(),
+            committed: observed
+                .committed_where(|group| !timing::is_soaking(self.snapshot, child, group, now))
+                .into(),
             unready: observed.unready().into(),
             unready_tail: observed
                 .unready_tail(child.lws.spec.group_identity())
@@ -128,7 +133,7 @@ impl<'a> PlanBuilder<'a> {
         slice::Child {
             has_unschedulable_pod: unschedulable_since
                 .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT),
-            sub_role_state: self.sub_role_state(child),
+            sub_role_state: self.sub_role_state(child, now),
             ..child.summary(ready)
         }
     }
@@ -309,6 +314,12 @@ impl<'a> PlanBuilder<'a> {
             {
                 slice.patches.merge(child, &body, Reason::ChildDiffers);
             }
+            if let Some(seconds) = role.map(|role| self.ds().spec.min_ready_seconds_for(role))
+                && seconds != child.lws.spec.min_ready_seconds
+            {
+                let body = json!({"spec": {"minReadySeconds": seconds}});
+                slice.patches.merge(child, &body, Reason::ChildDiffers);
+            }
             if child.revision() == self.snapshot.target.revision
                 && let Some((role, desired)) = slice.role(self, child.role())
                 && let Some(body) = limits_patch_if_changed(role, desired, &child.lws.spec)
@@ -429,9 +440,6 @@ fn policies(spec: &LeaderWorkerSetSpec) -> Value {
     json!({
         "failurePolicy": spec.failure_policy,
         "disruptionPolicy": spec.disruption_policy,
-        "minReadySeconds": spec.min_ready_seconds,
-        "progressDeadlineSeconds": spec.progress_deadline_seconds,
-        "revisionHistoryLimit": spec.revision_history_limit,
     })
 }
 

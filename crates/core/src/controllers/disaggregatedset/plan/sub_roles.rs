@@ -1,5 +1,6 @@
 //! Turns sub-role changes into annotations on the child and labels on its pods.
 
+use jiff::Timestamp;
 use lws_api::names::{annotation, ds_annotation, ds_label};
 use serde_json::{Map, Value, json};
 
@@ -11,6 +12,7 @@ use crate::controllers::disaggregatedset::slice::Scale;
 use crate::controllers::disaggregatedset::sub_roles::{
     ChildPatch, Counts, CountsError, SubRoleState, SyncStep,
 };
+use crate::controllers::disaggregatedset::timing::is_soaking;
 use crate::model::{Kind, Pod};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
@@ -24,13 +26,17 @@ impl<'a> PlanBuilder<'a> {
     pub(super) fn sub_role_state(
         &self,
         child: &Child,
+        now: Timestamp,
     ) -> Option<Result<SubRoleState, CountsError>> {
         if !self.snapshot.has_sub_roles(child) && !child.has_sub_role_state() {
             return None;
         }
         let empty = Observation::default();
         let observation = self.snapshot.observation(child).unwrap_or(&empty);
-        Some(SubRoleState::new(child, observation))
+        let soaking = SubRoleState::keyed(child, observation)
+            .filter_map(|(key, group)| is_soaking(self.snapshot, child, group, now).then_some(key))
+            .collect();
+        Some(SubRoleState::new(child, observation).map(|state| SubRoleState { soaking, ..state }))
     }
 
     /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.

@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lws_api::disaggregatedset::Role;
+use lws_api::disaggregatedset::{EmbeddedMetadata, Role};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, ds_label};
 use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::Child;
 use crate::model::{CompactMap, Ds};
-use crate::resources::affinity;
 use crate::resources::child_lws::{APP_LABEL, default_app, is_injected};
+use crate::resources::{affinity, int32, string_map, to_json};
 use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
 use crate::revision::normalize;
 
@@ -30,7 +31,15 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> 
     let app = default_app(&ds.key().name, child.slice, child.role());
     // Upstream overwrites the user's `app` label, so its children do not show that value.
     let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
-    let strip = |spec| stripped(canonical_spec(spec), ds, child.slice, &app, drops_app);
+    let strip = |spec| {
+        canonical_json(stripped(
+            canonical_spec(spec),
+            ds,
+            child.slice,
+            &app,
+            drops_app,
+        ))
+    };
     let mut current = strip(&child.lws.spec);
     if child.content_hash().is_some() {
         return (strip(spec) == current && has_same_metadata(role, child, &app)).then_some(0);
@@ -68,6 +77,48 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &Child, is_edited: bool) -> 
     let restarts_differ = desired.max_group_restarts != current.max_group_restarts
         || desired.restart_backoff != current.restart_backoff;
     Some(on_pods.len() + on_child.len() + usize::from(restarts_differ))
+}
+
+/// Derives the role that `child` was created from. Its [`distance`] from the child is minimal.
+pub(crate) fn original_role(ds: &Ds, child: &Child) -> Option<Role> {
+    let app = default_app(&ds.key().name, child.slice, child.role());
+    let users = |map: &CompactMap| {
+        let map = string_map(
+            map.iter()
+                .filter(|(key, value)| !is_managed(key, value, &app)),
+        );
+        (!map.is_empty()).then_some(map)
+    };
+    let metadata = EmbeddedMetadata {
+        labels: users(&child.lws.meta.labels),
+        annotations: users(&child.lws.meta.annotations),
+        ..EmbeddedMetadata::default()
+    };
+    let spec = stripped(to_json(&child.lws.spec), ds, child.slice, &app, false);
+    let mut spec: LeaderWorkerSetSpec = serde_json::from_value(spec).ok()?;
+    spec.replicas = Some(int32(child.initial_replicas().unwrap_or(child.replicas())));
+    // The cached spec includes the placement that the annotations request.
+    let placement = spec.placement_policy.take();
+    let annotated = spec
+        .clone()
+        .with_effective_placement(metadata.annotations.as_ref());
+    if annotated.placement_policy != placement {
+        spec.placement_policy = placement;
+    }
+    Some(Role {
+        name: child.role().to_owned(),
+        metadata: (metadata != EmbeddedMetadata::default()).then_some(metadata),
+        spec: Some(spec),
+        ..Role::default()
+    })
+}
+
+/// Returns whether a controller wrote this label or annotation of a child.
+fn is_managed(key: &str, value: &str, app: &str) -> bool {
+    (key, value) == (APP_LABEL, app)
+        || key.starts_with(MANAGED_PREFIX)
+        || key == annotation::GROUP_RESTART_COUNTS
+        || key == annotation::GROUP_RESTART_CHARGED_LEADERS
 }
 
 /// Returns whether Kueue's webhook writes this key. The `podset` keys are written by users.
@@ -109,7 +160,7 @@ fn stripped(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: bool) ->
             containers.into_iter().flatten().for_each(drop_variables);
         }
     }
-    canonical_json(spec)
+    spec
 }
 
 fn drop_variables(container: &mut Value) {
@@ -152,10 +203,7 @@ fn take_template_metadata(spec: &mut Value) -> BTreeSet<(String, String, String)
 /// Checks that the role and the child have equal labels and annotations, except managed ones.
 fn has_same_metadata(role: &Role, child: &Child, app: &str) -> bool {
     let is_user_defined = |&(key, value): &(&str, &str)| {
-        (key, value) != (APP_LABEL, app)
-            && !key.starts_with(MANAGED_PREFIX)
-            && key != annotation::GROUP_RESTART_COUNTS
-            && key != annotation::GROUP_RESTART_CHARGED_LEADERS
+        !is_managed(key, value, app)
             // Placement is compared in the spec, whether it comes from a field or an annotation.
             && key != annotation::EXCLUSIVE_TOPOLOGY
             && key != annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY

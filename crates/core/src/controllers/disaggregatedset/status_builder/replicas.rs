@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use lws_api::disaggregatedset::{ReplicaStatus, RoleStatus};
 
 use crate::controllers::disaggregatedset::children::Child;
@@ -14,12 +15,17 @@ use crate::controllers::disaggregatedset::targets::{DesiredRole, RoleTarget};
 struct Counts {
     replicas: i32,
     ready: i32,
+    available: i32,
     updated: i32,
 }
 
 /// Builds the status of every role, in spec order.
-pub(super) fn role_statuses(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec<RoleStatus> {
-    let serving = serving_children(snapshot, desired);
+pub(super) fn role_statuses(
+    snapshot: &Snapshot,
+    desired: &[DesiredRole],
+    now: Timestamp,
+) -> Vec<RoleStatus> {
+    let serving = serving_children(snapshot, desired, now);
     let over_slices = |count: u64| {
         i32::try_from(count.saturating_mul(snapshot.slices().into())).unwrap_or(i32::MAX)
     };
@@ -28,7 +34,7 @@ pub(super) fn role_statuses(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec
             name: sub_role.unwrap_or(role).to_owned(),
             desired_replicas: desired.map(over_slices),
             min_available_replicas: desired.map(|_| over_slices(minimum)),
-            ..observed(snapshot, &serving, role, sub_role)
+            ..observed(snapshot, &serving, role, sub_role, now)
                 .or_else(|| stored(snapshot, role, sub_role))
                 .unwrap_or_default()
         };
@@ -56,8 +62,13 @@ pub(super) fn role_statuses(snapshot: &Snapshot, desired: &[DesiredRole]) -> Vec
 }
 
 /// Counts the existing groups of a role or sub-role. Returns `None` if they cannot be observed.
-pub(super) fn existing(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<i32> {
-    Some(sum(snapshot, &snapshot.children.list, role, sub_role)?.replicas)
+pub(super) fn existing(
+    snapshot: &Snapshot,
+    role: &str,
+    sub_role: Option<&str>,
+    now: Timestamp,
+) -> Option<i32> {
+    Some(sum(snapshot, &snapshot.children.list, role, sub_role, now)?.replicas)
 }
 
 /// Resolves the limits with unknown targets as 0, so that they do not hide the known minimums.
@@ -77,13 +88,14 @@ fn observed(
     serving: &[&Child],
     role: &str,
     sub_role: Option<&str>,
+    now: Timestamp,
 ) -> Option<ReplicaStatus> {
-    let all = sum(snapshot, &snapshot.children.list, role, sub_role)?;
+    let all = sum(snapshot, &snapshot.children.list, role, sub_role, now)?;
     Some(ReplicaStatus {
         replicas: all.replicas,
         ready_replicas: all.ready,
         updated_replicas: all.updated,
-        available_replicas: sum(snapshot, serving.iter().copied(), role, sub_role)?.ready,
+        available_replicas: sum(snapshot, serving.iter().copied(), role, sub_role, now)?.available,
         ..ReplicaStatus::default()
     })
 }
@@ -102,7 +114,11 @@ fn stored(snapshot: &Snapshot, role: &str, sub_role: Option<&str>) -> Option<Rep
 }
 
 /// Lists the children whose slice and revision have a ready group of every required role.
-fn serving_children<'a>(snapshot: &'a Snapshot, desired: &[DesiredRole]) -> Vec<&'a Child> {
+fn serving_children<'a>(
+    snapshot: &'a Snapshot,
+    desired: &[DesiredRole],
+    now: Timestamp,
+) -> Vec<&'a Child> {
     let mut revisions: BTreeMap<_, Vec<&Child>> = BTreeMap::new();
     for child in &snapshot.children.list {
         revisions
@@ -112,7 +128,7 @@ fn serving_children<'a>(snapshot: &'a Snapshot, desired: &[DesiredRole]) -> Vec<
     }
     revisions.retain(|(_, revision), children| {
         let has_ready = |role: &str, sub_role: Option<&str>| {
-            sum(snapshot, children.iter().copied(), role, sub_role)
+            sum(snapshot, children.iter().copied(), role, sub_role, now)
                 .is_some_and(|counts| counts.ready > 0)
         };
         if *revision == snapshot.target.revision {
@@ -141,12 +157,14 @@ fn sum<'a>(
     children: impl IntoIterator<Item = &'a Child>,
     role: &str,
     sub_role: Option<&str>,
+    now: Timestamp,
 ) -> Option<Counts> {
     let mut total = Counts::default();
     for child in children.into_iter().filter(|child| child.role() == role) {
-        let counts = count(snapshot, child, sub_role)?;
+        let counts = count(snapshot, child, sub_role, now)?;
         total.replicas = total.replicas.saturating_add(counts.replicas);
         total.ready = total.ready.saturating_add(counts.ready);
+        total.available = total.available.saturating_add(counts.available);
         if child.revision() == snapshot.target.revision {
             total.updated = total.updated.saturating_add(counts.updated);
         }
@@ -154,7 +172,12 @@ fn sum<'a>(
     Some(total)
 }
 
-fn count(snapshot: &Snapshot, child: &Child, sub_role: Option<&str>) -> Option<Counts> {
+fn count(
+    snapshot: &Snapshot,
+    child: &Child,
+    sub_role: Option<&str>,
+    now: Timestamp,
+) -> Option<Counts> {
     // Groups of an old revision lose their label before they stop, but still count for the role.
     let is_old = child.revision() != snapshot.target.revision;
     if sub_role.is_none() && (is_old || !snapshot.has_sub_roles(child)) {
@@ -162,6 +185,7 @@ fn count(snapshot: &Snapshot, child: &Child, sub_role: Option<&str>) -> Option<C
         return Some(Counts {
             replicas: status.replicas,
             ready: status.ready_replicas,
+            available: child.available_replicas(),
             updated: status.updated_replicas,
         });
     }
@@ -175,6 +199,8 @@ fn count(snapshot: &Snapshot, child: &Child, sub_role: Option<&str>) -> Option<C
         if is_member && !is_replaced {
             counts.replicas += 1;
             counts.ready += i32::from(group.is_ready);
+            counts.available +=
+                i32::from(group.is_available(child.lws.spec.min_ready_seconds, now));
             counts.updated += 1;
         }
     }

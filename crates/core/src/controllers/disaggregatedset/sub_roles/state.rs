@@ -30,6 +30,8 @@ pub struct SubRoleState {
     pub is_hash: bool,
     /// Groups whose leader is marked for removal by its deletion cost.
     pub marked: BTreeSet<u64>,
+    /// Ready groups that a rollout cannot rely on yet, because of `minReadySeconds`.
+    pub soaking: BTreeSet<u64>,
     /// The child and its leader workload have observed `spec.replicas`.
     pub is_observed: bool,
     /// The groups, by the key of [`SubRoleState::keyed`].
@@ -79,6 +81,7 @@ impl SubRoleState {
             is_observed: observation.is_acknowledged,
             ready_floor: ready_floor.flatten(),
             is_hash: child.lws.spec.group_identity() == GroupIdentity::Hash,
+            soaking: BTreeSet::new(),
             marked: marked.map(|(key, _)| key).collect(),
             groups: Self::keyed(child, observation)
                 .map(|(key, group)| (key, LabeledGroup::new(group, observation)))
@@ -151,15 +154,22 @@ impl SubRoleState {
         })
     }
 
+    /// Counts the groups of a sub-role that will remain and are no longer soaking.
+    pub fn available(&self, sub_role: &str) -> u64 {
+        let soaked = self
+            .groups
+            .iter()
+            .filter(|(key, _)| !self.soaking.contains(key));
+        soaked
+            .map(|(_, group)| u64::from(group.serves(sub_role) && group.is_retained))
+            .sum()
+    }
+
     /// Counts the ready groups of a sub-role as `(all, those that will remain)`. A group with mixed
     /// labels counts for no sub-role.
     pub fn ready(&self, sub_role: &str) -> (u64, u64) {
         let groups = self.groups.values();
-        let matching = groups.filter(|group| {
-            group.has_consistent_labels
-                && group.is_ready
-                && group.sub_role.as_deref() == Some(sub_role)
-        });
+        let matching = groups.filter(|group| group.serves(sub_role));
         matching.fold((0, 0), |(ready, committed), group| {
             (ready + 1, committed + u64::from(group.is_retained))
         })
@@ -176,6 +186,10 @@ impl LabeledGroup {
             is_retained: true,
             is_terminating: false,
         }
+    }
+
+    fn serves(&self, sub_role: &str) -> bool {
+        self.has_consistent_labels && self.is_ready && self.sub_role.as_deref() == Some(sub_role)
     }
 
     pub(super) fn is_healthy(&self) -> bool {

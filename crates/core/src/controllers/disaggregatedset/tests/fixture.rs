@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use k8s_openapi::api::apps::v1::ControllerRevision;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_annotation, ds_label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
@@ -10,13 +11,15 @@ use serde_json::{Value, json};
 
 use crate::controllers::disaggregatedset::Snapshot;
 use crate::controllers::disaggregatedset::children::{Child, Children};
+use crate::controllers::disaggregatedset::history::{self, Entry};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::readiness::{Group, Observation};
 use crate::controllers::disaggregatedset::revision::Target;
 use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
 pub(crate) use crate::model::fixture::{ds, ds_with};
-use crate::model::{Ds, Lws, Pod, RoleScaler, wire};
+use crate::model::{Ds, Lws, Pod, Revision, RoleScaler, wire};
 use crate::resources::child_lws::{ChildLws, child_lws};
+use crate::resources::ds_revision::DsRevision;
 
 /// Builds a DisaggregatedSet with 1 prefill and 2 decode groups, and a merge patch for each role's
 /// spec. Without patches its revision is `907fa611`.
@@ -184,7 +187,21 @@ fn with_recorded_budgets(mut ds: Ds, children: &Children) -> Ds {
     ds
 }
 
-/// Builds a snapshot without scalers or pods.
+/// Builds the ControllerRevision of a history entry.
+pub(crate) fn stored_revision(ds: &Ds, entry: &Entry) -> Arc<Revision> {
+    let revision = DsRevision {
+        revision: &entry.revision,
+        hash: &entry.hash,
+        number: entry.number,
+        change_cause: None,
+        data: &entry.data,
+    };
+    let object: ControllerRevision =
+        serde_json::from_value(revision.build(ds)).expect("a revision");
+    Arc::new(object.into())
+}
+
+/// Builds a snapshot with an up-to-date history, and without scalers or pods.
 pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
     let children = Children {
         list: children,
@@ -192,7 +209,12 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
     };
     let target = Target::resolve(&ds, &children);
     let ds = with_recorded_budgets(ds, &children);
+    let entries = history::list(&ds, &children, &[]);
     Snapshot {
+        revisions: entries
+            .iter()
+            .map(|entry| stored_revision(&ds, entry))
+            .collect(),
         ds: Arc::new(ds),
         children,
         target,

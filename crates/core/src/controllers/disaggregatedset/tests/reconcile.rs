@@ -19,7 +19,7 @@ use crate::plan::outcome::{ErrorKind, Failure, Outcome};
 use crate::plan::{Intent, OnError, Reason, Step};
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
-const HASH: &str = "907fa611";
+pub(super) const HASH: &str = "907fa611";
 
 pub(super) fn planned(observed: &Snapshot) -> DsPlan {
     plan(observed, NOW)
@@ -346,7 +346,7 @@ fn restart_and_replacement_settings_are_patched_in_place() {
 }
 
 /// Builds a rollout with `(old, new)` ready groups per role.
-fn rolling(ds: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
+pub(super) fn rolling(ds: &Ds, sizes: [(i32, i32); 2]) -> Snapshot {
     let mut children = Vec::new();
     for (role, (old, new)) in ["prefill", "decode"].into_iter().zip(sizes) {
         let sized = |revision: &str, groups: i32| {

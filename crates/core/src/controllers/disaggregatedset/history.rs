@@ -1,0 +1,168 @@
+//! Keeps the roles of each revision in a ControllerRevision, for `kubectl lws rollout undo`.
+//!
+//! A rollout never reads this history, so a failure to write it cannot affect the groups. A
+//! revision that has children but no ControllerRevision, as after an upgrade in the middle of a
+//! rollout, is rebuilt from those children.
+
+mod undo;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lws_api::disaggregatedset::Role;
+use lws_api::names::{ds_annotation, ds_label};
+use serde_json::Value;
+
+pub use self::undo::{UndoError, undo_patch};
+use super::children::{Child, Children, newest_first};
+use super::revision::{Target, original_role};
+use crate::model::{Ds, Revision};
+use crate::resources::ds_revision;
+use crate::revision::ds_hash;
+
+/// The most revisions that are rebuilt from children. Users can forge any number of children.
+const MAX_REBUILT: usize = 16;
+
+/// One revision of a DisaggregatedSet.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Entry {
+    /// The position in the history. A rollback gives its revision the next free number.
+    pub number: i64,
+    /// The revision label of the children at the time when the revision was recorded.
+    pub revision: String,
+    /// The revision matches the spec.
+    pub is_current: bool,
+    /// The revision is current or has children.
+    pub is_in_use: bool,
+    /// The ControllerRevision, or `None` if the controller has yet to create it.
+    pub object: Option<Arc<Revision>>,
+    /// The hash of the roles. It differs from `revision` for adopted children.
+    pub(super) hash: String,
+    /// The `data` field of the ControllerRevision.
+    pub(super) data: Arc<Value>,
+}
+
+impl Entry {
+    fn stored(object: &Arc<Revision>) -> Self {
+        Self {
+            number: object.number,
+            revision: object.meta.label(ds_label::REVISION).to_owned(),
+            is_current: false,
+            is_in_use: false,
+            object: Some(object.clone()),
+            hash: object
+                .meta
+                .annotation(ds_annotation::CONTENT_HASH)
+                .to_owned(),
+            data: object.data.clone(),
+        }
+    }
+
+    fn unrecorded(revision: &str, roles: &[Role]) -> Self {
+        Self {
+            number: 0,
+            revision: revision.to_owned(),
+            is_current: false,
+            is_in_use: true,
+            object: None,
+            hash: ds_hash::hash(roles),
+            data: Arc::new(ds_revision::data(roles)),
+        }
+    }
+
+    fn describes(&self, child: &Child) -> bool {
+        child.revision() == self.revision || child.content_hash() == Some(&self.hash)
+    }
+}
+
+/// Lists the revisions by ascending number. The last one is the current one.
+///
+/// The numbers are those that the controller assigns, even if it has not written them yet.
+/// `revisions` that `ds` does not control are ignored.
+pub fn list(ds: &Ds, children: &Children, revisions: &[Arc<Revision>]) -> Vec<Entry> {
+    entries(ds, children, &Target::resolve(ds, children), revisions)
+}
+
+/// Implements [`list`] for a target that is already resolved.
+pub(super) fn entries(
+    ds: &Ds,
+    children: &Children,
+    target: &Target,
+    revisions: &[Arc<Revision>],
+) -> Vec<Entry> {
+    let mut entries: Vec<Entry> = revisions
+        .iter()
+        .filter(|object| object.meta.is_controlled_by(&ds.meta.uid))
+        .map(Entry::stored)
+        .collect();
+    entries.sort_by_key(|entry| entry.number);
+    let used: BTreeSet<&str> = children
+        .list
+        .iter()
+        .flat_map(|child| child.content_hash().into_iter().chain([child.revision()]))
+        .collect();
+    for entry in &mut entries {
+        entry.is_in_use = used.contains(&*entry.revision) || used.contains(&*entry.hash);
+    }
+    let position = entries
+        .iter()
+        .rposition(|entry| entry.hash == target.hash)
+        .or_else(|| {
+            entries
+                .iter()
+                .rposition(|entry| entry.revision == target.revision)
+        });
+    let mut current = match position {
+        Some(position) => entries.remove(position),
+        None => Entry::unrecorded(&target.revision, &ds.spec.roles),
+    };
+    (current.is_current, current.is_in_use) = (true, true);
+
+    let old = children
+        .list
+        .iter()
+        .filter(|child| child.revision() != target.revision);
+    for (revision, children) in newest_first(old).into_iter().take(MAX_REBUILT).rev() {
+        let known = || entries.iter().chain([&current]);
+        if children
+            .first()
+            .is_some_and(|child| known().any(|entry| entry.describes(child)))
+        {
+            continue;
+        }
+        // Two of upstream's revisions can differ only in fields that the hash ignores.
+        if let Some(rebuilt) = rebuild(ds, revision, children)
+            && known().all(|entry| entry.hash != rebuilt.hash)
+        {
+            append(&mut entries, rebuilt);
+        }
+    }
+    append(&mut entries, current);
+    entries
+}
+
+fn append(entries: &mut Vec<Entry>, mut entry: Entry) {
+    let next = entries
+        .last()
+        .map_or(1, |last| last.number.saturating_add(1));
+    entry.number = entry.number.max(next);
+    entries.push(entry);
+}
+
+/// Derives a revision from its children, unless all are terminating or one is not fully decoded.
+fn rebuild(ds: &Ds, revision: &str, mut children: Vec<&Child>) -> Option<Entry> {
+    if children.iter().all(|child| child.is_terminating())
+        || children
+            .iter()
+            .any(|child| child.lws.unsupported.blocks_rollout())
+    {
+        return None;
+    }
+    children.sort_by(|a, b| a.role().cmp(b.role()));
+    children.dedup_by(|a, b| a.role() == b.role());
+    let roles: Vec<Role> = children
+        .into_iter()
+        .map(|child| original_role(ds, child))
+        .collect::<Option<_>>()?;
+    Some(Entry::unrecorded(revision, &roles))
+}

@@ -1,0 +1,141 @@
+//! Restores the roles of an earlier revision.
+
+use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate};
+use lws_api::names::annotation::CHANGE_CAUSE;
+use serde_json::{Value, json};
+
+use super::Entry;
+use crate::controllers::disaggregatedset::children::{Child, Children};
+use crate::model::Ds;
+use crate::resources::{ds_revision, int32};
+use crate::revision::ds_hash::canonical_spec;
+
+/// A ControllerRevision whose data cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+#[error("revision {number} does not contain valid roles")]
+pub struct UndoError {
+    number: i64,
+    source: serde_json::Error,
+}
+
+impl Entry {
+    /// Returns the fields that define the revision, as `{<role>: {metadata, spec}}`.
+    ///
+    /// # Errors
+    /// Fails if the stored roles cannot be decoded.
+    pub fn templates(&self) -> Result<Value, UndoError> {
+        let roles = self.roles()?.into_iter().map(|role| {
+            let metadata = role.metadata.unwrap_or_default();
+            let spec = role.spec.as_ref().map(canonical_spec);
+            (role.name, json!({"metadata": metadata, "spec": spec}))
+        });
+        Ok(roles.collect())
+    }
+
+    fn roles(&self) -> Result<Vec<Role>, UndoError> {
+        ds_revision::roles(&self.data).map_err(|source| UndoError {
+            number: self.number,
+            source,
+        })
+    }
+}
+
+/// Builds the merge patch that makes `entry` the current revision and keeps its children.
+///
+/// As with a Deployment, fields that change without a rollout keep their current values. The patch
+/// replaces the list of roles, so it conflicts if `ds` has changed since it was read.
+///
+/// # Errors
+/// Fails if the stored roles cannot be decoded.
+pub fn undo_patch(ds: &Ds, children: &Children, entry: &Entry) -> Result<Value, UndoError> {
+    let mut roles = entry.roles()?;
+    for role in &mut roles {
+        let is_child = |child: &&Child| entry.describes(child) && child.role() == role.name;
+        if let Some(live) = ds.spec.roles.iter().find(|live| live.name == role.name) {
+            role.scaling.clone_from(&live.scaling);
+            role.sub_roles.clone_from(&live.sub_roles);
+            if let (Some(spec), Some(live)) = (&mut role.spec, &live.spec) {
+                *spec = with_live_fields(spec.clone(), live.clone());
+            }
+        } else if let Some(child) = children.list.iter().find(is_child) {
+            restore_size(role, child);
+        }
+    }
+    roles.sort_by_key(|role| {
+        ds.spec
+            .roles
+            .iter()
+            .take_while(|live| live.name != role.name)
+            .count()
+    });
+    let cause = entry
+        .object
+        .as_ref()
+        .and_then(|object| object.change_cause());
+    Ok(json!({
+        "metadata": {
+            "uid": ds.meta.uid.as_str(),
+            "resourceVersion": &*ds.meta.resource_version,
+            "annotations": {CHANGE_CAUSE: cause},
+        },
+        "spec": {"roles": roles},
+    }))
+}
+
+fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> LeaderWorkerSetSpec {
+    let mut spec = stored;
+    // These policies are valid only with certain templates, so they go back with the template.
+    if spec.group_identity() == live.group_identity() {
+        spec.group_replacement_policy = live.group_replacement_policy;
+    }
+    if spec.leader_worker_template.recreates_groups()
+        == live.leader_worker_template.recreates_groups()
+    {
+        spec.failure_policy = live.failure_policy;
+        spec.leader_worker_template = LeaderWorkerTemplate {
+            max_group_restarts: live.leader_worker_template.max_group_restarts,
+            restart_backoff: live.leader_worker_template.restart_backoff,
+            ..spec.leader_worker_template
+        };
+    }
+    // A disruption policy can add a readiness gate to the pods, which is part of the revision.
+    let with_policy = LeaderWorkerSetSpec {
+        disruption_policy: live.disruption_policy,
+        ..spec.clone()
+    };
+    if canonical_spec(&with_policy) == canonical_spec(&spec) {
+        spec = with_policy;
+    }
+    LeaderWorkerSetSpec {
+        replicas: live.replicas,
+        rollout_strategy: live.rollout_strategy,
+        min_ready_seconds: live.min_ready_seconds,
+        progress_deadline_seconds: live.progress_deadline_seconds,
+        revision_history_limit: live.revision_history_limit,
+        ..spec
+    }
+}
+
+/// Gives a removed role the size that it had before it began to drain. It may have been scaled
+/// since the revision was recorded.
+fn restore_size(role: &mut Role, child: &Child) {
+    let recorded = role.sub_roles.take().unwrap_or_default();
+    if let Some(baseline) = child.sub_role_baseline() {
+        let sub_roles = baseline.iter().map(|(name, count)| {
+            let known = recorded.iter().find(|sub_role| *sub_role.name == **name);
+            let known = known.cloned().unwrap_or_default();
+            let is_static = known.scaling_mode() == ScalingMode::Static;
+            SubRole {
+                name: name.to_string(),
+                replicas: i32::try_from(count).ok().filter(|_| is_static),
+                ..known
+            }
+        });
+        role.sub_roles = Some(sub_roles.collect());
+    } else if role.scaling_mode() == ScalingMode::Static
+        && let Some(spec) = &mut role.spec
+    {
+        spec.replicas = Some(int32(child.initial_replicas().unwrap_or(child.replicas())));
+    }
+}

@@ -1,0 +1,88 @@
+//! Creates, renumbers and prunes the ControllerRevisions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lws_api::names::annotation::CHANGE_CAUSE;
+
+use super::{PlanBuilder, controller};
+use crate::controllers::disaggregatedset::events;
+use crate::controllers::disaggregatedset::history::{Entry, entries};
+use crate::model::{Kind, Target};
+use crate::plan::batch::BATCH_SIZE;
+use crate::plan::history::{promote, prune};
+use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
+use crate::resources::ds_revision::{self, DsRevision};
+
+impl PlanBuilder<'_> {
+    /// Adds the writes that bring the history up to date. A failed one stops nothing else.
+    pub(super) fn record_history(&mut self) {
+        let (ds, snapshot) = (self.ds(), self.snapshot);
+        // The decoded roles lack a value that an undo would have to restore.
+        if ds.unsupported.blocks_rollout() {
+            return;
+        }
+        let entries = entries(
+            ds,
+            &snapshot.children,
+            &snapshot.target,
+            &snapshot.revisions,
+        );
+        let mut steps: Vec<Step> = entries
+            .iter()
+            .filter_map(|entry| self.create_revision(entry))
+            .collect();
+        if let Some(current) = entries.last().and_then(|entry| entry.object.as_ref()) {
+            let in_use: BTreeSet<_> = entries
+                .iter()
+                .filter(|entry| entry.is_in_use)
+                .filter_map(|entry| Some(&entry.object.as_ref()?.meta.key))
+                .collect();
+            steps.extend(promote(&snapshot.revisions, current, &ds.meta));
+            steps.extend(prune(
+                &snapshot.revisions,
+                &ds.meta.uid,
+                ds.spec.effective_history_limit(),
+                |revision| in_use.contains(&revision.meta.key),
+            ));
+        }
+        for step in steps.into_iter().take(BATCH_SIZE) {
+            self.push(step.on_error(OnError::Continue));
+        }
+    }
+
+    fn create_revision(&self, entry: &Entry) -> Option<Step> {
+        let ds = self.ds();
+        let name = ds_revision::name(ds, &entry.hash);
+        // The revision of a deleted predecessor holds the name until it is garbage collected.
+        let mut cached = self.snapshot.revisions.iter();
+        if entry.object.is_some() || cached.any(|other| *other.meta.key.name == name) {
+            return None;
+        }
+        let revision = DsRevision {
+            revision: &entry.revision,
+            hash: &entry.hash,
+            number: entry.number,
+            change_cause: ds
+                .meta
+                .annotations
+                .get(CHANGE_CAUSE)
+                .filter(|_| entry.is_current),
+            data: &entry.data,
+        };
+        let intent = Intent::Create {
+            target: Target {
+                kind: Kind::ControllerRevision,
+                key: ds.key().sibling(&name),
+            },
+            body: Arc::new(revision.build(ds)),
+            on_already_exists: OnAlreadyExists::AcceptIfControlled {
+                controller: controller(ds),
+                foreign: format!("ControllerRevision {name} already exists and has another owner"),
+            },
+            upgrade_managed_fields: false,
+        };
+        let failed = events::revision_not_created(ds, &name);
+        Some(Step::new(Reason::RevisionMissing, intent).event_on_failure(failed))
+    }
+}

@@ -1,0 +1,218 @@
+//! The revision history and undo.
+
+use std::sync::Arc;
+
+use lws_api::names::{annotation, ds_annotation};
+use serde_json::{Value, json};
+
+use super::fixture::{built_child, nginx, patched, snapshot, stored_revision, upstream_child};
+use super::reconcile::{body, planned, verbs};
+use crate::controllers::disaggregatedset::Snapshot;
+use crate::controllers::disaggregatedset::children::Child;
+use crate::controllers::disaggregatedset::history::{Entry, list, undo_patch};
+use crate::controllers::disaggregatedset::revision::Target;
+use crate::model::{Ds, Kind};
+use crate::plan::{Reason, Step};
+use crate::revision::ds_hash::hash;
+
+fn version(size: i32) -> Ds {
+    nginx(json!({"leaderWorkerTemplate": {"size": size}}), json!({}))
+}
+
+fn children(ds: &Ds) -> Vec<Child> {
+    let roles = ds.spec.roles.iter();
+    roles
+        .map(|role| built_child(ds, 0, &hash(&ds.spec.roles), &role.name))
+        .collect()
+}
+
+/// Builds a snapshot in which `versions` were recorded in this order.
+fn recorded(ds: Ds, children: Vec<Child>, versions: &[Ds]) -> Snapshot {
+    let mut revisions = Vec::new();
+    for version in versions {
+        let entry = list(version, &Default::default(), &revisions)
+            .pop()
+            .unwrap();
+        revisions.push(stored_revision(version, &entry));
+    }
+    Snapshot {
+        revisions,
+        ..snapshot(ds, children)
+    }
+}
+
+fn entries(observed: &Snapshot) -> Vec<Entry> {
+    list(&observed.ds, &observed.children, &observed.revisions)
+}
+
+fn writes(observed: &Snapshot) -> Vec<Step> {
+    let mut steps = planned(observed).plan.steps;
+    steps.retain(|step| step.intent.target().kind == Kind::ControllerRevision);
+    steps
+}
+
+fn write(verb: &str, size: i32) -> String {
+    format!(
+        "{verb} ControllerRevision nginx-disagg-{}",
+        hash(&version(size).spec.roles)
+    )
+}
+
+/// Returns the DisaggregatedSet after an undo to its first revision.
+fn undone(observed: &Snapshot) -> Ds {
+    let mut patch = undo_patch(&observed.ds, &observed.children, &entries(observed)[0]).unwrap();
+    let mut ds = Ds::clone(&observed.ds);
+    ds.spec.roles = serde_json::from_value(patch["spec"]["roles"].take()).unwrap();
+    ds
+}
+
+#[test]
+fn new_and_restored_revisions_get_the_next_number() {
+    for (size, verb) in [(3, "create"), (1, "patch")] {
+        let steps = writes(&recorded(
+            version(size),
+            children(&version(2)),
+            &[1, 2].map(version),
+        ));
+        assert_eq!(verbs(&steps), [write(verb, size)]);
+        assert_eq!(body(&steps[0])["revision"], 3);
+    }
+}
+
+#[test]
+fn prunes_the_oldest_unused_revisions() {
+    for (limit, role_limit, pruned) in [
+        (None, None, vec![2, 3]),
+        (Some(1), None, vec![2]),
+        (None, Some(1), vec![2]),
+        (Some(2), Some(0), vec![]),
+    ] {
+        let mut ds = version(4);
+        ds.spec.revision_history_limit = limit;
+        ds.spec.roles[0]
+            .spec
+            .as_mut()
+            .unwrap()
+            .revision_history_limit = role_limit;
+        let observed = recorded(ds, children(&version(1)), &[1, 2, 3, 4].map(version));
+        let expected: Vec<_> = pruned.iter().map(|size| write("delete", *size)).collect();
+        assert_eq!(
+            verbs(&writes(&observed)),
+            expected,
+            "{limit:?} {role_limit:?}"
+        );
+    }
+}
+
+#[test]
+fn adopts_orphans_and_ignores_foreign_revisions() {
+    for (has_owners, expected) in [(false, vec![Reason::OrphanAdopted; 2]), (true, vec![])] {
+        let mut observed = recorded(version(2), vec![], &[1, 2].map(version));
+        for revision in &mut observed.revisions {
+            let meta = &mut Arc::make_mut(revision).meta;
+            (meta.controller_ref, meta.has_owners) = (None, has_owners);
+        }
+        let reasons: Vec<_> = writes(&observed).iter().map(|step| step.reason).collect();
+        assert_eq!(reasons, expected);
+        assert_eq!(entries(&observed).len(), 1);
+    }
+}
+
+#[test]
+fn undo_returns_to_children_that_have_no_stored_revision() {
+    let labels = json!({"metadata": {"labels": {"app": "mine"}}});
+    let exclusive = json!({"type": "ExclusiveTopology", "topology": "rack"});
+    for patch in [
+        json!({}),
+        json!({"metadata": {"annotations": {annotation::EXCLUSIVE_TOPOLOGY: "rack"}}}),
+        json!({"spec": {"placementPolicy": exclusive, "groupIdentity": "Hash"}}),
+        json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": labels}}}),
+        json!({"spec": {"disruptionPolicy": {"maxUnavailable": 1}}}),
+        json!({"name": "renamed"}),
+        labels,
+    ] {
+        let mut old = version(1);
+        let mut role = json!(old.spec.roles[0]);
+        json_patch::merge(&mut role, &patch);
+        old.spec.roles[0] = serde_json::from_value(role).unwrap();
+        old.spec.placement_policy = serde_json::from_value(exclusive.clone()).unwrap();
+        for build in [built_child, upstream_child] {
+            let mut all = children(&version(2));
+            for slice in 0..2 {
+                all.extend(
+                    old.spec
+                        .roles
+                        .iter()
+                        .map(|role| build(&old, slice, "old", &role.name)),
+                );
+            }
+            let observed = recorded(version(2), all, &[]);
+            assert_eq!(writes(&observed).len(), 2, "{patch}");
+            let ds = undone(&observed);
+            assert_eq!(hash(&ds.spec.roles), hash(&old.spec.roles), "{patch}");
+            assert_eq!(
+                Target::resolve(&ds, &observed.children).revision,
+                "old",
+                "{patch}"
+            );
+        }
+    }
+}
+
+#[test]
+fn undo_keeps_the_fields_that_need_no_rollout() {
+    let live = |size: i32| {
+        let template = json!({"size": size, "maxGroupRestarts": 2});
+        let fields = json!({"replicas": 9, "minReadySeconds": 5, "leaderWorkerTemplate": template});
+        let mut ds = nginx(fields, json!({}));
+        ds.spec.roles[1].sub_roles = serde_json::from_value(json!([{"name": "long"}])).unwrap();
+        ds.spec.roles.reverse();
+        ds
+    };
+    assert_eq!(
+        undone(&recorded(live(2), vec![], &[version(1)])).spec,
+        live(1).spec
+    );
+}
+
+#[test]
+fn undo_drops_policies_that_the_old_template_cannot_have() {
+    let old = [nginx(
+        json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}),
+        json!({}),
+    )];
+    let fields = json!({
+        "groupIdentity": "Hash", "groupReplacementPolicy": "Immediate",
+        "leaderWorkerTemplate": {"maxGroupRestarts": 2},
+    });
+    assert_eq!(
+        undone(&recorded(nginx(fields, json!({})), vec![], &old)).spec,
+        old[0].spec
+    );
+}
+
+#[test]
+fn undo_restores_a_removed_role_at_its_last_size() {
+    for (key, value, pointer) in [
+        (ds_annotation::INITIAL_REPLICAS, "7", "/spec/replicas"),
+        (
+            ds_annotation::INITIAL_SUBROLE_REPLICAS,
+            r#"{"long":7}"#,
+            "/subRoles/0/replicas",
+        ),
+    ] {
+        let (mut ds, mut old) = (version(1), children(&version(1)));
+        ds.spec.roles.pop();
+        old[1] = patched(&old[1], json!({"metadata": {"annotations": {key: value}}}));
+        let ds = undone(&recorded(ds, old, &[version(1)]));
+        assert_eq!(json!(ds.spec.roles[1]).pointer(pointer), Some(&json!(7)));
+    }
+}
+
+#[test]
+fn undo_rejects_invalid_data() {
+    let mut observed = recorded(version(2), vec![], &[version(1)]);
+    Arc::make_mut(&mut observed.revisions[0]).data = Arc::new(Value::Null);
+    let error = undo_patch(&observed.ds, &observed.children, &entries(&observed)[0]).unwrap_err();
+    assert_eq!(error.to_string(), "revision 1 does not contain valid roles");
+}

@@ -1,0 +1,148 @@
+//! `minReadySeconds` and `progressDeadlineSeconds`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::fixture::{built_child, nginx, patched, snapshot};
+use super::reconcile::{HASH, body, planned, rolling};
+use crate::controllers::disaggregatedset::{Snapshot, plan, plan_status};
+use crate::model::{Ds, Phase};
+use crate::plan::Reason;
+use crate::plan::conditions::find_true;
+use crate::plan::outcome::Outcome;
+
+fn at(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap()
+}
+
+/// Builds a snapshot whose prefill and decode children report `(ready, available)` groups.
+fn reporting(ds: &Ds, counts: [(i32, i32); 2]) -> Snapshot {
+    let children =
+        ["prefill", "decode"]
+            .into_iter()
+            .zip(counts)
+            .map(|(role, (ready, available))| {
+                let child = built_child(ds, 0, HASH, role);
+                let status = json!({
+                    "replicas": child.replicas(), "updatedReplicas": child.replicas(),
+                    "readyReplicas": ready, "availableReplicas": available,
+                });
+                patched(&child, json!({"status": status}))
+            });
+    snapshot(ds.clone(), children.collect())
+}
+
+/// Updates the status of `ds`, and returns the reasons of the resulting events.
+fn reconcile(ds: &mut Ds, counts: [(i32, i32); 2], second: i64) -> Vec<&'static str> {
+    let (observed, now) = (reporting(ds, counts), at(second));
+    let mut events = Vec::new();
+    for step in plan_status(&observed, &plan(&observed, now), &Outcome::default(), now) {
+        let mut status = json!(ds.status);
+        json_patch::merge(&mut status, &body(&step)["status"]);
+        ds.status = serde_json::from_value(status).unwrap();
+        events.extend(step.on_success.iter().map(|event| event.reason));
+    }
+    events
+}
+
+fn is(ds: &Ds, condition: &str) -> bool {
+    find_true(&ds.status.conditions, condition).is_some()
+}
+
+#[test]
+fn drain_waits_for_min_ready_seconds() {
+    for (shared, own, wait) in [
+        (Some(30), None, 30),
+        (None, Some(20), 20),
+        (Some(30), Some(5), 5),
+    ] {
+        let mut ds = nginx(json!({}), json!({"minReadySeconds": own}));
+        ds.spec.min_ready_seconds = shared;
+        let mut observed = rolling(&ds, [(0, 1), (1, 1)]);
+        for observation in observed.observations.values_mut().flatten() {
+            for group in &mut observation.groups {
+                let pod = Arc::make_mut(&mut group.leader);
+                (pod.phase, pod.ready, pod.ready_transition) = (Phase::Running, true, Some(at(0)));
+            }
+        }
+        for (second, expected) in [(wait - 1, false), (wait, true)] {
+            let planned = plan(&observed, at(second));
+            let rolls = planned
+                .plan
+                .steps
+                .iter()
+                .any(|step| step.reason == Reason::ChildRolled);
+            assert_eq!(rolls, expected, "{shared:?} {own:?} after {second}s");
+            assert!(planned.blocked.is_empty());
+        }
+    }
+}
+
+#[test]
+fn children_get_only_min_ready_seconds_and_no_rollout() {
+    let before = reporting(&nginx(json!({}), json!({})), [(1, 1), (2, 2)]);
+    let own =
+        json!({"minReadySeconds": 0, "progressDeadlineSeconds": 9, "revisionHistoryLimit": 1});
+    let mut ds = nginx(json!({}), own);
+    ds.spec.min_ready_seconds = Some(30);
+    let steps = planned(&snapshot(ds, before.children.list)).plan.steps;
+    let patches: Vec<Value> = steps
+        .iter()
+        .map(|step| body(step)["spec"].clone())
+        .collect();
+    assert_eq!(
+        patches,
+        [0, 30].map(|seconds| json!({"minReadySeconds": seconds}))
+    );
+}
+
+#[test]
+fn crash_loop_exceeds_the_deadline_until_groups_are_available() {
+    let mut ds = nginx(json!({}), json!({}));
+    (ds.spec.min_ready_seconds, ds.spec.progress_deadline_seconds) = (Some(30), Some(60));
+    for (second, ready) in [(0, 2), (20, 0), (59, 2)] {
+        assert!(reconcile(&mut ds, [(1, 1), (ready, 0)], second).is_empty());
+        assert!(is(&ds, "Progressing") && !is(&ds, "Available"));
+    }
+    let soaking = [(1, 1), (2, 0)];
+    let requeue = plan(&reporting(&ds, soaking), at(45)).plan.requeue_after;
+    assert_eq!(requeue, Some(Duration::from_secs(15)));
+    assert_eq!(
+        reconcile(&mut ds, soaking, 60),
+        ["ProgressDeadlineExceeded"]
+    );
+    assert!(reconcile(&mut ds, [(1, 1), (0, 0)], 79).is_empty());
+    assert!(is(&ds, "Stalled") && !is(&ds, "Progressing") && !is(&ds, "Reconciling"));
+
+    reconcile(&mut ds, [(1, 1), (2, 2)], 200);
+    assert!(is(&ds, "Available") && !is(&ds, "Stalled"));
+    for second in [300, 900] {
+        reconcile(&mut ds, [(0, 0), (0, 0)], second);
+        assert!(
+            !is(&ds, "Stalled"),
+            "a failure after the rollout has no deadline"
+        );
+    }
+}
+
+#[test]
+fn deadline_is_that_of_the_awaited_roles() {
+    for (shared, [prefill, decode], expected) in [
+        (Some(60), [0, 2], Some(60)),
+        (Some(60), [1, 0], Some(600)),
+        (Some(60), [0, 0], Some(600)),
+        (None, [1, 0], Some(600)),
+        (None, [0, 2], None),
+    ] {
+        let mut ds = nginx(json!({}), json!({"progressDeadlineSeconds": 600}));
+        ds.spec.progress_deadline_seconds = shared;
+        let stalls_at = [0, 59, 60, 599, 600].into_iter().find(|second| {
+            reconcile(&mut ds, [(prefill, prefill), (decode, decode)], *second);
+            is(&ds, "Stalled")
+        });
+        assert_eq!(stalls_at, expected, "{shared:?} {prefill} {decode}");
+    }
+}

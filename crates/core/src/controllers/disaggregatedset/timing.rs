@@ -1,0 +1,131 @@
+//! Applies `minReadySeconds` and `progressDeadlineSeconds` to a DisaggregatedSet.
+//!
+//! A ready group is *soaking* until it has been ready for `minReadySeconds`. All roles and slices
+//! share one progress clock, because a role that waits for another one is not stalled.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use lws_api::disaggregatedset::Role;
+use lws_api::progress::RolloutProgress;
+
+use super::children::Child;
+use super::readiness::Group;
+use super::snapshot::Snapshot;
+use crate::model::availability::until_next;
+use crate::plan::progress::{Rollout, time_left};
+
+/// Checks whether a rollout must wait before it relies on a ready group of `child`.
+///
+/// Old groups count as soon as they are ready. Otherwise a revision that has just started would be
+/// drained all at once, or one that crashes repeatedly would block its own replacement.
+pub(super) fn is_soaking(
+    snapshot: &Snapshot,
+    child: &Child,
+    group: &Group,
+    now: Timestamp,
+) -> bool {
+    let spec = &snapshot.ds.spec;
+    let role = spec.roles.iter().find(|role| role.name == child.role());
+    let minimum = role.and_then(|role| spec.min_ready_seconds_for(role));
+    child.revision() == snapshot.target.revision
+        && group.is_ready
+        && !group.is_available(minimum, now)
+}
+
+/// Checks whether all new groups of a slice are ready and some are soaking.
+pub(super) fn is_slice_soaking(snapshot: &Snapshot, slice: u32, now: Timestamp) -> bool {
+    let mut has_soaking = false;
+    for child in target_children(snapshot).filter(|child| child.slice == slice) {
+        let Some(observation) = snapshot
+            .observation(child)
+            .filter(|found| found.unready() == 0)
+        else {
+            return false;
+        };
+        has_soaking |= observation
+            .groups
+            .iter()
+            .any(|group| is_soaking(snapshot, child, group, now));
+    }
+    has_soaking
+}
+
+/// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline.
+pub(super) fn track(
+    snapshot: &Snapshot,
+    is_complete: bool,
+    now: Timestamp,
+) -> Option<RolloutProgress> {
+    let ds = &snapshot.ds;
+    let new = |count: fn(&Child) -> i32| {
+        target_children(snapshot)
+            .map(|child| unsigned(count(child)).min(child.replicas()))
+            .fold(0, u32::saturating_add)
+    };
+    let rollout = Rollout {
+        target: snapshot.target.revision.clone(),
+        replicas: target_children(snapshot)
+            .map(|child| child.initial_replicas().unwrap_or(child.replicas()))
+            .fold(0, u32::saturating_add),
+        outdated: (snapshot.children.list.iter())
+            .filter(|child| child.revision() != snapshot.target.revision)
+            .map(|child| unsigned(child.lws.status.replicas).max(child.replicas()))
+            .fold(0, u32::saturating_add),
+        updated: new(|child| child.lws.status.replicas),
+        ready: new(|child| child.lws.status.ready_replicas),
+        available: new(Child::available_replicas),
+        is_complete,
+    };
+    let any_deadline = ds
+        .spec
+        .roles
+        .iter()
+        .find_map(|role| ds.spec.progress_deadline_for(role));
+    rollout.track(ds.status.rollout_progress.as_ref(), any_deadline, now)
+}
+
+/// Returns the deadline in seconds: the longest of the roles whose new groups are not available,
+/// or of all roles while the rollout waits for something else.
+pub(super) fn deadline(snapshot: &Snapshot) -> Option<i32> {
+    let spec = &snapshot.ds.spec;
+    let is_awaited = |role: &Role| {
+        target_children(snapshot).any(|child| {
+            child.role() == role.name && unsigned(child.available_replicas()) < child.replicas()
+        })
+    };
+    let awaits_groups = spec.roles.iter().any(is_awaited);
+    spec.roles
+        .iter()
+        .filter(|role| !awaits_groups || is_awaited(role))
+        .filter_map(|role| spec.progress_deadline_for(role))
+        .max()
+}
+
+/// Returns the delay until the deadline passes or an observed group becomes available. For the
+/// other groups, the status of their child triggers a reconcile.
+pub(super) fn requeue_after(snapshot: &Snapshot, now: Timestamp) -> Option<Duration> {
+    let times = snapshot.children.list.iter().flat_map(|child| {
+        let groups = snapshot
+            .observation(child)
+            .into_iter()
+            .flat_map(|found| &found.groups);
+        groups.filter_map(|group| group.available_at(child.lws.spec.min_ready_seconds))
+    });
+    let progress = snapshot.ds.status.rollout_progress.as_ref();
+    let until_deadline = time_left(progress, deadline(snapshot), now);
+    until_next(times, now)
+        .into_iter()
+        .chain(until_deadline)
+        .min()
+}
+
+fn target_children(snapshot: &Snapshot) -> impl Iterator<Item = &Child> {
+    snapshot.children.list.iter().filter(|child| {
+        child.revision() == snapshot.target.revision && child.slice < snapshot.slices()
+    })
+}
+
+fn unsigned(count: i32) -> u32 {
+    u32::try_from(count).unwrap_or_default()
+}

@@ -1,0 +1,67 @@
+//! The ControllerRevisions of a DisaggregatedSet.
+
+use k8s_openapi::api::apps::v1::ControllerRevision;
+use k8s_openapi::apimachinery::pkg::runtime::RawExtension;
+use lws_api::disaggregatedset::Role;
+use lws_api::names::{annotation, ds_annotation, ds_label, label};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use super::{owned_metadata, string_map, to_json};
+use crate::model::{Ds, Kind};
+
+/// The inputs of a ControllerRevision.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DsRevision<'a> {
+    /// The revision label of the children.
+    pub revision: &'a str,
+    /// The hash of the roles.
+    pub hash: &'a str,
+    pub number: i64,
+    pub change_cause: Option<&'a str>,
+    /// The output of [`data`].
+    pub data: &'a Value,
+}
+
+impl DsRevision<'_> {
+    /// Builds the object.
+    pub fn build(&self, ds: &Ds) -> Value {
+        let labels = string_map([
+            (ds_label::NAME, &*ds.key().name),
+            (ds_label::REVISION, self.revision),
+            // The watch selects ControllerRevisions by this key. No LeaderWorkerSet has this name.
+            (label::NAME, ""),
+        ]);
+        let mut metadata = owned_metadata(
+            &name(ds, self.hash),
+            labels,
+            Kind::DisaggregatedSet,
+            &ds.meta,
+        );
+        let cause = self
+            .change_cause
+            .map(|cause| (annotation::CHANGE_CAUSE, cause));
+        let hash = (ds_annotation::CONTENT_HASH, self.hash);
+        metadata.annotations = Some(string_map(cause.into_iter().chain([hash])));
+        to_json(ControllerRevision {
+            metadata,
+            data: RawExtension(self.data.clone()),
+            revision: Some(self.number),
+        })
+    }
+}
+
+/// Returns the name of the ControllerRevision for the roles with `hash`.
+pub(crate) fn name(ds: &Ds, hash: &str) -> String {
+    format!("{}-{hash}", ds.key().name)
+}
+
+/// Returns the `data` field that stores `roles`.
+pub(crate) fn data(roles: &[Role]) -> Value {
+    json!({"spec": {"roles": roles}})
+}
+
+/// Decodes the output of [`data`].
+pub(crate) fn roles(data: &Value) -> serde_json::Result<Vec<Role>> {
+    Vec::deserialize(data.pointer("/spec/roles").unwrap_or(&Value::Null))
+}
