@@ -25,6 +25,7 @@ mod lws {
 
 mod ds {
     mod external_scaling;
+    mod history;
     mod lifecycle;
     mod rollout;
     mod rollout_limits;

@@ -6,6 +6,7 @@ use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
 use lws_core::model::{Kind, Target};
 use lws_core::plan::Subresource;
 use lws_core::plan::executor::Request;
+use lws_core::resources::revision::canonical;
 use serde_json::{Value, json};
 
 const JSON: &str = "application/json";
@@ -25,7 +26,13 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             Method::POST,
             format!("{}?{query}", collection(target)),
             JSON,
-            bytes(body),
+            // A patch re-encodes the immutable `data` of a ControllerRevision, and the API server
+            // rejects it unless that yields the stored bytes.
+            if target.kind == Kind::ControllerRevision {
+                canonical(body).into_bytes()
+            } else {
+                bytes(body)
+            },
         ),
         Request::DryRun { target, body } => (
             Method::POST,

@@ -121,8 +121,12 @@ impl Progress {
                 }
             }
             Planned::DisaggregatedSet(snapshot, planned) => {
-                let rolling = find_true(&snapshot.ds.status.conditions, "Progressing");
-                self.observe_rollout("ds", key, rolling, now);
+                let conditions = &snapshot.ds.status.conditions;
+                let rolling = find_true(conditions, "Progressing");
+                // `Progressing` is also false after a missed deadline, which completes nothing.
+                if rolling.is_some() || find_true(conditions, "Stalled").is_none() {
+                    self.observe_rollout("ds", key, rolling, now);
+                }
                 let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
                 self.observe_slices(key, slices, &planned.blocked);
             }

@@ -182,8 +182,14 @@ pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
                 role.desired_replicas
                     .map_or_else(|| "?".to_owned(), |count| count.to_string()),
             );
+            let mut specs = object.spec.roles.iter();
+            let spec = specs.find(|spec| role.name.split('/').next() == Some(&spec.name));
+            let available = match spec.and_then(|spec| object.spec.min_ready_seconds_for(spec)) {
+                Some(1..) => format!(", {} available", role.available_replicas),
+                _ => String::new(),
+            };
             format!(
-                "{}: {updated} updated and {ready} ready of {desired}",
+                "{}: {updated} updated and {ready} ready of {desired}{available}",
                 role.name
             )
         })

@@ -8,6 +8,7 @@ mod case;
 mod checks;
 mod crashes;
 mod ds;
+mod ds_safe_rollouts;
 mod ds_steps;
 mod gang;
 mod generators;
@@ -48,6 +49,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "gang" => gang::scenarios(),
         "managers" => managers::scenarios(),
         "ds" => ds::scenarios(),
+        "ds_safe_rollouts" => ds_safe_rollouts::scenarios(),
         "ds_steps" => ds_steps::scenarios(),
         "rollouts" => rollouts::scenarios(),
         "budgets" => budgets::scenarios(),

@@ -73,6 +73,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         scalers.check(&view, &mut errors);
         roles.push(view);
     }
+    rollout::check_timings(&spec, &roles, &mut errors);
     check_slices(&spec, &roles, &mut errors);
     warnings::check_scaling_policy(&spec, &mut errors);
     for view in &roles {

@@ -105,6 +105,14 @@ fn reports_ds_progress_per_role() {
         ds_progress(&object(1, 2)),
         Progress::InProgress("pd: a: 2 updated and 1 ready of 2".to_owned())
     );
+    let mut soaking = object(2, 2);
+    soaking.spec =
+        serde_json::from_value(json!({"minReadySeconds": 30, "roles": [{"name": "a"}]})).unwrap();
+    soaking.status.as_mut().unwrap().conditions.clear();
+    assert_eq!(
+        ds_progress(&soaking),
+        Progress::InProgress("pd: a: 2 updated and 2 ready of 2, 0 available".to_owned())
+    );
 }
 
 #[test]

@@ -1,6 +1,15 @@
 //! A builder for DisaggregatedSet manifests, and the edits that users and autoscalers perform.
 
+use std::sync::Arc;
+
+use k8s_openapi::api::apps::v1::ControllerRevision;
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_annotation;
+use lws_core::controllers::disaggregatedset::children::Children;
+use lws_core::controllers::disaggregatedset::history;
+use lws_core::model::Ds;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::actors::kubelet::BROKEN;
@@ -130,6 +139,8 @@ pub enum DsEdit {
     Budget(u64, Value, Value),
     /// Sets `scaleDownDuringRollout`.
     Policy(&'static str),
+    /// Returns to the previous revision, as `kubectl lws rollout undo` does.
+    Undo,
 }
 
 impl DsEdit {
@@ -194,6 +205,7 @@ impl DsEdit {
                 roles.get_mut(at(*role))?["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"] =
                     json!({"maxSurge": surge, "maxUnavailable": unavailable});
             }
+            Self::Undo => return Some((key(), undo_patch(store)?)),
             Self::Policy(policy) => {
                 return spec(&json!({"scalingPolicy": {"scaleDownDuringRollout": policy}}));
             }
@@ -201,6 +213,26 @@ impl DsEdit {
         is_accepted(&roles).then_some(())?;
         spec(&json!({"roles": roles}))
     }
+}
+
+fn undo_patch(store: &Store) -> Option<Value> {
+    fn list<K: DeserializeOwned, T: From<K>>(store: &Store, kind: Kind) -> Vec<Arc<T>> {
+        let decoded = store
+            .list(kind)
+            .filter_map(|(_, object)| K::deserialize(&**object).ok());
+        decoded.map(|object| Arc::new(object.into())).collect()
+    }
+    let ds = list::<DisaggregatedSet, Ds>(store, Kind::DisaggregatedSet).pop()?;
+    let children = list::<LeaderWorkerSet, _>(store, Kind::LeaderWorkerSet);
+    let children = Children::owned_by(&ds.meta.uid, children.iter());
+    let revisions = list::<ControllerRevision, _>(store, Kind::ControllerRevision);
+    let entries = history::list(&ds, &children, &revisions);
+    history::undo_patch(
+        &ds,
+        &children,
+        entries.iter().rfind(|entry| !entry.is_current)?,
+    )
+    .ok()
 }
 
 fn spec(members: &Value) -> Option<(Key, Value)> {

@@ -42,6 +42,11 @@ mod suites {
     }
 
     #[test]
+    fn ds_safe_rollouts() {
+        run_suite("ds_safe_rollouts");
+    }
+
+    #[test]
     fn ds_steps() {
         run_suite("ds_steps");
     }

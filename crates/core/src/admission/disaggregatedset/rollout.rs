@@ -1,9 +1,12 @@
-//! Validates `maxUnavailable` and `maxSurge` of roles and sub-roles.
+//! Validates the rollout settings of a DisaggregatedSet, its roles and its sub-roles.
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::disaggregatedset::DisaggregatedSetSpec;
 
 use super::role::{RoleView, static_replicas};
-use crate::admission::lws::rollout::{BOTH_ZERO, CONFIGURATION_PATH, blocks_rollout, check_limit};
+use crate::admission::lws::rollout::{
+    BOTH_ZERO, CONFIGURATION_PATH, blocks_rollout, check_limit, check_timing,
+};
 use crate::model::ErrorList;
 
 /// Validates the budget of a role, and those of the sub-roles that override it.
@@ -20,6 +23,43 @@ pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorLis
             let unavailable = sub_role.max_unavailable.as_ref().unwrap_or(&unavailable);
             let surge = sub_role.max_surge.as_ref().unwrap_or(&surge);
             check_limits(&path, unavailable, surge, static_replicas(sub_role), errors);
+        }
+    }
+}
+
+/// Validates the timing and history fields of the set, and their combination with each role's.
+pub(super) fn check_timings(
+    spec: &DisaggregatedSetSpec,
+    roles: &[RoleView<'_>],
+    errors: &mut ErrorList,
+) {
+    let shared_deadline = spec.progress_deadline_seconds;
+    check_timing(
+        "spec",
+        spec.min_ready_seconds,
+        shared_deadline,
+        spec.revision_history_limit,
+        errors,
+    );
+    for view in roles {
+        let own = view.spec;
+        check_timing(
+            &view.field_path("spec"),
+            own.min_ready_seconds
+                .or(spec.min_ready_seconds.max(Some(0))),
+            own.progress_deadline_seconds,
+            own.revision_history_limit,
+            errors,
+        );
+        if let (Some(min_ready), Some(deadline)) = (own.min_ready_seconds, shared_deadline)
+            && own.progress_deadline_seconds.is_none()
+            && min_ready >= deadline
+        {
+            errors.invalid(
+                view.field_path("spec.minReadySeconds"),
+                min_ready,
+                format!("must be less than spec.progressDeadlineSeconds ({deadline})"),
+            );
         }
     }
 }

@@ -727,3 +727,34 @@ fn stops_early_at_too_many_roles() {
         ["spec.roles[0].subRoles: Too many"]
     );
 }
+
+#[test]
+fn checks_timing_fields_where_they_are_set() {
+    let ready = |seconds: i32| json!({"minReadySeconds": seconds});
+    let deadline = |seconds: i32| json!({"progressDeadlineSeconds": seconds});
+    let history = json!({"revisionHistoryLimit": -1});
+    for (shared, own, path) in [
+        (ready(30), deadline(31), None),
+        (ready(-1), json!({}), Some("minReadySeconds")),
+        (deadline(0), json!({}), Some("progressDeadlineSeconds")),
+        (
+            ready(30),
+            deadline(30),
+            Some("roles[0].spec.progressDeadlineSeconds"),
+        ),
+        (
+            deadline(30),
+            ready(30),
+            Some("roles[0].spec.minReadySeconds"),
+        ),
+        (
+            json!({}),
+            history,
+            Some("roles[0].spec.revisionHistoryLimit"),
+        ),
+    ] {
+        let object = ds_with(json!({"spec": shared}), json!({"spec": own}));
+        let expected = path.map(|path| format!("spec.{path}: Invalid value"));
+        assert_eq!(create(&object), Vec::from_iter(expected));
+    }
+}

@@ -34,7 +34,10 @@ pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Res
 
 fn nothing_left_behind(store: &Store) -> Result<(), Violation> {
     let left = store.all().find(|(key, object)| {
-        let is_child = matches!(key.kind, Kind::LeaderWorkerSet | Kind::RoleScaler);
+        let is_child = matches!(
+            key.kind,
+            Kind::LeaderWorkerSet | Kind::RoleScaler | Kind::ControllerRevision
+        );
         is_child && controller(object).is_some_and(|owner| owner["kind"] == "DisaggregatedSet")
     });
     match left {

@@ -338,6 +338,10 @@ fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
         is_available &= [replicas, ready, updated]
             .iter()
             .all(|count| Some(*count) == desired);
+        if observed.ds.spec.min_ready_seconds_for(role) > Some(0) {
+            is_available &=
+                role_children(|child| child.lws.status.available_replicas, None) == ready;
+        }
         let entry = reported
             .iter()
             .find(|entry| str_at(entry, "/name") == Some(&role.name));
@@ -375,10 +379,14 @@ fn check_status(observed: &Snapshot, body: &Value) -> Result<(), Violation> {
         .any(|condition| {
             matches!(&*condition.type_, "Stalled" | "ReplicaFailure") && condition.status == "True"
         });
+    let is_overdue = body
+        .pointer("/status/rolloutProgress/lastProgressTime")
+        .is_some_and(Value::is_string)
+        && is_condition_true(body, "Stalled");
     let blocks_helm = is_condition_true(body, "Reconciling") != is_condition_true(body, "Stalled");
     if claims && !is_available
         || !claims && !blocks_helm
-        || claims == is_condition_true(body, "Progressing")
+        || claims == (is_condition_true(body, "Progressing") || is_overdue)
         || (is_available && !claims && !has_sub_roles && !child_fails)
     {
         return Err(violated(

@@ -105,11 +105,11 @@ pub fn slice(observed: &Snapshot, slice: u32, at: Timestamp) -> Option<Slice> {
     }
     let old: Option<Vec<Revision>> = revisions
         .iter()
-        .map(|(name, of)| revision(observed, name, of, &names))
+        .map(|(name, of)| revision(observed, name, of, &names, at))
         .collect();
     let mut old = old?;
     old.sort_by(|a, b| (b.created, &a.name).cmp(&(a.created, &b.name)));
-    let new = revision(observed, &observed.target.revision, &target, &names)?;
+    let new = revision(observed, &observed.target.revision, &target, &names, at)?;
     let is_coupled = spec.scale_down_policy() == ScaleDownPolicy::Deferred;
     let recorded = observed
         .ds
@@ -164,6 +164,7 @@ fn revision(
     name: &str,
     children: &BTreeMap<&str, &Child>,
     roles: &[&str],
+    at: Timestamp,
 ) -> Option<Revision> {
     let mut revision = Revision {
         name: name.to_owned(),
@@ -200,7 +201,20 @@ fn revision(
                 .into(),
         );
         revision.raw.push(observation.ready().into());
-        revision.committed.push(observation.committed().into());
+        let min_ready = child
+            .lws
+            .spec
+            .min_ready_seconds
+            .filter(|_| name == observed.target.revision);
+        let committed = observation.committed_where(|group| {
+            min_ready.is_none_or(|seconds| {
+                let has_passed = |since| at.duration_since(since).as_secs() >= i64::from(seconds);
+                group
+                    .pods()
+                    .all(|pod| pod.ready_transition.is_some_and(has_passed))
+            })
+        });
+        revision.committed.push(committed.into());
     }
     Some(revision)
 }

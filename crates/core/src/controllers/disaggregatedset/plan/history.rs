@@ -1,9 +1,10 @@
-//! Creates, renumbers and prunes the ControllerRevisions.
+//! Creates, adopts, renumbers and prunes the ControllerRevisions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::annotation::CHANGE_CAUSE;
+use lws_api::names::ds_annotation::CONTENT_HASH;
 
 use super::{PlanBuilder, controller};
 use crate::controllers::disaggregatedset::events;
@@ -11,6 +12,7 @@ use crate::controllers::disaggregatedset::history::{Entry, entries};
 use crate::model::{Kind, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::history::{promote, prune};
+use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
 
@@ -20,6 +22,10 @@ impl PlanBuilder<'_> {
         let (ds, snapshot) = (self.ds(), self.snapshot);
         // The decoded roles lack a value that an undo would have to restore.
         if ds.unsupported.blocks_rollout() {
+            return;
+        }
+        // The next number is not known until the orphans are part of the history.
+        if self.adopt_history() {
             return;
         }
         let entries = entries(
@@ -49,6 +55,26 @@ impl PlanBuilder<'_> {
         for step in steps.into_iter().take(BATCH_SIZE) {
             self.push(step.on_error(OnError::Continue));
         }
+    }
+
+    /// Adopts the ControllerRevisions that have no owner, and returns whether there are any.
+    fn adopt_history(&mut self) -> bool {
+        let ds = self.ds();
+        let owner = controller_reference(Kind::DisaggregatedSet, &ds.meta);
+        let steps: Vec<Step> = (self.snapshot.revisions.iter())
+            .map(|revision| &revision.meta)
+            .filter(|meta| meta.is_adoptable())
+            .filter(|meta| *meta.key.name == ds_revision::name(ds, meta.annotation(CONTENT_HASH)))
+            .map(|meta| adopt(Kind::ControllerRevision, meta, vec![owner.clone()]))
+            .map(|step| step.on_error(OnError::Continue))
+            .take(BATCH_SIZE)
+            .collect();
+        if steps.is_empty() {
+            return false;
+        }
+        self.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
+        self.plan.steps.extend(steps);
+        true
     }
 
     fn create_revision(&self, entry: &Entry) -> Option<Step> {

@@ -1,14 +1,14 @@
-//! Adopts the objects that a restore or an orphaning deletion left without an owner.
+//! Adopts the children and scalers that a restore or an orphaning deletion left without an owner.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use lws_api::names::{ds_annotation, ds_label};
+use lws_api::names::ds_label;
 
 use super::PlanBuilder;
 use crate::controllers::disaggregatedset::children::Child;
 use crate::model::Kind;
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
-use crate::resources::{child_lws, ds_revision, role_scaler};
+use crate::resources::{child_lws, role_scaler};
 
 impl PlanBuilder<'_> {
     /// Adopts the orphans whose names match their labels, and returns whether there are any.
@@ -45,16 +45,7 @@ impl PlanBuilder<'_> {
                     && *scaler.key().name == role_scaler::name(name, role, sub_role)
             })
             .map(|scaler| adopt(Kind::RoleScaler, &scaler.meta, vec![owner()]));
-        let revisions = snapshot
-            .revisions
-            .iter()
-            .map(|revision| &revision.meta)
-            .filter(|meta| {
-                let hash = meta.annotation(ds_annotation::CONTENT_HASH);
-                meta.is_adoptable() && *meta.key.name == ds_revision::name(ds, hash)
-            })
-            .map(|meta| adopt(Kind::ControllerRevision, meta, vec![owner()]));
-        let steps: Vec<_> = children.chain(scalers).chain(revisions).collect();
+        let steps: Vec<_> = children.chain(scalers).collect();
         if steps.is_empty() {
             return false;
         }

@@ -197,7 +197,7 @@ impl Child {
                 let (observed_ready, committed) = sub_role_state.ready(name);
                 (
                     observed_ready,
-                    committed,
+                    sub_role_state.available(name),
                     spec.saturating_sub(committed).min(ready.unready),
                 )
             }

@@ -1,0 +1,134 @@
+//! `minReadySeconds`, the progress deadline and the revision history of DisaggregatedSets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lws_api::names::ds_label;
+
+use super::prelude::*;
+use crate::actors::is_leader;
+use crate::actors::kubelet::{UNSTABLE, UNSTABLE_WORKERS, is_condition_true};
+use crate::invariants::updated::IMAGE;
+
+pub fn scenarios() -> Vec<Scenario> {
+    let pair = DsSpec::uniform(&[2, 3], (0, 1));
+    let single = DsSpec::uniform(&[2], (0, 1));
+    let surging = DsSpec::uniform(&[2, 2], (1, 0));
+    let slices = DsSpec {
+        slices: 2,
+        ..single.clone()
+    };
+    let mut sub_roles = single.clone();
+    sub_roles.roles[0].sub_roles = vec![("l", 2), ("s", 2)];
+    let with_workers = |identity| {
+        let mut manifest = timed(&single);
+        let role = &mut manifest["spec"]["roles"][0]["spec"];
+        role["groupIdentity"] = json!(identity);
+        role["leaderWorkerTemplate"]["size"] = json!(2);
+        manifest
+    };
+    vec![
+        late_failure("roles", timed(&pair), UNSTABLE, 1),
+        late_failure("surge", timed(&surging), UNSTABLE, 0),
+        late_failure("slices", timed(&slices), UNSTABLE, 1),
+        late_failure("sub_roles", timed(&sub_roles), UNSTABLE, 2),
+        late_failure("workers", with_workers("Ordinal"), UNSTABLE_WORKERS, 1),
+        late_failure("hash", with_workers("Hash"), UNSTABLE_WORKERS, 1),
+        slow_rollout("roles", &pair),
+        slow_rollout("sub_roles", &sub_roles),
+        Scenario::random("history_under_faults", [12, 300], move |_| {
+            let mut manifest = single.manifest();
+            manifest["spec"]["revisionHistoryLimit"] = json!(1);
+            Case::ds(manifest)
+                .then([UntilAvailable, images("v2"), Wait(5), images("v3"), Settle])
+                .then([images("v4"), Settle, EditDs(DsEdit::Undo)])
+                .faults(Faults::control_plane(), 1500)
+                .check(history(&["v4", "v3"]))
+        }),
+    ]
+}
+
+fn timed(spec: &DsSpec) -> Value {
+    let mut manifest = spec.manifest();
+    manifest["spec"]["minReadySeconds"] = json!(30);
+    manifest["spec"]["progressDeadlineSeconds"] = json!(60);
+    manifest
+}
+
+fn running(manifest: Value) -> Case {
+    Case::ds(manifest)
+        .with_ds(|ds| ds.children = ChildMode::Real)
+        .then([Settle])
+}
+
+/// Rolls out an image that fails 20 seconds after it is ready, and undoes that. Each role may lose
+/// `max_lost` of its original groups per slice.
+fn late_failure(name: &str, manifest: Value, image: &'static str, max_lost: usize) -> Scenario {
+    Scenario::random(&format!("late_failure_{name}"), [3, 40], move |rng| {
+        // A longer stall would hide the failure until the group seems to be available.
+        let stall = StallWatch(rng.choose(&[Kind::Pod, Kind::LeaderWorkerSet]), 5);
+        running(manifest.clone())
+            .then([
+                images(image),
+                Wait(rng.below(30)),
+                stall,
+                Wait(rng.below(30)),
+            ])
+            .then([
+                CrashManager,
+                Wait(50),
+                CrashManager,
+                Wait(50),
+                EditDs(DsEdit::Undo),
+            ])
+            .check(|world| ensure(was_stalled(world), "the deadline did not pass"))
+            .check(loses_at_most(max_lost))
+            .check(history(&["v1"]))
+    })
+}
+
+/// Rolls out a good image, which takes longer than the deadline but keeps making progress.
+fn slow_rollout(name: &str, spec: &DsSpec) -> Scenario {
+    let case = running(timed(spec))
+        .then([images("v2"), Wait(15), CrashManager])
+        .check(|world| ensure(!was_stalled(world), "the rollout stalled"))
+        .check(history(&["v2"]));
+    Scenario::random(&format!("slow_rollout_{name}"), [2, 20], move |_| {
+        case.clone()
+    })
+}
+
+fn was_stalled(world: &World) -> bool {
+    commits(world, Kind::DisaggregatedSet)
+        .any(|commit| is_condition_true(&commit.object, "Stalled"))
+}
+
+fn loses_at_most(max: usize) -> impl Check {
+    move |world: &World| {
+        let mut lost: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for commit in commits(world, Kind::Pod).filter(|commit| commit.change == Change::Deleted) {
+            let pod = &commit.object;
+            if is_leader(pod) && str_at(pod, IMAGE) == Some("v1") {
+                lost.entry(label(pod, labels::NAME))
+                    .or_default()
+                    .insert(uid(pod));
+            }
+        }
+        lost.iter()
+            .try_for_each(|(child, groups)| at_most(child, groups.len(), max))
+    }
+}
+
+/// Checks the images in the DisaggregatedSet's ControllerRevisions, oldest first.
+fn history(expected: &'static [&str]) -> impl Check {
+    move |world: &World| {
+        let mut revisions: Vec<_> = objects(world, Kind::ControllerRevision)
+            .filter(|revision| label(revision, ds_label::NAME) == ds_user::NAME)
+            .collect();
+        revisions.sort_by_key(|revision| number(revision, "/revision"));
+        let path = format!("/data/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate{IMAGE}");
+        let images = revisions
+            .into_iter()
+            .filter_map(|revision| str_at(revision, &path));
+        equal("history", Vec::from_iter(images), expected)
+    }
+}

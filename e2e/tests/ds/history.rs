@@ -1,0 +1,96 @@
+//! The revision history and `kubectl lws rollout undo`.
+
+use anyhow::{Result, ensure};
+use lws_e2e::{DsBuilder, Kind, NamespaceState, Object, TestContext, on_shared_cluster};
+use serde_json::json;
+
+fn version(image: &str) -> DsBuilder {
+    // Go escapes these characters, which must not count as a change of a revision's immutable data.
+    let container = json!({"name": "c", "image": image, "args": ["load && serve > log"]});
+    DsBuilder::new("pd", &[("prefill", 2), ("decode", 2)])
+        .pods(json!({"spec": {"containers": [container]}}))
+}
+
+fn revisions(state: &NamespaceState) -> impl Iterator<Item = &Object> {
+    let owner = state.find(Kind::DisaggregatedSet, "pd");
+    state
+        .all(Kind::Revision)
+        .filter(move |revision| owner.is_some_and(|ds| revision.is_controlled_by(ds)))
+}
+
+/// Waits until the rollout is complete and the history has these numbers and images.
+async fn wait_for_history(ctx: &TestContext, expected: &[(i64, &str)]) -> Result<()> {
+    let image =
+        "/data/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
+    ctx.wait_for(&format!("the history is {expected:?}"), |state| {
+        let mut actual: Vec<_> = revisions(state)
+            .map(|revision| (revision.int_at("/revision"), revision.str_at(image)))
+            .collect();
+        actual.sort_unstable();
+        actual == expected && state.is_ds_available("pd")
+    })
+    .await
+}
+
+async fn undo(ctx: &TestContext) -> Result<()> {
+    let output = ctx.plugin(&["rollout", "undo", "dset/pd"]).await?;
+    ensure!(output.success, "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn history_is_pruned_and_survives_an_orphaning_deletion() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let limited = |image| version(image).spec(json!({"revisionHistoryLimit": 1}));
+        ctx.create(limited("v1")).await?;
+        wait_for_history(ctx, &[(1, "v1")]).await?;
+        ctx.replace_ds_spec(limited("v2")).await?;
+        wait_for_history(ctx, &[(1, "v1"), (2, "v2")]).await?;
+
+        ctx.kubectl(&["delete", "disaggregatedset", "pd", "--cascade=orphan"])
+            .await?;
+        ctx.create(limited("v3")).await?;
+        wait_for_history(ctx, &[(2, "v2"), (3, "v3")]).await?;
+        undo(ctx).await?;
+        wait_for_history(ctx, &[(3, "v3"), (4, "v2")]).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn undo_keeps_the_groups_of_a_revision_rebuilt_from_its_children() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let surging = |image| {
+            version(image).budget("prefill", json!(1), json!(0)).budget(
+                "decode",
+                json!(1),
+                json!(0),
+            )
+        };
+        ctx.create(surging("v1")).await?;
+        wait_for_history(ctx, &[(1, "v1")]).await?;
+        let pods = ctx.state().ds_pod_uids("pd");
+        let first = revisions(&ctx.state())
+            .next()
+            .expect("a revision")
+            .name()
+            .to_owned();
+
+        let deadline = json!({"spec": {"progressDeadlineSeconds": 2}});
+        ctx.replace_ds_spec(surging("v2").manual().role("decode", deadline))
+            .await?;
+        ctx.wait_for("the role's deadline passes", |state| {
+            state.get(Kind::DisaggregatedSet, "pd").is("Stalled")
+        })
+        .await?;
+        ctx.delete(Kind::Revision, &first).await?;
+        undo(ctx).await?;
+        ctx.wait_for("only the original pods remain", |state| {
+            state.is_ds_available("pd")
+                && state.ds_pod_uids("pd") == pods
+                && revisions(state).count() == 1
+        })
+        .await
+    })
+    .await
+}
