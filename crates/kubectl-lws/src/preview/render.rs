@@ -175,11 +175,26 @@ fn slice(slice: &Slice, colors: Colors) -> String {
         table.row(row);
     }
     format!(
-        "{heading} is updated in {} steps, from {}\n{}Minimum serving groups: {}\n",
+        "{heading} is updated in {} steps, from {}\n{}Minimum serving groups: {}\n{}",
         slice.steps.len(),
         counts(&slice.from),
         table.render(colors),
-        counts(&slice.lowest_serving)
+        counts(&slice.lowest_serving),
+        role_waits(slice)
+    )
+}
+
+fn role_waits(slice: &Slice) -> String {
+    let waits = slice.roles.iter().zip(&slice.min_ready_seconds);
+    let waits: Vec<String> = waits
+        .map(|(role, seconds)| format!("{role} {seconds}s"))
+        .collect();
+    if waits.is_empty() {
+        return String::new();
+    }
+    format!(
+        "A new group counts once it has been ready for minReadySeconds: {}\n",
+        waits.join(", ")
     )
 }
 
@@ -195,6 +210,19 @@ mod tests {
             "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {{replicas: 2, leaderWorkerTemplate: {{size: 2, workerTemplate: {{spec: {{containers: [{{name: c, image: '{image}'}}]}}}}}}}}}}"
         );
         parse(&text).unwrap().remove(0)
+    }
+
+    #[test]
+    fn renders_min_ready_seconds_of_each_role() {
+        let [old, new] = ["a", "b"].map(|image| {
+            let template = format!("leaderWorkerTemplate: {{workerTemplate: {{spec: {{containers: [{{name: c, image: {image}}}]}}}}}}");
+            let roles = format!("[{{name: p, spec: {{{template}}}}}, {{name: d, spec: {{minReadySeconds: 60, {template}}}}}]");
+            let text = format!("{{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSet, metadata: {{name: pd}}, spec: {{minReadySeconds: 30, roles: {roles}}}}}");
+            parse(&text).unwrap().remove(0)
+        });
+        let report = offline(&new, Some(&old), AssumedConfig::default()).unwrap();
+        let text = render(&[report], Colors::default());
+        assert!(text.contains("minReadySeconds: p 30s, d 60s\n"), "{text}");
     }
 
     #[test]

@@ -131,6 +131,9 @@ pub struct Slice {
     /// Minimum number of serving groups during the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lowest_serving: Vec<u64>,
+    /// Seconds that a rollout waits for each ready group. Empty if no role waits.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub min_ready_seconds: Vec<i32>,
     /// The steps of a rollout.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<RoleStep>,
@@ -177,10 +180,13 @@ pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: AssumedConfig) -
         }
         Kind::DisaggregatedSet => {
             let after = ds(after)?;
-            report.preview_slices(match before.map(ds).transpose()? {
-                Some(before) => disaggregatedset::preview_from_steady_state(&before, &after),
-                None => disaggregatedset::preview(&after, &Default::default(), |_| None),
-            });
+            report.preview_slices(
+                &after,
+                match before.map(ds).transpose()? {
+                    Some(before) => disaggregatedset::preview_from_steady_state(&before, &after),
+                    None => disaggregatedset::preview(&after, &Default::default(), |_| None),
+                },
+            );
         }
     }
     Ok(report)
@@ -206,17 +212,18 @@ pub fn live(new: &Manifest, state: &LiveState) -> Result<Report> {
             report.preview_groups(&lws(after.clone())?, &Before::Nothing);
         }
         Running::Nothing => {
-            let previews =
-                disaggregatedset::preview(&ds(after.clone())?, &Default::default(), |_| None);
-            report.preview_slices(previews);
+            let after = ds(after.clone())?;
+            let previews = disaggregatedset::preview(&after, &Default::default(), |_| None);
+            report.preview_slices(&after, previews);
         }
         Running::Groups(snapshot) => {
             report.preview_groups(&lws(after.clone())?, &Before::Running(snapshot));
         }
         Running::Slices { children, scalers } => {
             let scaler = |leaf: &_| scalers.get(leaf).copied();
-            let previews = disaggregatedset::preview(&ds(after.clone())?, children, scaler);
-            report.preview_slices(previews);
+            let after = ds(after.clone())?;
+            let previews = disaggregatedset::preview(&after, children, scaler);
+            report.preview_slices(&after, previews);
         }
     }
     Ok(report)
@@ -265,13 +272,17 @@ impl Report {
 
     fn preview_slices(
         &mut self,
+        ds: &Ds,
         previews: Result<Vec<SlicePreview>, disaggregatedset::PreviewError>,
     ) {
         match previews {
             Ok(previews) => {
                 self.warnings
                     .extend(super::slice_warnings::warnings(&previews));
-                self.slices = previews.into_iter().map(Slice::new).collect();
+                self.slices = previews
+                    .into_iter()
+                    .map(|preview| Slice::new(ds, preview))
+                    .collect();
             }
             Err(error) => self.preview_error = Some(error.to_string()),
         }
@@ -350,12 +361,23 @@ impl Groups {
 }
 
 impl Slice {
-    fn new(preview: SlicePreview) -> Self {
+    fn new(ds: &Ds, preview: SlicePreview) -> Self {
         let SlicePreview {
             slice,
             roles,
             outcome,
         } = preview;
+        let mut min_ready_seconds: Vec<i32> = roles
+            .iter()
+            .map(|leaf| ds.spec.roles.iter().find(|role| role.name == *leaf.role))
+            .map(|role| {
+                role.and_then(|role| ds.spec.min_ready_seconds_for(role))
+                    .unwrap_or(0)
+            })
+            .collect();
+        if min_ready_seconds.iter().all(|seconds| *seconds == 0) {
+            min_ready_seconds.clear();
+        }
         let roles = roles.iter().map(|role| role.to_string()).collect();
         let plain = |outcome, from, to| Self {
             slice,
@@ -364,6 +386,7 @@ impl Slice {
             from,
             to,
             lowest_serving: Vec::new(),
+            min_ready_seconds,
             steps: Vec::new(),
         };
         match outcome {
