@@ -18339,6 +18339,7 @@ rules:
   - persistentvolumeclaims
   verbs:
   - delete
+  - get
   - list
   - patch
   - watch

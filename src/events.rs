@@ -292,6 +292,7 @@ fn reporting_controller(kind: Kind) -> &'static str {
         | Kind::Service
         | Kind::Pod
         | Kind::PersistentVolumeClaim
+        | Kind::Node
         | Kind::Workload
         | Kind::PodGroup
         | Kind::VolcanoPodGroup => REPORTING_CONTROLLER,

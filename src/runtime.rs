@@ -24,7 +24,7 @@ pub enum Watched {
     Written(Kind),
     /// The ReplicaSets of leader Deployments.
     ReplicaSet,
-    /// Nodes, of which only metadata is read.
+    /// Nodes.
     Node,
     /// Terminating Namespaces. Readiness does not wait for this watch, so the manager still starts
     /// if its ClusterRole does not allow it.

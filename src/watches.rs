@@ -227,7 +227,7 @@ pub fn start(
     watches.add(
         Watched::Node,
         all(),
-        |node: Metadata<core::Node>| Node::new(node.meta()),
+        trim::<wire::Node, _>,
         |cached: &Node| &cached.meta.key,
         Cache::apply_nodes,
     );

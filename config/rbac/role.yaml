@@ -8,7 +8,7 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
-# Exclusive placement reads the topology label of the leader's node.
+# Exclusive placement reads topology labels, and node loss detection the Ready condition.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
@@ -16,7 +16,7 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [create, delete, get, list, patch, update, watch]
-# With Hash identity, group readiness is a condition of the leader pod.
+# Group readiness is a pod condition.
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [get, patch, update]
@@ -27,10 +27,10 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [create, delete, get, list, patch, update, watch]
-# Enforces persistentVolumeClaimRetentionPolicy.
+# Enforces persistentVolumeClaimRetentionPolicy, and checks access modes before a force deletion.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
-  verbs: [delete, list, patch, watch]
+  verbs: [delete, get, list, patch, watch]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, get, list, patch, update, watch]

@@ -6,7 +6,9 @@ use std::sync::{Arc, LazyLock};
 use anyhow::{Context, Result, anyhow, ensure};
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig};
-use lws_testenv::{Certificates, Kubernetes, ManagerOptions, Options, TestEnv, name_in_checkout};
+use lws_testenv::{
+    Certificates, Component, Kubernetes, ManagerOptions, Options, TestEnv, name_in_checkout,
+};
 use serde_json::{Value, json};
 
 /// Returns the environment that all tests of this checkout share.
@@ -24,8 +26,19 @@ pub(crate) fn shared() -> Result<Arc<TestEnv>> {
 }
 
 /// Starts an environment for one test. With [`Certificates::Secret`], the test starts the manager.
-pub(crate) fn dedicated(name: &str, certificates: Certificates) -> Result<TestEnv> {
-    let options = cluster_options(&format!("e2e-{name}-{}", std::process::id()));
+pub(crate) fn dedicated(
+    name: &str,
+    certificates: Certificates,
+    flags: &[(Component, &str)],
+) -> Result<TestEnv> {
+    let mut options = cluster_options(&format!("e2e-{name}-{}", std::process::id()));
+    for &(component, flag) in flags {
+        options
+            .flags
+            .entry(component)
+            .or_default()
+            .push(flag.to_owned());
+    }
     let env = TestEnv::temporary(&options, certificates, manager_options()?)?;
     if certificates == Certificates::Files {
         env.start_manager()?;

@@ -18,7 +18,7 @@ use k8s_openapi::api::core::v1::{Namespace, Node};
 use kube::Client;
 use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::runtime::{WatchStreamExt, watcher};
-use lws_testenv::{Certificates, TestEnv};
+use lws_testenv::{Certificates, Component, TestEnv};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -70,7 +70,7 @@ pub async fn on_own_cluster(
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(name, generated_namespace(), Certificates::Files, test).await
+    start_own_cluster(name, generated_namespace(), Certificates::Files, &[], test).await
 }
 
 /// Runs a test on a dedicated cluster with an empty certificate Secret and no manager.
@@ -78,7 +78,7 @@ pub async fn on_new_installation(
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(name, generated_namespace(), Certificates::Secret, test).await
+    start_own_cluster(name, generated_namespace(), Certificates::Secret, &[], test).await
 }
 
 /// Runs a test like [`on_own_cluster`], in a namespace with the given name.
@@ -87,7 +87,30 @@ pub async fn on_own_cluster_in(
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(name, json!({"name": namespace}), Certificates::Files, test).await
+    start_own_cluster(
+        name,
+        json!({"name": namespace}),
+        Certificates::Files,
+        &[],
+        test,
+    )
+    .await
+}
+
+/// Runs a test like [`on_own_cluster`], with additional flags for the cluster's components.
+pub async fn on_own_cluster_with(
+    name: &'static str,
+    flags: &'static [(Component, &'static str)],
+    test: impl AsyncFnOnce(&TestContext) -> Result<()>,
+) -> Result<()> {
+    start_own_cluster(
+        name,
+        generated_namespace(),
+        Certificates::Files,
+        flags,
+        test,
+    )
+    .await
 }
 
 /// Runs a blocking test that starts its own cluster, while no other dedicated cluster is running.
@@ -100,10 +123,12 @@ async fn start_own_cluster(
     name: &'static str,
     namespace: Value,
     certificates: Certificates,
+    flags: &'static [(Component, &'static str)],
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
     let _permit = CLUSTER_PERMITS.acquire().await?;
-    let env = tokio::task::spawn_blocking(move || cluster::dedicated(name, certificates)).await??;
+    let env = tokio::task::spawn_blocking(move || cluster::dedicated(name, certificates, flags))
+        .await??;
     TestContext::run(Arc::new(env), namespace, test).await
 }
 

@@ -21,7 +21,7 @@ pub use builders::{DsBuilder, LwsBuilder};
 pub use cluster::{build_manager, build_plugin, client_config, stored_max_unavailable};
 pub use context::{
     CommandOutput, Denial, RESERVED, TestContext, on_new_installation, on_own_cluster,
-    on_own_cluster_in, on_shared_cluster, run_exclusively, wait_for,
+    on_own_cluster_in, on_own_cluster_with, on_shared_cluster, run_exclusively, wait_for,
 };
 pub use kueue::{Kueue, QUEUE, TOPOLOGY_QUEUE, is_admitted};
 pub use lws_testenv::{Request, TestEnv};

@@ -4,6 +4,7 @@
 mod lws {
     mod large_rollout;
     mod namespace_deletion;
+    mod node_loss;
     mod without_webhooks;
 }
 

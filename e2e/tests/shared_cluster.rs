@@ -9,6 +9,7 @@ mod lws {
     mod drift;
     mod exclusive_placement;
     mod foreign_objects;
+    mod group_readiness;
     mod hash_identity;
     mod name_reuse;
     mod ownership;

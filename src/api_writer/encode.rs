@@ -117,6 +117,9 @@ fn collection(target: &Target) -> String {
     let kind: Kind = target.kind;
     let version = kind.api_version();
     let root = if version.contains('/') { "apis" } else { "api" };
+    if kind == Kind::Node {
+        return format!("/{root}/{version}/{}", kind.plural());
+    }
     format!(
         "/{root}/{version}/namespaces/{}/{}",
         target.key.namespace,

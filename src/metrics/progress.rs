@@ -36,6 +36,7 @@ impl Counter {
             (Reason::BackoffStarted, _) => return Some(Self::Backoffs),
             (Reason::BudgetExhausted, Intent::Delete { .. }) => return Some(Self::Exhaustions),
             (Reason::GroupSplit, _) => ("UpgradeSplit", "gang_split"),
+            (Reason::NodeLost, Intent::Delete { .. }) => ("NodeLost", "node_lost"),
             (Reason::GroupFailed | Reason::LeaderTerminated, Intent::Delete { .. }) => {
                 let cause = match step.cause.as_ref()?.event {
                     CauseEvent::Restarted => "container_restarted",

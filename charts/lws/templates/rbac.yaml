@@ -48,7 +48,7 @@ rules:
 # Enforces persistentVolumeClaimRetentionPolicy.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
-  verbs: [delete, list, patch, watch]
+  verbs: [delete, get, list, patch, watch]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, get, list, patch, update, watch]

@@ -9,6 +9,7 @@
 mod change;
 mod deleted_worker_sts;
 mod index;
+mod nodes;
 mod ownership;
 mod pods;
 mod predicates;
@@ -33,6 +34,7 @@ use self::change::{Delta, Objects, deltas};
 use self::deleted_worker_sts::DeletionsByLeader;
 pub use self::deleted_worker_sts::WorkerStsDeletions;
 use self::index::Index;
+pub use self::nodes::LostNodes;
 use self::pods::Pods;
 pub(crate) use self::pods::leader_name;
 pub use self::pods::{Group, TOMBSTONE_TTL, Tombstone};
@@ -60,6 +62,7 @@ pub struct Cache {
     revisions: Objects<Revision>,
     revisions_of: Index<ObjectKey>,
     nodes: Objects<Node>,
+    lost_nodes: LostNodes,
     claims: Objects<VolumeClaim>,
     claims_of: Index<ObjectKey>,
     disaggregated_claims: Index<ObjectKey>,
@@ -352,6 +355,7 @@ impl Cache {
             Kind::Service => meta_in(&self.services, &target.key),
             Kind::Pod => meta_in(&self.pods.objects, &target.key),
             Kind::PersistentVolumeClaim => meta_in(&self.claims, &target.key),
+            Kind::Node => meta_in(&self.nodes, &target.key),
             Kind::DisaggregatedSet => meta_in(&self.disaggregated_sets, &target.key),
             Kind::RoleScaler => meta_in(&self.scalers, &target.key),
             Kind::Workload => self.workload(&target.key).map(|workload| &workload.meta),
@@ -482,16 +486,6 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of Nodes.
-    pub fn apply_nodes(&mut self, change: Change<Node>) -> Triggers {
-        let mut triggers = Triggers::default();
-        for delta in deltas(&self.nodes, change) {
-            replace(&mut self.nodes, &delta);
-            self.trigger_for_node(&delta, &mut triggers);
-        }
-        triggers
-    }
-
     /// Applies a change of Namespaces. Only terminating ones need to be watched.
     pub fn apply_namespaces(&mut self, change: Change<Meta>) -> Triggers {
         let mut triggers = Triggers::default();
@@ -524,6 +518,7 @@ impl Cache {
             }
             self.index_orphan(Kind::Pod, &delta, &mut triggers);
             self.index_ready_worker(&delta, &mut triggers);
+            self.trigger_for_lost_pod(&delta, &mut triggers);
             self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
         }
         self.trigger_waiting(waiting, &mut triggers);

@@ -43,7 +43,7 @@ pub(crate) use int_or_percent::{IntOrPercent, Round};
 pub use kind::{Kind, Target};
 pub use lws::Lws;
 pub use meta::{CompactMap, ControllerRef, Meta, ObjectKey, Uid, is_tool_key};
-pub use node::Node;
+pub use node::{Node, NodeState};
 pub(crate) use pod::is_positive;
 pub use pod::{Phase, Pod, Restart};
 pub(crate) use quantity::Quantity;

@@ -14,6 +14,7 @@ pub mod history;
 pub mod outcome;
 pub mod ownership;
 pub mod progress;
+mod requirement;
 pub(crate) mod scheduling_gate;
 mod unsupported;
 
@@ -24,6 +25,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 pub use self::cause::{Cause, CauseEvent};
+pub use self::requirement::Requirement;
 use crate::model::{Kind, Meta, Target, Uid};
 use crate::plan::events::Event;
 use crate::plan::ownership::ExpectedController;
@@ -81,7 +83,7 @@ pub enum OnAlreadyExists {
     },
 }
 
-/// One write.
+/// One write, or a check that precedes one.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Intent {
     /// POST. Unlike an apply, it cannot take over a foreign object of the same name.
@@ -102,6 +104,14 @@ pub enum Intent {
         target: Target,
         /// Its whole body.
         body: Arc<Value>,
+    },
+    /// GET. If the requirement is not met, the step's failure event and error policy apply, but the
+    /// reconcile is not retried.
+    Verify {
+        /// The object to read.
+        target: Target,
+        /// The condition that it must meet.
+        requirement: Requirement,
     },
     /// Forced server-side apply. The UID keeps it from recreating a deleted object.
     Apply {
@@ -199,6 +209,7 @@ impl Intent {
         match self {
             Self::Create { target, .. }
             | Self::DryRun { target, .. }
+            | Self::Verify { target, .. }
             | Self::Apply { target, .. }
             | Self::Patch { target, .. }
             | Self::SetCondition { target, .. }
@@ -337,6 +348,12 @@ pub enum Reason {
     GroupFailed,
     /// A Hash leader is in a terminal phase, and its ReplicaSet does not delete such pods.
     LeaderTerminated,
+    /// The node of a member is not ready.
+    NodeLost,
+    /// The leader is stuck terminating on a lost node, so its workers are deleted.
+    LeaderStuck,
+    /// The pod is stuck terminating on an unreachable node, and is force-deleted.
+    PodUnreachable,
     /// The group has exhausted `maxGroupRestarts`.
     BudgetExhausted,
     /// The group failed and is recreated after the restart backoff.

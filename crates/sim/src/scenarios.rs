@@ -14,6 +14,7 @@ mod gang;
 mod generators;
 mod hash;
 mod managers;
+mod node_loss;
 mod ordinal;
 mod ownership;
 mod rollouts;
@@ -48,6 +49,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "hash" => hash::scenarios(),
         "gang" => gang::scenarios(),
         "managers" => managers::scenarios(),
+        "node_loss" => node_loss::scenarios(),
         "ds" => ds::scenarios(),
         "ds_safe_rollouts" => ds_safe_rollouts::scenarios(),
         "ds_steps" => ds_steps::scenarios(),

@@ -113,6 +113,8 @@ pub struct World {
     starved: u64,
     first_lists_behind: u64,
     active_faults: ActiveFaults,
+    /// The node whose Ready condition is Unknown.
+    unreachable_node: Option<&'static str>,
     /// Number of candidates started, which keeps their identities unique.
     started: u64,
     /// True while exhaustive search chooses the steps.
@@ -162,6 +164,7 @@ impl World {
             starved,
             first_lists_behind: 0,
             active_faults: ActiveFaults::default(),
+            unreachable_node: None,
             started: 0,
             exploring: false,
             load: None,
@@ -200,6 +203,7 @@ impl World {
         } else if !self.faults_over {
             self.end_faults();
         }
+        self.sync_node_conditions()?;
         let actions = self.enabled();
         let total: u64 = actions.iter().map(|(_, weight)| weight).sum();
         let mut draw = self.rng.below(total);

@@ -271,7 +271,7 @@ const MANAGER: [Rule; 22] = [
     ("core", "pods/status", "GPU"),
     ("core", "pods/finalizers", "U"),
     ("core", "services", "CDGLPUW"),
-    ("core", "persistentvolumeclaims", "DLPW"),
+    ("core", "persistentvolumeclaims", "DGLPW"),
     ("core events.k8s.io", "events", "CGLPUW"),
     (
         "admissionregistration.k8s.io",

@@ -86,7 +86,7 @@ fn has_same_index_keys(old: &Pod, new: &Pod) -> bool {
         && a.annotations == b.annotations
         && a.finalizers == b.finalizers
         && old.gates == new.gates
-        && (old.node == new.node || !old.is_leader())
+        && old.node == new.node
 }
 
 /// All pods and their indexes.
@@ -106,7 +106,7 @@ pub(super) struct Pods {
     pub(super) pending: Index<ObjectKey>,
     /// Groups with a pod that the restart budget finalizer retains, by LeaderWorkerSet.
     pub(super) retained: Index<ObjectKey>,
-    /// Groups by the node name of their leader.
+    /// Pods by node name.
     pub(super) bound: Index<Box<str>>,
 }
 
@@ -154,8 +154,8 @@ impl Pods {
     fn update_index(&mut self, pod: &Pod, edit: Edit) {
         let group = group_of(pod);
         self.update_group(&group, pod, edit);
-        if pod.is_leader() && !pod.node.is_empty() {
-            self.bound.edit(edit, &pod.node, &group);
+        if !pod.node.is_empty() {
+            self.bound.edit(edit, &pod.node, pod.key());
         }
         let Some(lws_key) = pod.meta.lws_key() else {
             return;

@@ -27,6 +27,7 @@ impl Cache {
         });
         has_same_metadata
             && !new.is_leader()
+            && delta.old.as_deref().map_or((false, None), gate_inputs) == gate_inputs(new)
             && delta.old.as_deref().is_none_or(is_healthy)
             && self.is_group_healthy(new)
             && !self.completes_group(delta.old.as_deref(), new)
@@ -61,6 +62,12 @@ impl Cache {
             && group.tombstones().next().is_none()
             && group.workers(self).all(|worker| is_healthy(worker))
     }
+}
+
+/// Returns the inputs of the `group-ready` gate that the index of `Ready` workers does not cover.
+fn gate_inputs(pod: &Pod) -> (bool, Option<bool>) {
+    let is_up = pod.phase == Phase::Running && pod.containers_ready;
+    (pod.has_group_gate && is_up, pod.group_ready)
 }
 
 /// Returns whether the pod requires no action from the group controller.

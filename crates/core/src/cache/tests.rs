@@ -119,7 +119,9 @@ fn revision(name: &str) -> Revision {
 
 fn node(labels: Value, version: &str) -> Node {
     let object = json!({"name": "n1", "uid": "n1", "resourceVersion": version, "labels": labels});
-    Node::new(&serde_json::from_value(object).unwrap())
+    serde_json::from_value::<wire::Node>(json!({"metadata": object}))
+        .unwrap()
+        .into()
 }
 
 fn version(version: &str) -> Edit<'static> {

@@ -124,6 +124,9 @@ impl Cache {
         if affects_groups {
             triggers.groups(self.pods.retained.get(&lws_key));
             triggers.groups(self.pods.pending.get(&lws_key));
+            triggers
+                .groups
+                .extend(self.pods_on_lost_nodes(&lws_key).map(|pod| group_of(pod)));
             triggers.groups(self.pods.gated.get(&lws_key));
         }
         let generation = |lws: &Option<Arc<Lws>>| lws.as_ref().map(|lws| lws.meta.generation);
@@ -360,7 +363,10 @@ impl Cache {
         {
             return;
         }
-        let bound = self.pods.bound.get(&new.meta.key.name.as_ref().into());
+        let bound = self
+            .pods_on(&new.meta.key.name)
+            .filter(|pod| pod.is_leader())
+            .map(|pod| pod.key());
         triggers.groups(bound.filter(|group| self.waits_for_topology(group)));
     }
 

@@ -8,6 +8,7 @@
 mod backoff;
 mod failure;
 mod name_conflicts;
+mod node_loss;
 mod placement;
 mod plan;
 mod restart;

@@ -15,6 +15,7 @@ pub(crate) mod hash;
 mod health;
 pub mod history;
 pub(crate) mod leader_workload;
+mod node_loss;
 pub(crate) mod ordinal;
 mod plan;
 pub(crate) mod plan_builder;

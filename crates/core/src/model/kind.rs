@@ -2,7 +2,7 @@
 
 use super::ObjectKey;
 
-/// Kinds that the controllers write.
+/// Kinds that the controllers send requests for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     /// `leaderworkerset.x-k8s.io/v1`.
@@ -19,6 +19,8 @@ pub enum Kind {
     Pod,
     /// `v1`.
     PersistentVolumeClaim,
+    /// `v1`, cluster-scoped. It is only read.
+    Node,
     /// `disaggregatedset.x-k8s.io/v1`.
     DisaggregatedSet,
     /// `disaggregatedset.x-k8s.io/v1`.
@@ -37,7 +39,7 @@ impl Kind {
         match self {
             Self::LeaderWorkerSet => "leaderworkerset.x-k8s.io/v1",
             Self::StatefulSet | Self::Deployment | Self::ControllerRevision => "apps/v1",
-            Self::Service | Self::Pod | Self::PersistentVolumeClaim => "v1",
+            Self::Service | Self::Pod | Self::PersistentVolumeClaim | Self::Node => "v1",
             Self::DisaggregatedSet | Self::RoleScaler => "disaggregatedset.x-k8s.io/v1",
             Self::Workload | Self::PodGroup => "scheduling.k8s.io/v1beta1",
             Self::VolcanoPodGroup => "scheduling.volcano.sh/v1beta1",
@@ -54,6 +56,7 @@ impl Kind {
             Self::Service => "Service",
             Self::Pod => "Pod",
             Self::PersistentVolumeClaim => "PersistentVolumeClaim",
+            Self::Node => "Node",
             Self::DisaggregatedSet => "DisaggregatedSet",
             Self::RoleScaler => "DisaggregatedSetRoleScaler",
             Self::Workload => "Workload",
@@ -71,6 +74,7 @@ impl Kind {
             Self::Service => "services",
             Self::Pod => "pods",
             Self::PersistentVolumeClaim => "persistentvolumeclaims",
+            Self::Node => "nodes",
             Self::DisaggregatedSet => "disaggregatedsets",
             Self::RoleScaler => "disaggregatedsetrolescalers",
             Self::Workload => "workloads",

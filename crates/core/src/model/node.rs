@@ -1,21 +1,64 @@
-//! Nodes, of which only the labels are read.
+//! Nodes, of which only the labels and the `Ready` condition are read.
 
-use super::{CompactMap, Meta};
+use jiff::Timestamp;
+
+use super::{CompactMap, Meta, wire};
 
 /// The cached fields of a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     /// Metadata with all labels; no annotations.
     pub meta: Meta,
+    /// The `Ready` condition.
+    pub state: NodeState,
 }
 
-impl Node {
-    /// Extracts the cached fields.
-    pub fn new(metadata: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta) -> Self {
+/// The `Ready` condition of a node, with the time of its last transition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeState {
+    /// The condition is True, or not reported yet.
+    Ready(Timestamp),
+    /// The condition is False: the kubelet is running and reports a problem.
+    NotReady(Timestamp),
+    /// The condition is Unknown: the kubelet has stopped sending heartbeats.
+    Unreachable(Timestamp),
+    /// The Node does not exist. Kubernetes removes its pods within about a minute.
+    Deleted,
+}
+
+impl NodeState {
+    /// Returns the time since which an existing node is not ready.
+    pub fn lost_since(self) -> Option<Timestamp> {
+        match self {
+            Self::NotReady(since) | Self::Unreachable(since) => Some(since),
+            Self::Ready(_) | Self::Deleted => None,
+        }
+    }
+
+    /// Returns the time since which the node is ready.
+    pub fn ready_since(self) -> Option<Timestamp> {
+        match self {
+            Self::Ready(since) => Some(since),
+            Self::NotReady(_) | Self::Unreachable(_) | Self::Deleted => None,
+        }
+    }
+}
+
+impl From<wire::Node> for Node {
+    fn from(node: wire::Node) -> Self {
+        let conditions = node.status.and_then(|status| status.conditions);
+        let ready = conditions.iter().flatten().find(|c| c.type_ == "Ready");
+        let since = ready.and_then(|c| Some(c.last_transition_time.as_ref()?.0));
         Self {
             meta: Meta {
                 annotations: CompactMap::default(),
-                ..Meta::all(metadata)
+                ..Meta::all(&node.metadata.object_meta)
+            },
+            // A loss without a transition time never reaches a deadline.
+            state: match ready.map(|c| c.status.as_str()) {
+                None | Some("True") => NodeState::Ready(since.unwrap_or_default()),
+                Some("Unknown") => NodeState::Unreachable(since.unwrap_or(Timestamp::MAX)),
+                Some(_) => NodeState::NotReady(since.unwrap_or(Timestamp::MAX)),
             },
         }
     }

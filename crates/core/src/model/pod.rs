@@ -55,6 +55,12 @@ pub struct Pod {
     pub gates: Box<[Box<str>]>,
     /// `spec.schedulingGroup.podGroupName`, empty if absent.
     pub scheduling_group: Box<str>,
+    /// `spec.readinessGates` lists `group-ready`.
+    pub has_group_gate: bool,
+    /// The names of the pod's PersistentVolumeClaims. Empty until it terminates, to save memory.
+    pub claims: Box<[Box<str>]>,
+    /// The pod is deleted and no longer waits for its kubelet, so only finalizers keep it.
+    pub is_released: bool,
     /// Whether a container or init container requests TPUs.
     pub requests_tpus: bool,
     /// Phase.
@@ -69,7 +75,7 @@ pub struct Pod {
     pub unschedulable_since: Option<jiff::Timestamp>,
     /// Condition `PodScheduled` is False for a reason other than a scheduling gate.
     pub scheduling_failed: bool,
-    /// The status of the `group-ready` condition, which is the readiness gate of Hash leaders.
+    /// The status of the `group-ready` condition.
     pub group_ready: Option<bool>,
     /// The restarted container that terminated most recently, if any.
     pub restart: Option<Restart>,
@@ -133,6 +139,16 @@ impl Pod {
         self.phase == Phase::Running && self.ready
     }
 
+    /// Returns whether the pod itself is ready. With the `group-ready` gate, the `Ready` condition
+    /// also depends on the rest of the group.
+    pub fn is_ready_without_group(&self) -> bool {
+        if self.has_group_gate {
+            self.containers_ready
+        } else {
+            self.ready
+        }
+    }
+
     /// Returns whether the phase is `Failed` or `Succeeded`, as after a node-pressure eviction.
     pub fn is_terminal(&self) -> bool {
         matches!(self.phase, Phase::Failed | Phase::Succeeded)
@@ -155,6 +171,13 @@ impl From<wire::Pod> for Pod {
         let condition = |kind: &str| reported(kind).filter(|c| c.status == "True");
         let disruption = condition("DisruptionTarget").and_then(|c| c.reason.clone());
         Self {
+            has_group_gate: spec
+                .readiness_gates
+                .iter()
+                .flatten()
+                .any(|gate| gate.condition_type == GROUP_READY),
+            claims: claims(&pod.metadata.meta, &spec),
+            is_released: pod.metadata.object_meta.deletion_grace_period_seconds == Some(0),
             meta: pod.metadata.meta,
             requests_tpus: requests_tpus(&spec),
             hostname: spec.hostname.unwrap_or_default().into(),
@@ -202,6 +225,21 @@ fn unschedulable_since(status: &wire::PodStatus) -> Option<jiff::Timestamp> {
     let is_unschedulable = condition.reason.as_deref() == Some("Unschedulable");
     let since = condition.last_transition_time.as_ref()?;
     is_unschedulable.then_some(since.0)
+}
+
+fn claims(meta: &Meta, spec: &wire::PodSpec) -> Box<[Box<str>]> {
+    let volumes = spec
+        .volumes
+        .iter()
+        .flatten()
+        .filter(|_| meta.is_terminating());
+    let names = volumes.filter_map(|volume| match &volume.persistent_volume_claim {
+        Some(source) => Some(source.claim_name.clone()),
+        None => volume
+            .ephemeral
+            .map(|_| format!("{}-{}", meta.key.name, volume.name)),
+    });
+    names.map(Into::into).collect()
 }
 
 fn phase(text: Option<&str>) -> Phase {

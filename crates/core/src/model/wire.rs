@@ -10,6 +10,7 @@ use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -36,6 +37,8 @@ pub struct PartialObject<K, S, T> {
 
 /// A pod.
 pub type Pod = PartialObject<core::Pod, PodSpec, PodStatus>;
+/// A Node.
+pub type Node = PartialObject<core::Node, IgnoredAny, NodeStatus>;
 /// A StatefulSet.
 pub type StatefulSet = PartialObject<apps::StatefulSet, StatefulSetSpec, apps::StatefulSetStatus>;
 /// A Deployment.
@@ -50,10 +53,27 @@ pub struct PodSpec {
     pub(super) hostname: Option<String>,
     pub(super) subdomain: Option<String>,
     pub(super) node_name: Option<String>,
+    pub(super) readiness_gates: Option<Vec<core::PodReadinessGate>>,
+    pub(super) volumes: Option<Vec<Volume>>,
     pub(super) scheduling_gates: Option<Vec<core::PodSchedulingGate>>,
     pub(super) scheduling_group: Option<core::PodSchedulingGroup>,
     pub(super) containers: Option<Vec<Container>>,
     pub(super) init_containers: Option<Vec<Container>>,
+}
+
+/// The decoded fields of a pod's volume.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Volume {
+    pub(super) name: String,
+    pub(super) persistent_volume_claim: Option<core::PersistentVolumeClaimVolumeSource>,
+    pub(super) ephemeral: Option<IgnoredAny>,
+}
+
+/// The decoded fields of a Node's status.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct NodeStatus {
+    pub(super) conditions: Option<Vec<core::NodeCondition>>,
 }
 
 /// The decoded fields of a container.

@@ -17,6 +17,8 @@ pub const RECONCILING: &str = "Reconciling";
 pub const STALLED: &str = "Stalled";
 /// A child object cannot be created or updated.
 pub const REPLICA_FAILURE: &str = "ReplicaFailure";
+/// Pods are on nodes that are not ready.
+pub const NODE_LOST: &str = "NodeLost";
 
 /// The reason and message of a true condition.
 #[derive(Clone, Debug, PartialEq, Eq)]

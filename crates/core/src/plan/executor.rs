@@ -280,7 +280,10 @@ impl Executor {
             | Intent::Apply { .. }
             | Intent::Patch { .. }
             | Intent::SetCondition { .. } => self.expect_version(step, &object),
-            Intent::DryRun { .. } => {}
+            Intent::Verify { requirement, .. } if !requirement.is_met_by(Some(&object)) => {
+                return self.unmet(step);
+            }
+            Intent::DryRun { .. } | Intent::Verify { .. } => {}
         }
         self.outcome.events.extend(step.on_success.iter().cloned());
         if matches!(
@@ -300,6 +303,13 @@ impl Executor {
 
     fn failed(&mut self, step: &Step, failure: Failure) {
         match (&step.intent, failure.kind) {
+            (Intent::Verify { requirement, .. }, ErrorKind::NotFound) => {
+                if requirement.is_met_by(None) {
+                    self.advance()
+                } else {
+                    self.unmet(step)
+                }
+            }
             (Intent::DryRun { .. }, ErrorKind::Rejected) if is_rejection(&failure.message) => {
                 let context = step.context.as_deref().unwrap_or_default();
                 self.outcome.rejected_dry_run = Some(format!("{context}: {}", failure.message));
@@ -353,6 +363,11 @@ impl Executor {
                 | ErrorKind::Unknown,
             ) => self.report(step, failure),
         }
+    }
+
+    fn unmet(&mut self, step: &Step) {
+        self.outcome.events.extend(step.on_failure.clone());
+        self.apply_error_policy(step);
     }
 
     fn check_existing(&mut self, step: &Step, object: Value) {
@@ -487,6 +502,7 @@ impl Executor {
             | Intent::Patch { .. }
             | Intent::SetCondition { .. }
             | Intent::DryRun { .. }
+            | Intent::Verify { .. }
             | Intent::Delete { .. } => true,
         };
         if !is_same {
@@ -569,6 +585,9 @@ fn conflicting_version(intent: &Intent) -> Option<Written> {
 
 fn request(intent: &Intent) -> Request {
     match intent {
+        Intent::Verify { target, .. } => Request::Read {
+            target: target.clone(),
+        },
         Intent::DryRun { target, body } => Request::DryRun {
             target: target.clone(),
             body: body.clone(),

@@ -9,6 +9,7 @@ pub(crate) fn format_step(step: &Step) -> String {
         Intent::Apply { .. } => "apply",
         Intent::Patch { .. } => "patch",
         Intent::DryRun { .. } => "dry-run",
+        Intent::Verify { .. } => "verify",
         Intent::SetCondition { .. } => "condition",
         Intent::Delete { .. } => "delete",
     };

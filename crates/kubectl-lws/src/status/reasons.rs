@@ -11,6 +11,7 @@ use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
 use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
 use lws_core::model;
 use lws_core::model::Lws;
+use lws_core::plan::conditions::{NODE_LOST, find_true};
 use lws_core::resources::service::shared_selector;
 
 use super::report::{Snapshot, annotation_value, is_controlled_by, is_leader, is_ready, warnings};
@@ -27,6 +28,12 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.lws.metadata.deletion_timestamp.is_some() {
         reasons.push("the LeaderWorkerSet is being deleted".to_owned());
     }
+    let node_lost = snapshot
+        .lws
+        .status
+        .as_ref()
+        .and_then(|status| find_true(&status.conditions, NODE_LOST));
+    reasons.extend(node_lost.map(|condition| condition.message.clone()));
     let workload = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => snapshot
             .stateful_set(&name)
@@ -195,12 +202,23 @@ fn workers_wait(snapshot: &Snapshot, leader: &Pod) -> String {
 
 /// Returns whether `startupPolicy: LeaderReady` is holding back the workers.
 fn waits_for_leader(snapshot: &Snapshot, leader: &Pod) -> bool {
-    let is_up = match snapshot.lws.spec.group_identity() {
-        GroupIdentity::Ordinal => is_ready(leader),
-        // A Hash leader's readiness gate waits for its workers, so only its containers count.
-        GroupIdentity::Hash => leader.status.as_ref().is_some_and(are_containers_ready),
-    };
+    // The readiness gate waits for the workers, so only the leader's containers count.
+    let is_up =
+        if has_group_gate(leader) || snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
+            leader.status.as_ref().is_some_and(are_containers_ready)
+        } else {
+            is_ready(leader)
+        };
     snapshot.lws.spec.startup_policy() == StartupPolicy::LeaderReady && !is_up
+}
+
+fn has_group_gate(pod: &Pod) -> bool {
+    let mut gates = pod
+        .spec
+        .iter()
+        .flat_map(|spec| &spec.readiness_gates)
+        .flatten();
+    gates.any(|gate| gate.condition_type == GROUP_READY)
 }
 
 /// Explains why a pod is not ready.
@@ -213,7 +231,7 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
         .or_else(|| unscheduled(&status))
         .or_else(|| container(&status))
         .or_else(|| on_bad_node(snapshot, pod))
-        .or_else(|| unready(&status))
+        .or_else(|| unready(pod, &status))
         .or_else(|| not_started(snapshot, pod))
 }
 
@@ -338,15 +356,21 @@ fn on_bad_node(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     (ready.status != "True").then(|| format!("node {name} is not ready"))
 }
 
-fn unready(status: &PodStatus) -> Option<String> {
+fn unready(pod: &Pod, status: &PodStatus) -> Option<String> {
     if status.phase.as_deref() == Some("Failed") {
         let message = [status.reason.as_deref(), status.message.as_deref()];
         let message: Vec<&str> = message.into_iter().flatten().collect();
         return Some(format!("failed: {}", message.join(": ")));
     }
-    let waits = condition(status, GROUP_READY).is_some_and(|found| found.status != "True");
+    let waits =
+        condition(status, GROUP_READY).map_or(has_group_gate(pod), |found| found.status != "True");
     if waits && are_containers_ready(status) {
-        return Some("waiting for the workers to be ready".to_owned());
+        let others = if is_leader(pod) {
+            "workers"
+        } else {
+            "rest of the group"
+        };
+        return Some(format!("waiting for the {others} to be ready"));
     }
     let unready = status
         .container_statuses

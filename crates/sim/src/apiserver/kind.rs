@@ -51,6 +51,7 @@ impl From<lws_core::model::Kind> for Kind {
             Core::Service => Self::Service,
             Core::Pod => Self::Pod,
             Core::PersistentVolumeClaim => Self::PersistentVolumeClaim,
+            Core::Node => Self::Node,
             Core::DisaggregatedSet => Self::DisaggregatedSet,
             Core::RoleScaler => Self::RoleScaler,
             Core::Workload => Self::Workload,

@@ -82,9 +82,9 @@ fn record(history: &mut History, commit: &Commit) {
 /// Records deletions and restarts of a pod as failures of its group.
 fn record_pod(history: &mut History, commit: &Commit) {
     let pod = &commit.object;
-    // A Hash leader's Ready condition includes its workers, so use container readiness.
-    let is_hash = annotation(pod, names::GROUP_IDENTITY) == "Hash";
-    let is_ready = is_ready(pod) || (is_hash && is_condition_true(pod, CONTAINERS));
+    // A gated leader's Ready condition includes its workers, so use container readiness.
+    let is_gated = pod["spec"]["readinessGates"].is_array();
+    let is_ready = is_ready(pod) || (is_gated && is_condition_true(pod, CONTAINERS));
     if is_ready && label(pod, labels::WORKER_INDEX) == "0" {
         history.ready_leaders.insert(uid(pod).to_owned());
     }
@@ -452,6 +452,20 @@ fn pod(
             Ok(())
         }
         Some(Reason::GroupSplit) => Ok(()),
+        Some(Reason::NodeLost)
+            if has_lost_node(store, |member| {
+                history.former_leader_of(member).as_deref() == Some(uid(pod))
+                    || uid(member) == uid(pod)
+            }) =>
+        {
+            Ok(())
+        }
+        Some(Reason::PodUnreachable)
+            if commit.before.as_deref().is_some_and(is_terminating)
+                && has_lost_node(store, |other| uid(other) == uid(pod)) =>
+        {
+            Ok(())
+        }
         Some(Reason::GroupBlocksRollout)
             if context.observed_revision.as_deref() != Some(label(pod, labels::REVISION))
                 || awaits_restart(store, pod) =>
@@ -466,6 +480,23 @@ fn pod(
             ),
         )),
     }
+}
+
+/// Returns whether a selected pod was ever on a node that has been unreachable.
+fn has_lost_node(store: &Store, is_selected: impl Fn(&Value) -> bool) -> bool {
+    let commits = |kind| {
+        store
+            .log()
+            .iter()
+            .filter(move |commit| commit.key.kind == kind)
+    };
+    commits(Kind::Node)
+        .filter(|node| node.object["status"]["conditions"][0]["status"] == "Unknown")
+        .any(|node| {
+            commits(Kind::Pod).any(|pod| {
+                pod.object["spec"]["nodeName"] == *node.key.name && is_selected(&pod.object)
+            })
+        })
 }
 
 /// Checks a new pod's labels and environment variables, also against its leader.

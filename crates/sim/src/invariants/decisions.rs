@@ -116,6 +116,7 @@ fn no_create_while_terminating(
         Intent::Apply { .. }
         | Intent::Patch { .. }
         | Intent::DryRun { .. }
+        | Intent::Verify { .. }
         | Intent::SetCondition { .. }
         | Intent::Delete { .. } => None,
     });

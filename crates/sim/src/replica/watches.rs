@@ -58,7 +58,7 @@ fn typed<T: for<'a> Deserialize<'a>>(object: &Value) -> T {
 }
 
 fn node(object: &Value) -> Node {
-    Node::new(&typed::<ObjectMeta>(&object["metadata"]))
+    typed::<wire::Node>(object).into()
 }
 
 fn claim(object: &Value) -> VolumeClaim {

@@ -123,7 +123,7 @@ pub fn more_scenarios() -> Vec<Scenario> {
 }
 
 /// Tries every crash in a script, and checks that none causes additional group deletions.
-fn everywhere<const N: usize>(name: &str, spec: LwsSpec, actions: [UserAction; N]) -> Scenario {
+pub fn everywhere<const N: usize>(name: &str, spec: LwsSpec, actions: [UserAction; N]) -> Scenario {
     let reference = Case::running(spec).then(actions);
     let seeds = run(&reference).requests * 12;
     let baseline = OnceLock::new();

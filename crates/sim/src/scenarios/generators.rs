@@ -3,7 +3,7 @@
 use super::prelude::*;
 
 /// Adds faults, and draws their duration and the cluster configuration.
-fn add_faults(faults: Faults, case: Case, rng: &mut Rng) -> Case {
+pub fn add_faults(faults: Faults, case: Case, rng: &mut Rng) -> Case {
     let is_ds = case.setup.ds.is_some();
     let min_steps = if is_ds { 500 } else { 300 };
     case.faults(faults, min_steps + rng.below(1200))

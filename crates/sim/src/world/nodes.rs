@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use super::{Action, NODES, World};
-use crate::actors::kubelet::{self, Event};
+use serde_json::json;
+
+use super::{Action, NODES, World, at};
+use crate::actors::kubelet::Event;
 use crate::actors::scheduler::{is_live, node_name};
 use crate::actors::{is_ready, placement};
 use crate::apiserver::{Cascade, Key, Kind, is_terminating};
+use crate::invariants::{Violation, WriteContext};
 
 /// The time after which pods on an unreachable node are evicted.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(300);
@@ -39,6 +42,27 @@ impl World {
             .filter(|outage| outage.until > self.now)
     }
 
+    /// Updates the Ready conditions of the nodes when an outage starts or ends.
+    pub(super) fn sync_node_conditions(&mut self) -> Result<(), Violation> {
+        let lost = self.outage().map(|outage| outage.node);
+        if lost == self.unreachable_node {
+            return Ok(());
+        }
+        let returned = std::mem::replace(&mut self.unreachable_node, lost);
+        for (node, status) in [(returned, "True"), (lost, "Unknown")] {
+            let Some(node) = node else { continue };
+            let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": at(self.now).to_string()});
+            let patch = json!({"status": {"conditions": [ready]}});
+            self.patch(
+                "node-controller",
+                &Key::new(Kind::Node, "", node),
+                true,
+                &patch,
+            );
+        }
+        self.check_commits(&WriteContext::default())
+    }
+
     /// Returns the times of the eviction and of the node's recovery.
     pub(super) fn outage_deadlines(&self) -> impl Iterator<Item = Duration> {
         let outage = self.outage().into_iter();
@@ -60,10 +84,22 @@ impl World {
     pub(super) fn evict(&mut self, key: &Key) {
         let by = "node-controller";
         let pod = self.store.get(key).filter(|pod| is_ready(pod));
-        match pod.and_then(|pod| kubelet::patch(pod, Event::Flap, "")) {
-            Some((status, patch)) => self.patch(by, key, status, &patch),
-            None => self.delete(by, key, None, Cascade::Background, None),
+        let Some(mut conditions) = pod.map(|pod| pod["status"]["conditions"].clone()) else {
+            return self.delete(by, key, None, Cascade::Background, None);
+        };
+        // ContainersReady belongs to the kubelet and stays True.
+        for condition in conditions.as_array_mut().into_iter().flatten() {
+            if condition["type"] == "Ready" {
+                condition["status"] = json!("False");
+                condition["lastTransitionTime"] = json!(at(self.now).to_string());
+            }
         }
+        self.patch(
+            by,
+            key,
+            true,
+            &json!({"status": {"conditions": conditions}}),
+        );
     }
 
     /// Returns whether an action must wait for a node or for the eviction timeout.

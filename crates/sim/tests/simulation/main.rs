@@ -37,6 +37,11 @@ mod suites {
     }
 
     #[test]
+    fn node_loss() {
+        run_suite("node_loss");
+    }
+
+    #[test]
     fn ds() {
         run_suite("ds");
     }

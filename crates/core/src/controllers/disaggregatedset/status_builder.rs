@@ -15,7 +15,7 @@ use super::timing;
 use crate::model::RoleScaler;
 use crate::plan::batch::truncate_messages;
 use crate::plan::conditions;
-use crate::plan::conditions::{Cause, RECONCILING, REPLICA_FAILURE, STALLED, find_true};
+use crate::plan::conditions::{Cause, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true};
 use crate::plan::progress::exceeded;
 
 /// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
@@ -98,6 +98,11 @@ pub(super) fn ds_status(
         (RECONCILING, while_true(reconciling)),
         (STALLED, while_true(stalled)),
         (REPLICA_FAILURE, while_true(failure)),
+        // The groups of old revisions may still be serving.
+        (
+            NODE_LOST,
+            while_true(first_condition(snapshot.children.list.iter(), NODE_LOST)),
+        ),
     ] {
         let conditions = &mut status.conditions;
         match state {
@@ -195,13 +200,17 @@ fn list(
 /// Finds a True condition on a child of the target revision. Children that are being replaced do
 /// not count: their failure must not fail the release that fixes it.
 fn child_condition(snapshot: &Snapshot, kind: &str) -> Option<Cause> {
-    let mut current = snapshot.children.list.iter().filter(|child| {
+    let current = snapshot.children.list.iter().filter(|child| {
         child.revision() == snapshot.target.revision
             && child.slice < snapshot.slices()
             && !child.is_terminating()
             && child.lws.status.observed_generation >= child.lws.meta.generation
     });
-    current.find_map(|child| {
+    first_condition(current, kind)
+}
+
+fn first_condition<'a>(mut children: impl Iterator<Item = &'a Child>, kind: &str) -> Option<Cause> {
+    children.find_map(|child| {
         let found = find_true(&child.lws.status.conditions, kind)?;
         let message = format!("LeaderWorkerSet {}: {}", child.name(), found.message);
         Some(Cause::new(&found.reason, message))

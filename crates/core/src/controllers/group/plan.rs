@@ -14,8 +14,8 @@ use super::failure::Detection;
 use super::restart_budget::RetentionAction;
 use super::snapshot::GroupSnapshot;
 use super::{
-    Group, error, failure, requeue, restart, restart_budget, scheduling, scheduling_gate, service,
-    status, steps, worker_uids, workers,
+    Group, error, failure, node_loss, requeue, restart, restart_budget, scheduling,
+    scheduling_gate, service, status, steps, worker_uids, workers,
 };
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::revision::{RestoreError, placement_of, restore};
@@ -63,6 +63,11 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         ..Plan::default()
     };
     let handled_tombstones = decide(snapshot, now, &mut plan);
+    // A group that is terminating or waiting must stop receiving traffic too.
+    if plan.steps.is_empty() {
+        status::close_if_broken(snapshot, now, &mut plan);
+    }
+    node_loss::release_stuck_pods(snapshot, now, &mut plan);
     let leader = snapshot.leader.as_ref();
     let leader = leader.filter(|_| workers::creates_sts(&plan));
     GroupPlan {
@@ -208,6 +213,9 @@ fn reconcile_active(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<U
         postponed,
         mut handled_tombstones,
     } = failure::detect(group);
+    if node_loss::recreate(group, failed.is_some(), now, plan) {
+        return handled_tombstones;
+    }
     if let Some(failed) = failed {
         match restart::respond(group, &failed, now, plan) {
             Ok(()) => handled_tombstones.extend(

@@ -82,7 +82,7 @@ pub(super) fn delete_terminal_leader(group: &Group<'_>) -> Step {
 }
 
 /// Deletes the leader. Foreground propagation keeps it until its workers are gone.
-fn recreate(group: &Group<'_>, cause: Cause, reason: Reason) -> Step {
+pub(super) fn recreate(group: &Group<'_>, cause: Cause, reason: Reason) -> Step {
     let note = format!(
         "Worker pod {} failed, deleted leader pod {} to recreate group {}: {cause}",
         cause.pod,

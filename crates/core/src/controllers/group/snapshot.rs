@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
-use crate::cache::{Cache, Tombstone, WorkerStsDeletions};
+use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::leaderworkerset::revision::by_key;
 use crate::model::{
     CompactMap, ControllerRef, Deployment, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, Revision,
@@ -56,6 +56,8 @@ pub struct GroupSnapshot {
     pub service: Option<Arc<Service>>,
     /// The Node that the leader is bound to.
     pub node: Option<Arc<Node>>,
+    /// The nodes of the pods and tombstones that are not ready.
+    pub lost_nodes: LostNodes,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
 }
@@ -84,6 +86,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let holders = leader
         .filter(|_| worker_sts.is_none())
         .map_or_else(Vec::new, |leader| name_holders(leader, cache));
+    let deleted = tombstones.iter().map(|tombstone| &tombstone.pod);
     let mut snapshot = GroupSnapshot {
         revision: leader
             .zip(lws)
@@ -114,6 +117,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
             .and_then(|leader| cache.service(&key.sibling(&leader.subdomain)))
             .cloned(),
         node: leader.and_then(|leader| cache.node(&leader.node)).cloned(),
+        lost_nodes: cache.lost_nodes(leader.into_iter().chain(&workers).chain(deleted)),
         gangs: lws
             .zip(leader)
             .map(|(lws, leader)| GangSnapshot::observe_group(lws, leader, cache))
@@ -202,6 +206,11 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
 }
 
 impl GroupSnapshot {
+    /// Returns the leader and the workers, regardless of their owners.
+    pub(super) fn pods(&self) -> impl Iterator<Item = &Pod> {
+        self.leader.iter().chain(&self.workers).map(|pod| &**pod)
+    }
+
     /// Returns the group's LeaderWorkerSet, or `None` if it was deleted, even if a new one has its
     /// name.
     pub(super) fn owning_lws(&self) -> Option<&Arc<Lws>> {

@@ -1,83 +1,121 @@
-//! The `group-ready` readiness gate of Hash leaders.
+//! Maintains the `group-ready` condition of the pods that list it as a readiness gate.
 //!
-//! The leader Deployment only observes leaders. The gate keeps a leader unready until its workers
-//! are ready, so that the Deployment paces a rollout by whole groups.
+//! The gate keeps an incomplete group out of the endpoints of Services. Hash leaders always have
+//! it, so that their Deployment paces a rollout by whole groups.
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::GROUP_READY;
 use serde_json::json;
 
-use super::{Group, steps, workers};
-use crate::model::{Kind, StatefulSet};
+use super::{Group, GroupSnapshot, node_loss, steps, workers};
+use crate::model::membership::{is_leader, is_worker};
+use crate::model::{Kind, Phase, Pod, StatefulSet};
 use crate::plan::{Intent, Plan, Reason, Step, Subresource};
 
-/// Updates the condition if it differs from the readiness of the workers.
+/// Updates the conditions that differ from the readiness of the group.
 pub(super) fn sync(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {
-    match group.lws.spec.group_identity() {
-        GroupIdentity::Ordinal => return,
-        GroupIdentity::Hash => {}
-    }
-    // A leader without workers has no readiness gate.
-    if group.size() == 1 {
+    let (snapshot, leader) = (group.snapshot, group.leader);
+    let sts = owned_sts(snapshot);
+    if !is_whole(snapshot) {
+        // An absent condition also closes the gate, so only the leader gets an initial value. An
+        // Ordinal leader gets it later, because removing its scheduling gate changes its version.
+        let has_workers = sts.is_some() || (leader.is_hash() && workers::creates_sts(plan));
+        close_if_broken(snapshot, now, plan);
+        if leader.has_group_gate && leader.group_ready.is_none() && has_workers {
+            plan.steps.push(write(leader, false, now));
+        }
         return;
     }
-    let workers = group
-        .snapshot
-        .worker_sts
-        .as_ref()
-        .filter(|sts| sts.meta.is_controlled_by(&group.leader.meta.uid));
-    let is_created = workers::creates_sts(plan);
-    let stored = group.leader.group_ready;
-    let is_ready = match workers {
-        Some(sts) => sts.is_ready(),
-        // The StatefulSet may just be missing from the cache, so check the pods.
-        None => stored == Some(true) && are_workers_ready(group),
+    // The workers of a previous leader have the same names, so only owned ones can open a gate. An
+    // open gate does not depend on owners, which may be uncached or awaiting adoption.
+    let is_owned = |pod: &Pod| {
+        sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid) && sts.has_one_revision())
     };
-    match (stored, workers) {
-        (Some(stored), _) if stored == is_ready => return,
-        // The condition is first written when the workers are created.
-        (None, None) if !is_created => return,
-        (Some(true), Some(sts)) => plan.steps.push(confirm(group, sts)),
-        _ => {}
+    if named_workers(snapshot).all(is_owned) {
+        // The leader is last, because its readiness lets a rollout continue.
+        let pods = named_workers(snapshot).chain([leader.as_ref()]);
+        let closed = pods.filter(|pod| pod.has_group_gate && pod.group_ready != Some(true));
+        plan.steps.extend(closed.map(|pod| write(pod, true, now)));
     }
-    plan.steps.push(write(group, is_ready, now));
 }
 
-fn are_workers_ready(group: &Group<'_>) -> bool {
-    let workers = group
-        .snapshot
-        .workers
-        .iter()
-        .filter(|pod| group.snapshot.has_worker_name(pod));
-    let ready = workers.filter(|pod| pod.ready && !pod.meta.is_terminating());
-    usize::try_from(group.size()).is_ok_and(|size| ready.count() + 1 >= size)
+/// Closes the open gates of a group that is not whole, even if its leader is terminating or gone.
+pub(super) fn close_if_broken(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) {
+    let Some(lws) = snapshot.owning_lws() else {
+        return;
+    };
+    // A terminating pod has already left the endpoints.
+    let open: Vec<_> = snapshot
+        .pods()
+        .filter(|pod| pod.has_group_gate && pod.group_ready == Some(true))
+        .filter(|pod| !pod.meta.is_terminating())
+        .filter(|pod| is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta))
+        .collect();
+    if !open.is_empty() && !is_whole(snapshot) {
+        plan.steps.extend(confirm(snapshot, &open));
+        plan.steps
+            .extend(open.iter().map(|pod| write(pod, false, now)));
+    }
+}
+
+/// Returns whether every member exists and can serve.
+fn is_whole(snapshot: &GroupSnapshot) -> bool {
+    let Some(leader) = &snapshot.leader else {
+        return false;
+    };
+    let by_sts = owned_sts(snapshot).and_then(|sts| u32::try_from(sts.replicas).ok());
+    let by_size = leader.group_size().map(|size| size.saturating_sub(1));
+    // The node controller leaves `ContainersReady` True, so the node has to be checked too.
+    let serves = |pod: &Pod| {
+        is_up(pod) && !pod.meta.is_terminating() && snapshot.lost_nodes.get(pod).is_none()
+    };
+    u32::try_from(named_workers(snapshot).count()).ok() == by_size.max(by_sts)
+        && named_workers(snapshot).chain([leader.as_ref()]).all(serves)
+}
+
+fn is_up(pod: &Pod) -> bool {
+    pod.phase == Phase::Running && pod.is_ready_without_group()
+}
+
+fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
+    let workers = snapshot.workers.iter().map(|pod| &**pod);
+    workers.filter(|pod| snapshot.has_worker_name(pod))
+}
+
+fn owned_sts(snapshot: &GroupSnapshot) -> Option<&StatefulSet> {
+    let leader = snapshot.leader.as_ref()?;
+    let sts = snapshot.worker_sts.as_deref();
+    sts.filter(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
 }
 
 /// Builds the step that ends the reconcile if the evidence of unreadiness is stale. A manager that
-/// has just started may see a worker as it was before it became ready.
-fn confirm(group: &Group<'_>, sts: &StatefulSet) -> Step {
-    let mut workers = group.snapshot.workers.iter();
-    let unready =
-        workers.find(|pod| pod.meta.is_controlled_by(&sts.meta.uid) && !pod.is_running_and_ready());
-    let intent = match unready {
-        Some(pod) => Intent::assert_unchanged(Kind::Pod, &pod.meta, Subresource::None),
-        None => Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::None),
+/// has just started may see a pod or node as it was before it became ready.
+fn confirm(snapshot: &GroupSnapshot, open: &[&Pod]) -> Option<Step> {
+    let leader = snapshot.leader.as_deref()?;
+    let members = || std::iter::once(leader).chain(named_workers(snapshot));
+    // A deletion cannot be undone.
+    if members().any(|pod| pod.meta.is_terminating()) {
+        return None;
+    }
+    let Some(unready) = members().find(|pod| !is_up(pod)) else {
+        return members().find_map(|pod| node_loss::verify_node(snapshot, pod));
     };
-    Step::new(Reason::WorkersUnready, intent)
+    // The first write already has a precondition on its own pod.
+    let intent = Intent::assert_unchanged(Kind::Pod, &unready.meta, Subresource::None);
+    (open.first()?.key() != unready.key()).then(|| Step::new(Reason::WorkersUnready, intent))
 }
 
-fn write(group: &Group<'_>, is_ready: bool, now: Timestamp) -> Step {
+fn write(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
     let (status, reason) = if is_ready {
         ("True", "WorkerStatefulSetReady")
     } else {
         ("False", "WorkerStatefulSetNotReady")
     };
     // A stale snapshot must not mark a serving group as unready.
-    let fence = (!is_ready).then(|| group.leader.meta.resource_version.clone());
+    let fence = (!is_ready).then(|| pod.meta.resource_version.clone());
     let intent = Intent::SetCondition {
-        target: steps::pod(group.leader),
-        uid: group.leader.meta.uid.clone(),
+        target: steps::pod(pod),
+        uid: pod.meta.uid.clone(),
         resource_version: fence,
         condition: json!({
             "type": GROUP_READY,

@@ -6,6 +6,8 @@ mod fixture;
 mod hash;
 mod malformed_objects;
 mod membership;
+mod node_loss;
+mod readiness;
 mod replacement;
 mod restart_budget;
 mod scheduling;

@@ -101,9 +101,8 @@ fn recreate_delay(group: &Group<'_>, now: Timestamp) -> Option<Duration> {
 fn waits_for_leader(group: &Group<'_>) -> bool {
     match group.lws.spec.startup_policy() {
         StartupPolicy::LeaderCreated => false,
-        // A Hash leader is Ready only once its workers are, so waiting for that would deadlock.
-        StartupPolicy::LeaderReady if group.leader.is_hash() => !group.leader.containers_ready,
-        StartupPolicy::LeaderReady => !group.leader.ready,
+        // The `group-ready` gate waits for the workers, so waiting for it would deadlock.
+        StartupPolicy::LeaderReady => !group.leader.is_ready_without_group(),
     }
 }
 

@@ -7,6 +7,7 @@ use super::CreateFailure;
 use super::adoption::Orphans;
 use super::claims::Retention;
 use super::leader_workload::Applied;
+use super::node_loss::NodeLoss;
 use super::scheduling::GangSnapshot;
 use crate::cache::Cache;
 use crate::model::{
@@ -24,7 +25,9 @@ pub struct Snapshot {
     pub deployment: Option<Arc<Deployment>>,
     /// ReplicaSets that this Deployment controls.
     pub replica_sets: BTreeSet<Uid>,
-    /// All leaders and workers. Empty unless a Hash leader is gated.
+    /// The pods on nodes that are not ready.
+    pub node_loss: NodeLoss,
+    /// All pods that are not stuck because of a lost node. Empty unless a Hash leader is gated.
     pub pods: Vec<Arc<Pod>>,
     /// Gated Hash leaders whose per-group Service exists.
     pub leaders_with_service: BTreeSet<Uid>,
@@ -68,6 +71,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         .iter()
         .filter(|leader| leader.is_gated() && leader.is_hash())
         .collect();
+    let node_loss = NodeLoss::observe(&lws, cache);
     let deployment = cache.deployment(key);
     Some(Snapshot {
         replica_sets: deployment.map_or_else(BTreeSet::new, |found| replica_sets(found, cache)),
@@ -77,10 +81,11 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         } else {
             cache
                 .pods_of(key)
-                .filter(|pod| cache.is_member(&lws, pod))
+                .filter(|pod| cache.is_member(&lws, pod) && !node_loss.is_stuck(pod))
                 .cloned()
                 .collect()
         },
+        node_loss,
         leaders_with_service: gated
             .into_iter()
             .filter(|leader| has_own_service(leader, cache))

@@ -87,10 +87,15 @@ pub fn plan_status(
     let scheduling_event = scheduling
         .and_then(|input| input.update_condition(&snapshot.lws, outcome, conditions, now));
     let lws = &*snapshot.lws;
+    let node_lost = snapshot.node_loss.report(lws, conditions, now);
     let unsupported = lws
         .unsupported
         .report(lws, lws.meta.generation, conditions, now);
-    let warnings = scheduling_event.into_iter().chain(unsupported).collect();
+    let warnings = scheduling_event
+        .into_iter()
+        .chain(unsupported)
+        .chain(node_lost)
+        .collect();
     let is_update_done = succeeded && state.is_update_done;
     let mut steps = Vec::from_iter(write_status(
         snapshot,

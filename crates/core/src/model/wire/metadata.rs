@@ -18,7 +18,7 @@ const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 #[serde(from = "Wire")]
 pub struct Metadata {
     /// All metadata except `managedFields`.
-    pub(super) object_meta: ObjectMeta,
+    pub(in crate::model) object_meta: ObjectMeta,
     /// The cached fields.
     pub(crate) meta: Meta,
     /// A hash of labels, annotations and owner references, to detect edits by other clients.

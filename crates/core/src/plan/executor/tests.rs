@@ -365,3 +365,32 @@ fn quota_rejection_skips_later_creates_but_not_other_writes() {
         assert_eq!(executor.outcome().failed_at, Some(0));
     }
 }
+
+#[test]
+fn unmet_requirement_skips_its_batch_without_a_retry() {
+    let claim = |mode| Ok(json!({"spec": {"accessModes": [mode]}}));
+    for (response, next_batch, is_error) in [
+        (claim("ReadWriteMany"), 0, false),
+        (claim("ReadWriteOnce"), 1, false),
+        (Err(failure(ErrorKind::NotFound)), 1, false),
+        (Err(failure(ErrorKind::Rejected)), 1, true),
+    ] {
+        let intent = Intent::Verify {
+            target: target("data"),
+            requirement: crate::plan::Requirement::SharedClaim,
+        };
+        let verify = Step::new(Reason::PodUnreachable, intent).on_error(OnError::SkipBatch);
+        let mut executor = Executor::new(vec![
+            verify,
+            delete(),
+            Step {
+                batch: 1,
+                ..delete()
+            },
+        ]);
+        assert!(!executor.next_request().unwrap().is_write());
+        executor.handle_response(response);
+        assert_eq!(executor.step().unwrap().batch, next_batch);
+        assert_eq!(executor.outcome().failure.is_some(), is_error);
+    }
+}

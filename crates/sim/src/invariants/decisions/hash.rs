@@ -197,7 +197,17 @@ pub(super) fn group(
         };
         let workers = snapshot.worker_sts.as_ref();
         let workers = workers.filter(|set| set.meta.is_controlled_by(&leader.meta.uid));
-        let serve = workers.is_some_and(|set| set.replicas == set.status.available);
+        let serve = leader.group_size() == Some(1)
+            || workers.is_some_and(|set| {
+                // A worker with the gate becomes Ready only after this write.
+                let gated = snapshot.workers.iter().filter(|pod| {
+                    pod.has_group_gate
+                        && pod.containers_ready
+                        && pod.meta.is_controlled_by(&set.meta.uid)
+                });
+                set.replicas == set.status.available
+                    || i32::try_from(gated.count()).is_ok_and(|count| count >= set.replicas)
+            });
         if condition["status"] == "True" && !serve {
             let message = format!("{} is marked ready without its workers", leader.key());
             return Err(violated(Invariant::GroupReadiness, message));

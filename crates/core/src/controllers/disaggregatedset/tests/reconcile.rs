@@ -37,7 +37,7 @@ pub(super) fn body(step: &Step) -> &Value {
         }
         Intent::Patch { body, .. } => body,
         Intent::SetCondition { condition, .. } => condition,
-        Intent::Delete { .. } => &Value::Null,
+        Intent::Delete { .. } | Intent::Verify { .. } => &Value::Null,
     }
 }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{Fixture, Reconciled, assert_no_op, key, owner, time};
 use crate::cache::Change;
-use crate::model::{Kind, Node};
+use crate::model::{Kind, wire};
 use crate::plan::{Intent, OnAlreadyExists};
 
 /// Builds a LeaderWorkerSet whose only pod is the leader of group 0.
@@ -28,11 +28,9 @@ fn assert_created(result: &Reconciled) {
 }
 
 fn node(fixture: &mut Fixture, labels: Value) {
-    let metadata =
-        serde_json::from_value(json!({"name": "n", "labels": labels})).expect("metadata");
-    fixture
-        .cache
-        .apply_nodes(Change::Applied(Node::new(&metadata)));
+    let node: wire::Node =
+        serde_json::from_value(json!({"metadata": {"name": "n", "labels": labels}})).unwrap();
+    fixture.cache.apply_nodes(Change::Applied(node.into()));
 }
 
 fn created(result: &Reconciled) -> &Value {

@@ -350,8 +350,11 @@ impl Fixture {
                 let group = VolcanoGroup::new(&meta);
                 self.cache.apply_volcano_groups(change(group, gone));
             }
-            Kind::DisaggregatedSet | Kind::RoleScaler | Kind::PersistentVolumeClaim => {
-                panic!("no group reads a {kind:?}")
+            Kind::DisaggregatedSet
+            | Kind::RoleScaler
+            | Kind::PersistentVolumeClaim
+            | Kind::Node => {
+                panic!("the fixture does not store a {kind:?}")
             }
         }
     }
@@ -382,12 +385,19 @@ impl Fixture {
             }
             Intent::Patch { uid, body, .. } => (uid, body.clone()),
             Intent::SetCondition { uid, condition, .. } => {
-                (uid, json!({"status": {"conditions": [condition]}}))
+                let stored = self.pod(name)["status"]["conditions"]
+                    .as_array()
+                    .into_iter()
+                    .flatten();
+                let others = stored.filter(|other| other["type"] != condition["type"]);
+                let conditions: Vec<_> = others.chain([condition]).collect();
+                (uid, json!({"status": {"conditions": conditions}}))
             }
             Intent::Delete { uid, .. } => {
                 let now = time(self.second).to_string();
                 (uid, json!({"metadata": {"deletionTimestamp": now}}))
             }
+            Intent::Verify { .. } => return,
             other => panic!("unexpected write: {other:?}"),
         };
         assert_eq!(uid.as_str(), self.uid(kind, name), "UID precondition");

@@ -49,13 +49,14 @@ fn labels(group: &str, worker_index: &str) -> Value {
 
 /// Adds a leader that is running but not Ready.
 pub(super) fn leader(fixture: &mut Fixture, name: &str, group: &str, size: u32) {
+    let gates = (size > 1).then(|| json!([{"conditionType": GROUP_READY}]));
     fixture.put(
         Kind::Pod,
         json!({
             "metadata": {"name": name, "uid": name, "labels": labels(group, "0"),
                 "annotations": {annotation::SIZE: size.to_string(), annotation::GROUP_IDENTITY: "Hash"},
                 "ownerReferences": owner("ReplicaSet", "x-rs", "rs")},
-            "spec": {"containers": [], "hostname": format!("x-{group}"), "subdomain": "x", "nodeName": "n"},
+            "spec": {"containers": [], "hostname": format!("x-{group}"), "subdomain": "x", "nodeName": "n", "readinessGates": gates},
             "status": {"phase": "Running", "conditions": [{"type": "ContainersReady", "status": "True"}]},
         }),
     );

@@ -43,6 +43,7 @@ pub(crate) fn without_children(lws: Lws) -> Snapshot {
         deployment: None,
         replica_sets: Default::default(),
         pods: Vec::new(),
+        node_loss: Default::default(),
         leaders_with_service: Default::default(),
         service: None,
         claims: Vec::new(),
@@ -245,7 +246,7 @@ impl Reconciled {
 }
 
 fn format_step(step: &Step) -> String {
-    use crate::plan::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition};
+    use crate::plan::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition, Verify};
     let verb = match &step.intent {
         Create {
             upgrade_managed_fields: true,
@@ -264,6 +265,7 @@ fn format_step(step: &Step) -> String {
             ..
         } => "apply",
         DryRun { .. } => "dry-run",
+        Verify { .. } => "verify",
         Patch { .. } => "patch",
         SetCondition { .. } => "condition",
         Delete { .. } => "delete",
@@ -276,12 +278,12 @@ fn format_step(step: &Step) -> String {
 }
 
 pub(crate) fn body(intent: &crate::plan::Intent) -> Value {
-    use crate::plan::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition};
+    use crate::plan::Intent::{Apply, Create, Delete, DryRun, Patch, SetCondition, Verify};
     match intent {
         Create { body, .. } | DryRun { body, .. } | Apply { body, .. } => (**body).clone(),
         Patch { body, .. } => body.clone(),
         SetCondition { condition, .. } => condition.clone(),
-        Delete { .. } => Value::Null,
+        Delete { .. } | Verify { .. } => Value::Null,
     }
 }
 

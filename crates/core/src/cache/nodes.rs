@@ -1,0 +1,168 @@
+//! Tracks which nodes are lost, and triggers the groups that run on them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use super::change::{Change, Delta, deltas};
+use super::pods::group_of;
+use super::{Cache, Triggers, replace};
+use crate::model::{Node, NodeState, ObjectKey, Pod};
+
+/// The nodes that are not ready.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LostNodes {
+    states: BTreeMap<Arc<str>, NodeState>,
+    /// The time since which at least half of the cluster's nodes are ready, or `None` while most
+    /// nodes are lost.
+    pub cluster_stable_since: Option<Timestamp>,
+}
+
+impl LostNodes {
+    /// Returns the state of the pod's node, unless that node is ready or the pod is unscheduled.
+    pub fn get(&self, pod: &Pod) -> Option<NodeState> {
+        self.states.get(&*pod.node).copied()
+    }
+}
+
+impl Cache {
+    /// Returns the lost and deleted nodes among those of `pods`.
+    pub fn lost_nodes<'a>(&self, pods: impl Iterator<Item = &'a Arc<Pod>>) -> LostNodes {
+        // An empty list of nodes is no evidence that any was deleted.
+        let bound = pods.filter(|pod| !pod.node.is_empty() && !self.nodes.is_empty());
+        let states = bound.filter_map(|pod| {
+            let state = self
+                .node(&pod.node)
+                .map_or(NodeState::Deleted, |node| node.state);
+            state
+                .ready_since()
+                .is_none()
+                .then(|| (Arc::from(&*pod.node), state))
+        });
+        LostNodes {
+            states: states.collect(),
+            cluster_stable_since: self.lost_nodes.cluster_stable_since,
+        }
+    }
+
+    /// Returns the pods of a LeaderWorkerSet whose node exists and is not ready.
+    pub fn pods_on_lost_nodes<'a>(
+        &'a self,
+        lws_key: &'a ObjectKey,
+    ) -> impl Iterator<Item = &'a Arc<Pod>> {
+        let pods = (!self.lost_nodes.states.is_empty()).then(|| self.pods_of(lws_key));
+        pods.into_iter()
+            .flatten()
+            .filter(|pod| self.lost_nodes.get(pod).is_some())
+    }
+
+    /// Returns whether fewer than half of the nodes are ready.
+    pub fn are_most_nodes_lost(&self) -> bool {
+        self.lost_nodes.cluster_stable_since.is_none()
+    }
+
+    /// Applies a change of Nodes.
+    pub fn apply_nodes(&mut self, change: Change<Node>) -> Triggers {
+        let mut triggers = Triggers::default();
+        let mut has_transition = false;
+        for delta in deltas(&self.nodes, change) {
+            replace(&mut self.nodes, &delta);
+            self.trigger_for_node(&delta, &mut triggers);
+            if delta.old.as_ref().map(|node| node.state)
+                != delta.new.as_ref().map(|node| node.state)
+            {
+                has_transition = true;
+                self.apply_node_transition(&delta, &mut triggers);
+            }
+        }
+        if has_transition {
+            self.update_cluster_stability(&mut triggers);
+        }
+        triggers
+    }
+
+    fn apply_node_transition(&mut self, delta: &Delta<Node>, triggers: &mut Triggers) {
+        let Some(name) = delta.versions().next().map(|node| &node.meta.key.name) else {
+            return;
+        };
+        let was_lost = self.lost_nodes.states.remove(name).is_some();
+        let lost = delta
+            .new
+            .as_ref()
+            .filter(|node| node.state.lost_since().is_some());
+        self.lost_nodes
+            .states
+            .extend(lost.map(|node| (name.clone(), node.state)));
+        for pod in self.pods_on(name) {
+            // Adding or deleting a ready node affects only readiness gates.
+            if was_lost || lost.is_some() || self.has_readiness_gate(&group_of(pod)) {
+                triggers.add_owners(pod);
+            }
+        }
+    }
+
+    fn update_cluster_stability(&mut self, triggers: &mut Triggers) {
+        let mut ready: Vec<_> = self
+            .nodes
+            .values()
+            .filter_map(|node| node.state.ready_since())
+            .collect();
+        let half = self.nodes.len().div_ceil(2);
+        let since = (1..=ready.len())
+            .contains(&half)
+            .then(|| *ready.select_nth_unstable(half - 1).1);
+        let previous = std::mem::replace(&mut self.lost_nodes.cluster_stable_since, since);
+        if previous.is_some() != since.is_some() {
+            for pod in self
+                .lost_nodes
+                .states
+                .keys()
+                .flat_map(|name| self.pods_on(name))
+            {
+                triggers.add_owners(pod);
+            }
+        }
+    }
+
+    /// Triggers the owners of a pod on a lost node, and of a leader that may be waiting for one.
+    pub(super) fn trigger_for_lost_pod(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
+        for pod in delta
+            .versions()
+            .filter(|_| !self.lost_nodes.states.is_empty())
+        {
+            if self.lost_nodes.get(pod).is_some() || (pod.is_leader() && pod.is_released) {
+                triggers.add_owners(pod);
+            }
+        }
+    }
+
+    /// Returns the pods that are bound to a node.
+    pub(super) fn pods_on<'a>(
+        &'a self,
+        node: &str,
+    ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
+        self.pods
+            .bound
+            .get(&node.into())
+            .filter_map(|key| self.pod(key))
+    }
+
+    fn has_readiness_gate(&self, group: &ObjectKey) -> bool {
+        // All workers have the same template.
+        let worker = self
+            .group(group)
+            .and_then(|group| group.workers(self).next());
+        self.pod(group)
+            .into_iter()
+            .chain(worker)
+            .any(|pod| pod.has_group_gate)
+    }
+}
+
+impl Triggers {
+    fn add_owners(&mut self, pod: &Pod) {
+        self.groups.insert(group_of(pod));
+        self.lws.extend(pod.meta.lws_key());
+    }
+}

@@ -1,0 +1,217 @@
+//! Recreates the groups that lost a node, and removes the pods that are stuck there.
+//!
+//! Every deletion follows a read of the live Node, because a stalled watch would hide its return.
+//! Nothing is deleted while most nodes are lost: the likely cause is then the control plane or the
+//! network, and the pods are still serving.
+
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::failure::NodeLostPolicy;
+
+use super::snapshot::was_worker_of;
+use super::{Group, GroupSnapshot, requeue, restart, steps};
+use crate::model::membership::{is_leader, is_worker};
+use crate::model::{Kind, Lws, NodeState, ObjectKey, Phase, Pod, Target};
+use crate::plan::events::{Action, Event};
+use crate::plan::{
+    Cause, CauseEvent, Intent, OnError, Plan, Propagation, Reason, Requirement, Step,
+};
+
+const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
+const ORPHAN_FINALIZER: &str = "orphan";
+/// The bound on timers, whose deadlines come from stored timestamps.
+const MAX_REQUEUE_DELAY: Duration = Duration::from_secs(24 * 3600);
+
+fn policy(lws: &Lws) -> Option<&NodeLostPolicy> {
+    let is_understood = !lws.unsupported.is_undecodable() && !lws.unsupported.blocks_recreation();
+    lws.spec
+        .failure_policy
+        .as_ref()?
+        .node_lost
+        .as_ref()
+        .filter(|_| is_understood)
+}
+
+/// Plans the recreation of a group whose node has been lost for `afterSeconds`, and returns whether
+/// it did. Neither the restart budget nor the backoff applies.
+///
+/// A group that `has_failed` does not wait, because the remaining pods often crash first.
+pub(super) fn recreate(
+    group: &Group<'_>,
+    has_failed: bool,
+    now: Timestamp,
+    plan: &mut Plan,
+) -> bool {
+    let snapshot = group.snapshot;
+    let after = policy(group.lws).and_then(|policy| policy.after_seconds);
+    let Some(after) = after.filter(|_| snapshot.lost_nodes.cluster_stable_since.is_some()) else {
+        return false;
+    };
+    let tombstones = snapshot.tombstones.iter();
+    let deleted =
+        tombstones.filter(|tombstone| has_failed && was_worker_of(&group.leader.meta, tombstone));
+    let lost = group
+        .members()
+        .chain(deleted.map(|tombstone| &*tombstone.pod))
+        .find(|pod| {
+            let Some(state) = snapshot.lost_nodes.get(pod) else {
+                return false;
+            };
+            (has_failed && pod.phase != Phase::Pending)
+                || state.lost_since().is_some_and(|since| {
+                    // A pod that tolerates the node's taints can be placed there again. Waiting as long
+                    // as the node had been lost by then doubles the delay with each attempt.
+                    let start = pod.meta.creation_timestamp.unwrap_or(since).max(since);
+                    let delay = seconds(after).max(start.duration_since(since));
+                    is_due(snapshot, pod, start, delay, now, plan)
+                })
+        });
+    let Some(pod) = lost else {
+        return false;
+    };
+    let cause = Cause {
+        pod: pod.key().name.clone(),
+        node: pod.node.clone(),
+        event: CauseEvent::Disrupted("NodeLost".into()),
+        container: None,
+    };
+    plan.steps.extend(verify_node(snapshot, pod));
+    plan.steps
+        .push(restart::recreate(group, cause, Reason::NodeLost));
+    true
+}
+
+/// Plans the deletions for terminating pods whose kubelet cannot confirm that they have stopped.
+pub(super) fn release_stuck_pods(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) {
+    let mut batches = Vec::from_iter(delete_workers(snapshot, now, plan));
+    batches.extend(
+        snapshot
+            .pods()
+            .filter_map(|pod| force_delete(snapshot, pod, now, plan)),
+    );
+    // A pod that must stay does not hold back the others.
+    for (batch, steps) in (1..).zip(batches) {
+        let steps = steps.into_iter().map(|step| Step { batch, ..step });
+        plan.steps
+            .extend(steps.map(|step| step.on_error(OnError::SkipBatch)));
+    }
+}
+
+/// Deletes the workers of a stuck leader. After an eviction, the garbage collector waits until the
+/// leader is gone, so they would keep their accelerators indefinitely.
+fn delete_workers(snapshot: &GroupSnapshot, now: Timestamp, plan: &mut Plan) -> Option<Vec<Step>> {
+    let (leader, sts) = (snapshot.leader.as_ref()?, snapshot.worker_sts.as_ref()?);
+    let deadline = leader.meta.deletion_timestamp?;
+    let should_delete = sts.meta.is_controlled_by(&leader.meta.uid)
+        && !sts.meta.is_terminating()
+        && !snapshot.endangers_claims
+        && !leader.meta.has_finalizer(ORPHAN_FINALIZER)
+        && is_due(snapshot, leader, deadline, SignedDuration::ZERO, now, plan);
+    let verify = verify_node(snapshot, leader).filter(|_| should_delete)?;
+    Some(vec![
+        verify,
+        steps::delete_stateful_set(sts, Reason::LeaderStuck),
+    ])
+}
+
+/// Deletes a pod without a grace period, unless it has a claim that only one node may use.
+fn force_delete(
+    snapshot: &GroupSnapshot,
+    pod: &Pod,
+    now: Timestamp,
+    plan: &mut Plan,
+) -> Option<Vec<Step>> {
+    let deadline = pod.meta.deletion_timestamp?;
+    let lws = snapshot.owning_lws()?.as_ref();
+    let delay = seconds(policy(lws)?.force_delete_after_seconds?);
+    let should_delete = matches!(snapshot.lost_nodes.get(pod)?, NodeState::Unreachable(_))
+        && !pod.is_released
+        && !pod.meta.has_finalizer(ORPHAN_FINALIZER)
+        && (is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta))
+        && is_due(snapshot, pod, deadline, delay, now, plan);
+    let verify = verify_node(snapshot, pod).filter(|_| should_delete)?;
+    let delete = Intent::Delete {
+        target: steps::pod(pod),
+        uid: pod.meta.uid.clone(),
+        resource_version: None,
+        // The policy of this request replaces that of the first deletion.
+        propagation: if pod.meta.has_finalizer(FOREGROUND_FINALIZER) {
+            Propagation::Foreground
+        } else {
+            Propagation::Background
+        },
+        grace_period_seconds: Some(0),
+    };
+    let note = format!(
+        "Force-deleted pod {} on unreachable node {}",
+        pod.key().name,
+        pod.node
+    );
+    let event = Event::warning(lws, "PodForceDeleted", Action::Delete, note).related(pod);
+    let delete = Step::new(Reason::PodUnreachable, delete).event_on_success(event);
+    let claims = pod.claims.iter().map(|claim| verify_claim(lws, pod, claim));
+    Some(claims.chain([verify, delete]).collect())
+}
+
+/// Returns whether `delay` has passed since `start`, and otherwise requeues for that moment.
+///
+/// The delay also runs from the loss of the pod's node, and from the end of a cluster-wide outage:
+/// nodes return one by one, and the last ones must not be overdue as soon as half are back.
+fn is_due(
+    snapshot: &GroupSnapshot,
+    pod: &Pod,
+    start: Timestamp,
+    delay: SignedDuration,
+    now: Timestamp,
+    plan: &mut Plan,
+) -> bool {
+    let nodes = &snapshot.lost_nodes;
+    let lost = nodes.get(pod).and_then(NodeState::lost_since);
+    let Some((lost, stable)) = lost.zip(nodes.cluster_stable_since) else {
+        return false;
+    };
+    let remaining = start
+        .max(lost)
+        .max(stable)
+        .duration_since(now)
+        .saturating_add(delay);
+    if remaining.is_positive() {
+        requeue(plan, remaining.unsigned_abs().min(MAX_REQUEUE_DELAY));
+    }
+    !remaining.is_positive()
+}
+
+fn seconds(seconds: i32) -> SignedDuration {
+    SignedDuration::from_secs(seconds.max(0).into())
+}
+
+/// Builds the check that the pod's node is still lost. Returns `None` if it is ready.
+pub(super) fn verify_node(snapshot: &GroupSnapshot, pod: &Pod) -> Option<Step> {
+    let intent = Intent::Verify {
+        requirement: Requirement::NodeState(snapshot.lost_nodes.get(pod)?),
+        target: Target {
+            kind: Kind::Node,
+            key: ObjectKey::new("", &pod.node),
+        },
+    };
+    Some(Step::new(Reason::NodeLost, intent))
+}
+
+/// Builds the check that a claim is shared. Only claims from `volumeClaimTemplates` are cached.
+fn verify_claim(lws: &Lws, pod: &Pod, claim: &str) -> Step {
+    let intent = Intent::Verify {
+        requirement: Requirement::SharedClaim,
+        target: Target {
+            kind: Kind::PersistentVolumeClaim,
+            key: pod.key().sibling(claim),
+        },
+    };
+    let note = format!(
+        "Pod {} is not force-deleted, because node {} may still have exclusive access to claim {claim}",
+        pod.key().name,
+        pod.node
+    );
+    let event = Event::warning(lws, "ForceDeleteSkipped", Action::Ignore, note).related(pod);
+    Step::new(Reason::PodUnreachable, intent).event_on_failure(event)
+}

@@ -1,0 +1,196 @@
+//! The deadlines and safety limits of `failurePolicy.nodeLost`.
+
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, assert_no_op, key, time};
+use crate::cache::{Change, Triggers};
+use crate::model::{Kind, Node, wire};
+use crate::plan::{Intent, Propagation};
+
+pub(super) fn node(name: &str, ready: &str, since: i64) -> Node {
+    let condition =
+        json!({"type": "Ready", "status": ready, "lastTransitionTime": time(since).to_string()});
+    let node = json!({"metadata": {"name": name}, "status": {"conditions": [condition]}});
+    serde_json::from_value::<wire::Node>(node).unwrap().into()
+}
+
+pub(super) fn set_node(fixture: &mut Fixture, name: &str, ready: &str, since: i64) -> Triggers {
+    fixture
+        .cache
+        .apply_nodes(Change::Applied(node(name, ready, since)))
+}
+
+/// Builds group 0, with each pod on a node of the same name.
+pub(super) fn spread(spec: Value) -> Fixture {
+    let mut fixture = Fixture::new(spec);
+    fixture.group(0);
+    for name in fixture.names(Kind::Pod) {
+        set_node(&mut fixture, &name, "True", -1000);
+        fixture.edit_pod(&name, json!({"spec": {"nodeName": name}}));
+    }
+    fixture
+}
+
+fn with_policy() -> Fixture {
+    spread(json!({
+        "failurePolicy": {"nodeLost": {"afterSeconds": 30, "forceDeleteAfterSeconds": 20}},
+        "leaderWorkerTemplate": {"maxGroupRestarts": 0, "restartBackoff": {"baseSeconds": 300}},
+    }))
+}
+
+/// Asserts that nothing happens before `second`, and returns the checks and deletions then.
+#[track_caller]
+fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
+    fixture.second = second - 1;
+    let early = fixture.reconcile("x-0");
+    assert_no_op(&early);
+    assert_eq!(early.requeue_seconds(), Some(1));
+    fixture.second = second;
+    fixture.reconcile("x-0").writes()
+}
+
+fn recreation(node: &str) -> Vec<String> {
+    vec![format!("verify Node {node}"), "delete Pod x-0".to_owned()]
+}
+
+#[test]
+fn group_is_recreated_without_budget_or_backoff() {
+    for (name, ready) in [("x-0", "Unknown"), ("x-0-2", "Unknown"), ("x-0-1", "False")] {
+        let mut fixture = with_policy();
+        let triggers = set_node(&mut fixture, name, ready, 10);
+        assert_eq!(
+            (triggers.groups, triggers.lws),
+            ([key("x-0")].into(), [key("x")].into())
+        );
+        assert_eq!(due_at(&mut fixture, 40), recreation(name));
+        assert_eq!(fixture.counts(), Value::Null);
+    }
+}
+
+#[test]
+fn peer_that_crashes_after_the_loss_is_not_charged() {
+    let mut fixture = with_policy();
+    set_node(&mut fixture, "x-0-1", "Unknown", 0);
+    fixture.restart("x-0");
+    assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
+}
+
+#[test]
+fn pod_that_is_removed_with_its_node_is_not_charged() {
+    let mut fixture = with_policy();
+    fixture
+        .cache
+        .apply_nodes(Change::Deleted(node("x-0-1", "True", 0)));
+    fixture.remove(Kind::Pod, "x-0-1");
+    assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
+}
+
+#[test]
+fn pod_that_was_placed_on_a_lost_node_backs_off() {
+    let mut fixture = with_policy();
+    set_node(&mut fixture, "x-0-1", "Unknown", -200);
+    assert_eq!(due_at(&mut fixture, 200), recreation("x-0-1"));
+}
+
+#[test]
+fn delay_restarts_after_a_cluster_wide_outage() {
+    let mut fixture = with_policy();
+    set_node(&mut fixture, "x-0-1", "Unknown", 0);
+    set_node(&mut fixture, "other-1", "Unknown", 0);
+    set_node(&mut fixture, "other-2", "Unknown", 0);
+    fixture.second = 1000;
+    assert_no_op(&fixture.reconcile("x-0"));
+    let triggers = set_node(&mut fixture, "other-1", "True", 1000);
+    assert!(triggers.groups.contains(&key("x-0")));
+    assert_eq!(due_at(&mut fixture, 1030), recreation("x-0-1"));
+}
+
+#[test]
+fn workers_of_a_stuck_leader_are_deleted_without_a_policy() {
+    let mut fixture = spread(json!({}));
+    set_node(&mut fixture, "x-0", "Unknown", 0);
+    fixture.second = 300;
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.terminate(Kind::Pod, "x-0");
+    assert_eq!(
+        due_at(&mut fixture, 330),
+        ["verify Node x-0", "delete StatefulSet x-0"]
+    );
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+/// Builds a group whose grace period ends at second 30, with `pod` on an unreachable node.
+fn stuck(pod: &str) -> Fixture {
+    let mut fixture = with_policy();
+    set_node(&mut fixture, pod, "Unknown", 0);
+    fixture.terminate(Kind::StatefulSet, "x-0");
+    for name in fixture.names(Kind::Pod) {
+        fixture.terminate(Kind::Pod, &name);
+    }
+    fixture
+}
+
+#[test]
+fn force_deletion_follows_checks_of_all_claims_and_the_node() {
+    let mut fixture = stuck("x-0-1");
+    let volumes = json!([
+        {"name": "a", "persistentVolumeClaim": {"claimName": "model"}},
+        {"name": "b", "ephemeral": {}},
+        {"name": "c", "emptyDir": {}},
+    ]);
+    fixture.edit_pod("x-0-1", json!({"spec": {"volumes": volumes}}));
+    assert_eq!(
+        due_at(&mut fixture, 50),
+        [
+            "verify PersistentVolumeClaim model",
+            "verify PersistentVolumeClaim x-0-1-b",
+            "verify Node x-0-1",
+            "delete Pod x-0-1"
+        ]
+    );
+}
+
+#[test]
+fn force_deleted_leader_still_waits_for_its_workers() {
+    let mut fixture = stuck("x-0");
+    fixture.edit_pod(
+        "x-0",
+        json!({"metadata": {"finalizers": ["foregroundDeletion"]}}),
+    );
+    fixture.second = 50;
+    assert!(matches!(
+        fixture.reconcile("x-0").plan.plan.steps[1].intent,
+        Intent::Delete {
+            propagation: Propagation::Foreground,
+            grace_period_seconds: Some(0),
+            ..
+        }
+    ));
+}
+
+#[test]
+fn force_deletion_has_safety_limits() {
+    for limit in [
+        "ready",
+        "reachable",
+        "most lost",
+        "not enabled",
+        "finalizer",
+    ] {
+        let mut fixture = stuck("x-0-1");
+        match limit {
+            "ready" => drop(set_node(&mut fixture, "x-0-1", "True", 1)),
+            "reachable" => drop(set_node(&mut fixture, "x-0-1", "False", 1)),
+            "most lost" => drop(set_node(&mut fixture, "x-0-2", "Unknown", 1)),
+            "not enabled" => fixture.edit_spec(
+                json!({"failurePolicy": {"nodeLost": {"forceDeleteAfterSeconds": null}}}),
+            ),
+            _ => fixture.edit_pod(
+                "x-0-1",
+                json!({"metadata": {"deletionGracePeriodSeconds": 0, "finalizers": ["a/b"]}}),
+            ),
+        }
+        fixture.second = 1000;
+        assert!(fixture.reconcile("x-0").writes().is_empty(), "{limit}");
+    }
+}

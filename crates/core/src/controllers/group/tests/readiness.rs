@@ -1,0 +1,103 @@
+//! The `group-ready` gate on Ordinal leaders and on workers.
+
+use lws_api::names::GROUP_READY;
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, REVISION, assert_no_op, key};
+use super::node_loss::{node, set_node, spread};
+use crate::cache::Change;
+use crate::model::Kind;
+
+const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
+
+fn containers(status: &str) -> Value {
+    json!({"status": {"conditions": [{"type": "ContainersReady", "status": status}]}})
+}
+
+fn add_gate(fixture: &mut Fixture, pod: &str) {
+    fixture.edit_pod(
+        pod,
+        json!({"spec": {"readinessGates": [{"conditionType": GROUP_READY}]}}),
+    );
+    fixture.edit_pod(pod, containers("True"));
+}
+
+fn with_gates(pods: &[&str]) -> Fixture {
+    let mut fixture = spread(json!({"leaderWorkerTemplate": {"restartPolicy": "None"}}));
+    for pod in pods {
+        add_gate(&mut fixture, pod);
+    }
+    fixture
+}
+
+/// Returns the pods that are not terminating and whose condition is True.
+fn open_gates(fixture: &Fixture) -> Vec<&'static str> {
+    let is_open = |name: &&str| {
+        let pod = fixture.cache.pod(&key(name));
+        pod.is_some_and(|pod| pod.group_ready == Some(true) && !pod.meta.is_terminating())
+    };
+    PODS.into_iter().filter(is_open).collect()
+}
+
+#[test]
+fn only_pods_that_list_the_gate_get_the_condition() {
+    for pods in [&PODS[..0], &PODS[..1], &PODS[1..], &PODS[..]] {
+        let mut fixture = with_gates(pods);
+        fixture.reconcile("x-0");
+        assert_eq!(open_gates(&fixture), pods);
+        assert_no_op(&fixture.reconcile("x-0"));
+    }
+}
+
+#[test]
+fn any_broken_member_closes_all_gates() {
+    for pod in PODS {
+        for fault in [
+            "unready",
+            "terminating",
+            "gone",
+            "node lost",
+            "node deleted",
+        ] {
+            let mut fixture = with_gates(&PODS);
+            fixture.reconcile("x-0");
+            match fault {
+                "unready" => fixture.edit_pod(pod, containers("False")),
+                "terminating" => fixture.terminate(Kind::Pod, pod),
+                "gone" => fixture.remove(Kind::Pod, pod),
+                "node lost" => drop(set_node(&mut fixture, pod, "Unknown", 0)),
+                _ => {
+                    let triggers = fixture
+                        .cache
+                        .apply_nodes(Change::Deleted(node(pod, "True", 0)));
+                    assert!(triggers.groups.contains(&key("x-0")));
+                }
+            }
+            fixture.reconcile("x-0");
+            assert!(open_gates(&fixture).is_empty(), "{pod}: {fault}");
+            assert_no_op(&fixture.reconcile("x-0"));
+        }
+    }
+}
+
+#[test]
+fn workers_of_a_previous_leader_do_not_open_the_gate() {
+    let mut fixture = with_gates(&[]);
+    fixture.leader(0, REVISION, 3);
+    fixture.edit_pod("x-0", json!({"spec": {"nodeName": "x-0"}}));
+    add_gate(&mut fixture, "x-0");
+    fixture.reconcile("x-0");
+    assert!(open_gates(&fixture).is_empty());
+}
+
+#[test]
+fn leader_does_not_wait_for_its_own_gate() {
+    for (size, expected) in [(1, "condition Pod x-0"), (3, "create StatefulSet x-0")] {
+        let mut fixture = Fixture::new(
+            json!({"startupPolicy": "LeaderReady", "leaderWorkerTemplate": {"size": size}}),
+        );
+        fixture.leader(0, REVISION, size);
+        add_gate(&mut fixture, "x-0");
+        assert_eq!(fixture.reconcile("x-0").writes(), [expected]);
+    }
+}

@@ -1,0 +1,100 @@
+//! Reports the pods on lost nodes, and keeps them from blocking the replacement of Hash groups.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::names::label;
+
+use crate::cache::Cache;
+use crate::model::{Lws, Pod};
+use crate::plan::conditions::{Cause, NODE_LOST, find_true, set_or_remove};
+use crate::plan::events::{Action, Event};
+
+/// The number of nodes that a message names.
+const MAX_NAMED_NODES: usize = 3;
+
+/// The effect of lost nodes on one LeaderWorkerSet.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeLoss {
+    /// The lost nodes that have a pod of the LeaderWorkerSet.
+    nodes: BTreeSet<Box<str>>,
+    /// The `group-index` labels of those pods.
+    groups: BTreeSet<Box<str>>,
+    /// Most nodes of the cluster are lost.
+    is_cluster_wide: bool,
+}
+
+impl NodeLoss {
+    pub(super) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let pods = cache.pods_on_lost_nodes(lws.key());
+        let pods: Vec<_> = pods.filter(|pod| cache.is_member(lws, pod)).collect();
+        Self {
+            nodes: pods.iter().map(|pod| pod.node.clone()).collect(),
+            groups: pods
+                .iter()
+                .map(|pod| pod.meta.label(label::GROUP_INDEX).into())
+                .collect(),
+            is_cluster_wide: !pods.is_empty() && cache.are_most_nodes_lost(),
+        }
+    }
+
+    /// Returns whether only a lost node keeps a deleted pod from being removed. Such a pod holds no
+    /// capacity that a replacement could use.
+    pub(super) fn is_stuck(&self, pod: &Pod) -> bool {
+        // Foreground deletion keeps a stopped leader until its last worker is gone.
+        let waits_for_peer =
+            pod.is_released && self.groups.contains(pod.meta.label(label::GROUP_INDEX));
+        pod.meta.is_terminating()
+            && !pod.is_exhausted()
+            && (self.nodes.contains(&pod.node) || waits_for_peer)
+    }
+
+    /// Sets or removes the `NodeLost` condition. Returns an event if its message is new.
+    pub(super) fn report(
+        &self,
+        lws: &Lws,
+        conditions: &mut Vec<Condition>,
+        now: Timestamp,
+    ) -> Option<Event> {
+        let cause = (!self.nodes.is_empty()).then(|| self.cause(lws));
+        let stored = find_true(conditions, NODE_LOST);
+        let event = cause
+            .as_ref()
+            .filter(|cause| stored.is_none_or(|stored| stored.message != cause.message))
+            .map(|cause| Event::warning(lws, "NodeLost", Action::Update, &cause.message));
+        set_or_remove(conditions, NODE_LOST, cause, lws.meta.generation, now);
+        event
+    }
+
+    fn cause(&self, lws: &Lws) -> Cause {
+        let named = self.nodes.iter().take(MAX_NAMED_NODES);
+        let mut nodes = Vec::from_iter(named.map(|name| &**name)).join(", ");
+        if self.nodes.len() > MAX_NAMED_NODES {
+            nodes.push_str(" and others");
+        }
+        let problem = format!("Pods are on nodes that are not ready: {nodes}.");
+        if self.is_cluster_wide {
+            let remedy = "Most nodes of the cluster are not ready, so no group is replaced. Check \
+                          the network and the control plane";
+            return Cause::new("MostNodesLost", format!("{problem} {remedy}"));
+        }
+        let policy = lws
+            .spec
+            .failure_policy
+            .as_ref()
+            .and_then(|policy| policy.node_lost.as_ref());
+        let is_automatic = policy.is_some_and(|policy| {
+            policy.after_seconds.is_some() && policy.force_delete_after_seconds.is_some()
+        });
+        let hint = if is_automatic {
+            ""
+        } else {
+            ". To recover automatically, set afterSeconds and forceDeleteAfterSeconds in \
+             failurePolicy.nodeLost"
+        };
+        let remedy = "Once a machine is powered off, delete its Node or taint it with \
+                      node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
+        Cause::new(NODE_LOST, format!("{problem} {remedy}{hint}"))
+    }
+}

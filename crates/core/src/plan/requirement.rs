@@ -1,0 +1,63 @@
+//! Conditions that are checked against the API server before a write to another object.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::model::{Node, NodeState, wire};
+
+/// A condition on a live object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Requirement {
+    /// The Node is still in the state that the cache shows.
+    NodeState(NodeState),
+    /// The PersistentVolumeClaim exists, and all its access modes allow several nodes.
+    SharedClaim,
+}
+
+impl Requirement {
+    /// Returns whether `object` meets the requirement. `None` is an object that does not exist.
+    pub fn is_met_by(self, object: Option<&Value>) -> bool {
+        let Some(object) = object else {
+            return self == Self::NodeState(NodeState::Deleted);
+        };
+        match self {
+            Self::NodeState(state) => {
+                wire::Node::deserialize(object).is_ok_and(|node| Node::from(node).state == state)
+            }
+            Self::SharedClaim => {
+                let modes = object
+                    .pointer("/spec/accessModes")
+                    .and_then(Value::as_array);
+                let is_shared = |mode: &Value| mode == "ReadWriteMany" || mode == "ReadOnlyMany";
+                modes.is_some_and(|modes| modes.iter().all(is_shared))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn claim_is_shared_only_without_an_exclusive_mode() {
+        for (modes, expected) in [
+            (json!(["ReadWriteMany"]), true),
+            (json!(["ReadOnlyMany"]), true),
+            (json!(["ReadWriteOnce"]), false),
+            (json!(["ReadWriteOncePod"]), false),
+            (json!(["ReadOnlyMany", "ReadWriteOnce"]), false),
+            (json!(null), false),
+        ] {
+            let claim = json!({"spec": {"accessModes": modes}});
+            assert_eq!(
+                Requirement::SharedClaim.is_met_by(Some(&claim)),
+                expected,
+                "{modes}"
+            );
+        }
+        assert!(!Requirement::SharedClaim.is_met_by(None));
+    }
+}

@@ -1,0 +1,127 @@
+//! The `group-ready` readiness gate, and groups that lose a node.
+
+use lws_api::names::GROUP_READY;
+
+use super::crashes::everywhere;
+use super::generators;
+use super::prelude::*;
+use crate::actors::kubelet::is_condition_true;
+
+/// The length of an outage that outlasts the eviction of its pods, in seconds.
+const LONG: u64 = 1200;
+
+fn gated(spec: LwsSpec) -> LwsSpec {
+    let gates = json!([{"conditionType": GROUP_READY}]);
+    spec.template(json!({"workerTemplate": {"spec": {"readinessGates": gates}}}))
+}
+
+fn with_policy(spec: LwsSpec) -> LwsSpec {
+    let policy = json!({"afterSeconds": 30, "forceDeleteAfterSeconds": 30});
+    gated(spec).with(json!({"failurePolicy": {"nodeLost": policy}}))
+}
+
+fn outage(member: usize, seconds: u64) -> UserAction {
+    Group(0, member, PodFault::NodeOutage(seconds))
+}
+
+pub fn scenarios() -> Vec<Scenario> {
+    let mut all = Vec::new();
+    for (identity, spec) in [
+        ("ordinal", LwsSpec::new(1, 2)),
+        ("hash", LwsSpec::new(1, 2).hash()),
+    ] {
+        let hash = identity == "hash";
+        let protected = with_policy(spec.clone()).max_restarts(0);
+        for (member, role) in ["leader", "worker"].into_iter().enumerate() {
+            let name = |name: &str| format!("{identity}_{role}_{name}");
+            all.extend([
+                Case::running(protected.clone())
+                    .then([
+                        outage(member, LONG),
+                        Wait(20),
+                        CrashManager,
+                        Wait(50),
+                        CrashManager,
+                    ])
+                    .check(serving_after(5, 0))
+                    .check(serving_after(120, 2))
+                    .check(|world| equal("deletions", world.group_deletions(), 1))
+                    .named(&name("is_replaced")),
+                Case::running(protected.clone())
+                    .then([outage(member, 20), Wait(10), StallWatch(Kind::Node, 300)])
+                    .check(no_pod_deleted)
+                    .named(&name("returns_unobserved")),
+                Case::running(gated(spec.clone()))
+                    .then([outage(member, LONG)])
+                    .check(serving_after(5, 0))
+                    // Only a Hash group can be replaced while its old pods exist.
+                    .check(serving_after(400, if hash { 2 } else { 0 }))
+                    .check(|world| {
+                        let live = pods_after(world, 400).filter(|pod| !is_terminating(pod));
+                        equal("idle pods", live.filter(|pod| !is_ready(pod)).count(), 0)
+                    })
+                    .check(|world| {
+                        let mut versions = commits(world, Kind::LeaderWorkerSet);
+                        let is_reported = |lws: &Value| is_condition_true(lws, "NodeLost");
+                        ensure(
+                            versions.any(|commit| is_reported(&commit.object)),
+                            "not reported",
+                        )?;
+                        ensure(
+                            !objects(world, Kind::LeaderWorkerSet).any(is_reported),
+                            "not cleared",
+                        )
+                    })
+                    .named(&name("without_policy")),
+            ]);
+        }
+        all.extend([
+            everywhere(&format!("{identity}_crashes"), protected, [outage(1, LONG)]),
+            Scenario::random(&format!("{identity}_random"), [40, 2_000], move |rng| {
+                let case = Case::lws(with_policy(generators::lws_spec(hash, rng)));
+                let faults = Faults {
+                    node_outage: 3,
+                    ..Faults::random_subset(rng)
+                };
+                generators::add_faults(faults, case, rng)
+            }),
+            Scenario::random(
+                &format!("{identity}_gated_rollout"),
+                [20, 1_000],
+                move |rng| {
+                    let spec = gated(generators::lws_spec(hash, rng));
+                    generators::rollout(spec.with(json!({"startupPolicy": "LeaderReady"})), 30, rng)
+                },
+            ),
+        ]);
+    }
+    all
+}
+
+/// Returns the pods as they were `seconds` after the first node was lost.
+fn pods_after(world: &World, seconds: i64) -> impl Iterator<Item = &Value> {
+    let loss = commits(world, Kind::Node).find(|commit| commit.change == Change::Modified);
+    let start = loss.expect("a node was lost").at;
+    let mut pods = std::collections::BTreeMap::new();
+    for commit in commits(world, Kind::Pod) {
+        if commit.at.duration_since(start).as_secs() < seconds {
+            pods.insert(
+                &commit.key,
+                (commit.change != Change::Deleted).then_some(&*commit.object),
+            );
+        }
+    }
+    pods.into_values().flatten()
+}
+
+fn serving_after(seconds: i64, expected: usize) -> impl Check {
+    move |world: &World| {
+        let serving =
+            pods_after(world, seconds).filter(|pod| is_ready(pod) && !is_terminating(pod));
+        equal(
+            &format!("serving pods after {seconds} s"),
+            serving.count(),
+            expected,
+        )
+    }
+}

@@ -1,0 +1,56 @@
+//! The `group-ready` readiness gate in user templates.
+
+use anyhow::Result;
+use lws_api::names::GROUP_READY;
+use lws_e2e::{DsBuilder, LwsBuilder, on_shared_cluster};
+use serde_json::{Value, json};
+
+fn gate() -> Value {
+    json!({"spec": {"readinessGates": [{"conditionType": GROUP_READY}]}})
+}
+
+#[tokio::test]
+async fn gated_groups_start_roll_out_and_follow_their_workers() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let lws = LwsBuilder::new("demo", 2, 3).pod(gate());
+        ctx.create_and_wait(lws.spec(json!({"startupPolicy": "LeaderReady"})))
+            .await?;
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.wait_for_available("demo").await?;
+
+        ctx.make_unready("demo-0-2").await?;
+        ctx.wait_for("only the whole group is ready", |state| {
+            state.group("demo", 0).iter().all(|pod| !pod.is_ready())
+                && state.group("demo", 1).iter().all(|pod| pod.is_ready())
+        })
+        .await?;
+        ctx.make_ready("demo-0-2").await?;
+        ctx.wait_for("all pods are ready", |state| {
+            state.pods_of("demo").all(|pod| pod.is_ready())
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn gated_roles_roll_out() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let role = |identity: &str| {
+            json!({"spec": {
+                "groupIdentity": identity,
+                "startupPolicy": "LeaderReady",
+                "leaderWorkerTemplate": {"size": 2},
+            }})
+        };
+        let ds = DsBuilder::new("llm", &[("router", 1)])
+            .role("prefill", role("Ordinal"))
+            .role("decode", role("Hash"))
+            .pods(gate());
+        ctx.create(ds.clone()).await?;
+        ctx.wait_for_ds_available("llm").await?;
+        ctx.replace_ds_spec(ds.image("nginx:1.28")).await?;
+        ctx.wait_for_ds_available("llm").await
+    })
+    .await
+}
