@@ -8,6 +8,7 @@ mod lws {
     mod drain;
     mod drift;
     mod exclusive_placement;
+    mod failure_policy;
     mod foreign_objects;
     mod group_readiness;
     mod hash_identity;

@@ -40,6 +40,8 @@ impl Counter {
             (Reason::GroupFailed | Reason::LeaderTerminated, Intent::Delete { .. }) => {
                 let cause = match step.cause.as_ref()?.event {
                     CauseEvent::Restarted => "container_restarted",
+                    CauseEvent::StartupDeadline => "startup_deadline",
+                    CauseEvent::UnreadyDeadline => "unready_deadline",
                     CauseEvent::Disrupted(_) => "pod_disrupted",
                     CauseEvent::Deleted | CauseEvent::WorkerLost => "pod_deleted",
                     CauseEvent::Terminated => "pod_over",

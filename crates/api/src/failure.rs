@@ -38,6 +38,13 @@ pub struct FailurePolicy {
     pub rules: Vec<FailureRule>,
 }
 
+impl FailurePolicy {
+    /// Returns whether unreadiness can fail a group.
+    pub fn has_deadline(&self) -> bool {
+        self.startup_deadline_seconds.is_some() || self.unready_deadline_seconds.is_some()
+    }
+}
+
 /// Response to the loss of a node.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
@@ -148,7 +155,7 @@ pub struct PodConditionPattern {
 }
 
 /// A failure that caused a group to be recreated or stopped.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RecentFailure {
     /// Index or key of the group.
@@ -163,7 +170,7 @@ pub struct RecentFailure {
     /// Node of the pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// CamelCase cause, such as OOMKilled, PodDeleted or StartupDeadlineExceeded.
+    /// CamelCase cause, such as OOMKilled, Deleted or StartupDeadlineExceeded.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// Exit code of the container.

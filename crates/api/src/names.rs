@@ -99,6 +99,12 @@ pub mod annotation {
     pub const RECOVER: &str = "leaderworkerset.sigs.k8s.io/recover";
     /// Time of the decision to recreate a group after its backoff, on the leader. Never parsed.
     pub const GROUP_RECREATE_PENDING: &str = "leaderworkerset.sigs.k8s.io/group-recreate-pending";
+    /// Cause and action of a failure under a `failurePolicy`, on the leader. An extension.
+    pub const GROUP_FAILURE: &str = "leaderworkerset.sigs.k8s.io/group-failure";
+    /// The leader's UID, once its group was ready under a policy with deadlines. An extension.
+    pub const GROUP_WAS_READY: &str = "leaderworkerset.sigs.k8s.io/group-was-ready";
+    /// The restart counts of a pod that `Ignore` rules have covered. An extension.
+    pub const IGNORED_RESTARTS: &str = "leaderworkerset.sigs.k8s.io/ignored-restarts";
     /// Scheduling level of native gang scheduling.
     pub const WORKLOAD_AWARE_SCHEDULING: &str =
         "leaderworkerset.sigs.k8s.io/workload-aware-scheduling";

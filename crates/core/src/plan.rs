@@ -344,6 +344,14 @@ pub enum Reason {
     WorkerStsMissing,
     /// All workers of a group exist, and their UIDs are recorded on the leader.
     WorkersRecorded,
+    /// A group with deadlines is ready for the first time.
+    StartupCompleted,
+    /// A container restart matches an `Ignore` rule.
+    RestartIgnored,
+    /// The response of the failure policy is stored on the leader.
+    FailureRecorded,
+    /// The workers of a crashed group get the grace period of the failure policy.
+    GroupCrashed,
     /// A pod of the group failed.
     GroupFailed,
     /// A Hash leader is in a terminal phase, and its ReplicaSet does not delete such pods.

@@ -7,6 +7,7 @@ mod commits;
 mod convergence;
 mod decisions;
 pub mod ds;
+pub(crate) mod failure_policy;
 pub mod gang;
 mod placement;
 pub(crate) mod updated;

@@ -10,6 +10,7 @@ mod crashes;
 mod ds;
 mod ds_safe_rollouts;
 mod ds_steps;
+mod failure_policy;
 mod gang;
 mod generators;
 mod hash;
@@ -47,6 +48,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
     let mut scenarios = match name {
         "ordinal" => ordinal::scenarios(),
         "hash" => hash::scenarios(),
+        "failure_policy" => failure_policy::scenarios(),
         "gang" => gang::scenarios(),
         "managers" => managers::scenarios(),
         "node_loss" => node_loss::scenarios(),

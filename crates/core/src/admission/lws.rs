@@ -4,6 +4,7 @@
 
 mod claims;
 mod defaults;
+mod failure_policy;
 mod identity;
 mod metadata;
 mod placement;
@@ -111,6 +112,7 @@ fn check_spec(
     replicas::check_size(&new.spec, errors);
     rollout::check(&new.spec, old.map(|old| &old.spec), errors);
     claims::check(new, old, errors);
+    failure_policy::check(new, errors);
     subgroups::check(new, errors);
     restarts::check(new.template(), errors);
     identity::check(new, errors);
@@ -153,6 +155,7 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
     }
     replicas::check_size(&lws.spec, &mut errors);
     subgroups::check(lws, &mut errors);
+    failure_policy::check(lws, &mut errors);
     claims::check(lws, None, &mut errors);
     restarts::check(lws.template(), &mut errors);
     identity::check(lws, &mut errors);

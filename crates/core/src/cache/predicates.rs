@@ -28,6 +28,7 @@ impl Cache {
         has_same_metadata
             && !new.is_leader()
             && delta.old.as_deref().map_or((false, None), gate_inputs) == gate_inputs(new)
+            && !self.affects_deadline(delta.old.as_deref(), new)
             && delta.old.as_deref().is_none_or(is_healthy)
             && self.is_group_healthy(new)
             && !self.completes_group(delta.old.as_deref(), new)
@@ -53,6 +54,14 @@ impl Cache {
         }
     }
 
+    /// Returns whether the update can start or stop a deadline of the failure policy.
+    fn affects_deadline(&self, old: Option<&Pod>, new: &Pod) -> bool {
+        let lws = new.meta.lws_key().and_then(|key| self.lws(&key));
+        let policy = lws.and_then(|lws| lws.spec.failure_policy.as_ref());
+        policy.is_some_and(|policy| policy.has_deadline())
+            && old.is_none_or(|old| old.node != new.node || old.conditions != new.conditions)
+    }
+
     fn is_group_healthy(&self, worker: &Pod) -> bool {
         let key = group_of(worker);
         let (Some(leader), Some(group)) = (self.pod(&key), self.group(&key)) else {
@@ -75,7 +84,7 @@ fn is_healthy(pod: &Pod) -> bool {
     let has_label = |key| pod.meta.labels.get(key).is_some();
     let has_annotation = |key| pod.meta.annotations.get(key).is_some();
     matches!(pod.phase, Phase::Pending | Phase::Running)
-        && pod.restart.is_none()
+        && pod.restarts.is_empty()
         && !pod.meta.is_terminating()
         && !pod.is_gated()
         && !pod.meta.has_finalizer(BUDGET_FINALIZER)

@@ -111,7 +111,10 @@ impl Cache {
             return;
         };
         let affects_groups = match (&delta.old, &delta.new) {
-            (Some(old), Some(new)) if old.unsupported == new.unsupported => {
+            (Some(old), Some(new))
+                if old.unsupported == new.unsupported
+                    && old.spec.failure_policy == new.spec.failure_policy =>
+            {
                 old.meta.generation != new.meta.generation
                     || old.meta.is_terminating() != new.meta.is_terminating()
             }

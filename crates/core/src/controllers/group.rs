@@ -6,13 +6,17 @@
 //! `docs/design/failure-handling.md`.
 
 mod backoff;
+mod deadlines;
+mod decision;
 mod failure;
+mod grace_period;
 mod name_conflicts;
 mod node_loss;
 mod placement;
 mod plan;
 mod restart;
 mod restart_budget;
+mod rules;
 mod scheduling;
 mod scheduling_gate;
 mod service;
@@ -30,6 +34,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 
@@ -52,7 +57,13 @@ struct Group<'a> {
     spec: Cow<'a, LeaderWorkerSetSpec>,
 }
 
-impl Group<'_> {
+impl<'a> Group<'a> {
+    /// Returns the live failure policy, unless the group's revision never recreates it.
+    fn policy(&self) -> Option<&FailurePolicy> {
+        let policy = self.lws.spec.failure_policy.as_ref();
+        policy.filter(|_| self.spec.leader_worker_template.recreates_groups())
+    }
+
     /// Returns the number of pods, including the leader, at the group's revision.
     fn size(&self) -> u32 {
         group_size(&self.spec)
@@ -65,7 +76,7 @@ impl Group<'_> {
     }
 
     /// Returns the leader and its workers.
-    fn members(&self) -> impl Iterator<Item = &Pod> {
+    fn members(&self) -> impl Iterator<Item = &'a Pod> {
         let peers = self.snapshot.peers.iter().map(|pod| &**pod);
         peers.filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
     }

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, TPU_RESOURCE, annotation, label};
+use serde::{Deserialize, Serialize};
 
-use super::{Meta, ObjectKey, wire};
+use super::recent_failures::truncate;
+use super::{Meta, ObjectKey, PodConditions, wire};
 
 /// `status.phase`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -24,7 +26,7 @@ pub enum Phase {
 }
 
 /// A restarted container and its last termination.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restart {
     /// Container name.
     pub container: Box<str>,
@@ -36,6 +38,8 @@ pub struct Restart {
     pub exit_code: Option<i32>,
     /// `lastState.terminated.reason`, such as `OOMKilled`.
     pub reason: Box<str>,
+    /// The end of `lastState.terminated.message`.
+    pub message: Box<str>,
     /// `lastState.terminated.finishedAt`.
     pub finished: Option<jiff::Timestamp>,
 }
@@ -77,8 +81,12 @@ pub struct Pod {
     pub scheduling_failed: bool,
     /// The status of the `group-ready` condition.
     pub group_ready: Option<bool>,
-    /// The restarted container that terminated most recently, if any.
-    pub restart: Option<Restart>,
+    /// All conditions.
+    pub conditions: PodConditions,
+    /// `spec.terminationGracePeriodSeconds`.
+    pub grace_period_seconds: u32,
+    /// The init containers and containers that have restarted.
+    pub restarts: Box<[Restart]>,
     /// `status.reason` or the reason of condition `DisruptionTarget`, empty if there is none.
     pub reason: Box<str>,
 }
@@ -156,7 +164,7 @@ impl Pod {
 
     /// Returns whether a container or init container of a pending or running pod has restarted.
     pub fn has_restarted(&self) -> bool {
-        self.restart.is_some() && matches!(self.phase, Phase::Pending | Phase::Running)
+        !self.restarts.is_empty() && matches!(self.phase, Phase::Pending | Phase::Running)
     }
 }
 
@@ -204,7 +212,11 @@ impl From<wire::Pod> for Pod {
                 c.status == "False" && c.reason.as_deref() != Some("SchedulingGated")
             }),
             group_ready: reported(GROUP_READY).map(|c| c.status == "True"),
-            restart: last_restart(&status),
+            conditions: PodConditions::new(status.conditions.as_deref().unwrap_or_default()),
+            grace_period_seconds: spec
+                .termination_grace_period_seconds
+                .map_or(30, |seconds| seconds.max(0).try_into().unwrap_or(u32::MAX)),
+            restarts: restarts(&status),
             reason: status
                 .reason
                 .clone()
@@ -252,7 +264,7 @@ fn phase(text: Option<&str>) -> Phase {
     }
 }
 
-fn last_restart(status: &wire::PodStatus) -> Option<Restart> {
+fn restarts(status: &wire::PodStatus) -> Box<[Restart]> {
     let init = status
         .init_container_statuses
         .iter()
@@ -266,7 +278,7 @@ fn last_restart(status: &wire::PodStatus) -> Option<Restart> {
     init.chain(normal)
         .filter(|(c, _)| c.restart_count > 0)
         .map(|(c, init)| restart(c, init))
-        .max_by_key(|r| r.finished)
+        .collect()
 }
 
 fn restart(container: &wire::ContainerStatus, init: bool) -> Restart {
@@ -282,6 +294,10 @@ fn restart(container: &wire::ContainerStatus, init: bool) -> Restart {
         reason: terminated
             .and_then(|e| e.reason.as_deref())
             .unwrap_or_default()
+            .into(),
+        message: terminated
+            .and_then(|e| e.message.as_deref())
+            .map_or("", truncate)
             .into(),
         finished: terminated
             .and_then(|e| e.finished_at.as_ref())
@@ -357,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_the_most_recently_terminated_container() {
+    fn keeps_every_restarted_container() {
         let terminated = |name: &str, at: &str, code: i32| {
             serde_json::json!({"name": name, "restartCount": 1, "lastState": {"terminated":
                 {"exitCode": code, "reason": "OOMKilled", "finishedAt": at}}})
@@ -367,9 +383,10 @@ mod tests {
             terminated("b", "2026-01-01T00:00:09Z", 137),
             terminated("c", "2026-01-01T00:00:05Z", 2),
         ];
-        let restart = pod(serde_json::json!({"phase": "Running", "containerStatuses": statuses}))
-            .restart
-            .unwrap();
+        let restarts =
+            pod(serde_json::json!({"phase": "Running", "containerStatuses": statuses})).restarts;
+        assert_eq!(restarts.len(), 3);
+        let restart = &restarts[1];
         assert_eq!(
             (
                 restart.container.as_ref(),

@@ -79,7 +79,9 @@ impl Unsupported {
 
     /// Returns whether it is unknown if a failed group may be deleted.
     pub fn blocks_recreation(&self) -> bool {
-        self.has(RESTART_POLICY)
+        // The default action could delete groups that an unknown rule is meant to keep.
+        let mut paths = self.unknown.iter().map(|(path, _)| path);
+        self.has(RESTART_POLICY) || paths.any(|path| path.starts_with("spec.failurePolicy.rules["))
     }
 
     /// Returns whether it is unknown where the replica count of a role comes from.
@@ -98,6 +100,8 @@ impl Unsupported {
         }
         let effect = if self.blocks_scaling() {
             "Scaling and rollouts are paused because of"
+        } else if self.blocks_recreation() && !self.blocks_rollout() {
+            "Group recreation is paused because of"
         } else if self.blocks_recreation() {
             "Rollouts and group recreation are paused because of"
         } else if self.blocks_rollout() {

@@ -51,6 +51,7 @@ pub type ReplicaSet = PartialObject<apps::ReplicaSet, ReplicaSetSpec, apps::Repl
 #[serde(rename_all = "camelCase")]
 pub struct PodSpec {
     pub(super) hostname: Option<String>,
+    pub(super) termination_grace_period_seconds: Option<i64>,
     pub(super) subdomain: Option<String>,
     pub(super) node_name: Option<String>,
     pub(super) readiness_gates: Option<Vec<core::PodReadinessGate>>,

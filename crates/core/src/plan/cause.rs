@@ -6,10 +6,13 @@
 use std::fmt;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::model::Restart;
 
-/// A pod failure, taken from the cached pod or its tombstone.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A pod failure, taken from the cached pod or its tombstone. The `group-failure` annotation
+/// stores its serialized form.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
     /// The failed pod.
     pub pod: Arc<str>,
@@ -22,10 +25,14 @@ pub struct Cause {
 }
 
 /// The type of a pod failure.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CauseEvent {
     /// A container restarted.
     Restarted,
+    /// The pod did not become ready within the startup deadline.
+    StartupDeadline,
+    /// The pod stayed unready beyond the unready deadline.
+    UnreadyDeadline,
     /// The pod was disrupted, with the reason from its status, such as `Evicted`.
     Disrupted(Box<str>),
     /// The pod was deleted.
@@ -46,6 +53,8 @@ impl Cause {
                 .container
                 .as_ref()
                 .map_or("", |container| &container.reason),
+            CauseEvent::StartupDeadline => "StartupDeadlineExceeded",
+            CauseEvent::UnreadyDeadline => "UnreadyDeadlineExceeded",
             CauseEvent::Disrupted(reason) => reason,
             CauseEvent::Deleted => "Deleted",
             CauseEvent::Terminated => "Failed",
@@ -59,6 +68,8 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.event {
             CauseEvent::Restarted => f.write_str(&self.describe_container()),
+            CauseEvent::StartupDeadline => f.write_str("not ready within startupDeadlineSeconds"),
+            CauseEvent::UnreadyDeadline => f.write_str("unready for unreadyDeadlineSeconds"),
             CauseEvent::Disrupted(reason) => write!(f, "{reason}{}", self.describe_node()),
             CauseEvent::Deleted if self.container.is_some() => {
                 write!(
@@ -92,7 +103,7 @@ impl Cause {
             count,
             exit_code,
             reason,
-            finished: _,
+            ..
         }) = &self.container
         else {
             return String::new();

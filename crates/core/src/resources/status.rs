@@ -7,6 +7,7 @@ use std::num::{NonZeroI32, NonZeroI64};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, RoleStatus};
+use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::progress::RolloutProgress;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
@@ -24,6 +25,8 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         available_replicas: Option<NonZeroI32>,
         updated_replicas: Option<NonZeroI32>,
         replicas: Option<NonZeroI32>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        recent_failures: &'a Vec<RecentFailure>,
         hpa_pod_selector: Option<&'a String>,
         observed_generation: Option<NonZeroI64>,
     }
@@ -36,8 +39,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         replicas,
         hpa_pod_selector,
         observed_generation,
-        // The group controller writes this field.
-        recent_failures: _,
+        recent_failures,
     } = status;
     status_patch(Patch {
         conditions: non_empty(conditions),
@@ -46,6 +48,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         available_replicas: NonZeroI32::new(*available_replicas),
         updated_replicas: NonZeroI32::new(*updated_replicas),
         replicas: NonZeroI32::new(*replicas),
+        recent_failures,
         hpa_pod_selector: non_empty(hpa_pod_selector),
         observed_generation: NonZeroI64::new(*observed_generation),
     })
@@ -58,9 +61,9 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
     struct Patch<'a> {
         observed_generation: Option<NonZeroI64>,
         role_statuses: Option<&'a Vec<RoleStatus>>,
-        desired_replicas: Option<NonZeroI32>,
-        ready_replicas: Option<NonZeroI32>,
-        updated_replicas: Option<NonZeroI32>,
+        desired_replicas: &'a i32,
+        ready_replicas: &'a i32,
+        updated_replicas: &'a i32,
         role_summary: &'a str,
         conditions: Option<&'a Vec<Condition>>,
         rollout_progress: Option<Value>,
@@ -78,9 +81,9 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
     status_patch(Patch {
         observed_generation: NonZeroI64::new(*observed_generation),
         role_statuses: non_empty(role_statuses),
-        desired_replicas: NonZeroI32::new(*desired_replicas),
-        ready_replicas: NonZeroI32::new(*ready_replicas),
-        updated_replicas: NonZeroI32::new(*updated_replicas),
+        desired_replicas,
+        ready_replicas,
+        updated_replicas,
         role_summary,
         conditions: non_empty(conditions),
         rollout_progress: rollout_progress.as_ref().map(progress_patch),

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lws_api::failure::RecentFailure;
+
 use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
 use crate::cache::{Cache, Triggers};
 use crate::controllers::leaderworkerset::Applied;
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
-use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
+use crate::model::{Kind, Meta, ObjectKey, Target, Uid, recent_failures};
 
 /// The manager's [`Config::cooldown`].
 pub const COOLDOWN: Duration = Duration::from_millis(200);
@@ -91,6 +93,9 @@ pub struct Runtime {
     is_leading: bool,
     /// The last apply of each LeaderWorkerSet's leader workload, to skip no-op applies.
     applied: ObjectState<Applied>,
+    /// The latest group failures of each LeaderWorkerSet, whose next status write includes them.
+    /// Writing them from each group would delay a mass recovery with conflicts.
+    failures: ObjectState<Vec<RecentFailure>>,
     /// The ignored children of each DisaggregatedSet that an event has already reported.
     ignored_children: ObjectState<Vec<Arc<str>>>,
 }
@@ -115,6 +120,7 @@ impl Runtime {
             resync_period: config.resync_period,
             is_leading: false,
             applied: BTreeMap::new(),
+            failures: BTreeMap::new(),
             ignored_children: BTreeMap::new(),
         }
     }
@@ -258,6 +264,8 @@ impl Runtime {
             Controller::LeaderWorkerSet => {
                 let mut snapshot = leaderworkerset::observe(key, &self.cache)?;
                 snapshot.applied = state_of(&self.applied, &snapshot.lws.meta);
+                snapshot.failures =
+                    state_of(&self.failures, &snapshot.lws.meta).unwrap_or_default();
                 Snapshot::LeaderWorkerSet(snapshot.into())
             }
             Controller::Group => Snapshot::Group(group::observe(key, &self.cache)?.into()),
@@ -281,7 +289,7 @@ impl Runtime {
         jitter: f64,
     ) {
         match outcome {
-            ReconcileOutcome::Completed(completed) => self.save_state(key, completed),
+            ReconcileOutcome::Completed(completed) => self.save_state(key, completed, now),
             ReconcileOutcome::NotFound | ReconcileOutcome::Panicked => {
                 self.clear_state(controller, key)
             }
@@ -316,7 +324,7 @@ impl Runtime {
         queue.done(key, &outcome.result(), now, jitter);
     }
 
-    fn save_state(&mut self, key: &ObjectKey, completed: &Completed) {
+    fn save_state(&mut self, key: &ObjectKey, completed: &Completed, now: Duration) {
         match &completed.planned {
             Planned::LeaderWorkerSet(snapshot, plan) => {
                 self.cache
@@ -327,9 +335,15 @@ impl Runtime {
                     None => self.applied.remove(key),
                 };
             }
-            Planned::Group(_, plan) => {
+            Planned::Group(snapshot, plan) => {
                 let succeeded = completed.all_steps_succeeded;
                 plan.record_outcome(&mut self.cache, key, succeeded, completed.finished_at);
+                if succeeded
+                    && plan.failure.is_some()
+                    && let Some(lws) = &snapshot.lws
+                {
+                    self.add_failures(&lws.meta, plan.failure.as_slice(), now);
+                }
             }
             Planned::DisaggregatedSet(snapshot, plan) => {
                 if let Some(children) = plan.ignored_children.clone() {
@@ -340,9 +354,25 @@ impl Runtime {
         }
     }
 
+    /// Keeps failures for the status of a LeaderWorkerSet, and enqueues it if they are new.
+    fn add_failures(&mut self, lws: &Meta, failures: &[RecentFailure], now: Duration) {
+        let known = state_of(&self.failures, lws).unwrap_or_default();
+        let merged = recent_failures::merge(&known, failures);
+        if merged != known
+            && let Some(state) = self.queues.get_mut(&Controller::LeaderWorkerSet)
+        {
+            self.failures
+                .insert(lws.key.clone(), (lws.uid.clone(), merged));
+            state.queue.add(lws.key.clone(), now);
+        }
+    }
+
     fn clear_state(&mut self, controller: Controller, key: &ObjectKey) {
         match controller {
-            Controller::LeaderWorkerSet => drop(self.applied.remove(key)),
+            Controller::LeaderWorkerSet => {
+                self.applied.remove(key);
+                self.failures.remove(key);
+            }
             Controller::DisaggregatedSet => drop(self.ignored_children.remove(key)),
             Controller::Group => {}
         }

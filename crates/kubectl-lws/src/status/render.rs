@@ -1,5 +1,7 @@
 //! Formats status reports as human-readable text.
 
+use lws_api::failure::RecentFailure;
+
 use super::report::{Group, Member, Report, Summary};
 use crate::output::{Cell, Colors, SHORT_KEY_LEN, Style, Table, age};
 
@@ -78,7 +80,43 @@ pub fn tree(report: &Report, wide: bool, colors: Colors) -> String {
     if let Some(omitted) = report.omitted_groups {
         text.push_str(&format!("... and {omitted} more groups without pods\n"));
     }
+    if !report.recent_failures.is_empty() {
+        text.push_str("\nRecent failures:\n");
+        text.push_str(&failures(&report.recent_failures).render(colors));
+    }
     text
+}
+
+fn failures(failures: &[RecentFailure]) -> Table {
+    let mut table = Table::new(&[
+        "TIME",
+        "POD",
+        "CONTAINER",
+        "NODE",
+        "REASON",
+        "EXIT",
+        "MESSAGE",
+    ]);
+    for failure in failures {
+        let cells = [
+            failure.time.as_ref().map(|time| time.0.to_string()),
+            Some(failure.pod.clone()),
+            failure.container.clone(),
+            failure.node.clone(),
+            Some(failure.reason.clone()),
+            failure.exit_code.map(|code| code.to_string()),
+            failure.message.clone(),
+        ];
+        // Containers write termination messages, which must not control the terminal.
+        let printable = |cell: Option<String>| {
+            cell.as_deref()
+                .unwrap_or("-")
+                .replace(char::is_control, " ")
+                .into()
+        };
+        table.row(cells.map(printable).into());
+    }
+    table
 }
 
 fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {

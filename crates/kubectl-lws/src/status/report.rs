@@ -7,6 +7,7 @@ use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Event, Node, Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
+use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::{annotation, label};
 use lws_core::controllers::group::remaining_backoff;
@@ -70,6 +71,9 @@ pub struct Report {
     /// The number of further desired groups, which have no pods and are not listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub omitted_groups: Option<usize>,
+    /// The latest failures of groups, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recent_failures: Vec<RecentFailure>,
 }
 
 /// The status of a group.
@@ -173,6 +177,12 @@ pub fn report(snapshot: &Snapshot) -> Report {
         reasons: reasons::lws(snapshot),
         groups,
         omitted_groups: (omitted > 0).then_some(omitted),
+        recent_failures: snapshot
+            .lws
+            .status
+            .iter()
+            .flat_map(|status| status.recent_failures.clone())
+            .collect(),
     }
 }
 

@@ -303,6 +303,17 @@ fn compatible_unowned_service_is_not_a_conflict() {
 }
 
 #[test]
+fn shows_recent_failures_without_control_characters() {
+    let mut snapshot = healthy();
+    let failure =
+        json!({"pod": "llm-0-1", "reason": "Completed", "exitCode": 0, "message": "a\n\u{1b}b"});
+    snapshot.lws.status = from(json!({"recentFailures": [failure]}));
+    let text = render::tree(&report(&snapshot), false, Colors::default());
+    let row: Vec<_> = text.lines().last().unwrap().split_whitespace().collect();
+    assert_eq!(row.join(" "), "- llm-0-1 - - Completed 0 a b");
+}
+
+#[test]
 fn shows_restart_budget_and_backoff() {
     let mut snapshot = healthy();
     let group = &mut snapshot.lws.spec.leader_worker_template;

@@ -50,7 +50,7 @@ const REPORTED: &str = "kubelet status that no simulated component reads";
 
 const POD: Option<Kind> = Some(Kind::Pod);
 
-const RULES: [Rule; 49] = [
+const RULES: [Rule; 50] = [
     rule(
         None,
         "apiVersion",
@@ -124,6 +124,12 @@ const RULES: [Rule; 49] = [
     rule(
         None,
         "metadata/annotations/leaderworkerset.sigs.k8s.io~1group-restart-charged-leaders",
+        Present,
+        NONDETERMINISTIC,
+    ),
+    rule(
+        Some(Kind::LeaderWorkerSet),
+        "status/recentFailures",
         Present,
         NONDETERMINISTIC,
     ),

@@ -7,6 +7,7 @@ use lws_api::names::{BUDGET_FINALIZER, annotation as names, env as variables, la
 use lws_core::plan::Reason;
 use serde_json::Value;
 
+use super::failure_policy::{has_action, is_overdue, policy};
 use super::updated::{awaits_restart, is_restarted};
 use super::{History, Invariant, ObjectRecord, Violation, claims, placement, violated};
 use crate::actors::kubelet::{CONTAINERS, is_condition_true};
@@ -451,6 +452,14 @@ fn pod(
         {
             Ok(())
         }
+        Some(Reason::GroupCrashed)
+            if policy(store, commit)["terminationGracePeriodSeconds"].is_number()
+                && history
+                    .leader_of(pod)
+                    .is_some_and(|leader| history.failures.contains_key(&leader)) =>
+        {
+            Ok(())
+        }
         Some(Reason::GroupSplit) => Ok(()),
         Some(Reason::NodeLost)
             if has_lost_node(store, |member| {
@@ -587,7 +596,7 @@ fn recreation(
             format!("{} was deleted twice", commit.key),
         ));
     }
-    if !history.failures.contains_key(&id) {
+    if !history.failures.contains_key(&id) && !is_overdue(store, commit) {
         return Err(violated(
             Invariant::RecreateOnlyAfterFailure,
             format!(
@@ -604,7 +613,10 @@ fn recreation(
         let message = format!("{} is exhausted but not retained", commit.key);
         return Err(violated(Invariant::RestartBudget, message));
     }
-    if !fresh || context.reason != Some(Reason::GroupFailed) {
+    if !fresh
+        || context.reason != Some(Reason::GroupFailed)
+        || has_action(store, commit, "RecreateGroupAndIgnoreMaxRestarts")
+    {
         return Ok(());
     }
     let set = label(leader, labels::NAME);

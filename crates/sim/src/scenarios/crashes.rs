@@ -140,6 +140,15 @@ pub fn everywhere<const N: usize>(name: &str, spec: LwsSpec, actions: [UserActio
     })
 }
 
+/// Crashes the manager at every stage of every request of a case, with varying staleness.
+pub fn at_every_request(name: &str, case: Case) -> Scenario {
+    let points = run(&case).requests * 4;
+    Scenario::seeded(name, [points, points * 3], move |seed| {
+        let staleness = STALENESS[(seed % points + seed / points) as usize % 3];
+        crash_at(&case, seed % points, staleness)
+    })
+}
+
 fn crash_at(case: &Case, point: u64, behind: u64) -> Case {
     let crash = Crash {
         request: point / 4,

@@ -11,7 +11,7 @@ use crate::apiserver::{Change, Commit, Key, Kind, is_terminating};
 use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, violated,
 };
-use crate::invariants::{ds, gang};
+use crate::invariants::{ds, failure_policy, gang};
 use crate::replica::ManagerState;
 
 impl World {
@@ -92,6 +92,11 @@ impl World {
         commit: &crate::apiserver::Commit,
         before: &BTreeMap<String, u32>,
     ) {
+        if !is_terminating(&commit.object)
+            && failure_policy::has_action(&self.store, commit, "Ignore")
+        {
+            return;
+        }
         let pod = ObjectKey::new(&commit.key.namespace, &commit.key.name);
         // A pod can be traced to its leader only while its StatefulSet exists.
         let owner = crate::actors::controller(&commit.object).and_then(|o| o["uid"].as_str());

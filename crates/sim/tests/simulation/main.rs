@@ -27,6 +27,11 @@ mod suites {
     }
 
     #[test]
+    fn failure_policy() {
+        run_suite("failure_policy");
+    }
+
+    #[test]
     fn gang() {
         run_suite("gang");
     }

@@ -67,7 +67,8 @@ pub fn differences(state: &NamespaceState) -> Vec<String> {
             }
         }
         let revisions = state.revisions_of(name);
-        if revisions.len() != 1 {
+        let max = 1 + lws.int_at("/spec/revisionHistoryLimit") as usize;
+        if !(1..=max).contains(&revisions.len()) {
             violations.push(format!("{name} has {} revisions", revisions.len()));
         }
         expected.extend(revisions.into_iter().chain([lws]).map(Object::uid));

@@ -50,6 +50,8 @@ pub fn lws(index: i64) -> Value {
     LwsBuilder::new(&lws_name(index), GROUPS, SIZE)
         .metadata(json!({"namespace": NAMESPACE}))
         .spec(json!({"startupPolicy": startup}))
+        .spec(group_policies(index))
+        .spec(rollout_policies(index))
         .budget(json!(index / 2 % 2), json!(1 + index % 2))
         .json()
 }
@@ -57,9 +59,38 @@ pub fn lws(index: i64) -> Value {
 fn ds(index: i64) -> Value {
     let mut ds = DsBuilder::new(&ds_name(index), &ROLES.map(|role| (role, 2)));
     for role in ROLES {
-        ds = ds.role(role, json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}));
+        ds = ds
+            .role(role, json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}))
+            .role(role, json!({"spec": group_policies(index)}));
     }
-    let mut ds = Value::from(ds);
+    let mut ds = Value::from(ds.spec(rollout_policies(index)));
     ds["metadata"]["namespace"] = NAMESPACE.into();
     ds
+}
+
+/// Returns the failure and disruption policies. No fault lasts as long as a deadline, so a
+/// recreation that one of them causes is a violation.
+fn group_policies(index: i64) -> Value {
+    let policies = json!({
+        "disruptionPolicy": {"maxUnavailable": 1},
+        "failurePolicy": {
+            "terminationGracePeriodSeconds": 2,
+            "startupDeadlineSeconds": 600,
+            "unreadyDeadlineSeconds": 300,
+            "nodeLost": {"afterSeconds": 300, "forceDeleteAfterSeconds": 30},
+            "rules": [{"action": "FailGroup", "onExitCodes": {"operator": "In", "values": [42]}}],
+        },
+    });
+    unless_plain(index, policies)
+}
+
+fn rollout_policies(index: i64) -> Value {
+    let policies =
+        json!({"minReadySeconds": 1, "progressDeadlineSeconds": 600, "revisionHistoryLimit": 2});
+    unless_plain(index, policies)
+}
+
+/// Leaves every fourth object without policies, so that the defaults are covered too.
+fn unless_plain(index: i64, policies: Value) -> Value {
+    if index % 4 == 3 { json!({}) } else { policies }
 }

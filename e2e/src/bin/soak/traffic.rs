@@ -32,6 +32,10 @@ impl Traffic {
             && let Some((_, name)) = request.uri().path().split_once("/pods/")
         {
             let options: Value = serde_json::from_slice(request.body()).unwrap_or_default();
+            // The workers of a crashed group are deleted too, but only leaders count as recreations.
+            if options["propagationPolicy"] == "Background" && options["gracePeriodSeconds"] == 2 {
+                return;
+            }
             let uids = self.deleted_pods.entry(name.to_owned()).or_default();
             uids.insert(options["preconditions"]["uid"].to_string());
         }

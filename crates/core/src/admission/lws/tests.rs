@@ -3,6 +3,7 @@
 mod claims;
 mod common_mistakes;
 mod defaults;
+mod failure_policy;
 mod metadata;
 mod pods;
 mod properties;

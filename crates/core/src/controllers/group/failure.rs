@@ -3,14 +3,18 @@
 //! The restart policy is that of the group's revision. The caller has already handled terminating
 //! and exhausted leaders, and `restart` applies the budget and the backoff afterwards.
 
+use std::cmp::Reverse;
+
+use jiff::Timestamp;
+use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::RestartPolicy;
 use lws_api::names::{annotation, label};
 
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::worker_uids::WorkerRecord;
-use super::{Group, error};
+use super::{Group, error, rules};
 use crate::cache::{Tombstone, leader_name};
-use crate::model::{Lws, Phase, Pod, Uid};
+use crate::model::{Lws, Phase, Pod, Restart, Uid};
 use crate::plan::events::{Action, Event};
 use crate::plan::{Cause, CauseEvent, PlanError};
 
@@ -20,6 +24,52 @@ pub(super) struct PodFailure<'a> {
     /// The pod, or its last observed state if it was deleted.
     pub pod: &'a Pod,
     pub kind: FailureKind,
+    /// The restart that caused the failure or preceded the deletion.
+    pub restart: Option<&'a Restart>,
+    pub action: FailureAction,
+}
+
+impl<'a> PodFailure<'a> {
+    /// Creates a failure that no rule applies to.
+    pub(super) fn new(pod: &'a Pod, kind: FailureKind) -> Self {
+        Self {
+            pod,
+            kind,
+            restart: None,
+            action: FailureAction::default(),
+        }
+    }
+
+    fn deleted(group: &Group<'_>, pod: &'a Pod) -> Self {
+        Self {
+            pod,
+            kind: FailureKind::Deleted,
+            restart: rules::worst_restart(group, pod).map(|(_, restart)| restart),
+            action: rules::action(group, pod, None),
+        }
+    }
+
+    fn restarted(group: &Group<'_>, pod: &'a Pod) -> Option<Self> {
+        let (action, restart) = rules::worst_restart(group, pod).filter(|_| pod.has_restarted())?;
+        Some(Self {
+            pod,
+            kind: FailureKind::Restarted,
+            restart: Some(restart),
+            action,
+        })
+    }
+
+    fn is_disruption(&self) -> bool {
+        self.kind == FailureKind::Deleted && self.pod.conditions.is_disrupted()
+    }
+
+    /// Returns the time of a restart or a disruption.
+    fn time(&self) -> Option<Timestamp> {
+        match self.kind {
+            FailureKind::Restarted => self.restart?.finished,
+            _ => self.pod.conditions.disrupted_at(),
+        }
+    }
 }
 
 /// The ways in which a pod can fail.
@@ -27,6 +77,10 @@ pub(super) struct PodFailure<'a> {
 pub(super) enum FailureKind {
     /// A container or init container restarted.
     Restarted,
+    /// The pod exceeded `startupDeadlineSeconds`.
+    StartupDeadline,
+    /// The pod exceeded `unreadyDeadlineSeconds`.
+    UnreadyDeadline,
     /// The pod is terminating or deleted.
     Deleted,
     /// A Hash leader reached the phase Failed or Succeeded.
@@ -40,7 +94,7 @@ pub(super) enum FailureKind {
 /// The result of checking a group for failures.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Detection<'a> {
-    /// The first failure that requires a recreation.
+    /// The failure that decides the response.
     pub failed: Option<PodFailure<'a>>,
     /// A failure must be checked again, because the group is still starting.
     pub needs_recheck: bool,
@@ -51,7 +105,7 @@ pub(super) struct Detection<'a> {
 }
 
 /// Checks the leader, the workers by ordinal, the tombstones and the recorded worker UIDs, and
-/// stops at the first failure. One recreation resolves all others.
+/// selects one failure. One recreation resolves all others.
 pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     let mut detection = Detection::default();
     let tombstones = &group.snapshot.tombstones;
@@ -62,35 +116,26 @@ pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
             .collect();
         return detection;
     }
-    let live = leader_failure(group.leader).into_iter().chain(
-        group
-            .snapshot
-            .workers
-            .iter()
-            .filter_map(|pod| worker_failure(group, pod)),
-    );
+    if group.leader.is_recreate_pending() {
+        detection.failed = Some(PodFailure::new(group.leader, FailureKind::RecreatePending));
+        return detection;
+    }
     let record = WorkerRecord::parse(group.leader);
     let has_started = record.is_some_and(|record| record.started);
     let has_lost_worker = record.is_some_and(|record| !record.is_intact(group));
     let is_starting = |pod: &Pod| waits_for_start(group) && !has_started && is_pending(group, pod);
-    for failed in live {
-        if failed.kind == FailureKind::RecreatePending || !is_starting(failed.pod) {
-            detection.failed = Some(failed);
-            return detection;
-        }
-        detection.needs_recheck = true;
-    }
+    let (postponed, mut failures): (Vec<_>, Vec<_>) =
+        live_failures(group).partition(|failed| is_starting(failed.pod));
+    detection.needs_recheck = !postponed.is_empty();
     // A manager that becomes leader can still hold tombstones from before the group started.
     let deleted_before_start = waits_for_start(group) && has_started && !has_lost_worker;
     for tombstone in tombstones {
         let pod = tombstone.pod.as_ref();
         if belongs_to_group(group, tombstone) && !deleted_before_start {
             if !is_starting(pod) {
-                detection.failed = Some(PodFailure {
-                    pod,
-                    kind: FailureKind::Deleted,
-                });
-                return detection;
+                failures.push(PodFailure::deleted(group, pod));
+                failures.extend(PodFailure::restarted(group, pod));
+                continue;
             }
             detection.postponed = true;
         }
@@ -98,12 +143,10 @@ pub(super) fn detect<'a>(group: &Group<'a>) -> Detection<'a> {
     }
     if has_lost_worker && is_starting(group.leader) {
         detection.needs_recheck = true;
-    } else if has_lost_worker {
-        detection.failed = Some(PodFailure {
-            pod: group.leader,
-            kind: FailureKind::WorkerLost,
-        });
+    } else if has_lost_worker && failures.is_empty() {
+        failures.push(PodFailure::new(group.leader, FailureKind::WorkerLost));
     }
+    detection.failed = select(group, failures);
     detection.postponed |= detection.needs_recheck;
     detection
 }
@@ -131,27 +174,54 @@ pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<
     let failed = snapshot
         .workers
         .iter()
-        .filter(|pod| failure(pod).is_some() && leader_name(pod).is_none());
+        .filter(|pod| has_failed(pod) && leader_name(pod).is_none());
     failed
         .filter(|_| lws.spec.leader_worker_template.recreates_groups())
         .map(|pod| error(format!("parsing pod name for pod {}", pod.key().name)))
         .collect()
 }
 
-fn leader_failure(leader: &Pod) -> Option<PodFailure<'_>> {
-    let kind = if leader.is_recreate_pending() {
-        Some(FailureKind::RecreatePending)
-    } else {
-        failure(leader)
-    };
-    kind.map(|kind| PodFailure { pod: leader, kind })
+/// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
+/// termination would recreate every replacement group.
+fn live_failures<'a>(group: &Group<'a>) -> impl Iterator<Item = PodFailure<'a>> {
+    let workers = group
+        .snapshot
+        .workers
+        .iter()
+        .filter(|pod| has_failed(pod) && group.has_worker(pod));
+    std::iter::once(group.leader)
+        .chain(workers)
+        .flat_map(|pod| {
+            let deleted = pod
+                .meta
+                .is_terminating()
+                .then(|| PodFailure::deleted(group, pod));
+            deleted.into_iter().chain(PodFailure::restarted(group, pod))
+        })
 }
 
-/// Returns the failure of a worker. Workers of a previous leader are ignored, or their termination
-/// would recreate every replacement group.
-fn worker_failure<'a>(group: &Group<'_>, pod: &'a Pod) -> Option<PodFailure<'a>> {
-    let kind = failure(pod)?;
-    group.has_worker(pod).then_some(PodFailure { pod, kind })
+/// Selects the failure that decides for the group: the most severe, and of those the earliest.
+fn select<'a>(group: &Group<'a>, mut failures: Vec<PodFailure<'a>>) -> Option<PodFailure<'a>> {
+    if failures.is_empty() {
+        return None;
+    }
+    // The kubelet does not delete a pod that it evicts, so its peers can crash before the deletion.
+    let evicted = group
+        .members()
+        .filter(|pod| pod.is_terminal() && pod.conditions.is_disrupted());
+    failures.extend(evicted.map(|pod| PodFailure::deleted(group, pod)));
+
+    // Crashes after a disruption are its consequence, and must not override its action.
+    let disruptions = failures.iter().filter(|failed| failed.is_disruption());
+    if let Some(disrupted_at) = disruptions.map(PodFailure::time).min() {
+        failures.retain(|failed| {
+            let is_earlier = failed.time().is_some() && failed.time() < disrupted_at;
+            failed.kind != FailureKind::Restarted || is_earlier
+        });
+    }
+    failures
+        .into_iter()
+        .min_by_key(|failed| (Reverse(failed.action), failed.time()))
 }
 
 fn belongs_to_group(group: &Group<'_>, tombstone: &Tombstone) -> bool {
@@ -164,12 +234,8 @@ fn has_same_revision(group: &Group<'_>, pod: &Pod) -> bool {
     pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
 }
 
-fn failure(pod: &Pod) -> Option<FailureKind> {
-    if pod.meta.is_terminating() {
-        Some(FailureKind::Deleted)
-    } else {
-        pod.has_restarted().then_some(FailureKind::Restarted)
-    }
+fn has_failed(pod: &Pod) -> bool {
+    pod.meta.is_terminating() || pod.has_restarted()
 }
 
 /// Returns whether failures only count once every pod of the group has started.
@@ -205,6 +271,8 @@ impl Cause {
         let pod = failed.pod;
         let event = match failed.kind {
             FailureKind::Restarted => CauseEvent::Restarted,
+            FailureKind::StartupDeadline => CauseEvent::StartupDeadline,
+            FailureKind::UnreadyDeadline => CauseEvent::UnreadyDeadline,
             FailureKind::Deleted if pod.reason.is_empty() => CauseEvent::Deleted,
             FailureKind::Terminal if pod.reason.is_empty() => CauseEvent::Terminated,
             FailureKind::Deleted | FailureKind::Terminal => {
@@ -213,13 +281,8 @@ impl Cause {
             FailureKind::RecreatePending => CauseEvent::BackoffEnded,
             FailureKind::WorkerLost => CauseEvent::WorkerLost,
         };
-        let container = match event {
-            CauseEvent::Restarted | CauseEvent::Deleted => pod.restart.clone(),
-            CauseEvent::Disrupted(_)
-            | CauseEvent::Terminated
-            | CauseEvent::BackoffEnded
-            | CauseEvent::WorkerLost => None,
-        };
+        let is_disrupted = matches!(event, CauseEvent::Disrupted(_));
+        let container = failed.restart.filter(|_| !is_disrupted).cloned();
         Self {
             pod: pod.key().name.clone(),
             node: pod.node.clone(),

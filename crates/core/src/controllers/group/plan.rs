@@ -7,21 +7,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_api::failure::{FailureAction, RecentFailure};
 use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy, RestartPolicy};
 use lws_api::names::{annotation, label};
 
-use super::failure::Detection;
+use super::decision::Decision;
+use super::failure::{Detection, FailureKind};
 use super::restart_budget::RetentionAction;
 use super::snapshot::GroupSnapshot;
 use super::{
-    Group, error, failure, node_loss, requeue, restart, restart_budget, scheduling,
-    scheduling_gate, service, status, steps, worker_uids, workers,
+    Group, deadlines, decision, error, failure, grace_period, node_loss, requeue, restart,
+    restart_budget, rules, scheduling, scheduling_gate, service, status, steps, worker_uids,
+    workers,
 };
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::revision::{RestoreError, placement_of, restore};
 use crate::model::membership::is_leader;
 use crate::model::{Lws, ObjectKey, Pod, Uid};
-use crate::plan::{Plan, PlanError, Reason, Step};
+use crate::plan::{Cause, Plan, PlanError, Reason, Step};
 
 /// The interval at which the failure of a group that is still starting is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -35,6 +38,8 @@ pub struct GroupPlan {
     pub handled_tombstones: Vec<Uid>,
     /// The UID of the leader, if the plan creates its worker StatefulSet.
     pub creates_workers_for: Option<Uid>,
+    /// The entry for `status.recentFailures`, valid once all steps have succeeded.
+    pub failure: Option<RecentFailure>,
 }
 
 impl GroupPlan {
@@ -68,11 +73,20 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         status::close_if_broken(snapshot, now, &mut plan);
     }
     node_loss::release_stuck_pods(snapshot, now, &mut plan);
+    let mut failure = None;
+    if let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader)
+        && snapshot.is_leader_owned(lws)
+    {
+        let group = with_live_spec(snapshot, lws, leader);
+        grace_period::shorten(&group, &mut plan);
+        failure = decision::recent_failure(&group, &plan, now);
+    }
     let leader = snapshot.leader.as_ref();
     let leader = leader.filter(|_| workers::creates_sts(&plan));
     GroupPlan {
         plan,
         handled_tombstones,
+        failure,
         creates_workers_for: leader.map(|leader| leader.meta.uid.clone()),
     }
 }
@@ -207,6 +221,12 @@ fn error_message(error: &RestoreError) -> String {
 
 /// Handles a failure if there is one, and otherwise creates the group's missing objects.
 fn reconcile_active(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<Uid> {
+    if group.spec.leader_worker_template.recreates_groups()
+        && let Some(decision) = Decision::read(group.leader)
+    {
+        respond(group, decision.cause, decision.action, now, plan);
+        return Vec::new();
+    }
     let Detection {
         failed,
         needs_recheck,
@@ -216,18 +236,21 @@ fn reconcile_active(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<U
     if node_loss::recreate(group, failed.is_some(), now, plan) {
         return handled_tombstones;
     }
-    if let Some(failed) = failed {
-        match restart::respond(group, &failed, now, plan) {
-            Ok(()) => handled_tombstones.extend(
+    if let Some(failed) = failed.or_else(|| deadlines::check(group, now, plan)) {
+        if group.policy().is_some() && failed.kind != FailureKind::RecreatePending {
+            decision::store(group, &failed, now, plan);
+        } else if respond(
+            group,
+            Cause::from_failure(&failed),
+            failed.action,
+            now,
+            plan,
+        ) {
+            handled_tombstones.extend(
                 tombstones(group.snapshot)
                     .filter(|uid| **uid == failed.pod.meta.uid)
                     .cloned(),
-            ),
-            Err(error) => plan.errors.push(error),
-        }
-        // During the backoff, the leader's readiness still follows its workers.
-        if plan.steps.is_empty() {
-            status::sync(group, now, plan);
+            );
         }
         return handled_tombstones;
     }
@@ -242,7 +265,27 @@ fn reconcile_active(group: &Group<'_>, now: Timestamp, plan: &mut Plan) -> Vec<U
     if plan.steps.is_empty() {
         plan.steps.extend(worker_uids::record(group));
     }
+    if plan.steps.is_empty() {
+        plan.steps.extend(rules::record_ignored(group));
+    }
+    plan.steps.extend(deadlines::record_ready(group));
     handled_tombstones
+}
+
+/// Plans the response to a failure. Returns whether that was possible.
+fn respond(
+    group: &Group<'_>,
+    cause: Cause,
+    action: FailureAction,
+    now: Timestamp,
+    plan: &mut Plan,
+) -> bool {
+    let result = restart::respond(group, cause, action, now, plan);
+    // During the backoff, the leader's readiness still follows its workers.
+    if plan.steps.is_empty() {
+        status::sync(group, now, plan);
+    }
+    result.map_err(|error| plan.errors.push(error)).is_ok()
 }
 
 fn ensure_children(group: &Group<'_>, now: Timestamp, plan: &mut Plan) {

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_api::failure::FailureAction;
 use lws_api::names::{annotation, label};
 use serde_json::json;
 
@@ -17,11 +18,16 @@ use crate::plan::{Cause, Plan, PlanError, Reason, Step};
 /// are malformed.
 pub(super) fn respond(
     group: &Group<'_>,
-    failed: &PodFailure<'_>,
+    cause: Cause,
+    action: FailureAction,
     now: Timestamp,
     plan: &mut Plan,
 ) -> Result<(), PlanError> {
-    let cause = Cause::from_failure(failed);
+    if action == FailureAction::FailGroup {
+        plan.steps
+            .extend(restart_budget::exhaust(group, Some(cause)));
+        return Ok(());
+    }
     let template = &group.lws.spec.leader_worker_template;
     if template.max_group_restarts.is_none() && template.restart_backoff.is_none() {
         plan.steps.push(recreate(group, cause, Reason::GroupFailed));
@@ -36,9 +42,11 @@ pub(super) fn respond(
         return Ok(());
     }
     let count = counts.get(revision, index);
-    if template
-        .max_group_restarts
-        .is_some_and(|budget| count >= budget)
+    let is_counted = action != FailureAction::RecreateGroupAndIgnoreMaxRestarts;
+    if is_counted
+        && template
+            .max_group_restarts
+            .is_some_and(|budget| count >= budget)
     {
         plan.steps
             .extend(restart_budget::exhaust(group, Some(cause)));
@@ -54,13 +62,15 @@ pub(super) fn respond(
         return Ok(());
     }
     // The count is stored before the deletion, so that a crash cannot cause an uncounted restart.
-    counts.charge(revision, index, leader);
-    let context = format!(
-        "updating group restart count for {}",
-        group.leader.key().name
-    );
-    let step = steps::patch_lws(group.lws, counts.patch(), Reason::GroupFailed);
-    plan.steps.push(step.context(context));
+    if is_counted {
+        counts.charge(revision, index, leader);
+        let context = format!(
+            "updating group restart count for {}",
+            group.leader.key().name
+        );
+        let step = steps::patch_lws(group.lws, counts.patch(), Reason::GroupFailed);
+        plan.steps.push(step.context(context));
+    }
     plan.steps.push(recreate(group, cause, Reason::GroupFailed));
     Ok(())
 }
@@ -70,10 +80,7 @@ pub(super) fn respond(
 /// Its ReplicaSet creates a replacement but never deletes the old pod. Its workers would keep
 /// running, and the replacement would stay gated.
 pub(super) fn delete_terminal_leader(group: &Group<'_>) -> Step {
-    let failed = PodFailure {
-        pod: group.leader,
-        kind: FailureKind::Terminal,
-    };
+    let failed = PodFailure::new(group.leader, FailureKind::Terminal);
     recreate(
         group,
         Cause::from_failure(&failed),

@@ -3,10 +3,12 @@
 //! A finalizer retains the terminated pods. They use no resources, but block a replacement until
 //! the user requests recovery, or a rollout or scale-down removes the group.
 
+use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{BUDGET_FINALIZER, annotation, label};
 use serde_json::json;
 
+use super::decision::Decision;
 use super::snapshot::GroupSnapshot;
 use super::{Group, steps};
 use crate::controllers::leaderworkerset::hash::{is_replaced, is_surplus};
@@ -39,8 +41,12 @@ pub(super) fn exhaust(group: &Group<'_>, cause: Option<Cause>) -> Vec<Step> {
                 steps::patch_pod(pod, body, Reason::BudgetExhausted)
             }),
     );
+    let summary = match Decision::read(leader).map(|decision| decision.action) {
+        Some(FailureAction::FailGroup) => "A FailGroup rule matched",
+        _ => "Restart budget exhausted",
+    };
     let note = format!(
-        "Restart budget exhausted; terminated group {} and stopped automatic recovery",
+        "{summary}; terminated group {} and stopped automatic recovery",
         group.index()
     );
     let event = Event::warning(

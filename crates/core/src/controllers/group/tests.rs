@@ -1,5 +1,6 @@
 mod causes;
 mod creation;
+mod failure_policy;
 mod failure_scenarios;
 mod failures;
 mod fixture;

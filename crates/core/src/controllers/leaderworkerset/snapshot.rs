@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use lws_api::failure::RecentFailure;
+
 use super::CreateFailure;
 use super::adoption::Orphans;
 use super::claims::Retention;
@@ -48,6 +50,8 @@ pub struct Snapshot {
     pub revisions: Vec<Arc<Revision>>,
     /// The last apply of the leader workload. The runtime fills this in.
     pub applied: Option<Applied>,
+    /// The group failures that this manager has observed. The runtime fills this in.
+    pub failures: Vec<RecentFailure>,
     /// The cause of a missing child. The manager fills this in from events, which are not cached.
     pub create_failure: Option<CreateFailure>,
     /// The gang scheduling provider and its objects, if `spec.scheduling` is set.
@@ -100,6 +104,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),
         applied: None,
+        failures: Vec::new(),
         create_failure: None,
         gangs: GangSnapshot::observe(&lws, cache),
         lws,

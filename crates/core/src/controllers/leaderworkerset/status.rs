@@ -13,7 +13,7 @@ use super::plan_builder::write_counts;
 use super::snapshot::Snapshot;
 use super::{Applied, hash, health, status_builder};
 use crate::model::restart_counts::RestartCounts;
-use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, wire};
+use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, recent_failures, wire};
 use crate::plan::conditions::Cause;
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
@@ -81,6 +81,8 @@ pub fn plan_status(
     let events = error.iter().chain(&plan.plan.events).chain(&outcome.events);
     health::diagnose(&mut state, snapshot, &status_input.revision_key, events);
     let mut update = status_builder::build_status(&snapshot.lws, &state, is_observed, now);
+    update.status.recent_failures =
+        recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     let conditions = &mut update.status.conditions;
     health::set_conditions(conditions, &state, snapshot.lws.meta.generation, now);
     let scheduling = status_input.scheduling.as_ref();

@@ -422,6 +422,9 @@ fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
         template.insert("restartBackoff".to_owned(), fields.unwrap_or_default());
     }
     let mut spec = merge_diff(&policies(child), &policies(role));
+    if !recreates && desired.recreates_groups() {
+        spec.remove("failurePolicy");
+    }
     if !template.is_empty() {
         spec.insert("leaderWorkerTemplate".to_owned(), template.into());
     }

@@ -53,6 +53,7 @@ pub(crate) fn without_children(lws: Lws) -> Snapshot {
         stateful_sets: Default::default(),
         revisions: Vec::new(),
         applied: None,
+        failures: Vec::new(),
         create_failure: None,
         gangs: Default::default(),
     }

@@ -1,0 +1,94 @@
+//! Validates `spec.failurePolicy`. The schema enforces ranges, lengths and enum values.
+
+use std::collections::BTreeSet;
+
+use lws_api::failure::{FailureAction, FailureRule};
+use lws_api::template::ContainerRef;
+
+use super::view::LwsView;
+use crate::admission::formats::{is_dns1123_label, is_qualified_name};
+use crate::model::ErrorList;
+
+const PATH: &str = "spec.failurePolicy";
+
+pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let Some(policy) = &lws.spec.failure_policy else {
+        return;
+    };
+    for (field, is_set) in [
+        (
+            "terminationGracePeriodSeconds",
+            policy.termination_grace_period_seconds.is_some(),
+        ),
+        (
+            "startupDeadlineSeconds",
+            policy.startup_deadline_seconds.is_some(),
+        ),
+        (
+            "unreadyDeadlineSeconds",
+            policy.unready_deadline_seconds.is_some(),
+        ),
+        ("rules", !policy.rules.is_empty()),
+    ] {
+        if is_set && !lws.template().recreates_groups() {
+            errors.forbidden(
+                format!("{PATH}.{field}"),
+                "requires restartPolicy RecreateGroupOnPodRestart or RecreateGroupAfterStart",
+            );
+        }
+    }
+    let templates = lws.pod_templates().into_iter();
+    let containers: BTreeSet<_> = templates
+        .flat_map(|template| template.containers().chain(template.init_containers()))
+        .map(ContainerRef::name)
+        .collect();
+    for (index, rule) in policy.rules.iter().enumerate() {
+        let path = format!("{PATH}.rules[{index}]");
+        check_requirements(&path, rule, errors);
+        check_names(&path, rule, &containers, errors);
+    }
+}
+
+fn check_requirements(path: &str, rule: &FailureRule, errors: &mut ErrorList) {
+    let selects_containers = !rule.container_names.is_empty() || rule.on_exit_codes.is_some();
+    match (selects_containers, !rule.on_pod_conditions.is_empty()) {
+        (false, false) => errors.required(
+            path,
+            "must have containerNames, onExitCodes or onPodConditions",
+        ),
+        (true, true) => errors.forbidden(
+            format!("{path}.onPodConditions"),
+            "cannot be combined with containerNames or onExitCodes",
+        ),
+        (false, true) if rule.action == Some(FailureAction::Ignore) => errors.invalid(
+            format!("{path}.action"),
+            rule.action,
+            "a deleted pod cannot be ignored; use RecreateGroupAndIgnoreMaxRestarts",
+        ),
+        _ => {}
+    }
+}
+
+fn check_names(
+    path: &str,
+    rule: &FailureRule,
+    containers: &BTreeSet<&str>,
+    errors: &mut ErrorList,
+) {
+    for (index, name) in rule.container_names.iter().enumerate() {
+        let path = format!("{path}.containerNames[{index}]");
+        if !is_dns1123_label(name) {
+            errors.invalid(path, name, "must be a valid container name");
+        } else if !containers.contains(name.as_str()) {
+            errors.warn(format!(
+                "{path}: no pod template has a container {name:?}, so it matches only if injected"
+            ));
+        }
+    }
+    for (index, pattern) in rule.on_pod_conditions.iter().enumerate() {
+        if !is_qualified_name(&pattern.type_) {
+            let path = format!("{path}.onPodConditions[{index}].type");
+            errors.invalid(path, &pattern.type_, "must be a valid condition type");
+        }
+    }
+}

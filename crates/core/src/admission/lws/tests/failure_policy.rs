@@ -1,0 +1,50 @@
+use super::*;
+
+#[test]
+fn invalid_rules_are_reported_at_their_field() {
+    let evicted = json!([{"type": "DisruptionTarget"}]);
+    for (rule, expected) in [
+        (json!({}), ": Required value"),
+        (
+            json!({"containerNames": ["c", "Log"]}),
+            ".containerNames[1]: Invalid value",
+        ),
+        (
+            json!({"containerNames": ["c"], "onPodConditions": evicted}),
+            ".onPodConditions: Forbidden",
+        ),
+        (
+            json!({"action": "Ignore", "onPodConditions": evicted}),
+            ".action: Invalid value",
+        ),
+        (
+            json!({"onPodConditions": [{"type": "a b"}]}),
+            ".onPodConditions[0].type: Invalid value",
+        ),
+    ] {
+        let errors = create(&spec(json!({"failurePolicy": {"rules": [rule]}})));
+        assert_eq!(errors, [format!("spec.failurePolicy.rules[0]{expected}")]);
+    }
+}
+
+#[test]
+fn unknown_container_only_warns() {
+    let rule = json!({"action": "Ignore", "containerNames": ["c", "istio-proxy"]});
+    let object = spec(json!({"failurePolicy": {"rules": [rule]}}));
+    let result = validate(&object, None, &Capabilities::default());
+    assert!(result.is_empty());
+    assert_eq!(result.warnings().len(), 1);
+    assert!(result.warnings()[0].starts_with("spec.failurePolicy.rules[0].containerNames[1]"));
+}
+
+#[test]
+fn deadline_requires_a_restart_policy_that_recreates_groups() {
+    let object = spec(json!({
+        "failurePolicy": {"startupDeadlineSeconds": 5},
+        "leaderWorkerTemplate": {"restartPolicy": "None"},
+    }));
+    assert_eq!(
+        create(&object),
+        ["spec.failurePolicy.startupDeadlineSeconds: Forbidden"]
+    );
+}

@@ -1,0 +1,106 @@
+//! The startup and unready deadlines of `failurePolicy`.
+//!
+//! Both read `ContainersReady`. `Ready` also follows readiness gates and the node's heartbeat, so a
+//! control plane outage could make it recreate every group.
+
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::failure::FailurePolicy;
+use lws_api::leaderworkerset::StartupPolicy;
+use lws_api::names::annotation;
+use serde_json::json;
+
+use super::failure::{FailureKind, PodFailure};
+use super::{Group, requeue, steps};
+use crate::model::Pod;
+use crate::plan::{Plan, Reason, Step};
+
+/// Returns the pod that exceeded a deadline, or else requeues for the deadline that is running.
+pub(super) fn check<'a>(
+    group: &Group<'a>,
+    now: Timestamp,
+    plan: &mut Plan,
+) -> Option<PodFailure<'a>> {
+    let policy = group
+        .policy()
+        .filter(|policy| !awaits_node(group, policy))?;
+    let unready = group.members().filter(|pod| !pod.containers_ready);
+    let pod = unready.min_by_key(|pod| pod.conditions.containers_unready_since())?;
+    let unready_since = pod.conditions.containers_unready_since();
+    let (kind, seconds, start) = if was_ready(group.leader) {
+        (
+            FailureKind::UnreadyDeadline,
+            policy.unready_deadline_seconds?,
+            unready_since?,
+        )
+    } else {
+        // The group may have been ready before it had a deadline, or while no manager ran. It then
+        // gets the whole period from when it became unready.
+        let start = Some(bound_at(group)?).max(unready_since)?;
+        (
+            FailureKind::StartupDeadline,
+            policy.startup_deadline_seconds?,
+            start,
+        )
+    };
+    let remaining = SignedDuration::from_secs(seconds.into()) - now.duration_since(start);
+    match Duration::try_from(remaining) {
+        Ok(remaining) if !remaining.is_zero() => {
+            requeue(plan, remaining);
+            None
+        }
+        _ => Some(PodFailure::new(pod, kind)),
+    }
+}
+
+/// Returns whether the group has a lost node that `nodeLost` handles, or that is one of many.
+fn awaits_node(group: &Group<'_>, policy: &FailurePolicy) -> bool {
+    let nodes = &group.snapshot.lost_nodes;
+    let is_handled = policy
+        .node_lost
+        .as_ref()
+        .is_some_and(|lost| lost.after_seconds.is_some());
+    (is_handled || nodes.cluster_stable_since.is_none())
+        && group.members().any(|pod| nodes.get(pod).is_some())
+}
+
+/// Returns when the last pod was bound, or `None` while one is missing or waits for a node.
+fn bound_at(group: &Group<'_>) -> Option<Timestamp> {
+    // Such a leader gets no workers if it hangs, so it has a period of its own.
+    let starts_alone = group.spec.startup_policy() == StartupPolicy::LeaderReady
+        && group.snapshot.worker_sts.is_none();
+    if !(starts_alone || is_complete(group)) || group.members().any(|pod| pod.node.is_empty()) {
+        return None;
+    }
+    // A pod that is created with a node name bypasses the scheduler.
+    let bound_at = |pod: &Pod| {
+        pod.conditions
+            .scheduled_at()
+            .or(pod.meta.creation_timestamp)
+    };
+    group.members().filter_map(bound_at).max()
+}
+
+/// Returns the patch that ends the startup of a group with deadlines, once all its pods are ready.
+pub(super) fn record_ready(group: &Group<'_>) -> Option<Step> {
+    let leader = group.leader;
+    let is_due = group.policy()?.has_deadline()
+        && !was_ready(leader)
+        && is_complete(group)
+        && group.members().all(|pod| pod.containers_ready);
+    is_due.then(|| {
+        let annotations = json!({annotation::GROUP_WAS_READY: leader.meta.uid.as_str()});
+        let body = json!({"metadata": {"annotations": annotations}});
+        steps::annotate_pod(leader, body, Reason::StartupCompleted)
+    })
+}
+
+fn was_ready(leader: &Pod) -> bool {
+    leader.meta.annotation(annotation::GROUP_WAS_READY) == leader.meta.uid.as_str()
+}
+
+fn is_complete(group: &Group<'_>) -> bool {
+    let size = group.leader.group_size().unwrap_or_else(|| group.size());
+    u32::try_from(group.members().count()).is_ok_and(|members| members >= size)
+}

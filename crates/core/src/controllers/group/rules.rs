@@ -1,0 +1,100 @@
+//! Applies `failurePolicy.rules` to container restarts and pod deletions.
+
+use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
+use lws_api::names::annotation;
+use serde_json::json;
+
+use super::{Group, steps};
+use crate::model::{Pod, Restart};
+use crate::plan::events::{Action, Event};
+use crate::plan::{Reason, Step};
+
+/// Returns the action of the first rule that matches a restart or, without one, the pod's deletion.
+pub(super) fn action(group: &Group<'_>, pod: &Pod, restart: Option<&Restart>) -> FailureAction {
+    let rules = group.policy().into_iter().flat_map(|policy| &policy.rules);
+    rules
+        .filter(|rule| matches(rule, pod, restart))
+        .map(|rule| rule.action.unwrap_or_default())
+        // A replacement pod cannot rejoin a running group, so a deletion is never ignored.
+        .find(|action| restart.is_some() || *action != FailureAction::Ignore)
+        .unwrap_or_default()
+}
+
+fn matches(rule: &FailureRule, pod: &Pod, restart: Option<&Restart>) -> bool {
+    let (names, patterns) = (&rule.container_names, &rule.on_pod_conditions);
+    let has_name = restart.is_some_and(|r| names.iter().any(|name| **name == *r.container));
+    let has_condition = patterns.iter().any(|pattern| {
+        pod.conditions
+            .has(&pattern.type_, pattern.status.as_deref().unwrap_or("True"))
+    });
+    let code = restart.and_then(|restart| restart.exit_code);
+    let has_code = |codes| code.is_some_and(|code| matches_code(codes, code));
+    (names.is_empty() || has_name)
+        && (patterns.is_empty() || has_condition)
+        && rule.on_exit_codes.as_ref().is_none_or(has_code)
+}
+
+fn matches_code(codes: &ExitCodes, code: i32) -> bool {
+    match codes.operator {
+        Some(ExitCodeOperator::In) => codes.values.contains(&code),
+        // A vLLM worker exits with 0 when its rank is killed, so 0 says nothing about the cause.
+        Some(ExitCodeOperator::NotIn) => code != 0 && !codes.values.contains(&code),
+        None => false,
+    }
+}
+
+/// Returns the restart with the most severe action, and of those the latest, unless all are
+/// ignored.
+pub(super) fn worst_restart<'a>(
+    group: &Group<'_>,
+    pod: &'a Pod,
+) -> Option<(FailureAction, &'a Restart)> {
+    new_restarts(pod)
+        .map(|restart| (action(group, pod, Some(restart)), restart))
+        .filter(|(action, _)| *action != FailureAction::Ignore)
+        .max_by_key(|(action, restart)| (*action, restart.finished))
+}
+
+/// Returns the patches that record ignored restarts on their pods, as
+/// `<pod UID>,<container>=<restart count>,...`. A restart count never resets, so without this
+/// record the removal of a rule would recreate every group that it ever applied to.
+pub(super) fn record_ignored(group: &Group<'_>) -> Vec<Step> {
+    let record = |pod: &Pod| {
+        let restart = new_restarts(pod).next()?;
+        if worst_restart(group, pod).is_some() {
+            return None;
+        }
+        let mut entries = vec![pod.meta.uid.as_str().to_owned()];
+        entries.extend(pod.restarts.iter().map(entry));
+        let body =
+            json!({"metadata": {"annotations": {annotation::IGNORED_RESTARTS: entries.join(",")}}});
+        let note = format!(
+            "Ignored a restart of container {} in pod {}",
+            restart.container,
+            pod.key().name
+        );
+        let event = Event::normal(group.lws.as_ref(), "RestartIgnored", Action::Update, note);
+        Some(
+            steps::patch_pod(pod, body, Reason::RestartIgnored)
+                .event_on_success(event.related(pod)),
+        )
+    };
+    group.members().filter_map(record).collect()
+}
+
+/// Returns the restarts that are not recorded as ignored.
+fn new_restarts(pod: &Pod) -> impl Iterator<Item = &Restart> {
+    // A pod that is restored from a backup keeps its annotations, but counts from 0 again.
+    let record = pod.meta.annotation(annotation::IGNORED_RESTARTS);
+    let entries = record
+        .strip_prefix(pod.meta.uid.as_str())
+        .unwrap_or_default();
+    pod.restarts.iter().filter(move |restart| {
+        let current = entry(restart);
+        entries.split(',').all(|ignored| ignored != current)
+    })
+}
+
+fn entry(restart: &Restart) -> String {
+    format!("{}={}", restart.container, restart.count)
+}

@@ -1,0 +1,281 @@
+//! Rules, deadlines, the short grace period and the status entry of a failure.
+
+use lws_api::failure::FailureAction::{self, *};
+use lws_api::names::annotation;
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, Reconciled, assert_no_op, restarted, time};
+use super::node_loss::set_node;
+use crate::controllers::group::decision::Decision;
+use crate::model::Kind;
+use crate::plan::Intent;
+
+const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
+
+fn running(policy: Value) -> Fixture {
+    let mut fixture = Fixture::new(json!({"failurePolicy": policy}));
+    fixture.group(0);
+    fixture.reconcile("x-0");
+    fixture
+}
+
+fn with_rules() -> Fixture {
+    let mut fixture = running(json!({"terminationGracePeriodSeconds": 2, "rules": [
+        {"action": "Ignore", "containerNames": ["log"]},
+        {"action": "FailGroup", "onExitCodes": {"operator": "In", "values": [42]}},
+        {"action": "Ignore", "containerNames": ["proxy"], "onExitCodes": {"operator": "NotIn", "values": [1]}},
+        {"action": "RecreateGroupAndIgnoreMaxRestarts", "onPodConditions": [{"type": "DisruptionTarget"}]},
+    ]}));
+    fixture.second = 20;
+    fixture
+}
+
+fn exit(fixture: &mut Fixture, pod: &str, second: i64, containers: &[(&str, i32)]) {
+    let status = |(name, code): &(&str, i32)| {
+        let terminated =
+            json!({"exitCode": code, "finishedAt": time(second).to_string(), "message": "bye\n"});
+        json!({"name": name, "restartCount": 1, "lastState": {"terminated": terminated}})
+    };
+    let statuses: Value = containers.iter().map(status).collect();
+    fixture.edit_pod(pod, json!({"status": {"containerStatuses": statuses}}));
+}
+
+fn set_condition(fixture: &mut Fixture, pod: &str, type_: &str, status: &str, second: i64) {
+    let mut all = fixture.pod(pod)["status"]["conditions"]
+        .as_array()
+        .unwrap()
+        .clone();
+    all.retain(|condition| condition["type"] != type_);
+    let time = time(second).to_string();
+    all.push(
+        json!({"type": type_, "status": status, "reason": "Test", "lastTransitionTime": time}),
+    );
+    fixture.edit_pod(pod, json!({"status": {"conditions": all}}));
+}
+
+fn evict(fixture: &mut Fixture, pod: &str) {
+    set_condition(fixture, pod, "DisruptionTarget", "True", 10);
+    fixture.terminate(Kind::Pod, pod);
+}
+
+fn decide(fixture: &mut Fixture) -> Option<FailureAction> {
+    fixture.reconcile("x-0");
+    Decision::read(&fixture.snapshot("x-0").leader.unwrap()).map(|decision| decision.action)
+}
+
+fn deletions(result: &Reconciled) -> Vec<(&str, Option<u32>)> {
+    let steps = result.plan.plan.steps.iter();
+    steps
+        .filter_map(|step| match &step.intent {
+            Intent::Delete {
+                target,
+                grace_period_seconds,
+                ..
+            } => Some((&*target.key.name, *grace_period_seconds)),
+            _ => None,
+        })
+        .collect()
+}
+
+#[test]
+fn first_rule_applies_to_a_container_and_the_most_severe_to_the_group() {
+    for (leader, worker, expected) in [
+        (vec![], vec![("log", 42)], None),
+        (vec![("proxy", 2)], vec![], None),
+        (vec![("proxy", 1)], vec![], Some(RecreateGroup)),
+        (vec![("proxy", 0)], vec![], Some(RecreateGroup)),
+        (vec![], vec![("c", 0), ("log", 1)], Some(RecreateGroup)),
+        (vec![], vec![("c", 42), ("d", 1)], Some(FailGroup)),
+        (vec![("c", 1)], vec![("c", 42)], Some(FailGroup)),
+    ] {
+        let mut fixture = with_rules();
+        exit(&mut fixture, "x-0", 1, &leader);
+        exit(&mut fixture, "x-0-1", 2, &worker);
+        assert_eq!(decide(&mut fixture), expected, "{leader:?} {worker:?}");
+    }
+}
+
+#[test]
+fn deleted_pod_is_never_ignored() {
+    let mut fixture = running(json!({"rules": [{"action": "Ignore"}]}));
+    fixture.restart("x-0-1");
+    fixture.remove(Kind::Pod, "x-0-1");
+    assert_eq!(decide(&mut fixture), Some(RecreateGroup));
+}
+
+#[test]
+fn removed_ignore_rule_affects_only_later_restarts() {
+    let mut fixture = with_rules();
+    exit(&mut fixture, "x-0-1", 1, &[("log", 1)]);
+    assert_eq!(fixture.reconcile("x-0").writes(), ["patch Pod x-0-1"]);
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.edit_spec(json!({"failurePolicy": null}));
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.edit_pod(
+        "x-0-1",
+        json!({"status": {"containerStatuses": [restarted("log", 2)]}}),
+    );
+    assert_eq!(fixture.reconcile("x-0").writes(), ["delete Pod x-0"]);
+}
+
+#[test]
+fn crash_counts_only_if_it_precedes_an_eviction() {
+    for (second, expected) in [(9, FailGroup), (10, RecreateGroupAndIgnoreMaxRestarts)] {
+        for end in [
+            json!({"status": {"phase": "Failed"}}),
+            json!({"metadata": {"deletionTimestamp": time(40).to_string()}}),
+        ] {
+            let mut fixture = with_rules();
+            exit(&mut fixture, "x-0", second, &[("c", 42)]);
+            set_condition(&mut fixture, "x-0-2", "DisruptionTarget", "True", 10);
+            fixture.edit_pod("x-0-2", end);
+            assert_eq!(decide(&mut fixture), Some(expected));
+        }
+    }
+}
+
+#[test]
+fn eviction_stays_uncounted_and_graceful_across_a_backoff() {
+    let mut fixture = with_rules();
+    let limits = json!({"maxGroupRestarts": 0, "restartBackoff": {"baseSeconds": 30}});
+    fixture.edit_spec(json!({"leaderWorkerTemplate": limits}));
+    evict(&mut fixture, "x-0-2");
+    decide(&mut fixture);
+    assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(10));
+    fixture.remove(Kind::Pod, "x-0-2");
+    exit(&mut fixture, "x-0", 25, &[("c", 42)]);
+    fixture.second = 30;
+    let result = fixture.reconcile("x-0");
+    assert_eq!(result.writes(), ["delete Pod x-0"]);
+    assert_eq!(deletions(&result), [("x-0", None)]);
+}
+
+#[test]
+fn crash_deletes_workers_first_and_never_extends_a_grace_period() {
+    for (code, is_stopped) in [(0, false), (42, true)] {
+        let mut fixture = with_rules();
+        fixture.edit_pod(
+            "x-0-2",
+            json!({"spec": {"terminationGracePeriodSeconds": 1}}),
+        );
+        exit(&mut fixture, "x-0-1", 1, &[("c", code)]);
+        decide(&mut fixture);
+        assert_eq!(
+            deletions(&fixture.reconcile("x-0")),
+            [("x-0-1", Some(2)), ("x-0", Some(2))]
+        );
+        assert_eq!(
+            fixture.snapshot("x-0").leader.unwrap().is_exhausted(),
+            is_stopped
+        );
+    }
+}
+
+#[test]
+fn decision_of_another_leader_has_no_effect() {
+    let mut fixture = with_rules();
+    fixture.restart("x-0");
+    decide(&mut fixture);
+    let copy = fixture.pod("x-0")["metadata"]["annotations"][annotation::GROUP_FAILURE].clone();
+    fixture.group(1);
+    fixture.annotate("x-1", annotation::GROUP_FAILURE, copy.as_str().unwrap());
+    assert_no_op(&fixture.reconcile("x-1"));
+}
+
+/// Asserts that the group fails exactly at `second`, within its restart budget.
+#[track_caller]
+fn assert_deadline(mut fixture: Fixture, second: i64, reason: &str) {
+    fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
+    fixture.second = second - 1;
+    let early = fixture.reconcile("x-0");
+    assert_no_op(&early);
+    assert_eq!(early.requeue_seconds(), Some(1));
+    fixture.second = second;
+    assert_eq!(decide(&mut fixture), Some(RecreateGroup));
+    let result = fixture.reconcile("x-0");
+    assert_eq!(
+        result.writes(),
+        ["patch LeaderWorkerSet x", "delete Pod x-0"]
+    );
+    assert_eq!(result.plan.failure.unwrap().reason, reason);
+}
+
+fn with_deadlines() -> Fixture {
+    running(json!({"startupDeadlineSeconds": 100, "unreadyDeadlineSeconds": 10}))
+}
+
+#[test]
+fn startup_deadline_runs_from_the_last_binding() {
+    let mut fixture = with_deadlines();
+    fixture.edit_pod("x-0-2", json!({"spec": {"nodeName": null}}));
+    fixture.second = 5000;
+    assert_eq!(decide(&mut fixture), None);
+    fixture.edit_pod("x-0-2", json!({"spec": {"nodeName": "n"}}));
+    set_condition(&mut fixture, "x-0-2", "PodScheduled", "True", 5000);
+    assert_deadline(fixture, 5100, "StartupDeadlineExceeded");
+}
+
+#[test]
+fn startup_deadline_covers_a_leader_that_starts_before_its_workers() {
+    let mut fixture = with_deadlines();
+    fixture.edit_spec(json!({"startupPolicy": "LeaderReady"}));
+    fixture.remove_group(0);
+    fixture.leader(0, "r", 3);
+    set_condition(&mut fixture, "x-0", "Ready", "False", 0);
+    assert_deadline(fixture, 100, "StartupDeadlineExceeded");
+}
+
+#[test]
+fn unready_deadline_applies_once_the_group_was_observed_ready() {
+    for (is_observed, second, reason) in [
+        (true, 510, "UnreadyDeadlineExceeded"),
+        (false, 600, "StartupDeadlineExceeded"),
+    ] {
+        let mut fixture = with_deadlines();
+        for pod in PODS {
+            set_condition(&mut fixture, pod, "ContainersReady", "True", 5);
+        }
+        if is_observed {
+            assert_eq!(fixture.reconcile("x-0").requeue_seconds(), None);
+            assert_no_op(&fixture.reconcile("x-0"));
+        }
+        set_condition(&mut fixture, "x-0-1", "ContainersReady", "False", 500);
+        assert_deadline(fixture, second, reason);
+    }
+}
+
+#[test]
+fn deadline_waits_while_most_nodes_are_lost() {
+    let mut fixture = with_deadlines();
+    fixture.second = 500;
+    set_node(&mut fixture, "n", "Unknown", 50);
+    assert_eq!(decide(&mut fixture), None);
+    set_node(&mut fixture, "n", "True", 400);
+    assert_eq!(decide(&mut fixture), Some(RecreateGroup));
+}
+
+#[test]
+fn status_names_the_first_crash_without_a_policy() {
+    let mut fixture = running(Value::Null);
+    fixture.second = 9;
+    exit(&mut fixture, "x-0", 6, &[("c", 1)]);
+    exit(&mut fixture, "x-0-2", 5, &[("c", 0)]);
+    let expected = json!({
+        "group": "0", "pod": "x-0-2", "container": "c", "node": "n", "reason": "Restarted",
+        "exitCode": 0, "message": "bye", "time": time(5).to_string(),
+    });
+    assert_eq!(json!(fixture.reconcile("x-0").plan.failure), expected);
+    assert_eq!(fixture.reconcile("x-0").plan.failure, None);
+}
+
+#[test]
+fn deleted_leader_is_listed_only_if_it_was_disrupted() {
+    let mut fixture = running(Value::Null);
+    fixture.terminate(Kind::Pod, "x-0");
+    assert_eq!(fixture.reconcile("x-0").plan.failure, None);
+    evict(&mut fixture, "x-0");
+    assert_eq!(
+        fixture.reconcile("x-0").plan.failure.unwrap().reason,
+        "Test"
+    );
+}

@@ -1,0 +1,101 @@
+//! The conditions of a pod, as far as failure policies read them.
+
+use std::num::NonZeroU32;
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::PodCondition;
+use lws_api::names::GROUP_READY;
+
+/// Types that most pods have. They are stored without an allocation.
+const COMMON: [&str; 6] = [
+    "PodScheduled",
+    "PodReadyToStartContainers",
+    "Initialized",
+    "ContainersReady",
+    "Ready",
+    GROUP_READY,
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Status {
+    True,
+    False,
+    Unknown,
+}
+
+impl Status {
+    fn parse(text: &str) -> Self {
+        match text {
+            "True" => Self::True,
+            "False" => Self::False,
+            _ => Self::Unknown,
+        }
+    }
+}
+
+/// The status of every condition, and selected transition times in Unix seconds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodConditions {
+    common: [Option<Status>; COMMON.len()],
+    others: Box<[(Box<str>, Status)]>,
+    scheduled: Option<NonZeroU32>,
+    containers_unready: Option<NonZeroU32>,
+    disrupted: Option<NonZeroU32>,
+}
+
+impl PodConditions {
+    pub(super) fn new(conditions: &[PodCondition]) -> Self {
+        let find = |type_: &str| conditions.iter().find(|c| c.type_ == type_);
+        let since = |type_: &str, is_true: bool| {
+            let condition = find(type_).filter(|c| (c.status == "True") == is_true)?;
+            let seconds = condition.last_transition_time.as_ref()?.0.as_second();
+            NonZeroU32::new(seconds.try_into().ok()?)
+        };
+        let others = conditions.iter().filter(|c| !COMMON.contains(&&*c.type_));
+        Self {
+            common: COMMON.map(|type_| find(type_).map(|c| Status::parse(&c.status))),
+            others: others
+                .map(|c| (c.type_.as_str().into(), Status::parse(&c.status)))
+                .collect(),
+            scheduled: since("PodScheduled", true),
+            containers_unready: since("ContainersReady", false),
+            disrupted: since("DisruptionTarget", true),
+        }
+    }
+
+    /// Returns whether the condition `type_` is present with this status.
+    pub fn has(&self, type_: &str, status: &str) -> bool {
+        let common = COMMON.into_iter().zip(self.common);
+        let others = self
+            .others
+            .iter()
+            .map(|(type_, status)| (&**type_, Some(*status)));
+        common
+            .chain(others)
+            .any(|entry| entry == (type_, Some(Status::parse(status))))
+    }
+
+    /// Returns whether the pod is the target of an eviction, a preemption or a node shutdown.
+    pub fn is_disrupted(&self) -> bool {
+        self.has("DisruptionTarget", "True")
+    }
+
+    /// Returns when `DisruptionTarget` became True.
+    pub fn disrupted_at(&self) -> Option<Timestamp> {
+        timestamp(self.disrupted)
+    }
+
+    /// Returns when the pod was bound to its node.
+    pub fn scheduled_at(&self) -> Option<Timestamp> {
+        timestamp(self.scheduled)
+    }
+
+    /// Returns since when `ContainersReady` has been reported and not True.
+    pub fn containers_unready_since(&self) -> Option<Timestamp> {
+        timestamp(self.containers_unready)
+    }
+}
+
+fn timestamp(seconds: Option<NonZeroU32>) -> Option<Timestamp> {
+    Timestamp::from_second(seconds?.get().into()).ok()
+}

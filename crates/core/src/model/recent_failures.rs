@@ -1,0 +1,51 @@
+//! The list in `status.recentFailures`.
+
+use lws_api::failure::{MAX_RECENT_FAILURES, RecentFailure};
+
+const MAX_MESSAGE_CHARS: usize = 256;
+
+/// Returns the latest distinct failures of both lists, newest first.
+///
+/// The order is total, so merging the same failures again changes nothing.
+pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<RecentFailure> {
+    let mut all = [known, new].concat();
+    all.sort_by(|a, b| b.time.cmp(&a.time).then_with(|| a.pod.cmp(&b.pod)));
+    all.dedup_by(|a, b| a.time == b.time && a.pod == b.pod);
+    all.truncate(MAX_RECENT_FAILURES);
+    all
+}
+
+/// Returns the end of a message, which is where a log or a Python traceback has the error.
+pub(crate) fn truncate(message: &str) -> &str {
+    let message = message.trim();
+    let start = message.char_indices().nth_back(MAX_MESSAGE_CHARS - 1);
+    start
+        .and_then(|(start, _)| message.get(start..))
+        .unwrap_or(message)
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+    use super::*;
+
+    #[test]
+    fn merge_keeps_the_newest_and_is_idempotent() {
+        let failure = |index: i64| RecentFailure {
+            pod: format!("x-{index:02}"),
+            time: Some(Time(jiff::Timestamp::from_second(index / 12).unwrap())),
+            ..RecentFailure::default()
+        };
+        let all: Vec<_> = (0..14).map(failure).collect();
+        let merged = merge(&[], &all);
+        assert_eq!(merged, [12, 13, 0, 1, 2, 3, 4, 5, 6, 7].map(failure));
+        assert_eq!(merge(&merged, &all), merged);
+    }
+
+    #[test]
+    fn long_message_keeps_its_last_characters() {
+        assert_eq!(truncate("short\n"), "short");
+        assert_eq!(truncate(&("é".repeat(999) + "!")), "é".repeat(255) + "!");
+    }
+}

@@ -1,0 +1,124 @@
+//! The grace period, rules and deadlines of `failurePolicy`, for both identities.
+
+use super::crashes::at_every_request;
+use super::prelude::*;
+
+pub fn scenarios() -> Vec<Scenario> {
+    let identities = [
+        ("ordinal", LwsSpec::new(1, 3)),
+        ("hash", LwsSpec::new(1, 3).hash()),
+    ];
+    identities
+        .iter()
+        .flat_map(|(identity, spec)| for_identity(identity, spec))
+        .collect()
+}
+
+fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
+    let name = |name: &str| format!("{identity}_{name}");
+    let with = |policy: Value| spec.clone().with(json!({"failurePolicy": policy}));
+    let on_crash = |action: &str| {
+        let rule = json!({"action": action, "containerNames": ["main"]});
+        with(json!({"terminationGracePeriodSeconds": 2, "rules": [rule]}))
+    };
+    let crash = || Group(0, 1, PodFault::Event(Event::Restart));
+    let crashed = |spec| {
+        Case::running(spec)
+            .termination_seconds(2)
+            .then([crash()])
+            .check(grace_periods(2))
+            .check(failures(&["Error"]))
+    };
+    let deadlines = json!({"startupDeadlineSeconds": 900, "unreadyDeadlineSeconds": 60});
+    vec![
+        at_every_request(
+            &name("crash"),
+            crashed(on_crash("RecreateGroup").max_restarts(1)).check(serving_pods(3)),
+        ),
+        at_every_request(
+            &name("fail_group"),
+            crashed(on_crash("FailGroup")).check(serving_pods(0)),
+        ),
+        crashed(on_crash("RecreateGroupAndIgnoreMaxRestarts").max_restarts(0))
+            .check(serving_pods(3))
+            .named(&name("uncounted")),
+        Case::running(on_crash("RecreateGroup"))
+            .then([
+                Group(0, 1, PodFault::Delete),
+                Settle,
+                image("v2"),
+                Settle,
+                scale(0),
+            ])
+            .check(grace_periods(30))
+            .named(&name("full_grace_period")),
+        Case::running(on_crash("Ignore"))
+            .repeat(5, &[crash(), Settle])
+            .then([Edit(json!({"failurePolicy": null})), CrashManager])
+            .check(no_pod_deleted)
+            .named(&name("ignored")),
+        Case::lws(with(deadlines.clone()).image(BROKEN).max_restarts(1))
+            .then([Wait(500), CrashManager])
+            .check(failures(&["StartupDeadlineExceeded"; 2]))
+            .named(&name("hung_start")),
+        Case::running(spec.clone())
+            .then([Edit(json!({"failurePolicy": deadlines})), Settle])
+            .then([Group(0, 2, PodFault::StayUnready), Wait(30), CrashManager])
+            .check(failures(&["UnreadyDeadlineExceeded"]))
+            .named(&name("unready")),
+        Case::running(with(deadlines))
+            .then([Group(0, 1, PodFault::Event(Event::Flap)), Settle])
+            .check(no_pod_deleted)
+            .named(&name("flap")),
+        Case::running(spec.clone())
+            .then([
+                crash(),
+                Settle,
+                CrashManager,
+                Settle,
+                Group(0, 1, PodFault::Delete),
+            ])
+            .check(failures(&["Deleted", "Error"]))
+            .named(&name("no_policy")),
+    ]
+}
+
+/// Checks the grace period of the first deletion of every bound pod.
+fn grace_periods(expected: i64) -> impl Check {
+    move |world: &World| {
+        commits(world, Kind::Pod)
+            .filter(|commit| {
+                commit
+                    .before
+                    .as_deref()
+                    .is_some_and(|pod| !is_terminating(pod))
+            })
+            .map(|commit| &*commit.object)
+            .filter(|pod| is_terminating(pod) && pod["spec"]["nodeName"].is_string())
+            .try_for_each(|pod| {
+                equal(
+                    uid(pod),
+                    number(pod, "/metadata/deletionGracePeriodSeconds"),
+                    expected,
+                )
+            })
+    }
+}
+
+/// Checks that the status lists these reasons, and that each caused one group deletion.
+fn failures(expected: &'static [&'static str]) -> impl Check {
+    move |world: &World| {
+        let lists = objects(world, Kind::LeaderWorkerSet)
+            .filter_map(|lws| lws["status"]["recentFailures"].as_array());
+        let reasons: Vec<_> = lists
+            .flatten()
+            .filter_map(|entry| entry["reason"].as_str())
+            .collect();
+        equal(
+            "group deletions",
+            world.group_deletions(),
+            expected.len() as u64,
+        )?;
+        equal("recent failures", reasons, expected)
+    }
+}
