@@ -18334,6 +18334,23 @@ rules:
   - update
   - watch
 - apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - create
+  - delete
+  - get
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - ""
+  resources:
+  - pods/eviction
+  verbs:
+  - create
+- apiGroups:
   - ""
   resources:
   - persistentvolumeclaims
@@ -18921,3 +18938,23 @@ webhooks:
     - disaggregatedsets
     scope: '*'
   sideEffects: None
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: lws-system
+  failurePolicy: Ignore
+  name: veviction.kb.io
+  rules:
+  - apiGroups:
+    - ""
+    apiVersions:
+    - v1
+    operations:
+    - CREATE
+    resources:
+    - pods/eviction
+    scope: '*'
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 5

@@ -40,8 +40,8 @@ pub struct Clients {
     pub requests: Client,
     /// For lists and watches.
     pub watches: Client,
-    /// For certificates and metrics authorization. A connection runs on the Tokio runtime that
-    /// opened it, so these must not share a pool with the controllers.
+    /// For certificates, evictions and metrics authorization. A connection runs on the Tokio
+    /// runtime that opened it, so these must not share a pool with the controllers.
     pub serving: Client,
     /// For the Lease.
     pub election: Client,

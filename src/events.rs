@@ -292,6 +292,7 @@ fn reporting_controller(kind: Kind) -> &'static str {
         | Kind::Service
         | Kind::Pod
         | Kind::PersistentVolumeClaim
+        | Kind::PodDisruptionBudget
         | Kind::Node
         | Kind::Workload
         | Kind::PodGroup

@@ -272,7 +272,14 @@ impl Manager {
         );
 
         let close_webhooks = CancellationToken::new();
-        let webhooks = has_webhooks.then(|| webhooks(configuration, tls, discovery.capabilities()));
+        let webhooks = has_webhooks.then(|| {
+            webhooks(
+                configuration,
+                tls,
+                discovery.capabilities(),
+                runtime.clone(),
+            )
+        });
         let webhooks = spawn(
             &report,
             serve_webhooks(
@@ -450,6 +457,7 @@ fn webhooks(
     configuration: &Configuration,
     tls: Tls,
     capabilities: watch::Receiver<Capabilities>,
+    runtime: Arc<SharedRuntime>,
 ) -> Webhooks {
     let config::Webhook { host, port, .. } = &configuration.webhook;
     Webhooks {
@@ -457,6 +465,7 @@ fn webhooks(
         listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
         tls,
         source: cert_source(configuration),
+        runtime,
         capabilities,
     }
 }

@@ -33,7 +33,7 @@ pub enum Watched {
 
 impl Watched {
     /// The kinds that must be listed before the cache is synced.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Written(Kind::LeaderWorkerSet),
         Self::Written(Kind::StatefulSet),
         Self::Written(Kind::Deployment),
@@ -41,6 +41,7 @@ impl Watched {
         Self::Written(Kind::ControllerRevision),
         Self::Written(Kind::Service),
         Self::Written(Kind::Pod),
+        Self::Written(Kind::PodDisruptionBudget),
         Self::Written(Kind::PersistentVolumeClaim),
         Self::Written(Kind::DisaggregatedSet),
         Self::Written(Kind::RoleScaler),

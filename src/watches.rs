@@ -11,6 +11,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::policy::v1 as policy;
 use k8s_openapi::api::scheduling::v1beta1 as scheduling;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PartialObjectMeta;
@@ -24,7 +25,7 @@ use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::decode::Lenient;
 use lws_core::model::unsupported::Unsupported;
 use lws_core::model::{
-    Deployment, Ds, Kind, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision,
+    Deployment, Ds, Kind, Lws, Meta, Node, ObjectKey, Pdb, Pod, PodGroup, ReplicaSet, Revision,
     RoleScaler, SchedulerProvider, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
 };
 use serde::Deserialize;
@@ -209,6 +210,14 @@ pub fn start(
         trim::<core::Service, _>,
         |cached: &Service| &cached.meta.key,
         Cache::apply_services,
+    );
+    // No selector: a user's budget may select the leaders of a set with a disruption policy.
+    watches.add(
+        Kind::PodDisruptionBudget,
+        all(),
+        trim::<policy::PodDisruptionBudget, _>,
+        |cached: &Pdb| &cached.meta.key,
+        Cache::apply_pdbs,
     );
     watches.add(
         Kind::Pod,

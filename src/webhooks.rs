@@ -5,16 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
+use lws_core::admission::eviction;
 use lws_core::model::Capabilities;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
-use lws_webhook::{Admission, Probe, Server, ServerError, Tls};
+use lws_webhook::{Admission, Evictions, Probe, Server, ServerError, Tls};
 use tokio::sync::watch;
 
 use crate::config::Configuration;
 use crate::health::Health;
 use crate::metrics::Metrics;
+use crate::runtime::SharedRuntime;
 use crate::{identity, listen};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
@@ -70,6 +72,8 @@ pub struct Webhooks {
     pub source: CertSource,
     /// The feature gates and cluster capabilities that admission depends on.
     pub capabilities: watch::Receiver<Capabilities>,
+    /// The cache that evictions are decided from. A standby maintains it too.
+    pub runtime: Arc<SharedRuntime>,
 }
 
 impl Webhooks {
@@ -97,7 +101,13 @@ impl Webhooks {
             .map_err(|source| WebhookError::Listen { address, source })?;
 
         let certificates = Arc::new(CertStore::new(&metrics.certificates));
-        let router = Admission::new(self.capabilities, metrics.admission.clone()).into_router();
+        let evictions = Evictions::new(client.clone(), metrics.admission.clone(), move |request| {
+            self.runtime
+                .read(|runtime| eviction::decide(request, runtime.cache(), jiff::Timestamp::now()))
+        });
+        let router = Admission::new(self.capabilities, metrics.admission.clone())
+            .into_router()
+            .merge(evictions.router());
         let server = Server::new(listener, router, Admission::MAX_CONNECTIONS)
             .with_tls(certificates.clone(), &self.tls)?;
         let probe = Probe::new(bound, certificates.clone());
@@ -105,6 +115,7 @@ impl Webhooks {
         tokio::select! {
             () = server.serve(shutdown) => Ok(()),
             () = update_readiness(probe, health) => Ok(()),
+            () = evictions.maintain_token() => Ok(()),
             result = self.source.run(client, certificates, &observer) => match result? {},
         }
     }

@@ -50,6 +50,7 @@ service:
   # Container port of the webhooks. It must match config.webhook.port.
   port: 9443
 webhook:
+  # Does not apply to the eviction webhook, whose timeout is 5 seconds.
   timeoutSeconds: 10
 
 # Restricts ingress to the manager. Both lists contain NetworkPolicy peers.

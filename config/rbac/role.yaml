@@ -27,6 +27,13 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [create, delete, get, list, patch, update, watch]
+# Enforces disruptionPolicy: a budget counts the leaders, which are evicted in place of workers.
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [create, delete, get, list, patch, watch]
+- apiGroups: [""]
+  resources: [pods/eviction]
+  verbs: [create]
 # Enforces persistentVolumeClaimRetentionPolicy, and checks access modes before a force deletion.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]

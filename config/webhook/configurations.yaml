@@ -74,3 +74,16 @@ webhooks:
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
+# Evicts the leader in place of a worker if the set has a disruptionPolicy. It receives all
+# evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.
+- name: veviction.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: webhook-service
+      namespace: system
+  failurePolicy: Ignore
+  rules:
+  - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction], scope: '*'}
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 5

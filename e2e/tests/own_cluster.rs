@@ -2,6 +2,7 @@
 //! cluster.
 
 mod lws {
+    mod disruption_policy;
     mod large_rollout;
     mod namespace_deletion;
     mod node_loss;

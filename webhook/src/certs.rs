@@ -3,7 +3,7 @@
 //! A [`CertSource`] keeps a [`CertStore`] up to date, which the server reads at each handshake.
 
 mod ca_bundle;
-mod configuration;
+pub(crate) mod configuration;
 mod files;
 mod issue;
 mod rotation;

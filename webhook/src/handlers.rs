@@ -255,7 +255,7 @@ fn top_level_field(path: &str) -> &str {
     path.split(['.', '[']).next().unwrap_or_default()
 }
 
-fn random() -> Result<u128, Box<Status>> {
+pub(crate) fn random() -> Result<u128, Box<Status>> {
     let mut bytes = [0; 16];
     let source = rustls::crypto::ring::default_provider().secure_random;
     source

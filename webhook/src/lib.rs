@@ -9,6 +9,7 @@
 mod body;
 mod budget;
 pub mod certs;
+mod eviction;
 mod handlers;
 mod json_size;
 mod metrics;
@@ -18,6 +19,7 @@ mod server;
 mod tls;
 mod workers;
 
+pub use eviction::Evictions;
 pub use metrics::{CertMetrics, Metrics};
 pub use probe::{AnyCertificate, NotReady, Probe};
 pub use routes::Admission;

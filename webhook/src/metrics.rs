@@ -16,6 +16,7 @@ pub struct Metrics {
     panics: IntCounter,
     conversion_panics: IntCounter,
     denied: IntCounterVec,
+    evictions: IntCounterVec,
 }
 
 impl Metrics {
@@ -56,6 +57,10 @@ impl Metrics {
                 "controller_runtime_conversion_webhook_panics_total",
                 "Panics while converting objects",
             )?,
+            evictions: IntCounterVec::new(
+                Opts::new("lws_evictions_total", "Eviction requests by result"),
+                &["result"],
+            )?,
             denied: IntCounterVec::new(
                 Opts::new(
                     "lws_admission_denied_total",
@@ -70,6 +75,7 @@ impl Metrics {
         registry.register(Box::new(metrics.panics.clone()))?;
         registry.register(Box::new(metrics.conversion_panics.clone()))?;
         registry.register(Box::new(metrics.denied.clone()))?;
+        registry.register(Box::new(metrics.evictions.clone()))?;
         Ok(metrics)
     }
 
@@ -91,6 +97,16 @@ impl Metrics {
             started: Instant::now(),
             code: StatusCode::INTERNAL_SERVER_ERROR,
         }
+    }
+
+    pub(crate) fn init_evictions(&self, results: &[&str]) {
+        for result in results {
+            self.evictions.with_label_values(&[*result]);
+        }
+    }
+
+    pub(crate) fn record_eviction(&self, result: &str) {
+        self.evictions.with_label_values(&[result]).inc();
     }
 
     pub(crate) fn record_panic(&self) {

@@ -166,7 +166,7 @@ async fn run_blocking<T: Send + 'static>(
     })
 }
 
-fn json_response(body: Bytes) -> Response {
+pub(crate) fn json_response(body: Bytes) -> Response {
     ([(header::CONTENT_TYPE, JSON)], body).into_response()
 }
 

@@ -91,6 +91,19 @@ webhooks:
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
 {{- end }}
+# Evicts the leader in place of a worker if the set has a disruptionPolicy. It receives all
+# evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.
+- name: veviction.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+  failurePolicy: Ignore
+  rules:
+  - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction], scope: '*'}
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 5
 ---
 apiVersion: v1
 kind: Service

@@ -188,6 +188,24 @@ pub struct LeaderWorkerSetSpec {
 }
 
 impl LeaderWorkerSetSpec {
+    /// Returns whether `disruptionPolicy` changes the leader pods by adding the `group-ready`
+    /// readiness gate. Hash leaders always have it, and a leader without workers does not need it.
+    pub fn adds_leader_gate(&self) -> bool {
+        let gates = self
+            .leader_worker_template
+            .leader_template()
+            .spec_field("readinessGates");
+        let gates = gates
+            .and_then(|gates| gates.as_array())
+            .into_iter()
+            .flatten();
+        let mut conditions = gates.filter_map(|gate| gate.get("conditionType"));
+        self.disruption_policy.is_some()
+            && self.group_identity() == GroupIdentity::Ordinal
+            && self.size() > 1
+            && !conditions.any(|condition| condition == crate::names::GROUP_READY)
+    }
+
     /// Returns the desired number of groups, by default 1.
     pub fn replicas(&self) -> i32 {
         self.replicas.unwrap_or(1)

@@ -1,10 +1,11 @@
 //! The decisions of the admission webhooks: defaulting, validation and pod mutation.
 //!
-//! Each decision depends only on the objects in the request and on the capabilities. Objects
+//! Except for evictions, a decision depends only on the request and on the capabilities. Objects
 //! arrive as untrusted JSON. Validation decodes them; mutation edits the JSON, so that fields of a
 //! newer API version are preserved.
 
 pub mod disaggregatedset;
+pub mod eviction;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod formats;

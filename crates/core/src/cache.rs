@@ -8,6 +8,7 @@
 
 mod change;
 mod deleted_worker_sts;
+mod disruption;
 mod index;
 mod nodes;
 mod ownership;
@@ -83,6 +84,7 @@ pub struct Cache {
     pods: Pods,
     worker_sts_deletions: DeletionsByLeader,
     gangs: Gangs,
+    disruptions: disruption::Disruptions,
     latest_versions: BTreeMap<Kind, Arc<str>>,
 }
 
@@ -353,6 +355,7 @@ impl Cache {
             Kind::Deployment => meta_in(&self.deployments, &target.key),
             Kind::ControllerRevision => meta_in(&self.revisions, &target.key),
             Kind::Service => meta_in(&self.services, &target.key),
+            Kind::PodDisruptionBudget => meta_in(&self.disruptions.pdbs, &target.key),
             Kind::Pod => meta_in(&self.pods.objects, &target.key),
             Kind::PersistentVolumeClaim => meta_in(&self.claims, &target.key),
             Kind::Node => meta_in(&self.nodes, &target.key),
@@ -380,6 +383,7 @@ impl Cache {
         for delta in deltas(&self.leader_worker_sets, change) {
             replace(&mut self.leader_worker_sets, &delta);
             update_index(&mut self.children_of, &delta, Meta::ds_key);
+            self.forget_evictions(&delta);
             self.trigger_for_lws(&delta, &mut triggers);
         }
         triggers
@@ -513,6 +517,7 @@ impl Cache {
             let sts_owner = deleted.and_then(|pod| self.sts_owner(pod));
             self.pods.apply(&delta, sts_owner);
             self.gangs.index_member(&delta);
+            self.record_eviction(&delta);
             if let (Some(old), None) = (&delta.old, &delta.new) {
                 self.worker_sts_deletions.forget(&old.meta.uid);
             }

@@ -5,6 +5,7 @@ mod capabilities;
 pub mod decode;
 mod deployment;
 mod disaggregatedset;
+mod disruption_budget;
 mod field_error;
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -35,6 +36,7 @@ mod workload_fields;
 pub use capabilities::{Capabilities, SchedulerProvider, ServedKinds};
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use disaggregatedset::{Ds, RoleScaler};
+pub use disruption_budget::Pdb;
 pub use field_error::{ErrorList, FieldError, FieldErrorType};
 pub use gang::{
     Claim, Disruption, PodGroup, PodGroupSettings, Policy, StoredTemplate, Workload,

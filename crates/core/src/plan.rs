@@ -340,6 +340,12 @@ pub enum Reason {
     ServiceMissing,
     /// The selector or `publishNotReadyAddresses` of a headless Service was edited.
     ServiceDiffers,
+    /// A disruption policy has no PodDisruptionBudget.
+    PdbMissing,
+    /// A PodDisruptionBudget does not match the disruption policy and the replicas.
+    PdbDiffers,
+    /// A PodDisruptionBudget is not needed, overlaps with a user's, or has an edited selector.
+    PdbObsolete,
     /// A group has no worker StatefulSet.
     WorkerStsMissing,
     /// All workers of a group exist, and their UIDs are recorded on the leader.

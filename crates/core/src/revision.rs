@@ -9,3 +9,7 @@ mod normalize;
 mod schema_defaults;
 
 pub(crate) use normalize::{normalize, without_nulls};
+
+/// The field that marks a revision in which `disruptionPolicy` adds the leaders' readiness gate.
+/// The limits of the policy are not part of a revision.
+pub(crate) const LEADER_GATE: &str = "leaderReadinessGate";

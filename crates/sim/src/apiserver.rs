@@ -447,6 +447,7 @@ fn init_status(kind: Kind, object: &mut Value) {
         | Kind::Node
         | Kind::Namespace
         | Kind::PersistentVolumeClaim
+        | Kind::PodDisruptionBudget
         | Kind::Lease
         | Kind::VolcanoPodGroup => {}
         Kind::PodGroup => gang::init_pod_group(object),

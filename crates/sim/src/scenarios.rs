@@ -7,6 +7,7 @@ mod budgets;
 mod case;
 mod checks;
 mod crashes;
+mod disruption;
 mod ds;
 mod ds_safe_rollouts;
 mod ds_steps;
@@ -50,6 +51,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "hash" => hash::scenarios(),
         "failure_policy" => failure_policy::scenarios(),
         "gang" => gang::scenarios(),
+        "disruption" => disruption::scenarios(),
         "managers" => managers::scenarios(),
         "node_loss" => node_loss::scenarios(),
         "ds" => ds::scenarios(),

@@ -100,7 +100,7 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
                 .map(drop)
         };
         let first = stored(ctx).await?;
-        assert_eq!(ca_bundles(ctx).await?, vec![first.ca.clone(); 5]);
+        assert_eq!(ca_bundles(ctx).await?, vec![first.ca.clone(); 6]);
         all_current("both replicas serve the certificate").await?;
 
         for (description, data, keeps_ca) in [
@@ -238,6 +238,7 @@ fn fast_rotating_server(port: u16) -> Webhooks {
             lifetimes,
         }),
         capabilities: tokio::sync::watch::channel(Capabilities::default()).1,
+        runtime: Arc::new(lws::runtime::SharedRuntime::new(1, 1, 1)),
     }
 }
 

@@ -15,7 +15,7 @@ const CONTROLLER: &[&str] = &["controller"];
 const QUEUE: &[&str] = &["controller", "name"];
 const OBJECT: &[&str] = &["name", "namespace"];
 const WEBHOOK: &[&str] = &["webhook"];
-const FAMILIES: [Family; 56] = [
+const FAMILIES: [Family; 57] = [
     (
         "controller_runtime_reconcile_total",
         &["controller", "result"],
@@ -77,6 +77,7 @@ const FAMILIES: [Family; 56] = [
     ("lws_rollout_duration_seconds_count", &["kind", "outcome"]),
     ("lws_group_ready_duration_seconds_count", &[]),
     ("lws_admission_denied_total", &["field", "kind"]),
+    ("lws_evictions_total", &["result"]),
     ("lws_certificate_expiry_timestamp_seconds", &["kind"]),
     (
         "disaggregatedset_role_replicas",

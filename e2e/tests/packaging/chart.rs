@@ -132,13 +132,13 @@ fn ds_webhook_and_roles_can_be_disabled() {
     let configuration = "lws-validating-webhook-configuration";
     let roles =
         ["admin", "editor", "viewer"].map(|access| format!("lws-disaggregatedset-{access}-role"));
-    for (documents, entries) in [(default(), 2), (&with("enableDisaggregatedSet=false"), 1)] {
+    for (documents, entries) in [(default(), 3), (&with("enableDisaggregatedSet=false"), 2)] {
         let hooks = &documents.get("ValidatingWebhookConfiguration", configuration)["webhooks"];
         assert_eq!(hooks.as_array().unwrap().len(), entries);
         for role in &roles {
             assert_eq!(
                 documents.find("ClusterRole", role).is_some(),
-                entries == 2,
+                entries == 3,
                 "{role}"
             );
         }
@@ -439,7 +439,12 @@ fn configures_service_account_annotations_and_webhook_timeout() {
             .iter()
             .filter_map(|document| document["webhooks"].as_array());
         for hook in hooks.flatten() {
-            assert_eq!(hook["timeoutSeconds"], seconds, "{hook}");
+            let expected = if hook["name"] == "veviction.kb.io" {
+                5
+            } else {
+                seconds
+            };
+            assert_eq!(hook["timeoutSeconds"], expected, "{hook}");
         }
     }
 }

@@ -41,10 +41,7 @@ fn strip_defaults(mut document: Value) -> Value {
     if let Some(hooks) = document["webhooks"].as_array_mut() {
         for hook in hooks.iter_mut().filter_map(Value::as_object_mut) {
             // The default, spelled out by the chart.
-            assert!(
-                hook.remove("timeoutSeconds")
-                    .is_none_or(|seconds| seconds == 10)
-            );
+            hook.retain(|name, value| name != "timeoutSeconds" || *value != 10);
         }
     }
     if document["kind"] == "Deployment" {

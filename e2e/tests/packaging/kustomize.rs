@@ -264,13 +264,15 @@ fn permissions(role: &Value) -> BTreeSet<String> {
     all
 }
 
-const MANAGER: [Rule; 22] = [
+const MANAGER: [Rule; 24] = [
     ("core", "namespaces", "LW"),
     ("core", "nodes", "GLW"),
     ("core", "pods", "CDGLPUW"),
     ("core", "pods/status", "GPU"),
     ("core", "pods/finalizers", "U"),
     ("core", "services", "CDGLPUW"),
+    ("core", "pods/eviction", "C"),
+    ("policy", "poddisruptionbudgets", "CDGLPW"),
     ("core", "persistentvolumeclaims", "DGLPW"),
     ("core events.k8s.io", "events", "CGLPUW"),
     (
@@ -501,7 +503,14 @@ fn webhooks_point_to_the_service() {
         .0
         .iter()
         .filter_map(|document| document["webhooks"].as_array());
-    assert_eq!(hooks.flatten().count(), found);
+    let (eviction, others): (Vec<_>, Vec<_>) = hooks
+        .flatten()
+        .partition(|hook| hook["name"] == "veviction.kb.io");
+    assert_eq!(others.len(), found);
+    // A path in the manifest would overwrite the secret one on every apply.
+    let service = json!({"name": "lws-webhook-service", "namespace": "lws-system"});
+    assert_eq!(eviction[0]["clientConfig"], json!({"service": service}));
+    assert_eq!(eviction[0]["failurePolicy"], "Ignore");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::documents::{run, tool};
 
 /// Each metric that is used, with its labels.
-const METRICS: [(&str, &str); 32] = [
+const METRICS: [(&str, &str); 33] = [
     ("controller_runtime_reconcile_total", "controller result"),
     ("controller_runtime_reconcile_errors_total", "controller"),
     ("controller_runtime_reconcile_panics_total", "controller"),
@@ -47,6 +47,7 @@ const METRICS: [(&str, &str); 32] = [
     ("lws_rollout_duration_seconds_bucket", "kind outcome le"),
     ("lws_group_ready_duration_seconds_bucket", "le"),
     ("lws_admission_denied_total", "kind field"),
+    ("lws_evictions_total", "result"),
     ("lws_certificate_expiry_timestamp_seconds", "kind"),
     (
         "disaggregatedset_role_replicas",

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::contains_certificate;
 
 /// Kinds and names of the webhook configurations.
-pub(super) const CONFIGURATIONS: [(&str, &str); 2] = [
+pub(crate) const CONFIGURATIONS: [(&str, &str); 2] = [
     (
         "ValidatingWebhookConfiguration",
         "lws-validating-webhook-configuration",
@@ -19,7 +19,7 @@ pub(super) const CONFIGURATIONS: [(&str, &str); 2] = [
     ),
 ];
 
-pub(super) fn resource(kind: &str) -> ApiResource {
+pub(crate) fn resource(kind: &str) -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk(
         "admissionregistration.k8s.io",
         "v1",

@@ -4,6 +4,7 @@
 
 mod claims;
 mod defaults;
+mod disruption;
 mod failure_policy;
 mod identity;
 mod metadata;
@@ -112,6 +113,7 @@ fn check_spec(
     replicas::check_size(&new.spec, errors);
     rollout::check(&new.spec, old.map(|old| &old.spec), errors);
     claims::check(new, old, errors);
+    disruption::check(&new.spec, true, errors);
     failure_policy::check(new, errors);
     subgroups::check(new, errors);
     restarts::check(new.template(), errors);
@@ -154,6 +156,7 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
         replicas::check_replicas(&lws.spec, &mut errors);
     }
     replicas::check_size(&lws.spec, &mut errors);
+    disruption::check(&lws.spec, context.is_static, &mut errors);
     subgroups::check(lws, &mut errors);
     failure_policy::check(lws, &mut errors);
     claims::check(lws, None, &mut errors);

@@ -8,8 +8,8 @@ use lws_api::names::label;
 use super::Cache;
 use super::index::Edit;
 use crate::model::{
-    Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, PodGroup, ReplicaSet, Revision, RoleScaler,
-    Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
+    Deployment, Ds, Lws, Meta, Node, ObjectKey, Pdb, Pod, PodGroup, ReplicaSet, Revision,
+    RoleScaler, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
 };
 
 /// A watch event or a LIST response for one kind.
@@ -83,6 +83,7 @@ impl_object!(Deployment);
 impl_object!(ReplicaSet);
 impl_object!(Node);
 impl_object!(Ds);
+impl_object!(Pdb);
 impl_object!(RoleScaler);
 impl_object!(Workload);
 impl_object!(PodGroup);

@@ -1,5 +1,6 @@
 //! Minimal objects for cache tests. The LeaderWorkerSet is named `x`.
 
+mod evictions;
 mod hash;
 mod predicates;
 mod properties;

@@ -443,7 +443,7 @@ fn with_new_controller<'a, T>(
     new.filter(|new| old.is_none_or(|old| meta(old).controller_ref != meta(new).controller_ref))
 }
 
-fn controlling_lws(meta: &Meta) -> Option<ObjectKey> {
+pub(super) fn controlling_lws(meta: &Meta) -> Option<ObjectKey> {
     controller(meta, |owner| {
         owner.kind == "LeaderWorkerSet" && is_in_api_group(owner, GROUP)
     })

@@ -1,6 +1,7 @@
 //! DisaggregatedSets and the scalers of their roles.
 
 use lws_api::disaggregatedset::{DisaggregatedSet, DisaggregatedSetSpec, DisaggregatedSetStatus};
+use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::ds_label;
 use lws_api::rolescaler::{DisaggregatedSetRoleScaler, DisaggregatedSetRoleScalerStatus};
 
@@ -21,6 +22,14 @@ pub struct Ds {
 }
 
 impl Ds {
+    /// Returns the disruption policy of the role that `child` runs, if this set controls it.
+    pub fn disruption_policy_of(&self, child: &super::Lws) -> Option<&DisruptionPolicy> {
+        let name = child.meta.label(ds_label::ROLE);
+        let role = self.spec.roles.iter().find(|role| role.name == name)?;
+        let policy = role.spec.as_ref()?.disruption_policy.as_ref();
+        policy.filter(|_| child.meta.is_controlled_by(&self.meta.uid))
+    }
+
     /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key

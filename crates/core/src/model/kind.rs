@@ -31,6 +31,8 @@ pub enum Kind {
     PodGroup,
     /// PodGroup of `scheduling.volcano.sh/v1beta1`.
     VolcanoPodGroup,
+    /// `policy/v1`.
+    PodDisruptionBudget,
 }
 
 impl Kind {
@@ -43,6 +45,7 @@ impl Kind {
             Self::DisaggregatedSet | Self::RoleScaler => "disaggregatedset.x-k8s.io/v1",
             Self::Workload | Self::PodGroup => "scheduling.k8s.io/v1beta1",
             Self::VolcanoPodGroup => "scheduling.volcano.sh/v1beta1",
+            Self::PodDisruptionBudget => "policy/v1",
         }
     }
 
@@ -61,6 +64,7 @@ impl Kind {
             Self::RoleScaler => "DisaggregatedSetRoleScaler",
             Self::Workload => "Workload",
             Self::PodGroup | Self::VolcanoPodGroup => "PodGroup",
+            Self::PodDisruptionBudget => "PodDisruptionBudget",
         }
     }
 
@@ -79,6 +83,7 @@ impl Kind {
             Self::RoleScaler => "disaggregatedsetrolescalers",
             Self::Workload => "workloads",
             Self::PodGroup | Self::VolcanoPodGroup => "podgroups",
+            Self::PodDisruptionBudget => "poddisruptionbudgets",
         }
     }
 }

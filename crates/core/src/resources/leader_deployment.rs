@@ -3,17 +3,14 @@
 use k8s_openapi::api::apps::v1::{
     Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,
 };
-use k8s_openapi::api::core::v1::PodReadinessGate;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::names::{GROUP_READY, annotation};
-use lws_api::template::PodTemplate;
+use lws_api::names::annotation;
 use serde_json::Value;
 
-use super::leader_template::{LeaderTemplate, metadata};
+use super::leader_template::{LeaderTemplate, metadata, readiness_gates};
 use super::{group_size, int32, match_labels, set_spec_field, to_json};
 use crate::model::{IntOrPercent, Lws, PodGroupRef};
 use crate::plan::ownership::leader_selector;
-use crate::revision::without_nulls;
 
 /// Annotations with this prefix belong to the Deployment controller.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
@@ -88,22 +85,9 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     patch.apply(template)
 }
 
-/// Returns the user's gates, followed by the one that makes the Deployment wait for the workers.
-fn readiness_gates(template: &PodTemplate) -> Vec<Value> {
-    let group_ready = to_json(PodReadinessGate {
-        condition_type: GROUP_READY.to_owned(),
-    });
-    let existing = template
-        .spec_field("readinessGates")
-        .and_then(Value::as_array);
-    let mut gates: Vec<_> = existing.into_iter().flatten().map(without_nulls).collect();
-    gates.retain(|gate| *gate != group_ready);
-    gates.push(group_ready);
-    gates
-}
-
 #[cfg(test)]
 mod tests {
+    use lws_api::names::GROUP_READY;
     use serde_json::json;
 
     use super::*;

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
 
 use super::claims::add_claims;
-use super::leader_template::{LeaderTemplate, metadata};
+use super::leader_template::{LeaderTemplate, metadata, readiness_gates};
 use super::{int32, match_labels, set_spec_field, to_json};
 use crate::model::{Lws, PodGroupRef};
 use crate::plan::ownership::leader_selector;
@@ -72,5 +72,11 @@ pub fn leader_sts(input: &LeaderSts<'_>) -> Value {
 /// Builds the pod template of the StatefulSet.
 pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     let template = leaders.lws.spec.leader_worker_template.leader_template();
-    leaders.patch().apply(template)
+    let mut patch = leaders.patch();
+    patch.spec.readiness_gates = leaders
+        .lws
+        .spec
+        .adds_leader_gate()
+        .then(|| readiness_gates(template));
+    patch.apply(template)
 }

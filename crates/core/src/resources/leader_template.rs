@@ -1,12 +1,16 @@
 //! The metadata and pod template that the leader StatefulSet and the leader Deployment share.
 
+use k8s_openapi::api::core::v1::PodReadinessGate;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::SubdomainPolicy;
-use lws_api::names::{annotation, label, role};
+use lws_api::names::{GROUP_READY, annotation, label, role};
+use lws_api::template::PodTemplate;
+use serde_json::Value;
 
 use super::pod_template::TemplatePatch;
-use super::{inherit, lws_labels, owned_metadata, string_map};
+use super::{inherit, lws_labels, owned_metadata, string_map, to_json};
 use crate::model::{Kind, Lws, PodGroupRef};
+use crate::revision::without_nulls;
 
 /// The inputs of the leader pod template.
 #[derive(Clone, Copy, Debug)]
@@ -53,4 +57,18 @@ impl LeaderTemplate<'_> {
         }
         patch
     }
+}
+
+/// Returns the user's gates, followed by the one that makes a leader wait for the workers.
+pub(super) fn readiness_gates(template: &PodTemplate) -> Vec<Value> {
+    let group_ready = to_json(PodReadinessGate {
+        condition_type: GROUP_READY.to_owned(),
+    });
+    let existing = template
+        .spec_field("readinessGates")
+        .and_then(Value::as_array);
+    let mut gates: Vec<_> = existing.into_iter().flatten().map(without_nulls).collect();
+    gates.retain(|gate| *gate != group_ready);
+    gates.push(group_ready);
+    gates
 }

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{lws_labels, owned_metadata, string_map, to_json};
 use crate::model::identity::safe_digits;
 use crate::model::{Kind, Lws};
+use crate::revision::LEADER_GATE;
 use crate::revision::fnv::fnv_1;
 
 /// Leaves room for the hash and the revision number in a 253-character name.
@@ -34,7 +35,10 @@ pub fn revision_data(spec: &LeaderWorkerSetSpec) -> Value {
         json_patch::merge(field, &json!({"$patch": "replace"}));
     }
     stored.sort_all_objects();
-    Value::from_iter([("spec", stored)])
+    let gate = spec
+        .adds_leader_gate()
+        .then_some((LEADER_GATE, Value::Bool(true)));
+    gate.into_iter().chain([("spec", stored)]).collect()
 }
 
 /// Serializes revision data like Go's `encoding/json`: with sorted keys and HTML escaping.

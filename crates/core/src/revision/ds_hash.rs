@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::schema_defaults::SchemaDefaults;
-use super::without_nulls;
+use super::{LEADER_GATE, without_nulls};
 
 /// Fields of a role's spec that are updated in place, without a rollout.
 const LIVE: [&str; 8] = [
@@ -68,7 +68,11 @@ fn role(role: &Role) -> Value {
 /// Reduces a spec to the non-default fields whose change starts a rollout.
 pub(crate) fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
     // Serialization cannot fail, because all map keys are strings.
-    canonical_json(serde_json::to_value(spec).unwrap_or_default())
+    let mut canonical = canonical_json(serde_json::to_value(spec).unwrap_or_default());
+    if spec.adds_leader_gate() {
+        json_patch::merge(&mut canonical, &json!({LEADER_GATE: true}));
+    }
+    canonical
 }
 
 /// Applies [`canonical_spec`] to a serialized spec.

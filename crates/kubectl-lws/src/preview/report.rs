@@ -1,5 +1,7 @@
 //! Builds previews with the controller's planners. These types define the JSON and YAML output.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
@@ -21,6 +23,8 @@ use crate::validate::AssumedConfig;
 
 const GROUP_GAP: &str = "gap in serving: no group is ready during part of this change. \
     A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
+const LEADER_GATE: &str =
+    "disruptionPolicy adds or removes the leaders' readiness gate, which replaces all groups";
 
 /// The predicted effect of applying one object.
 #[derive(Clone, Debug, Serialize)]
@@ -169,6 +173,7 @@ pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: AssumedConfig) -
         return Ok(report);
     }
     report.changes = changes(before.as_ref(), &after);
+    report.warn_of_leader_gate(before.as_ref(), &after)?;
     match new.kind {
         Kind::LeaderWorkerSet => {
             let after = lws(after)?;
@@ -207,6 +212,7 @@ pub fn live(new: &Manifest, state: &LiveState) -> Result<Report> {
         }
     };
     report.changes = changes(state.old.as_ref(), after);
+    report.warn_of_leader_gate(state.old.as_ref(), after)?;
     match &state.running {
         Running::Nothing if new.kind == Kind::LeaderWorkerSet => {
             report.preview_groups(&lws(after.clone())?, &Before::Nothing);
@@ -243,6 +249,30 @@ impl Report {
             slices: Vec::new(),
             preview_error: None,
         }
+    }
+
+    /// Explains a rollout that `disruptionPolicy` causes although no template changes.
+    fn warn_of_leader_gate(&mut self, old: Option<&Value>, new: &Value) -> Result<()> {
+        let Some(old) = old else {
+            return Ok(());
+        };
+        let specs = |object: &Value| -> Result<BTreeMap<_, _>> {
+            if self.kind == Kind::LeaderWorkerSet {
+                return Ok([(String::new(), lws(object.clone())?.spec)].into());
+            }
+            let roles = ds(object.clone())?.spec.roles.into_iter();
+            Ok(roles
+                .filter_map(|role| Some((role.name, role.spec?)))
+                .collect())
+        };
+        let (old, new) = (specs(old).unwrap_or_default(), specs(new)?);
+        let mut pairs = new
+            .iter()
+            .filter_map(|(role, new)| Some((old.get(role)?, new)));
+        if pairs.any(|(old, new)| old.adds_leader_gate() != new.adds_leader_gate()) {
+            self.warnings.push(LEADER_GATE.to_owned());
+        }
+        Ok(())
     }
 
     fn preview_groups(&mut self, object: &Lws, before: &Before<'_>) {
@@ -574,6 +604,21 @@ mod tests {
             (groups.ready, groups.lowest_ready, groups.max_groups),
             (4, 3, 4)
         );
+    }
+
+    #[test]
+    fn adding_a_disruption_policy_is_a_rollout_but_changing_it_is_not() {
+        let with = |policy: &str| {
+            let mut set = manifest("a", &format!("replicas: 4{policy}"));
+            set.object["spec"]["leaderWorkerTemplate"]["size"] = json!(2);
+            set
+        };
+        let new = with(", disruptionPolicy: {maxUnavailable: 1}");
+        for (old, rolls) in [("", true), (", disruptionPolicy: {minAvailable: 1}", false)] {
+            let report = report(&new, Some(&with(old)));
+            assert_eq!(report.warnings == [LEADER_GATE], rolls);
+            assert_eq!(report.groups.unwrap().template_changed, rolls);
+        }
     }
 
     #[test]

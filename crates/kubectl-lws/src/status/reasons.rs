@@ -5,10 +5,11 @@
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, Service};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
 use lws_api::names::{BUDGET_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
+use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::Lws;
 use lws_core::plan::conditions::{NODE_LOST, find_true};
@@ -64,7 +65,22 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         });
         reasons.extend(foreign.map(|service| name_conflict("Service", &service.metadata)));
     }
+    reasons.extend(
+        snapshot
+            .lws
+            .status
+            .as_ref()
+            .and_then(|status| ignored_disruption_policy(&status.conditions)),
+    );
     reasons
+}
+
+/// Explains why `disruptionPolicy` is not enforced as specified.
+pub fn ignored_disruption_policy(conditions: &[Condition]) -> Option<String> {
+    let condition = conditions
+        .iter()
+        .find(|condition| condition.type_ == DISRUPTION_PROTECTED)?;
+    (condition.reason != BUDGET_MANAGED).then(|| condition.message.clone())
 }
 
 /// Explains a missing leader workload. The controller creates the gang scheduling objects first, so

@@ -53,7 +53,8 @@ impl DsReport {
             roles: status.entries(),
             reason: failure
                 .map(|condition| condition.message.clone())
-                .or_else(|| last.filter(|_| !is_available)?.message.clone()),
+                .or_else(|| last.filter(|_| !is_available)?.message.clone())
+                .or_else(|| super::reasons::ignored_disruption_policy(&status.conditions)),
             sets: sets.iter().map(report).collect(),
         }
     }

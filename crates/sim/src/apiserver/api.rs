@@ -98,6 +98,7 @@ pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) ->
         | Kind::Node
         | Kind::Namespace
         | Kind::PersistentVolumeClaim
+        | Kind::PodDisruptionBudget
         | Kind::Lease
         | Kind::RoleScaler
         | Kind::Workload

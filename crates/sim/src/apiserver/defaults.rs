@@ -21,6 +21,7 @@ pub fn fill(kind: Kind, object: &mut Value) {
         | Kind::Node
         | Kind::Namespace
         | Kind::PersistentVolumeClaim
+        | Kind::PodDisruptionBudget
         | Kind::Lease
         | Kind::DisaggregatedSet
         | Kind::RoleScaler

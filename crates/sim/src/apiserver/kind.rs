@@ -38,6 +38,8 @@ pub enum Kind {
     PersistentVolumeClaim,
     /// `coordination.k8s.io/v1`.
     Lease,
+    /// `policy/v1`.
+    PodDisruptionBudget,
 }
 
 impl From<lws_core::model::Kind> for Kind {
@@ -50,6 +52,7 @@ impl From<lws_core::model::Kind> for Kind {
             Core::ControllerRevision => Self::ControllerRevision,
             Core::Service => Self::Service,
             Core::Pod => Self::Pod,
+            Core::PodDisruptionBudget => Self::PodDisruptionBudget,
             Core::PersistentVolumeClaim => Self::PersistentVolumeClaim,
             Core::Node => Self::Node,
             Core::DisaggregatedSet => Self::DisaggregatedSet,
@@ -94,6 +97,7 @@ impl Kind {
             Self::Namespace => "Namespace",
             Self::PersistentVolumeClaim => "PersistentVolumeClaim",
             Self::Lease => "Lease",
+            Self::PodDisruptionBudget => "PodDisruptionBudget",
         }
     }
 }

@@ -31,6 +31,7 @@ pub fn check(kind: Kind, old: Option<&Value>, new: &Value) -> Result<(), Failure
         | Kind::Node
         | Kind::Namespace
         | Kind::PersistentVolumeClaim
+        | Kind::PodDisruptionBudget
         | Kind::Lease
         | Kind::VolcanoPodGroup => None,
         Kind::Workload => gang::check_workload(old, new),

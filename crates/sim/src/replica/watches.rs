@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::scheduling::v1beta1 as scheduling;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::disaggregatedset::DisaggregatedSet;
@@ -43,6 +44,7 @@ pub(super) fn writable_kind(kind: Kind) -> Option<lws_core::model::Kind> {
         Kind::ControllerRevision => Some(Core::ControllerRevision),
         Kind::Service => Some(Core::Service),
         Kind::Pod => Some(Core::Pod),
+        Kind::PodDisruptionBudget => Some(Core::PodDisruptionBudget),
         Kind::PersistentVolumeClaim => Some(Core::PersistentVolumeClaim),
         Kind::DisaggregatedSet => Some(Core::DisaggregatedSet),
         Kind::RoleScaler => Some(Core::RoleScaler),
@@ -102,6 +104,10 @@ pub fn apply(cache: &mut Cache, kind: Kind, object: &Value, is_deleted: bool) ->
         Kind::Service => {
             cache.apply_services(change(typed::<core::Service>(object).into(), is_deleted))
         }
+        Kind::PodDisruptionBudget => cache.apply_pdbs(change(
+            typed::<PodDisruptionBudget>(object).into(),
+            is_deleted,
+        )),
         Kind::Pod => cache.apply_pods(change(typed::<wire::Pod>(object).into(), is_deleted)),
         Kind::DisaggregatedSet => cache
             .apply_disaggregated_sets(change(typed::<DisaggregatedSet>(object).into(), is_deleted)),
@@ -151,6 +157,11 @@ pub(super) fn relist(cache: &mut Cache, kind: Kind, objects: &[Arc<Value>]) -> T
         )),
         Kind::Service => cache.apply_services(Change::relisted(
             all().map(|o| typed::<core::Service>(o).into()).collect(),
+        )),
+        Kind::PodDisruptionBudget => cache.apply_pdbs(Change::relisted(
+            all()
+                .map(|o| typed::<PodDisruptionBudget>(o).into())
+                .collect(),
         )),
         Kind::Pod => cache.apply_pods(Change::relisted(
             all().map(|o| typed::<wire::Pod>(o).into()).collect(),

@@ -46,6 +46,8 @@ pub struct Setup {
     pub hash: bool,
     /// Watches PersistentVolumeClaims.
     pub claims: bool,
+    /// Watches PodDisruptionBudgets.
+    pub pdbs: bool,
     /// Enables gang scheduling.
     pub gangs: Option<GangConfig>,
     /// Makes the scheduler respect node selectors and affinity. Each node is its own rack.
@@ -73,6 +75,7 @@ impl Default for Setup {
             ds: None,
             hash: false,
             claims: false,
+            pdbs: false,
             gangs: None,
             racks: false,
             standalone: false,
@@ -90,25 +93,28 @@ impl Setup {
             Controller::Group,
         ];
         match self.ds.map(|ds| ds.children) {
-            _ if self.standalone || (self.ds.is_some() && self.claims) => EnabledControllers {
-                controllers: all,
-                watched: &[
-                    DisaggregatedSet,
-                    RoleScaler,
-                    LeaderWorkerSet,
-                    StatefulSet,
-                    Deployment,
-                    ReplicaSet,
-                    ControllerRevision,
-                    Service,
-                    Pod,
-                    Node,
-                    Namespace,
-                    PersistentVolumeClaim,
-                    Workload,
-                    PodGroup,
-                ],
-            },
+            _ if self.standalone || self.pdbs || (self.ds.is_some() && self.claims) => {
+                EnabledControllers {
+                    controllers: all,
+                    watched: &[
+                        DisaggregatedSet,
+                        RoleScaler,
+                        LeaderWorkerSet,
+                        StatefulSet,
+                        Deployment,
+                        ReplicaSet,
+                        ControllerRevision,
+                        Service,
+                        Pod,
+                        Node,
+                        Namespace,
+                        PersistentVolumeClaim,
+                        PodDisruptionBudget,
+                        Workload,
+                        PodGroup,
+                    ],
+                }
+            }
             Some(ChildMode::Real) => EnabledControllers {
                 controllers: all,
                 watched: &[

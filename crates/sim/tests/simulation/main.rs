@@ -27,6 +27,11 @@ mod suites {
     }
 
     #[test]
+    fn disruption() {
+        run_suite("disruption");
+    }
+
+    #[test]
     fn failure_policy() {
         run_suite("failure_policy");
     }

@@ -106,6 +106,7 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> DsPlan {
         // Roles roll out together, so one unknown replica count blocks all of them.
         None => builder.plan.requeue_after = Some(IN_PROGRESS_REQUEUE),
     }
+    builder.reconcile_budgets(&desired);
     builder.record_history();
     if !is_decoded || is_paused(snapshot) {
         builder.plan = Plan::default();
@@ -275,6 +276,16 @@ impl<'a> PlanBuilder<'a> {
         let intent = Intent::patch_unchanged(Kind::DisaggregatedSet, &ds.meta, body);
         self.push(Step::new(Reason::HashVersionMissing, intent));
         Some(self.plan.steps.len() - 1)
+    }
+
+    fn reconcile_budgets(&mut self, desired: &[DesiredRole]) {
+        let replicas = |name: &str| {
+            let role = desired.iter().find(|role| *role.role == *name)?;
+            u32::try_from(role.replicas?).ok()
+        };
+        if let Some(budgets) = &self.snapshot.budgets {
+            self.plan.steps.extend(budgets.plan(replicas));
+        }
     }
 
     /// Creates and deletes scalers. Returns `false` while a new scaler has yet to reach the cache.

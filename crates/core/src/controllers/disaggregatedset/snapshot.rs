@@ -11,6 +11,7 @@ use super::readiness;
 use super::readiness::Observation;
 use super::revision::Target;
 use crate::cache::Cache;
+use crate::controllers::disruption::Budgets;
 use crate::model::{Ds, Lws, ObjectKey, Revision, RoleScaler};
 use crate::resources::{child_lws, role_scaler};
 
@@ -29,6 +30,8 @@ pub struct Snapshot {
     pub name_conflicts: BTreeMap<Arc<str>, Arc<Lws>>,
     /// LeaderWorkerSets that have the DisaggregatedSet's name label and no owner.
     pub orphans: Vec<Arc<Lws>>,
+    /// The state of `disruptionPolicy`, if the set has or needs a PodDisruptionBudget.
+    pub budgets: Option<Budgets>,
     /// Scalers that have the DisaggregatedSet's name label, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
@@ -93,6 +96,7 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
             .lws_with_prefix(key)
             .map(|lws| (lws.key().name.clone(), lws.clone()))
             .collect(),
+        budgets: Budgets::for_ds(&ds, cache),
         orphans: cache
             .children_of(key)
             .filter(|lws| lws.meta.is_adoptable())

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use super::plan::{DsPlan, StatusInput};
 use super::snapshot::Snapshot;
 use super::{events, status_builder};
+use crate::controllers::disruption;
 use crate::model::{Kind, Target};
 use crate::plan::conditions::{Cause, REPLICA_FAILURE, find_true};
 use crate::plan::events::Action;
@@ -133,6 +134,8 @@ fn ds_status_step(
     let event = ds
         .unsupported
         .report(ds, ds.meta.generation, &mut status.conditions, now);
+    let ignored_policy =
+        disruption::update_condition(snapshot.budgets.as_ref(), &mut status.conditions, now);
     if status == ds.status {
         return None;
     }
@@ -154,6 +157,7 @@ fn ds_status_step(
         body: ds_status_patch(&status),
     };
     let mut step = Step::new(Reason::StatusDiffers, intent);
+    step.on_success.extend(ignored_policy);
     step.on_success.extend(event);
     step.on_success
         .extend(events::deadline_exceeded(ds, &status));

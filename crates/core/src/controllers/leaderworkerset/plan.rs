@@ -140,10 +140,15 @@ fn report_undecodable(lws: &Lws, now: Timestamp) -> Option<Step> {
 }
 
 pub(super) fn plan_by_identity(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Blocked> {
-    match snapshot.lws.spec.group_identity() {
+    let mut planned = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => ordinal::plan(snapshot, now),
         GroupIdentity::Hash => hash::plan(snapshot, now),
+    }?;
+    if let Some(budgets) = &snapshot.budgets {
+        let replicas = u32::try_from(snapshot.lws.spec.replicas()).ok();
+        planned.plan.steps.extend(budgets.plan(|_| replicas));
     }
+    Ok(planned)
 }
 
 /// A reason why no write can be planned.

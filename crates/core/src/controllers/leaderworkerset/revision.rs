@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::model::{CompactMap, Lws, Revision, Uid};
 use crate::resources::revision::{canonical, revision_data, revision_hash, revision_name};
-use crate::revision::normalize;
+use crate::revision::{LEADER_GATE, normalize};
 
 /// A failure to decode the data of a ControllerRevision.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +39,7 @@ pub enum RestoreError {
 /// Returns the live spec with the template, network configuration and placement of `revision`.
 ///
 /// `maxGroupRestarts` and `restartBackoff` keep their live values: they apply without a rollout.
+/// `disruptionPolicy` is an empty placeholder if it added the revision's readiness gate.
 ///
 /// # Errors
 /// Fails if the revision has no template or cannot be decoded.
@@ -72,6 +73,7 @@ pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, Re
         leader_worker_template,
         network_config,
         placement_policy: placement_of(lws, revision, None),
+        disruption_policy: revision.data.get(LEADER_GATE).map(|_| Default::default()),
         ..lws.spec.clone()
     })
 }

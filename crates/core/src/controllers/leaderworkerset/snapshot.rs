@@ -12,6 +12,7 @@ use super::leader_workload::Applied;
 use super::node_loss::NodeLoss;
 use super::scheduling::GangSnapshot;
 use crate::cache::Cache;
+use crate::controllers::disruption::Budgets;
 use crate::model::{
     Deployment, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid, VolumeClaim,
 };
@@ -42,6 +43,8 @@ pub struct Snapshot {
     pub retention: Option<Retention>,
     /// Candidates for adoption.
     pub orphans: Orphans,
+    /// The state of `disruptionPolicy`, if the set has or needs a PodDisruptionBudget.
+    pub budgets: Option<Budgets>,
     /// Leader pods, by name.
     pub leaders: Vec<Arc<Pod>>,
     /// StatefulSets that have the name label of the LWS, by name.
@@ -99,6 +102,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         service: cache.service(key).cloned(),
         claims: cache.claims_of(key).cloned().collect(),
         retention: Retention::observe(&lws, cache),
+        budgets: Budgets::for_lws(&lws, cache),
         orphans: Orphans::observe(key, cache),
         leaders,
         stateful_sets,

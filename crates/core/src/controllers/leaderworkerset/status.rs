@@ -12,6 +12,7 @@ use super::plan::{GroupStatusInput, LwsPlan, StatusInput};
 use super::plan_builder::write_counts;
 use super::snapshot::Snapshot;
 use super::{Applied, hash, health, status_builder};
+use crate::controllers::disruption;
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, recent_failures, wire};
 use crate::plan::conditions::Cause;
@@ -89,6 +90,7 @@ pub fn plan_status(
     let scheduling_event = scheduling
         .and_then(|input| input.update_condition(&snapshot.lws, outcome, conditions, now));
     let lws = &*snapshot.lws;
+    let ignored_policy = disruption::update_condition(snapshot.budgets.as_ref(), conditions, now);
     let node_lost = snapshot.node_loss.report(lws, conditions, now);
     let unsupported = lws
         .unsupported
@@ -96,6 +98,7 @@ pub fn plan_status(
     let warnings = scheduling_event
         .into_iter()
         .chain(unsupported)
+        .chain(ignored_policy)
         .chain(node_lost)
         .collect();
     let is_update_done = succeeded && state.is_update_done;

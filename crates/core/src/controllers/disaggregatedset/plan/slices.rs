@@ -422,6 +422,9 @@ fn in_place_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
         template.insert("restartBackoff".to_owned(), fields.unwrap_or_default());
     }
     let mut spec = merge_diff(&policies(child), &policies(role));
+    if spec.contains_key("disruptionPolicy") && changes_leader_gate(child, role) {
+        spec.remove("disruptionPolicy");
+    }
     if !recreates && desired.recreates_groups() {
         spec.remove("failurePolicy");
     }
@@ -444,6 +447,15 @@ fn policies(spec: &LeaderWorkerSetSpec) -> Value {
         "failurePolicy": spec.failure_policy,
         "disruptionPolicy": spec.disruption_policy,
     })
+}
+
+/// Returns whether the role's disruption policy would make an old child roll its own groups.
+fn changes_leader_gate(child: &LeaderWorkerSetSpec, role: &LeaderWorkerSetSpec) -> bool {
+    let synced = LeaderWorkerSetSpec {
+        disruption_policy: role.disruption_policy.clone(),
+        ..child.clone()
+    };
+    synced.adds_leader_gate() != child.adds_leader_gate()
 }
 
 /// Returns the merge patch that turns the object `current` into the object `desired`.

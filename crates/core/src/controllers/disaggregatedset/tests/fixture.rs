@@ -220,6 +220,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<Child>) -> Snapshot {
         target,
         claims: Default::default(),
         name_conflicts: Default::default(),
+        budgets: None,
         orphans: Vec::new(),
         scalers: Vec::new(),
         scalers_by_name: Default::default(),

@@ -353,6 +353,7 @@ impl Fixture {
             Kind::DisaggregatedSet
             | Kind::RoleScaler
             | Kind::PersistentVolumeClaim
+            | Kind::PodDisruptionBudget
             | Kind::Node => {
                 panic!("the fixture does not store a {kind:?}")
             }

@@ -48,6 +48,7 @@ pub(crate) fn without_children(lws: Lws) -> Snapshot {
         service: None,
         claims: Vec::new(),
         retention: None,
+        budgets: None,
         orphans: Default::default(),
         leaders: Vec::new(),
         stateful_sets: Default::default(),

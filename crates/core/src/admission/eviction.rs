@@ -1,0 +1,174 @@
+//! Turns the eviction of a worker into the eviction of its leader.
+//!
+//! The API server then counts the group against the leaders' PodDisruptionBudget atomically, and
+//! the leader finishes its requests while its workers still run. See `docs/design/evictions.md`.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::NodeSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
+use lws_api::leaderworkerset::GroupIdentity;
+
+use crate::cache::{Cache, leader_name};
+use crate::model::identity::parse_ordinal;
+use crate::model::{Kind, Lws, ObjectKey, Pod, Uid, membership};
+
+/// The age up to which a replacement can be hit by a retry. `kubectl drain` retries every 5 s.
+const RETRY_WINDOW: SignedDuration = SignedDuration::from_secs(30);
+/// The time past its grace period after which a terminating pod counts as stuck.
+const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
+const DRAIN_TAINTS: [&str; 3] = [
+    "node.kubernetes.io/unschedulable",
+    "ToBeDeletedByClusterAutoscaler",
+    "karpenter.sh/disrupted",
+];
+
+/// An eviction to admit.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// The pod.
+    pub pod: ObjectKey,
+    /// The preconditions of the eviction.
+    pub preconditions: Preconditions,
+    /// The result of [`is_draining`], after [`Decision::Replaced`] has asked for it.
+    pub is_node_draining: bool,
+}
+
+/// The response to an eviction, or the API request that determines it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// Leave the eviction to the API server.
+    Allow,
+    /// Respond with 429, because the group is already terminating.
+    Wait,
+    /// Respond with 409, because a precondition does not match.
+    Conflict,
+    /// Look the pod up. Allowing the eviction could hit a replacement that is created meanwhile.
+    Uncached,
+    /// Respond with 404 unless the node is being drained. The pod has just replaced an evicted one,
+    /// and clients that retry by name would otherwise evict the group again and again.
+    Replaced {
+        /// The pod's node, which is empty while it is unscheduled.
+        node: Box<str>,
+        /// The pod's creation time.
+        created: Timestamp,
+    },
+    /// Evict this leader instead, and respond with 429.
+    EvictLeader(ObjectKey, Uid),
+}
+
+/// Decides an eviction. Pods outside of sets with a disruption policy are always allowed.
+pub fn decide(request: &Request, cache: &Cache, now: Timestamp) -> Decision {
+    let Some(pod) = cache.pod(&request.pod) else {
+        return if has_member_name(&request.pod, cache) {
+            Decision::Uncached
+        } else {
+            Decision::Allow
+        };
+    };
+    let lws = pod.meta.lws_key().and_then(|key| protected(&key, cache));
+    let Some(lws) = lws.filter(|lws| cache.is_member(lws, pod)) else {
+        return Decision::Allow;
+    };
+    let uid = request.preconditions.uid.as_deref();
+    let version = request.preconditions.resource_version.as_deref();
+    if uid.is_some_and(|uid| uid != pod.meta.uid.as_str())
+        || version.is_some_and(|version| *version != *pod.meta.resource_version)
+    {
+        return Decision::Conflict;
+    }
+    if pod.meta.is_terminating() {
+        // Without a UID, the eviction could reach the API server's storage after the replacement.
+        return if uid.is_some() {
+            Decision::Allow
+        } else {
+            wait_for(pod, now)
+        };
+    }
+    let leader = match leader_of(pod, cache) {
+        Ok(leader) => leader,
+        Err(decision) => return decision,
+    };
+    if leader.meta.is_terminating() {
+        return wait_for(leader, now);
+    }
+    if uid.is_none()
+        && !request.is_node_draining
+        && cache.replaces_evicted_leader(lws, leader)
+        && let Some(created) = pod.meta.creation_timestamp
+        && now.duration_since(created) < RETRY_WINDOW
+    {
+        return Decision::Replaced {
+            node: pod.node.clone(),
+            created,
+        };
+    }
+    if pod.is_leader() {
+        Decision::Allow
+    } else {
+        Decision::EvictLeader(leader.key().clone(), leader.meta.uid.clone())
+    }
+}
+
+/// Returns whether a drain of the node concerns a pod that was created at `created`. A pod that is
+/// younger than the drain's taint tolerates it, and would return to the node after each eviction.
+pub fn is_draining(node: &NodeSpec, created: Timestamp) -> bool {
+    let mut taints = node.taints.iter().flatten();
+    match taints.find(|taint| DRAIN_TAINTS.contains(&taint.key.as_str())) {
+        Some(taint) => taint
+            .time_added
+            .as_ref()
+            .is_none_or(|added| created <= added.0),
+        None => node.unschedulable == Some(true),
+    }
+}
+
+/// Returns the LeaderWorkerSet if evictions move its groups as a whole.
+fn protected<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
+    let lws = cache.lws(key)?;
+    let is_protected = cache.has_disruption_policy(lws)
+        && lws.spec.leader_worker_template.recreates_groups()
+        && !lws.meta.is_terminating();
+    is_protected.then_some(lws)
+}
+
+/// Returns whether a protected Ordinal set names its pods like this.
+fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
+    let parents = std::iter::successors(parse_ordinal(&pod.name), |(parent, _)| {
+        parse_ordinal(parent)
+    });
+    parents
+        .take(2)
+        .filter_map(|(parent, _)| protected(&pod.sibling(parent), cache))
+        .any(|lws| lws.spec.group_identity() == GroupIdentity::Ordinal)
+}
+
+/// Returns the leader whose deletion removes `pod`, or else the decision for that pod.
+fn leader_of<'a>(pod: &'a Pod, cache: &'a Cache) -> Result<&'a Pod, Decision> {
+    if pod.is_leader() {
+        return Ok(pod);
+    }
+    // The garbage collector is about to delete a pod whose owner is missing, but not an orphan.
+    let mut owner = pod.meta.controller_ref.as_ref().ok_or(Decision::Allow)?;
+    let sts = cache.stateful_set_by_uid(&owner.uid).map(|sts| &**sts);
+    if owner.kind == Kind::StatefulSet.name() {
+        let sts = sts.ok_or(Decision::Wait)?;
+        owner = sts.meta.controller_ref.as_ref().ok_or(Decision::Allow)?;
+    }
+    let leader = leader_name(pod)
+        .and_then(|name| cache.pod(&pod.key().sibling(name)))
+        .filter(|leader| leader.meta.uid == owner.uid)
+        .ok_or(Decision::Wait)?;
+    if leader.is_leader() && membership::has_worker_name(leader, sts, pod) {
+        Ok(leader)
+    } else {
+        Err(Decision::Allow)
+    }
+}
+
+/// Waits for a terminating pod, unless a finalizer or a lost node keeps it indefinitely.
+fn wait_for(pod: &Pod, now: Timestamp) -> Decision {
+    match pod.meta.deletion_timestamp {
+        Some(deadline) if now.duration_since(deadline) > STUCK_AFTER => Decision::Allow,
+        _ => Decision::Wait,
+    }
+}

@@ -1,0 +1,136 @@
+//! Eviction decisions as the cache follows a group through its replacement.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::*;
+use crate::admission::eviction::{Decision, Request, decide, is_draining};
+
+const START: &str = "2026-01-01T00:00:00Z";
+
+fn at(seconds: i64) -> Timestamp {
+    START.parse::<Timestamp>().unwrap() + SignedDuration::from_secs(seconds)
+}
+
+fn policy() -> Edit<'static> {
+    ("/spec/disruptionPolicy", json!({"maxUnavailable": 1}))
+}
+
+fn add_group(cache: &mut Cache, uid: &str) {
+    let (created, sts) = (
+        [("/metadata/creationTimestamp", json!(START))],
+        format!("{uid}-sts"),
+    );
+    cache.apply_pods(Change::Applied(leader("0", uid, &created)));
+    cache.apply_stateful_sets(Change::Applied(worker_sts("0", &sts, uid)));
+    cache.apply_pods(Change::Applied(worker(
+        "0",
+        &format!("{uid}-worker"),
+        &sts,
+        &created,
+    )));
+}
+
+fn running(edits: &[Edit<'_>]) -> Cache {
+    let mut cache = Cache::default();
+    cache.apply_leader_worker_sets(Change::Applied(lws(edits)));
+    add_group(&mut cache, "a");
+    cache
+}
+
+fn evict(cache: &Cache, name: &str, uid: Option<&str>, seconds: i64) -> Decision {
+    let preconditions = serde_json::from_value(json!({"uid": uid})).unwrap();
+    decide(
+        &Request {
+            pod: key(name),
+            preconditions,
+            is_node_draining: false,
+        },
+        cache,
+        at(seconds),
+    )
+}
+
+fn forwarded(uid: &str) -> Decision {
+    Decision::EvictLeader(key("x-0"), uid.into())
+}
+
+#[test]
+fn only_workers_of_protected_groups_are_forwarded() {
+    let mut cache = running(&[policy()]);
+    cache.apply_pods(Change::Applied(pod("impostor-1", "i", "1", "0", &[])));
+    for (name, expected) in [
+        ("x-0-1", forwarded("a")),
+        ("x-0", Decision::Allow),
+        ("impostor-1", Decision::Allow),
+        ("db-0", Decision::Allow),
+        ("x-1", Decision::Uncached),
+        ("x-1-1", Decision::Uncached),
+    ] {
+        assert_eq!(evict(&cache, name, None, 0), expected, "{name}");
+    }
+    let independent = ("/spec/leaderWorkerTemplate/restartPolicy", json!("None"));
+    for cache in [running(&[]), running(&[policy(), independent])] {
+        assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Allow);
+    }
+}
+
+#[test]
+fn retries_never_reach_the_replacement() {
+    let mut cache = running(&[policy()]);
+    let condition =
+        json!([{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}]);
+    let evicted = leader(
+        "0",
+        "a",
+        &[terminating(), ("/status/conditions", condition)],
+    );
+    cache.apply_pods(Change::Applied(evicted.clone()));
+    for name in ["x-0", "x-0-1"] {
+        assert_eq!(evict(&cache, name, None, 0), Decision::Wait);
+        assert_eq!(
+            evict(&cache, name, None, 31),
+            Decision::Allow,
+            "the leader is stuck"
+        );
+    }
+    cache.apply_pods(Change::Deleted(evicted));
+    assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Wait);
+    cache.apply_pods(Change::Applied(leader("0", "b", &[])));
+    assert_eq!(evict(&cache, "x-0-1", None, 0), Decision::Wait);
+
+    add_group(&mut cache, "b");
+    for name in ["x-0", "x-0-1"] {
+        assert!(matches!(
+            evict(&cache, name, None, 29),
+            Decision::Replaced { .. }
+        ));
+    }
+    assert_eq!(
+        evict(&cache, "x-0-1", Some("a-worker"), 0),
+        Decision::Conflict
+    );
+    assert_eq!(evict(&cache, "x-0-1", Some("b-worker"), 0), forwarded("b"));
+    assert_eq!(evict(&cache, "x-0-1", None, 30), forwarded("b"));
+
+    // This replacement does not follow an eviction.
+    add_group(&mut cache, "c");
+    assert_eq!(evict(&cache, "x-0-1", None, 0), forwarded("c"));
+}
+
+#[test]
+fn drain_concerns_pods_that_are_older_than_its_taint() {
+    let cordoned = |seconds| {
+        let taint = json!({"key": "node.kubernetes.io/unschedulable", "timeAdded": at(seconds).to_string()});
+        json!({"unschedulable": true, "taints": [taint]})
+    };
+    for (node, expected) in [
+        (json!({"taints": [{"key": "gpu"}]}), false),
+        (json!({"taints": [{"key": "karpenter.sh/disrupted"}]}), true),
+        (json!({"unschedulable": true}), true),
+        (cordoned(1), true),
+        (cordoned(-1), false),
+    ] {
+        let spec = serde_json::from_value(node.clone()).unwrap();
+        assert_eq!(is_draining(&spec, at(0)), expected, "{node}");
+    }
+}

@@ -1,0 +1,129 @@
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::cache::Change;
+use crate::controllers::leaderworkerset::tests::fixture::{body, demo_with};
+
+fn lws(policy: Value) -> Arc<Lws> {
+    let mut lws = demo_with(json!({}));
+    let template = json!({"workerTemplate": {"metadata": {"labels": {"app": "llm"}}}});
+    lws.spec = serde_json::from_value(
+        json!({"disruptionPolicy": policy, "leaderWorkerTemplate": template}),
+    )
+    .unwrap();
+    Arc::new(lws)
+}
+
+/// Reconciles 10 groups, and returns the steps and the reason of the condition.
+fn reconcile(policy: Value, pdbs: &[Value]) -> (Vec<Step>, String) {
+    let (lws, mut cache) = (lws(policy), Cache::default());
+    for pdb in pdbs {
+        let mut pdb: PodDisruptionBudget = serde_json::from_value(pdb.clone()).unwrap();
+        pdb.metadata.namespace = Some(lws.key().namespace.to_string());
+        cache.apply_pdbs(Change::Applied(pdb.into()));
+    }
+    let (budgets, mut conditions) = (Budgets::for_lws(&lws, &cache), Vec::new());
+    update_condition(budgets.as_ref(), &mut conditions, Timestamp::UNIX_EPOCH);
+    let steps = budgets.map(|budgets| budgets.plan(|_| Some(10)));
+    (
+        steps.unwrap_or_default(),
+        conditions.pop().map(|c| c.reason).unwrap_or_default(),
+    )
+}
+
+fn one_at_a_time() -> Value {
+    json!({"maxUnavailable": 1})
+}
+
+fn owned(patch: Value) -> Value {
+    let mut pdb = body(&reconcile(one_at_a_time(), &[]).0[0].intent);
+    json_patch::merge(&mut pdb, &patch);
+    pdb
+}
+
+fn reasons(steps: &[Step]) -> Vec<Reason> {
+    steps.iter().map(|step| step.reason).collect()
+}
+
+#[test]
+fn every_policy_becomes_an_absolute_minimum() {
+    for (policy, expected) in [
+        (json!({"maxUnavailable": 0}), 10),
+        (json!({"maxUnavailable": 11}), 0),
+        (json!({"maxUnavailable": "25%"}), 7),
+        (json!({"minAvailable": "25%"}), 3),
+        (json!({"minAvailable": 4}), 4),
+    ] {
+        let (steps, reason) = reconcile(policy, &[]);
+        assert_eq!(body(&steps[0].intent)["spec"]["minAvailable"], expected);
+        assert_eq!(reason, "BudgetPending");
+    }
+}
+
+#[test]
+fn repairs_and_adopts_only_its_own_budget() {
+    let foreign = json!({"ownerReferences": null, "labels": null});
+    for (patch, expected, condition) in [
+        (json!({}), vec![], BUDGET_MANAGED),
+        (
+            json!({"spec": {"minAvailable": 1}}),
+            vec![Reason::PdbDiffers],
+            BUDGET_MANAGED,
+        ),
+        (
+            json!({"spec": {"selector": null}}),
+            vec![Reason::PdbObsolete],
+            BUDGET_MANAGED,
+        ),
+        (
+            json!({"metadata": {"ownerReferences": null}}),
+            vec![Reason::OwnerCheck, Reason::OrphanAdopted],
+            BUDGET_MANAGED,
+        ),
+        (json!({"metadata": foreign}), vec![], "BudgetUserProvided"),
+        (
+            json!({"metadata": foreign, "spec": {"selector": null}}),
+            vec![],
+            "NameConflict",
+        ),
+    ] {
+        let (steps, reason) = reconcile(one_at_a_time(), &[owned(patch.clone())]);
+        assert_eq!(
+            (reasons(&steps), &*reason),
+            (expected, condition),
+            "{patch}"
+        );
+    }
+}
+
+#[test]
+fn budget_is_deleted_with_the_policy_but_kept_for_a_malformed_one() {
+    let (steps, reason) = reconcile(Value::Null, &[owned(json!({}))]);
+    assert_eq!((reasons(&steps), &*reason), (vec![Reason::PdbObsolete], ""));
+    let (steps, reason) = reconcile(json!({"minAvailable": "x"}), &[owned(json!({}))]);
+    assert_eq!((reasons(&steps), &*reason), (vec![], "InvalidPolicy"));
+}
+
+#[test]
+fn yields_to_a_budget_that_selects_leaders() {
+    let expression = |key: &str, operator: &str, values: &[&str]| json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
+    for (selector, yields) in [
+        (json!({}), true),
+        (Value::Null, false),
+        (json!({"matchLabels": {"app": "llm"}}), true),
+        (json!({"matchLabels": {"app": "db"}}), false),
+        (expression("app", "In", &["db", "llm"]), true),
+        (expression(label::NAME, "Exists", &[]), true),
+        (expression(label::NAME, "DoesNotExist", &[]), false),
+        (expression(label::WORKER_INDEX, "NotIn", &["0"]), false),
+    ] {
+        let user = json!({"metadata": {"name": "mine"}, "spec": {"selector": selector}});
+        let (steps, _) = reconcile(one_at_a_time(), &[owned(json!({})), user]);
+        assert_eq!(
+            reasons(&steps),
+            Vec::from_iter(yields.then_some(Reason::PdbObsolete)),
+            "{selector}"
+        );
+    }
+}

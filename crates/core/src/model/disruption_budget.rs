@@ -1,0 +1,47 @@
+//! PodDisruptionBudgets.
+
+use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
+
+use super::Meta;
+
+/// A cached PodDisruptionBudget, without its status.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Pdb {
+    /// Metadata.
+    pub meta: Meta,
+    /// The spec.
+    pub spec: PodDisruptionBudgetSpec,
+}
+
+impl Pdb {
+    /// Returns whether the selector matches a pod, whose labels `label` looks up. As in `policy/v1`,
+    /// an empty selector matches all pods and an absent one matches none.
+    pub fn selects<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
+        let Some(selector) = &self.spec.selector else {
+            return false;
+        };
+        let mut labels = selector.match_labels.iter().flatten();
+        let mut expressions = selector.match_expressions.iter().flatten();
+        labels.all(|(key, value)| label(key) == Some(value))
+            && expressions.all(|expression| {
+                let actual = label(&expression.key);
+                let mut values = expression.values.iter().flatten();
+                match expression.operator.as_str() {
+                    "In" => values.any(|value| actual == Some(value)),
+                    "NotIn" => values.all(|value| actual != Some(value)),
+                    "Exists" => actual.is_some(),
+                    "DoesNotExist" => actual.is_none(),
+                    _ => false,
+                }
+            })
+    }
+}
+
+impl From<PodDisruptionBudget> for Pdb {
+    fn from(pdb: PodDisruptionBudget) -> Self {
+        Self {
+            meta: Meta::filtered(&pdb.metadata),
+            spec: pdb.spec.unwrap_or_default(),
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! `disruptionPolicy` with the Eviction API and `kubectl drain`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use kube::Api;
+use kube::api::PostParams;
+use lws_api::names::{annotation, label};
+use lws_e2e::{
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED, TestContext, Verb,
+    connect_insecure, on_new_installation, on_own_cluster, wait_for,
+};
+use lws_testenv::free_port;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+fn policy() -> Value {
+    json!({"disruptionPolicy": {"maxUnavailable": 1}})
+}
+
+/// Returns a pod template for the nodes of a pool.
+fn pod_in(pool: &str) -> Value {
+    json!({"spec": {
+        "containers": [{"name": "c", "image": "nginx:1.27"}],
+        "nodeSelector": {"pool": pool},
+        "tolerations": [{"key": RESERVED, "operator": "Exists"}],
+    }})
+}
+
+/// Returns groups that any counted restart would exhaust.
+fn group(size: i64, leader_pool: &str, worker_pool: &str) -> Value {
+    json!({"size": size, "maxGroupRestarts": 0, "leaderTemplate": pod_in(leader_pool), "workerTemplate": pod_in(worker_pool)})
+}
+
+async fn add_nodes(ctx: &TestContext, pools: &[&str], suffix: &str) -> Result<()> {
+    for pool in pools {
+        ctx.add_node(
+            &format!("{pool}-{suffix}"),
+            json!({"type": "kwok", "pool": pool}),
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+async fn drain(ctx: &TestContext, node: &str) -> Result<String> {
+    ctx.kubectl(&["drain", node, "--timeout=120s"]).await
+}
+
+/// Evicts a pod and returns the status code.
+async fn evict(ctx: &TestContext, pod: &str, options: Value) -> Result<u16> {
+    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}, "deleteOptions": options});
+    // The shared client would retry a 429.
+    let mut config = lws_e2e::client_config(ctx.env().target().kubeconfig()).await?;
+    config.default_retry = false;
+    let pods = Kind::Pod.api(config.try_into()?, ctx.namespace());
+    let response: kube::Result<Value> = pods
+        .create_subresource("eviction", pod, &PostParams::default(), &eviction)
+        .await;
+    match response {
+        Ok(_) => Ok(201),
+        Err(kube::Error::Api(status)) => Ok(status.code),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Waits until exactly these budgets exist, each with the given number of allowed disruptions.
+async fn wait_for_budgets(ctx: &TestContext, names: &[&str], allowed: i32) -> Result<()> {
+    let api: Api<PodDisruptionBudget> = Api::namespaced(ctx.client(), ctx.namespace());
+    wait_for(
+        &format!("{names:?} allow {allowed} disruptions"),
+        async || {
+            let pdbs = api.list(&Default::default()).await?.items;
+            Ok(pdbs
+                .iter()
+                .filter_map(|pdb| pdb.metadata.name.as_deref())
+                .eq(names.iter().copied())
+                && pdbs
+                    .iter()
+                    .all(|pdb| json!(pdb.status)["disruptionsAllowed"] == allowed))
+        },
+    )
+    .await
+}
+
+/// Replays the history of 4 groups. Since `mark`, 3 must have stayed whole, and each must have
+/// moved once, leader first.
+fn assert_moved_one_at_a_time(state: &NamespaceState, lws: &str, size: usize, mark: usize) {
+    let mut serving: BTreeMap<_, BTreeMap<&str, &Object>> = BTreeMap::new();
+    let mut uids = BTreeSet::new();
+    for (index, change) in state.history().iter().enumerate() {
+        let pod: &Object = &change.object;
+        if change.kind != Kind::Pod || pod.label(label::NAME) != Some(lws) {
+            continue;
+        }
+        uids.insert(pod.uid());
+        let group = serving.entry(pod.label(label::GROUP_INDEX)).or_default();
+        if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
+            group.insert(pod.uid(), pod);
+        } else if group.remove(pod.uid()).is_some() {
+            assert!(
+                !group.values().any(|pod| pod.is_leader()),
+                "{} stopped before its leader",
+                pod.name()
+            );
+        }
+        let whole = serving.values().filter(|pods| pods.len() == size).count();
+        assert!(index < mark || whole >= 3, "{lws} had {whole} whole groups");
+    }
+    assert_eq!(uids.len(), 2 * 4 * size, "pods of {lws}");
+    assert_eq!(
+        state.lws(lws).annotation(annotation::GROUP_RESTART_COUNTS),
+        None
+    );
+}
+
+#[tokio::test]
+async fn concurrent_drains_through_a_standby_move_each_group_once() -> Result<()> {
+    on_new_installation("drains", async |ctx| {
+        let port = free_port()?;
+        let _leader = ctx.env().start_manager_with(|options| {
+            options.name = "leader".to_owned();
+            options.webhook_port = Some(port);
+        })?;
+        ctx.env().start_manager()?;
+        add_nodes(ctx, &["a", "b", "kept"], "old").await?;
+
+        // The drain of a-old finds only workers, and that of b-old also finds leaders.
+        let lws = |name, group| LwsBuilder::new(name, 4, 2).spec(policy()).group(group);
+        ctx.create(lws("workers", group(2, "kept", "a"))).await?;
+        ctx.create(lws("split", group(3, "b", "a"))).await?;
+        ctx.create(lws("hash", group(2, "b", "b")).spec(json!({"groupIdentity": "Hash"})))
+            .await?;
+        let ds = DsBuilder::new("ds", &[("decode", 4), ("prefill", 1)])
+            .role("decode", json!({"spec": policy()}))
+            .role(
+                "decode",
+                json!({"spec": {"leaderWorkerTemplate": group(2, "kept", "b")}}),
+            );
+        ctx.create(ds).await?;
+        let budgets = [
+            "ds-0-decode-groups",
+            "hash-groups",
+            "split-groups",
+            "workers-groups",
+        ];
+        wait_for_budgets(ctx, &budgets, 1).await?;
+        add_nodes(ctx, &["a", "b"], "new").await?;
+        ctx.wait_for_steady_state().await?;
+
+        let mark = ctx.mark();
+        // Otherwise a replacement could land on the node whose drain starts later.
+        ctx.kubectl(&["cordon", "a-old", "b-old"]).await?;
+        tokio::try_join!(drain(ctx, "a-old"), drain(ctx, "b-old"))?;
+        wait_for_budgets(ctx, &budgets, 1).await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        let decode = state.children_of_role("ds", "decode")[0].name();
+        for (lws, size) in [("workers", 2), ("split", 3), ("hash", 2), (decode, 2)] {
+            assert_moved_one_at_a_time(&state, lws, size, mark);
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn only_real_evictions_within_the_budget_move_a_group() -> Result<()> {
+    on_own_cluster("evictions", async |ctx| {
+        add_nodes(ctx, &["a"], "old").await?;
+        let lws = LwsBuilder::new("llm", 1, 2)
+            .spec(policy())
+            .group(group(2, "a", "a"));
+        ctx.create_and_wait(lws).await?;
+        wait_for_budgets(ctx, &["llm-groups"], 1).await?;
+        let first = ctx.state().uids("llm", 0);
+
+        assert_eq!(forge_review(ctx, "llm-0-1").await?, "HTTP/1.1 403");
+        assert_eq!(
+            evict(ctx, "llm-0-1", json!({"dryRun": ["All"]})).await?,
+            201
+        );
+        assert_eq!(
+            evict(ctx, "llm-0-1", json!({"preconditions": {"uid": "other"}})).await?,
+            409
+        );
+        ctx.kubectl(&["drain", "a-old", "--dry-run=server", "--timeout=60s"])
+            .await?;
+
+        let selector = format!("--selector={}=llm", label::NAME);
+        ctx.kubectl(&["create", "pdb", "mine", &selector, "--min-available=2"])
+            .await?;
+        wait_for_budgets(ctx, &["mine"], 0).await?;
+        ctx.wait_for("the user's budget is reported", |state| {
+            state.has_event("Warning", "DisruptionPolicyIgnored", "mine")
+        })
+        .await?;
+        let status = ctx.plugin(&["status", "llm"]).await?.stdout;
+        assert!(status.contains("PodDisruptionBudget mine"), "{status}");
+        assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 429);
+        ctx.kubectl(&["delete", "pdb", "mine"]).await?;
+        wait_for_budgets(ctx, &["llm-groups"], 1).await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().uids("llm", 0), first);
+
+        assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 429);
+        ctx.wait_for("the group is replaced", |state| {
+            state.is_replaced("llm", 0, &first)
+        })
+        .await?;
+        wait_for_budgets(ctx, &["llm-groups"], 1).await?;
+        assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 404);
+
+        // A drain that starts right after a move must not mistake the group for already moved.
+        let second = ctx.state().uids("llm", 0);
+        add_nodes(ctx, &["a"], "new").await?;
+        drain(ctx, "a-old").await?;
+        ctx.wait_for("the group moves again", |state| {
+            state.is_replaced("llm", 0, &second)
+        })
+        .await?;
+
+        for name in ["up", "llm-7", "down"] {
+            ctx.kubectl(&["run", name, "--image=nginx:1.27"]).await?;
+        }
+        assert_eq!(evict(ctx, "up", json!({})).await?, 201);
+        assert_eq!(evict(ctx, "llm-7", json!({})).await?, 201);
+        ctx.env().kill_manager()?;
+        assert_eq!(evict(ctx, "down", json!({})).await?, 201);
+        Ok(())
+    })
+    .await
+}
+
+/// Sends an AdmissionReview with a guessed token, and returns the start of the response.
+async fn forge_review(ctx: &TestContext, pod: &str) -> Result<String> {
+    let body =
+        json!({"request": {"uid": "u", "namespace": ctx.namespace(), "name": pod, "object": {}}})
+            .to_string();
+    let head = format!(
+        "POST /validate-eviction/{:032} HTTP/1.1\r\nHost: localhost",
+        0
+    );
+    let request = format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    let mut stream = connect_insecure(ctx.env().installation().webhook_port()).await?;
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = vec![0; "HTTP/1.1 200".len()];
+    stream.read_exact(&mut response).await?;
+    Ok(String::from_utf8(response)?)
+}

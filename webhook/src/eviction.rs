@@ -1,0 +1,299 @@
+//! The webhook for `pods/eviction`, which carries out [`lws_core::admission::eviction`].
+//!
+//! It is the only webhook with side effects, so it authenticates its caller. It also sees every
+//! eviction in the cluster, so a request that it cannot read gets an HTTP error, which
+//! `failurePolicy: Ignore` turns into an approval.
+
+mod token;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::post;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::policy::v1::Eviction;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ObjectMeta, Preconditions};
+use kube::api::PostParams;
+use kube::core::Status;
+use kube::{Api, Client};
+use lws_core::admission::eviction::{Decision, Request, is_draining};
+use lws_core::model::{Meta, ObjectKey, Uid};
+use parking_lot::Mutex;
+use serde::Deserialize;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tracing::info;
+
+use self::token::{PATH, Token};
+use crate::handlers::{encode, status_response};
+use crate::metrics::Metrics;
+use crate::routes::json_response;
+
+const MAX_BODY_BYTES: usize = 1 << 20;
+const MAX_BUFFERED_BODIES: usize = 8;
+const MAX_REQUESTS_PER_NAMESPACE: usize = 16;
+/// Shorter than the webhook's `timeoutSeconds`, after which the worker itself would be evicted.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+const API_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Deserialize)]
+struct Review {
+    request: ReviewRequest,
+}
+
+/// The fields of an AdmissionRequest that are read. Clients may attach any metadata to an Eviction.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReviewRequest {
+    uid: String,
+    namespace: String,
+    name: String,
+    dry_run: Option<bool>,
+    object: ReviewObject,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReviewObject {
+    delete_options: Option<DeleteOptions>,
+}
+
+/// The result of an eviction. Its name is the label of `lws_evictions_total`.
+#[derive(strum::IntoStaticStr, strum::VariantNames)]
+#[strum(serialize_all = "snake_case")]
+enum Outcome {
+    Allowed,
+    Forwarded(Arc<str>),
+    Blocked(String),
+    Waiting,
+    NotFound,
+    Conflict,
+    Error(String),
+}
+
+impl From<Outcome> for Status {
+    fn from(outcome: Outcome) -> Self {
+        // Clients retry only on 429. `kubectl drain` takes 404 as success and aborts on the rest.
+        let retry = |message: &str| Self::failure(message, "TooManyRequests").with_code(429);
+        match outcome {
+            Outcome::Allowed => Self::success(),
+            Outcome::Forwarded(leader) => retry(&format!(
+                "evicted the leader {leader}; this pod is deleted once the leader has stopped"
+            )),
+            Outcome::Blocked(message) | Outcome::Error(message) => retry(&message),
+            Outcome::Waiting => retry("an eviction or replacement of the group is in progress"),
+            Outcome::NotFound => Self::failure(
+                "the pod is already deleted; to evict its new replacement, set a UID precondition",
+                "NotFound",
+            )
+            .with_code(404),
+            Outcome::Conflict => {
+                Self::failure("the pod does not match the preconditions", "Conflict").with_code(409)
+            }
+        }
+    }
+}
+
+/// The eviction endpoint.
+pub struct Evictions {
+    client: Client,
+    decide: Box<dyn Fn(&Request) -> Decision + Send + Sync>,
+    metrics: Metrics,
+    token: Token,
+    bodies: Semaphore,
+    /// The pods for which an API request is in flight.
+    in_flight: Mutex<BTreeSet<ObjectKey>>,
+}
+
+impl Evictions {
+    /// Creates the endpoint. `decide` reads the cache, and is called on a blocking thread.
+    pub fn new(
+        client: Client,
+        metrics: Metrics,
+        decide: impl Fn(&Request) -> Decision + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        metrics.init_series(PATH);
+        metrics.init_evictions(<Outcome as strum::VariantNames>::VARIANTS);
+        Arc::new(Self {
+            client,
+            decide: Box::new(decide),
+            metrics,
+            token: Token::default(),
+            bodies: Semaphore::new(MAX_BUFFERED_BODIES),
+            in_flight: Mutex::default(),
+        })
+    }
+
+    /// Returns the route. It rejects all requests unless [`Self::maintain_token`] is running.
+    pub fn router(self: &Arc<Self>) -> Router {
+        Router::new()
+            .route(&format!("{PATH}/{{token}}"), post(handle))
+            .with_state(self.clone())
+    }
+
+    /// Maintains the secret path in the webhook configuration. Never completes.
+    pub async fn maintain_token(&self) {
+        self.token.maintain(self.client.clone()).await;
+    }
+
+    async fn respond(self: &Arc<Self>, token: &str, body: Body) -> Result<Response, StatusCode> {
+        if !self.token.accepts(token) {
+            return Err(StatusCode::FORBIDDEN);
+        }
+        let review = timeout(RESPONSE_TIMEOUT, self.read(body)).await;
+        let review = review.ok().flatten().ok_or(StatusCode::BAD_REQUEST)?;
+        let mut options = review.object.delete_options.unwrap_or_default();
+        let is_dry_run =
+            review.dry_run == Some(true) || options.dry_run.iter().flatten().next().is_some();
+        options.dry_run = is_dry_run.then(|| vec!["All".to_owned()]);
+        let request = Request {
+            pod: ObjectKey::new(&review.namespace, &review.name),
+            preconditions: options.preconditions.take().unwrap_or_default(),
+            is_node_draining: false,
+        };
+        let outcome = match self.decide(&request).await {
+            Decision::Allow => Outcome::Allowed,
+            decision => {
+                // The task outlives the response: an eviction that is cancelled after the API server
+                // has charged the budget would block the next one for 2 minutes.
+                let task = tokio::spawn(self.clone().execute(decision, request, options));
+                match timeout(RESPONSE_TIMEOUT, task).await {
+                    Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
+                    Ok(Err(_)) | Err(_) => timed_out(),
+                }
+            }
+        };
+        self.metrics.record_eviction((&outcome).into());
+        Ok(json_response(
+            encode(status_response(review.uid, outcome.into())).into(),
+        ))
+    }
+
+    async fn read(&self, body: Body) -> Option<ReviewRequest> {
+        let _permit = self.bodies.acquire().await.ok()?;
+        let bytes = to_bytes(body, MAX_BODY_BYTES).await.ok()?;
+        Some(serde_json::from_slice::<Review>(&bytes).ok()?.request)
+    }
+
+    async fn decide(self: &Arc<Self>, request: &Request) -> Decision {
+        let (this, request) = (self.clone(), request.clone());
+        let decision = tokio::task::spawn_blocking(move || (this.decide)(&request)).await;
+        decision
+            .inspect_err(|_| self.metrics.record_panic())
+            .unwrap_or(Decision::Allow)
+    }
+
+    async fn execute(
+        self: Arc<Self>,
+        mut decision: Decision,
+        mut request: Request,
+        options: DeleteOptions,
+    ) -> Result<Outcome, Outcome> {
+        if let Decision::Replaced { node, created } = &decision
+            && !node.is_empty()
+        {
+            // A drain evicts immediately after cordoning, which a cache would not show yet.
+            let nodes = Api::<Node>::all(self.client.clone());
+            let node = self.call(&request.pod, nodes.get_opt(node)).await?;
+            request.is_node_draining = node
+                .and_then(|node| node.spec)
+                .is_some_and(|spec| is_draining(&spec, *created));
+            decision = self.decide(&request).await;
+        }
+        let pod = &request.pod;
+        let pods = Api::<Pod>::namespaced(self.client.clone(), &pod.namespace);
+        Ok(match decision {
+            Decision::Allow => Outcome::Allowed,
+            Decision::Wait => Outcome::Waiting,
+            Decision::Conflict => Outcome::Conflict,
+            Decision::Replaced { .. } => Outcome::NotFound,
+            Decision::Uncached => match self.call(pod, pods.get_metadata_opt(&pod.name)).await? {
+                None => Outcome::NotFound,
+                Some(pod) if Meta::filtered(&pod.metadata).lws_key().is_some() => Outcome::Waiting,
+                Some(_) => Outcome::Allowed,
+            },
+            Decision::EvictLeader(leader, uid) => {
+                let (eviction, params) = (eviction(&leader, &uid, &options), PostParams::default());
+                let evict = pods.create_subresource("eviction", &leader.name, &params, &eviction);
+                let _: Status = self.call(&leader, evict).await?;
+                // A dry run would be retried forever, because the pod never disappears.
+                if options.dry_run.is_some() {
+                    return Ok(Outcome::Allowed);
+                }
+                info!(worker = %pod, %leader, "evicted the leader in place of its worker");
+                Outcome::Forwarded(leader.name)
+            }
+        })
+    }
+
+    /// Sends an API request on behalf of `pod`, unless one is in flight or its namespace has too
+    /// many. Workers that are evicted together thus charge the budget once for their leader.
+    async fn call<T>(
+        &self,
+        pod: &ObjectKey,
+        request: impl Future<Output = kube::Result<T>>,
+    ) -> Result<T, Outcome> {
+        {
+            let mut in_flight = self.in_flight.lock();
+            let in_namespace = in_flight
+                .iter()
+                .filter(|key| key.namespace == pod.namespace);
+            if in_namespace.count() >= MAX_REQUESTS_PER_NAMESPACE || !in_flight.insert(pod.clone())
+            {
+                return Err(Outcome::Waiting);
+            }
+        }
+        let response = timeout(API_TIMEOUT, request).await;
+        self.in_flight.lock().remove(pod);
+        response
+            .map_err(|_| timed_out())?
+            .map_err(|error| match error {
+                kube::Error::Api(status) if matches!(status.code, 404 | 409) => Outcome::Waiting,
+                kube::Error::Api(status) if status.code == 429 => {
+                    Outcome::Blocked(format!("pod {}: {}", pod.name, status.message))
+                }
+                error => Outcome::Error(format!("pod {}: {error}", pod.name)),
+            })
+    }
+}
+
+async fn handle(
+    State(evictions): State<Arc<Evictions>>,
+    Path(token): Path<String>,
+    body: Body,
+) -> Response {
+    let in_flight = evictions.metrics.start_request(PATH);
+    let response = evictions.respond(&token, body).await.into_response();
+    in_flight.finish(response.status());
+    response
+}
+
+/// Builds the eviction of a leader. It omits the client's propagation policy, which could orphan
+/// the workers or stop them first.
+fn eviction(leader: &ObjectKey, uid: &Uid, options: &DeleteOptions) -> Eviction {
+    Eviction {
+        metadata: ObjectMeta {
+            name: Some(leader.name.to_string()),
+            ..Default::default()
+        },
+        delete_options: Some(DeleteOptions {
+            preconditions: Some(Preconditions {
+                uid: Some(uid.to_string()),
+                resource_version: None,
+            }),
+            dry_run: options.dry_run.clone(),
+            grace_period_seconds: options.grace_period_seconds,
+            ..Default::default()
+        }),
+    }
+}
+
+fn timed_out() -> Outcome {
+    Outcome::Error("timed out waiting for the API server".to_owned())
+}

@@ -1,0 +1,151 @@
+//! Authenticates the API server by a random token in the path of the eviction webhook.
+//!
+//! The API server presents no credentials to webhooks by default, and this one evicts pods with the
+//! manager's permissions. The manifests omit the path and the manager fills it in, like `caBundle`,
+//! so deployment tools see no drift. All replicas read the token from the webhook configuration.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use kube::api::{DynamicObject, PostParams};
+use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::{Api, Client};
+use parking_lot::Mutex;
+use serde_json::Value;
+use tracing::warn;
+
+use crate::certs::configuration::{CONFIGURATIONS, resource};
+use crate::handlers::random;
+
+/// The path without the token. Unlike the whole path, it may appear in logs and metrics.
+pub(super) const PATH: &str = "/validate-eviction";
+const WEBHOOK: &str = "veviction.kb.io";
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// The token that the API server is configured with, once it is known.
+#[derive(Default)]
+pub(super) struct Token(Mutex<Option<u128>>);
+
+impl Token {
+    /// Checks a presented token. Comparing integers leaks no matching prefix through timing.
+    pub fn accepts(&self, presented: &str) -> bool {
+        parse(presented).is_some_and(|presented| *self.0.lock() == Some(presented))
+    }
+
+    /// Follows the webhook configuration indefinitely, and adds a token whenever it has none.
+    pub async fn maintain(&self, client: Client) {
+        let [(kind, name), _] = CONFIGURATIONS;
+        let api = Api::<DynamicObject>::all_with(client, &resource(kind));
+        let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
+        loop {
+            let mut versions = pin!(
+                watcher(api.clone(), config.clone())
+                    .default_backoff()
+                    .applied_objects()
+            );
+            while let Some(version) = versions.next().await {
+                let update = version
+                    .inspect_err(
+                        |error| warn!(%error, name, "failed to watch the webhook configuration"),
+                    )
+                    .ok()
+                    .and_then(|configuration| self.observe(configuration));
+                let Some(update) = update else { continue };
+                match api.replace(name, &PostParams::default(), &update).await {
+                    Ok(_) => {}
+                    // The watch delivers the version that won.
+                    Err(kube::Error::Api(status)) if status.code == 409 => {}
+                    Err(error) => {
+                        warn!(%error, name, "failed to set the path of the eviction webhook");
+                        break;
+                    }
+                }
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Stores the token of `configuration`. If it has none, returns the update that adds one.
+    fn observe(&self, mut configuration: DynamicObject) -> Option<DynamicObject> {
+        let mut webhooks = configuration
+            .data
+            .get_mut("webhooks")?
+            .as_array_mut()?
+            .iter_mut();
+        let webhook =
+            webhooks.find(|webhook| webhook.get("name").is_some_and(|name| name == WEBHOOK))?;
+        let config = webhook.get_mut("clientConfig")?;
+        let address = if config.get("url").is_some() {
+            config.get_mut("url")?
+        } else {
+            config
+                .get_mut("service")?
+                .as_object_mut()?
+                .entry("path")
+                .or_insert(Value::Null)
+        };
+        let current = address.as_str().unwrap_or_default();
+        let (base, token) = current.split_once(PATH).unwrap_or((current, ""));
+        let token = token.strip_prefix('/').and_then(parse);
+        *self.0.lock() = token;
+        if token.is_some() {
+            return None;
+        }
+        *address = format!(
+            "{}{PATH}/{:032x}",
+            base.trim_end_matches('/'),
+            random().ok()?
+        )
+        .into();
+        Some(configuration)
+    }
+}
+
+fn parse(token: &str) -> Option<u128> {
+    u128::from_str_radix(token, 16)
+        .ok()
+        .filter(|_| token.len() == 32)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn token_is_added_once_and_accepted_only_after_it_is_stored() {
+        for (config, pointer, base) in [
+            (json!({"service": {"name": "s"}}), "/service/path", ""),
+            (
+                json!({"service": {"path": "/validate-eviction/0"}}),
+                "/service/path",
+                "",
+            ),
+            (
+                json!({"url": "https://localhost:1/"}),
+                "/url",
+                "https://localhost:1",
+            ),
+        ] {
+            let object =
+                json!({"metadata": {}, "webhooks": [{"name": WEBHOOK, "clientConfig": config}]});
+            let token = Token::default();
+            let update = token
+                .observe(serde_json::from_value(object).unwrap())
+                .unwrap();
+            let address = update.data["webhooks"][0]["clientConfig"]
+                .pointer(pointer)
+                .unwrap();
+            let secret = address
+                .as_str()
+                .unwrap()
+                .strip_prefix(&format!("{base}{PATH}/"))
+                .unwrap();
+            assert!(!token.accepts(secret) && !token.accepts(""));
+            assert!(token.observe(update.clone()).is_none());
+            assert!(token.accepts(secret) && !token.accepts(&"0".repeat(32)));
+        }
+    }
+}
