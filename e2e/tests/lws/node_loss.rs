@@ -167,6 +167,10 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
         for lws in state.all(Kind::Lws) {
             assert_eq!(lws.annotation(annotation::GROUP_RESTART_COUNTS), None);
         }
+for name in SETS {
+let failure = state.lws(name).at("/status/recentFailures/0");
+assert_eq!((&failure["reason"], &failure["node"]), (&json!("NodeLost"), &json!(LOST)));
+}
         let mut history = state.history().iter();
         assert!(history.any(|change| change.kind == Kind::DisaggregatedSet && change.object.is("NodeLost")));
         Ok(())

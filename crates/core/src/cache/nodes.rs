@@ -95,8 +95,7 @@ impl Cache {
             .states
             .extend(lost.map(|node| (name.clone(), node.state)));
         for pod in self.pods_on(name) {
-            // Adding or deleting a ready node affects only readiness gates.
-            if was_lost || lost.is_some() || self.has_readiness_gate(&group_of(pod)) {
+            if was_lost || lost.is_some() || self.depends_on_node_existence(pod) {
                 triggers.add_owners(pod);
             }
         }
@@ -148,7 +147,13 @@ impl Cache {
             .filter_map(|key| self.pod(key))
     }
 
-    fn has_readiness_gate(&self, group: &ObjectKey) -> bool {
+    /// Returns whether the pod's group has a failure policy or a readiness gate.
+    fn depends_on_node_existence(&self, pod: &Pod) -> bool {
+        let lws = pod.meta.lws_key().and_then(|key| self.lws(&key));
+        if lws.is_some_and(|lws| lws.spec.failure_policy.is_some()) {
+            return true;
+        }
+        let group = &group_of(pod);
         // All workers have the same template.
         let worker = self
             .group(group)

@@ -127,9 +127,6 @@ impl Cache {
         if affects_groups {
             triggers.groups(self.pods.retained.get(&lws_key));
             triggers.groups(self.pods.pending.get(&lws_key));
-            triggers
-                .groups
-                .extend(self.pods_on_lost_nodes(&lws_key).map(|pod| group_of(pod)));
             triggers.groups(self.pods.gated.get(&lws_key));
         }
         let generation = |lws: &Option<Arc<Lws>>| lws.as_ref().map(|lws| lws.meta.generation);

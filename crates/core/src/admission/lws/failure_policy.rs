@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use lws_api::failure::{FailureAction, FailureRule};
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::template::ContainerRef;
 
 use super::view::LwsView;
@@ -36,6 +37,16 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
                 "requires restartPolicy RecreateGroupOnPodRestart or RecreateGroupAfterStart",
             );
         }
+    }
+    if let Some(node_lost) = &policy.node_lost
+        && node_lost.after_seconds.is_some()
+        && node_lost.force_delete_after_seconds.is_none()
+        && lws.spec.group_identity() == GroupIdentity::Ordinal
+    {
+        errors.warn(format!(
+            "{PATH}.nodeLost: without forceDeleteAfterSeconds, an Ordinal group is replaced only \
+             once its node returns or is removed"
+        ));
     }
     let templates = lws.pod_templates().into_iter();
     let containers: BTreeSet<_> = templates

@@ -48,3 +48,18 @@ fn deadline_requires_a_restart_policy_that_recreates_groups() {
         ["spec.failurePolicy.startupDeadlineSeconds: Forbidden"]
     );
 }
+
+#[test]
+fn ordinal_node_loss_without_force_deletion_warns() {
+    for (identity, force, expected) in [
+        ("Ordinal", None, 1),
+        ("Ordinal", Some(0), 0),
+        ("Hash", None, 0),
+    ] {
+        let policy = json!({"afterSeconds": 30, "forceDeleteAfterSeconds": force});
+        let object =
+            spec(json!({"groupIdentity": identity, "failurePolicy": {"nodeLost": policy}}));
+        let result = validate(&object, None, &Capabilities::default());
+        assert_eq!(result.warnings().len(), expected, "{identity} {force:?}");
+    }
+}
