@@ -28,6 +28,11 @@ spec:
       each:
         type: Gauge
         gauge: {path: [status, readyReplicas], nilIsZero: true}
+    - name: status_available_replicas
+      help: Number of groups that have been ready for minReadySeconds.
+      each:
+        type: Gauge
+        gauge: {path: [status, availableReplicas], nilIsZero: true}
     - name: status_updated_replicas
       help: Number of groups on the current revision.
       each:

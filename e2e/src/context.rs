@@ -2,6 +2,7 @@
 
 mod golden;
 mod health;
+mod helm;
 mod kubelet;
 mod plugin;
 mod writes;

@@ -18,6 +18,7 @@ mod gang {
 mod operations {
     mod certificates;
     mod connection;
+    mod failed_rollout;
     mod getting_started;
     mod install;
     mod leader_election;

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::cache::Cache;
-use lws_core::model::{Ds, Lws, ObjectKey};
+use lws_core::model::{Ds, Kind, Lws, ObjectKey};
+use lws_core::plan::progress::DEADLINE_EXCEEDED;
 use lws_core::runtime::Controller;
 use lws_core::runtime::workqueue::WorkQueue;
 use prometheus::core::{Collector, Desc};
@@ -66,6 +68,8 @@ struct Families {
     desired: IntGaugeVec,
     replicas: IntGaugeVec,
     ready: IntGaugeVec,
+    available: IntGaugeVec,
+    deadline_exceeded: IntGaugeVec,
     updated: IntGaugeVec,
     exhausted: IntGaugeVec,
     recreations: IntCounterVec,
@@ -103,6 +107,16 @@ impl Families {
                 &lws("ready_replicas"),
                 "Ready groups of a LeaderWorkerSet",
                 SET,
+            )?,
+            available: gauges(
+                &lws("available_replicas"),
+                "Groups of a LeaderWorkerSet that have been ready for minReadySeconds",
+                SET,
+            )?,
+            deadline_exceeded: gauges(
+                "lws_progress_deadline_exceeded",
+                "Whether the rollout of a set has exceeded progressDeadlineSeconds",
+                &["kind", "namespace", "name"],
             )?,
             updated: gauges(
                 &lws("updated_replicas"),
@@ -171,11 +185,13 @@ impl Families {
         })
     }
 
-    fn all(&self) -> [&dyn Collector; 17] {
+    fn all(&self) -> [&dyn Collector; 19] {
         [
             &self.desired,
             &self.replicas,
             &self.ready,
+            &self.available,
+            &self.deadline_exceeded,
             &self.updated,
             &self.exhausted,
             &self.recreations,
@@ -212,10 +228,12 @@ impl Families {
         let all = cache.all_keys();
         for set in all.lws.iter().filter_map(|key| cache.lws(key)) {
             self.fill_lws(set, cache);
+            self.fill_deadline(Kind::LeaderWorkerSet, set.key(), &set.status.conditions);
             self.fill_counters(set.key(), metrics);
         }
         for set in all.ds.iter().filter_map(|key| cache.disaggregated_set(key)) {
             self.fill_roles(set);
+            self.fill_deadline(Kind::DisaggregatedSet, set.key(), &set.status.conditions);
         }
         for (set, slices) in metrics.progress.blocked() {
             for (slice, is_blocked) in slices {
@@ -254,11 +272,21 @@ impl Families {
             (&self.desired, i64::from(set.spec.replicas())),
             (&self.replicas, i64::from(set.status.replicas)),
             (&self.ready, i64::from(set.status.ready_replicas)),
+            (&self.available, i64::from(set.status.available_replicas)),
             (&self.updated, i64::from(set.status.updated_replicas)),
             (&self.exhausted, exhausted),
         ] {
             gauges.with_label_values(&labels).set(value);
         }
+    }
+
+    fn fill_deadline(&self, kind: Kind, set: &ObjectKey, conditions: &[Condition]) {
+        let is_exceeded = conditions
+            .iter()
+            .any(|condition| condition.reason == DEADLINE_EXCEEDED);
+        self.deadline_exceeded
+            .with_label_values(&[kind.name(), &*set.namespace, &*set.name])
+            .set(i64::from(is_exceeded));
     }
 
     fn fill_roles(&self, set: &Ds) {

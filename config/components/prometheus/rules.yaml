@@ -123,6 +123,12 @@ spec:
       annotations:
         summary: "{{ $value | humanize }} groups of {{ $labels.namespace }}/{{ $labels.name }} exhausted their restart budget."
         description: Inspect the retained pods, then run `kubectl lws recover`.
+    - alert: LwsProgressDeadlineExceeded
+      expr: max by (kind, namespace, name) (lws_progress_deadline_exceeded) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: "The rollout of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} exceeded its progress deadline."
+        description: Run `kubectl lws status` for the cause, and `kubectl lws rollout undo` to roll back.
     - alert: DisaggregatedSetRolloutBlocked
       expr: disaggregatedset_rollout_blocked > 0
       for: 15m

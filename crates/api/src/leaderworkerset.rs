@@ -251,6 +251,11 @@ impl LeaderWorkerSetSpec {
             .unwrap_or(0)
     }
 
+    /// Returns `minReadySeconds`, or 0 if it is absent or negative.
+    pub fn min_ready_seconds(&self) -> i32 {
+        self.min_ready_seconds.unwrap_or(0).max(0)
+    }
+
     /// Returns `maxUnavailable` in groups or as a percentage, by default 1.
     pub fn max_unavailable(&self) -> IntOrString {
         self.rolling_update()

@@ -145,6 +145,12 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
     if surge > 0 && partition == 0 {
         return Progress::InProgress(format!("{surge} groups of {name} are pending removal"));
     }
+    let (available, min_ready) = (status.available_replicas, object.spec.min_ready_seconds());
+    if min_ready > 0 && ready >= desired && available < desired {
+        return Progress::InProgress(format!(
+            "{available} of {desired} groups of {name} have been ready for {min_ready}s"
+        ));
+    }
     if ready < desired || !is_true(&status.conditions, "Available") {
         return Progress::InProgress(format!("{ready} of {desired} groups of {name} are ready"));
     }

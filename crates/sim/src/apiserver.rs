@@ -136,6 +136,11 @@ impl Store {
         self.now = now;
     }
 
+    /// Returns the API server's clock.
+    pub fn now(&self) -> Timestamp {
+        self.now
+    }
+
     /// Returns the log after a version, oldest first.
     pub fn since(&self, version: u64) -> impl Iterator<Item = &Commit> {
         let start = self.log.partition_point(|commit| commit.version <= version);

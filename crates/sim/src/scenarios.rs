@@ -16,6 +16,7 @@ mod gang;
 mod generators;
 mod hash;
 mod managers;
+mod min_ready;
 mod node_loss;
 mod ordinal;
 mod ownership;
@@ -58,6 +59,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "ds_safe_rollouts" => ds_safe_rollouts::scenarios(),
         "ds_steps" => ds_steps::scenarios(),
         "rollouts" => rollouts::scenarios(),
+        "min_ready" => min_ready::scenarios(),
         "budgets" => budgets::scenarios(),
         "ownership" => ownership::scenarios(),
         "crashes" => crashes::scenarios(),

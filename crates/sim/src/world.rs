@@ -125,6 +125,8 @@ pub struct World {
     assumed: scheduler::Assumed,
     /// The actors' possible actions, cached for a store version.
     cached_actions: (u64, Vec<(Arc<Action>, u64)>),
+    /// The next time at which the possible actions change without a write.
+    pod_timer: Option<Duration>,
 }
 
 impl World {
@@ -170,6 +172,7 @@ impl World {
             load: None,
             assumed: scheduler::Assumed::default(),
             cached_actions: (0, Vec::new()),
+            pod_timer: None,
             setup,
         }
     }
@@ -273,6 +276,7 @@ impl World {
             .filter_map(|manager| manager.next_deadline(self.now))
             .chain(self.failed_creates.values().map(|(_, until)| *until))
             .chain(self.exit_times())
+            .chain(self.pod_timer)
             .chain(self.outage_deadlines())
             .chain([
                 self.wait_until,

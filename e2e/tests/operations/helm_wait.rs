@@ -1,36 +1,8 @@
 //! Helm 4 waits for both kinds and rolls back a release that does not become ready.
 
-use std::fs;
-use std::process::Output;
-
 use anyhow::Result;
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, on_shared_cluster};
-use lws_testenv::{Progress, Tool, Tools};
 use serde_json::{Value, json};
-use tokio::process::Command;
-
-/// Installs or upgrades a release whose chart contains `object`.
-async fn release(ctx: &TestContext, object: impl Into<Value>, flags: &[&str]) -> Result<Output> {
-    let chart = std::env::temp_dir().join(format!("{}-chart", ctx.namespace()));
-    fs::create_dir_all(chart.join("templates"))?;
-    fs::write(
-        chart.join("Chart.yaml"),
-        "apiVersion: v2\nname: demo\nversion: 0.1.0\n",
-    )?;
-    fs::write(chart.join("templates/set.yaml"), object.into().to_string())?;
-    let output = Command::new(Tools::ensure_one(Tool::Helm, Progress::stderr())?)
-        .args(["upgrade", "--install", "demo", "-n", ctx.namespace()])
-        .arg(&chart)
-        .args(flags)
-        .env("KUBECONFIG", ctx.env().target().kubeconfig())
-        .env("KUBECACHEDIR", chart.join(".cache"))
-        .envs(["CACHE", "CONFIG", "DATA"].map(|kind| (format!("HELM_{kind}_HOME"), &chart)))
-        .env("HELM_NO_PLUGINS", "1")
-        .output()
-        .await?;
-    fs::remove_dir_all(&chart)?;
-    Ok(output)
-}
 
 async fn waits_and_rolls_back(
     ctx: &TestContext,
@@ -38,21 +10,25 @@ async fn waits_and_rolls_back(
     good: Value,
     broken: Value,
 ) -> Result<()> {
-    let failed = release(ctx, broken.clone(), &["--wait", "--timeout=3s"]).await?;
+    let failed = ctx
+        .helm_upgrade(broken.clone(), &["--wait", "--timeout=3s"])
+        .await?;
     let error = String::from_utf8_lossy(&failed.stderr);
     assert!(
         !failed.status.success() && error.contains("not ready"),
         "{failed:?}"
     );
 
-    let fixed = release(ctx, good, &["--wait", "--timeout=90s"]).await?;
+    let fixed = ctx.helm_upgrade(good, &["--wait", "--timeout=90s"]).await?;
     assert!(fixed.status.success(), "{fixed:?}");
     let running = ctx.api(kind).get("demo").await?;
     let conditions = running.data["status"]["conditions"].as_array();
     let mut conditions = conditions.into_iter().flatten();
     assert!(conditions.any(|c| c["type"] == "Available" && c["status"] == "True"));
 
-    let failed = release(ctx, broken, &["--rollback-on-failure", "--timeout=5s"]).await?;
+    let failed = ctx
+        .helm_upgrade(broken, &["--rollback-on-failure", "--timeout=5s"])
+        .await?;
     assert!(!failed.status.success(), "{failed:?}");
     let restored = ctx.api(kind).get("demo").await?;
     assert!(restored.metadata.generation > running.metadata.generation);
@@ -89,7 +65,7 @@ async fn returns_when_a_rollout_reaches_its_partition() -> Result<()> {
             let set = LwsBuilder::new("demo", 2, 1)
                 .image(image)
                 .spec(json!({"rolloutStrategy": strategy}));
-            let output = release(ctx, set, &["--wait", "--timeout=90s"]).await?;
+            let output = ctx.helm_upgrade(set, &["--wait", "--timeout=90s"]).await?;
             assert!(output.status.success(), "{output:?}");
         }
         let set = ctx.api(Kind::Lws).get("demo").await?;

@@ -15,7 +15,7 @@ const CONTROLLER: &[&str] = &["controller"];
 const QUEUE: &[&str] = &["controller", "name"];
 const OBJECT: &[&str] = &["name", "namespace"];
 const WEBHOOK: &[&str] = &["webhook"];
-const FAMILIES: [Family; 57] = [
+const FAMILIES: [Family; 59] = [
     (
         "controller_runtime_reconcile_total",
         &["controller", "result"],
@@ -65,6 +65,11 @@ const FAMILIES: [Family; 57] = [
     ),
     ("lws_leaderworkerset_replicas", OBJECT),
     ("lws_leaderworkerset_ready_replicas", OBJECT),
+    ("lws_leaderworkerset_available_replicas", OBJECT),
+    (
+        "lws_progress_deadline_exceeded",
+        &["kind", "name", "namespace"],
+    ),
     ("lws_leaderworkerset_updated_replicas", OBJECT),
     ("lws_leaderworkerset_desired_replicas", OBJECT),
     (

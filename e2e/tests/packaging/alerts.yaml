@@ -114,3 +114,19 @@ tests:
       exp_annotations:
         summary: 2 groups of n/short exhausted their restart budget.
         description: Inspect the retained pods, then run `kubectl lws recover`.
+- name: progress deadline
+  interval: 1m
+  input_series:
+  - series: 'lws_progress_deadline_exceeded{kind="LeaderWorkerSet", namespace="n", name="llm", pod="a"}'
+    values: 0x10 1x10
+  - series: 'lws_progress_deadline_exceeded{kind="LeaderWorkerSet", namespace="n", name="llm", pod="b"}'
+    values: 0x10 1x10
+  alert_rule_test:
+  - {eval_time: 10m, alertname: LwsProgressDeadlineExceeded, exp_alerts: []}
+  - eval_time: 15m
+    alertname: LwsProgressDeadlineExceeded
+    exp_alerts:
+    - exp_labels: {severity: warning, kind: LeaderWorkerSet, namespace: n, name: llm}
+      exp_annotations:
+        summary: The rollout of LeaderWorkerSet n/llm exceeded its progress deadline.
+        description: Run `kubectl lws status` for the cause, and `kubectl lws rollout undo` to roll back.

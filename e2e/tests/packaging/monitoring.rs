@@ -42,6 +42,7 @@ const METRICS: [(&str, &str); 33] = [
     ("lws_leaderworkerset_ready_replicas", "namespace name"),
     ("lws_leaderworkerset_updated_replicas", "namespace name"),
     ("lws_leaderworkerset_desired_replicas", "namespace name"),
+    ("lws_progress_deadline_exceeded", "kind namespace name"),
     ("lws_group_recreations_total", "namespace name reason cause"),
     ("lws_group_restart_budget_exhausted", "namespace name"),
     ("lws_rollout_duration_seconds_bucket", "kind outcome le"),

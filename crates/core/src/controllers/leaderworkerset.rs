@@ -8,6 +8,7 @@
 //! group controller creates the workers of each leader. See `docs/design/rollouts.md`.
 
 mod adoption;
+mod availability;
 pub(crate) mod claims;
 mod events;
 pub(crate) mod groups;
@@ -19,6 +20,7 @@ mod node_loss;
 pub(crate) mod ordinal;
 mod plan;
 pub(crate) mod plan_builder;
+mod progress;
 pub mod revision;
 pub mod rollout;
 mod scheduling;

@@ -108,7 +108,8 @@ impl InitialState {
         };
         let revision = current_revision(snapshot, Kind::StatefulSet, Some(workload));
         let current = object.map(|object| sts_state(snapshot, object, limits, &revision.key));
-        let groups = groups::groups(snapshot, &revision.key);
+        // No group fails in a preview, so `minReadySeconds` only delays the steps.
+        let groups = groups::groups(snapshot, &revision.key, &BTreeSet::new());
         Ok(Self {
             current,
             template_changed: revision.template_changed,

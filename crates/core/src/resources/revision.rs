@@ -70,7 +70,11 @@ pub fn revision_name(lws: &str, hash: &str, number: i64) -> String {
 pub fn revision(lws: &Lws, name: &str, revision_key: &str, number: i64, data: &Value) -> Value {
     let labels = lws_labels(lws, &[(label::REVISION, revision_key)]);
     let mut metadata = owned_metadata(name, labels, Kind::LeaderWorkerSet, &lws.meta);
-    metadata.annotations = Some(string_map([(annotation::PLACEMENT_RECORDED, true)]));
+    let mut annotations = string_map([(annotation::PLACEMENT_RECORDED, true)]);
+    if let Some(cause) = lws.meta.annotations.get(annotation::CHANGE_CAUSE) {
+        annotations.insert(annotation::CHANGE_CAUSE.to_owned(), cause.to_owned());
+    }
+    metadata.annotations = Some(annotations);
     to_json(ControllerRevision {
         metadata,
         data: RawExtension(data.clone()),

@@ -43,6 +43,16 @@ fn render_report(report: &Report, colors: Colors) -> String {
             text.extend(report.hash_groups.as_ref().map(hash_groups));
         }
     }
+    if let Some(seconds) = report.min_ready_seconds {
+        text.push_str(&format!(
+            "A new group counts once it has been ready for {seconds}s.\n"
+        ));
+    }
+    if let Some(seconds) = report.progress_deadline_seconds {
+        text.push_str(&format!(
+            "The rollout is reported as stalled after {seconds}s without progress.\n"
+        ));
+    }
     for preview in &report.slices {
         text.push_str(&slice(preview, colors));
     }

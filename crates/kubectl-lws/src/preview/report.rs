@@ -48,6 +48,12 @@ pub struct Report {
     /// Set for a LeaderWorkerSet with Hash identity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hash_groups: Option<HashGroups>,
+    /// Seconds that a LeaderWorkerSet waits for each ready group, if groups are recreated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_ready_seconds: Option<i32>,
+    /// The progress deadline of a LeaderWorkerSet, if groups are recreated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress_deadline_seconds: Option<i32>,
     /// Set for a DisaggregatedSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub slices: Vec<Slice>,
@@ -246,6 +252,8 @@ impl Report {
             changes: Vec::new(),
             groups: None,
             hash_groups: None,
+            min_ready_seconds: None,
+            progress_deadline_seconds: None,
             slices: Vec::new(),
             preview_error: None,
         }
@@ -286,6 +294,12 @@ impl Report {
         };
         if let Err(error) = result {
             self.preview_error = Some(error.to_string());
+        }
+        if self.groups.iter().any(|it| !it.replaced.is_empty())
+            || self.hash_groups.iter().any(|it| it.replaced > 0)
+        {
+            self.min_ready_seconds = object.spec.min_ready_seconds.filter(|seconds| *seconds > 0);
+            self.progress_deadline_seconds = object.spec.progress_deadline_seconds;
         }
         let ordinal = self.groups.iter().map(|it| (it.ready, it.lowest_ready));
         let hash = self
@@ -618,6 +632,19 @@ mod tests {
             let report = report(&new, Some(&with(old)));
             assert_eq!(report.warnings == [LEADER_GATE], rolls);
             assert_eq!(report.groups.unwrap().template_changed, rolls);
+        }
+    }
+
+    #[test]
+    fn timing_is_shown_only_for_a_rollout() {
+        for identity in ["groupIdentity: Ordinal", "groupIdentity: Hash"] {
+            let timed = format!("{identity}, minReadySeconds: 30, progressDeadlineSeconds: 90");
+            for (image, rolls) in [("a", false), ("b", true)] {
+                let report = report(&manifest(image, &timed), Some(&manifest("a", identity)));
+                let text = crate::preview::render::render(&[report], Default::default());
+                assert_eq!(text.contains("ready for 30s"), rolls, "{text}");
+                assert_eq!(text.contains("90s without progress"), rolls, "{text}");
+            }
         }
     }
 

@@ -38,6 +38,11 @@ fn reports_lws_progress() {
     for (patch, is_done, text) in [
         (json!({}), true, "llm is rolled out: 4 groups are ready"),
         (
+            json!({"spec": {"minReadySeconds": 30}, "status": {"availableReplicas": 3}}),
+            false,
+            "3 of 4 groups of llm have been ready for 30s",
+        ),
+        (
             json!({"metadata": {"generation": 3}}),
             false,
             "Waiting for the controller to observe the update of llm",

@@ -13,6 +13,7 @@ use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::Lws;
 use lws_core::plan::conditions::{NODE_LOST, find_true};
+use lws_core::plan::progress::DEADLINE_EXCEEDED;
 use lws_core::resources::service::shared_selector;
 
 use super::report::{Snapshot, annotation_value, is_controlled_by, is_leader, is_ready, warnings};
@@ -54,6 +55,13 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         Some(_) => {}
         None => reasons.push(no_workload(snapshot)),
     }
+    let mut conditions = snapshot
+        .lws
+        .status
+        .iter()
+        .flat_map(|status| &status.conditions);
+    let deadline = conditions.find(|condition| condition.reason == DEADLINE_EXCEEDED);
+    reasons.extend(deadline.map(|condition| condition.message.clone()));
     if snapshot.lws.spec.subdomain_policy() == SubdomainPolicy::Shared {
         let service = snapshot
             .services

@@ -56,6 +56,9 @@ pub fn tree(report: &Report, wide: bool, colors: Colors) -> String {
     let mut text = format!(
         "LeaderWorkerSet {namespace}/{name}: {ready} of {desired} groups ready, {updated} up to date"
     );
+    if let Some(available) = report.summary.available {
+        text.push_str(&format!(", {available} available"));
+    }
     if !conditions.is_empty() {
         text.push_str(&format!(" ({})", conditions.join(", ")));
     }

@@ -48,6 +48,9 @@ pub struct Summary {
     pub identity: String,
     pub desired: i32,
     pub ready: i32,
+    /// Groups that have been ready for `minReadySeconds`, if that is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub available: Option<i32>,
     pub updated: i32,
     /// Types of the conditions that are true.
     pub conditions: Vec<String>,
@@ -137,6 +140,10 @@ pub fn summary(object: &LeaderWorkerSet) -> Summary {
         identity: format!("{:?}", object.spec.group_identity()),
         desired: object.spec.replicas(),
         ready: status.ready_replicas,
+        available: object
+            .spec
+            .min_ready_seconds
+            .map(|_| status.available_replicas),
         updated: status.updated_replicas,
         conditions: true_conditions.map(|condition| condition.type_).collect(),
     }

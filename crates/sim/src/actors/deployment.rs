@@ -260,8 +260,19 @@ impl Sync<'_> {
             return Some(self.create(store));
         };
         self.number(key, new)
+            .or_else(|| self.copy_min_ready(key, new))
             .or_else(|| self.grow(key, new))
             .or_else(|| self.shrink(new))
+    }
+
+    /// Copies `minReadySeconds` to the new ReplicaSet. Old ones keep their value.
+    fn copy_min_ready(&self, key: &Key, new: &Value) -> Option<Write> {
+        let desired = &self.deployment["spec"]["minReadySeconds"];
+        (new["spec"]["minReadySeconds"] != *desired).then(|| {
+            let patch =
+                json!({"metadata": {"uid": uid(new)}, "spec": {"minReadySeconds": desired}});
+            Write::Patch(key.clone(), patch)
+        })
     }
 
     /// Gives the new ReplicaSet the highest revision number and copies it to the Deployment.
@@ -307,8 +318,11 @@ impl Sync<'_> {
         let metadata = json!({"labels": template["metadata"]["labels"],
             "annotations": {DESIRED: self.desired_replicas().to_string(), MAX_REPLICAS: self.max_replicas().to_string(), REVISION: (newest + 1).to_string()},
             "ownerReferences": [owner("Deployment", self.key, self.deployment)]});
-        let spec =
+        let mut spec =
             json!({"replicas": self.new_size(0), "selector": selector, "template": template});
+        if let Some(seconds) = self.deployment["spec"].get("minReadySeconds") {
+            spec["minReadySeconds"] = seconds.clone();
+        }
         Write::Create(key, json!({"metadata": metadata, "spec": spec}))
     }
 

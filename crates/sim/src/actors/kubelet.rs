@@ -1,12 +1,17 @@
 //! The pod lifecycle: binding, startup, readiness, termination and failures.
 
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::{annotation, is_ready, label, restarts};
+use super::{annotation, is_leader, is_ready, label, restarts};
 use crate::apiserver::{is_terminating, str_at};
 
 /// Image whose container never becomes ready.
 pub const BROKEN: &str = "broken";
+/// Image whose container crashes 20 seconds after it becomes ready.
+pub const UNSTABLE: &str = "unstable";
+/// Image that behaves like [`UNSTABLE`] in workers only.
+pub const UNSTABLE_WORKERS: &str = "unstable-workers";
 /// Annotation of a pod whose status the test sets itself.
 pub const MANUAL: &str = "e2e.lws/manual-status";
 
@@ -38,7 +43,7 @@ pub enum Event {
     Evict,
 }
 
-/// Returns the next event in the absence of failures.
+/// Returns the next event in the absence of injected failures.
 pub fn next(pod: &Value) -> Option<Event> {
     if is_terminating(pod) {
         return (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then_some(Event::Exit);
@@ -52,9 +57,10 @@ pub fn next(pod: &Value) -> Option<Event> {
             (!is_gated).then_some(Event::Bind)
         }
         _ if !annotation(pod, MANUAL).is_empty() => None,
-        Some("Running") if is_condition_true(pod, CONTAINERS) => {
-            (is_ready(pod) != are_gates_open(pod)).then_some(Event::SyncReadinessGates)
-        }
+        Some("Running") if is_condition_true(pod, CONTAINERS) => (is_ready(pod)
+            != are_gates_open(pod))
+        .then_some(Event::SyncReadinessGates)
+        .or_else(|| crash_time(pod).map(|_| Event::Restart)),
         Some("Running") => {
             let image = str_at(pod, "/spec/containers/0/image");
             (image != Some(BROKEN) && label(pod, UNREADY_LABEL).is_empty()).then_some(Event::Ready)
@@ -73,6 +79,28 @@ pub fn is_condition_true(pod: &Value, kind: &str) -> bool {
     conditions(pod).any(|c| c["type"] == kind && c["status"] == "True")
 }
 
+/// Returns the time at which a condition that is True became so.
+fn true_since(pod: &Value, kind: &str) -> Option<Timestamp> {
+    let condition = conditions(pod).find(|c| c["type"] == kind && c["status"] == "True")?;
+    condition["lastTransitionTime"].as_str()?.parse().ok()
+}
+
+/// Returns the time at which a ready pod has been ready for `seconds`.
+pub fn available_at(pod: &Value, seconds: i64) -> Option<Timestamp> {
+    Some(true_since(pod, READY)? + SignedDuration::from_secs(seconds))
+}
+
+/// Returns the time at which a ready container with an unstable image crashes.
+pub fn crash_time(pod: &Value) -> Option<Timestamp> {
+    match str_at(pod, "/spec/containers/0/image")? {
+        UNSTABLE_WORKERS if is_leader(pod) => None,
+        UNSTABLE | UNSTABLE_WORKERS => {
+            Some(true_since(pod, CONTAINERS)? + SignedDuration::from_secs(20))
+        }
+        _ => None,
+    }
+}
+
 fn gates(pod: &Value) -> impl Iterator<Item = &Value> {
     let gates = pod["spec"]["readinessGates"].as_array();
     gates.into_iter().flatten()
@@ -84,12 +112,15 @@ fn are_gates_open(pod: &Value) -> bool {
 }
 
 /// Returns the kubelet's conditions followed by the existing readiness gate conditions.
-fn with_conditions(pod: &Value, own: &[(&str, bool)]) -> Vec<Value> {
+fn with_conditions(pod: &Value, own: &[(&str, bool)], now: Timestamp) -> Vec<Value> {
     let waits_for = |kind: &Value| gates(pod).any(|gate| gate["conditionType"] == *kind);
     let others = conditions(pod).filter(|c| waits_for(&c["type"])).cloned();
     let own = own.iter().map(|(kind, holds)| {
         let formatted = if *holds { "True" } else { "False" };
-        json!({"type": kind, "status": formatted})
+        let unchanged = conditions(pod).find(|c| c["type"] == *kind && c["status"] == formatted);
+        unchanged.cloned().unwrap_or_else(
+            || json!({"type": kind, "status": formatted, "lastTransitionTime": now.to_string()}),
+        )
     });
     own.chain(others).collect()
 }
@@ -107,7 +138,7 @@ pub fn failures(pod: &Value) -> &'static [Event] {
 }
 
 /// Returns whether an event targets the status, and its patch. Container exit has no patch.
-pub fn patch(pod: &Value, event: Event, node: &str) -> Option<(bool, Value)> {
+pub fn patch(pod: &Value, event: Event, node: &str, now: Timestamp) -> Option<(bool, Value)> {
     let running = |restarts: i64, ready: bool| {
         let last = if restarts > 0 {
             json!({"terminated": {"exitCode": 1, "reason": "Error"}})
@@ -116,7 +147,7 @@ pub fn patch(pod: &Value, event: Event, node: &str) -> Option<(bool, Value)> {
         };
         let containers = json!([{"name": "main", "restartCount": restarts, "lastState": last}]);
         let own = [(READY, ready && are_gates_open(pod)), (CONTAINERS, ready)];
-        let conditions = with_conditions(pod, &own);
+        let conditions = with_conditions(pod, &own, now);
         Some((
             true,
             json!({"status": {"phase": "Running", "conditions": conditions, "containerStatuses": containers}}),
@@ -130,7 +161,7 @@ pub fn patch(pod: &Value, event: Event, node: &str) -> Option<(bool, Value)> {
         Event::Flap => running(restarts(pod), false),
         Event::Evict => Some((
             true,
-            json!({"status": {"phase": "Failed", "reason": "Evicted", "conditions": with_conditions(pod, &[])}}),
+            json!({"status": {"phase": "Failed", "reason": "Evicted", "conditions": with_conditions(pod, &[], now)}}),
         )),
         Event::Exit => None,
     }

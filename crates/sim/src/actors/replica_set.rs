@@ -3,9 +3,11 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::deployment::{Write, own, owner, selects};
+use super::kubelet::available_at;
 use super::{annotation, controller, is_ready, number, owners, restarts, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
@@ -44,8 +46,11 @@ pub fn next(store: &Store, key: &Key) -> Vec<Write> {
             .or_else(|| sync.scale(store))
     };
     match work {
-        Some(Write::Generate(..)) => work.into_iter().chain(sync.status()).collect(),
-        work => work.or_else(|| sync.status()).into_iter().collect(),
+        Some(Write::Generate(..)) => work.into_iter().chain(sync.status(store.now())).collect(),
+        work => work
+            .or_else(|| sync.status(store.now()))
+            .into_iter()
+            .collect(),
     }
 }
 
@@ -129,12 +134,20 @@ impl Sync<'_> {
         Write::Generate(Key::new(Kind::Pod, &self.key.namespace, &prefix), body)
     }
 
-    fn status(&self) -> Option<Write> {
+    fn status(&self, now: Timestamp) -> Option<Write> {
         let ready = self.pods.iter().filter(|(_, pod)| is_ready(pod)).count();
+        let available = match number(self.set, "/spec/minReadySeconds") {
+            0 => ready,
+            seconds => self
+                .pods
+                .iter()
+                .filter(|(_, pod)| available_at(pod, seconds).is_some_and(|time| time <= now))
+                .count(),
+        };
         let status = json!({
             "observedGeneration": number(self.set, "/metadata/generation"),
             "replicas": self.pods.len(), "fullyLabeledReplicas": self.pods.len(),
-            "readyReplicas": ready, "availableReplicas": ready,
+            "readyReplicas": ready, "availableReplicas": available,
         });
         (self.set.get("status") != Some(&status))
             .then(|| Write::Status(self.key.clone(), json!({"status": status})))

@@ -688,11 +688,11 @@ fn backoff(
     Ok(())
 }
 
-/// Checks that the manager modifies ControllerRevisions only to adopt them.
+/// Checks that the manager modifies ControllerRevisions only to adopt or renumber them.
 fn revision(commit: &Commit, context: &WriteContext) -> Result<(), Violation> {
     let is_edit = context
         .reason
-        .is_some_and(|reason| reason != Reason::OrphanAdopted);
+        .is_some_and(|reason| !matches!(reason, Reason::OrphanAdopted | Reason::RevisionDiffers));
     if commit.change == Change::Modified && is_edit && context.planned_uid.is_none() {
         return Err(violated(
             Invariant::RevisionConsistency,

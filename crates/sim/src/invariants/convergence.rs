@@ -285,9 +285,10 @@ impl Converged<'_> {
             .filter(|(_, r)| controller(r).is_some_and(|c| c["uid"] == uid(self.lws)))
             .map(|(_, r)| label(r, labels::REVISION))
             .collect();
-        // One revision remains. A stale cache may have caused one duplicate of it.
+        // The current revision and the history remain. A stale cache may have caused one duplicate.
+        let kept = 1 + usize::try_from(self.int_at("/spec/revisionHistoryLimit")).unwrap_or(0);
         let (all, keys) = (owned.len(), owned.iter().collect::<BTreeSet<_>>().len());
-        if keys == 0 || (partition == 0 && (keys > 1 || all > 2)) {
+        if keys == 0 || (partition == 0 && (keys > kept || all > kept + 1)) {
             return Err(violated(
                 Invariant::NoExtraObjects,
                 format!("{all} revisions with {keys} hashes remain"),

@@ -16,7 +16,9 @@ use super::{Action, World, at};
 
 impl World {
     pub(super) fn enabled(&mut self) -> Vec<(Arc<Action>, u64)> {
-        if self.cached_actions.0 != self.store.version() {
+        let is_expired = self.pod_timer.is_some_and(|due| due <= self.now);
+        if is_expired || self.cached_actions.0 != self.store.version() {
+            self.pod_timer = self.next_pod_timer();
             let all = self.cluster_actions().into_iter();
             let all = all.map(|(action, actor)| (Arc::new(action), actor));
             self.cached_actions = (self.store.version(), all.collect());
@@ -195,6 +197,10 @@ impl World {
     fn is_waiting(&self, action: &Action) -> bool {
         if self.waits_for_node(action) || self.lacks_capacity(action) {
             return true;
+        }
+        if let Action::Kubelet(key, Event::Restart) = action {
+            let due = self.store.get(key).and_then(|pod| kubelet::crash_time(pod));
+            return due.is_some_and(|due| due > self.store.now());
         }
         if let Action::Kubelet(key, Event::Exit) = action {
             return self.exit_time(key).is_some_and(|end| end > self.now);

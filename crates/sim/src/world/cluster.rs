@@ -108,6 +108,21 @@ impl World {
         pods.filter_map(|(key, _)| self.exit_time(key)).collect()
     }
 
+    /// Returns the next time at which a container crashes or a ReplicaSet counts a pod as
+    /// available.
+    pub(super) fn next_pod_timer(&self) -> Option<Duration> {
+        let pods = || self.store.list(Kind::Pod).map(|(_, pod)| &**pod);
+        let available = self
+            .store
+            .list(Kind::ReplicaSet)
+            .map(|(_, set)| number(set, "/spec/minReadySeconds"))
+            .filter(|seconds| *seconds > 0)
+            .flat_map(|seconds| pods().filter_map(move |pod| kubelet::available_at(pod, seconds)));
+        let times = available.chain(pods().filter_map(kubelet::crash_time));
+        let next = times.filter(|time| *time > self.store.now()).min()?;
+        Duration::try_from(next.duration_since(at(Duration::ZERO))).ok()
+    }
+
     pub(super) fn collect(&mut self, write: garbage::Write) {
         let by = "garbage-collector";
         match write {
@@ -136,7 +151,7 @@ impl World {
         let patch = self
             .store
             .get(key)
-            .and_then(|pod| kubelet::patch(pod, event, node));
+            .and_then(|pod| kubelet::patch(pod, event, node, self.store.now()));
         match patch {
             Some((status, patch)) => self.patch("kubelet", key, status, &patch),
             None => self.store.finish_termination("kubelet", key),

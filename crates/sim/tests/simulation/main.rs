@@ -72,6 +72,11 @@ mod suites {
     }
 
     #[test]
+    fn min_ready() {
+        run_suite("min_ready");
+    }
+
+    #[test]
     fn budgets() {
         run_suite("budgets");
     }

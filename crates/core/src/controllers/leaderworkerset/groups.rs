@@ -3,11 +3,13 @@
 //! A recreated leader reuses its name, so a worker StatefulSet counts only if the current leader
 //! pod controls it.
 
+use std::collections::BTreeSet;
+
 use lws_api::names::{annotation, label};
 
 use super::rollout::{GroupState, GroupStates};
 use super::snapshot::Snapshot;
-use crate::model::{Pod, StatefulSet};
+use crate::model::{Pod, StatefulSet, Uid};
 use crate::resources::group_size;
 
 /// The observed state of a group that has a leader pod.
@@ -25,6 +27,8 @@ pub(crate) struct Group {
     pub is_recreating: bool,
     /// The leader and all workers are ready.
     pub is_ready: bool,
+    /// They have been ready for `minReadySeconds`.
+    pub is_available: bool,
     /// The leader or the worker StatefulSet is being deleted. The pods may still be ready.
     pub is_terminating: bool,
     /// Both the leader and the worker StatefulSet have the current revision.
@@ -33,13 +37,18 @@ pub(crate) struct Group {
     pub is_exhausted: bool,
 }
 
-/// Returns a group for each leader with a valid index.
-pub(crate) fn groups(snapshot: &Snapshot, revision_key: &str) -> Vec<Group> {
+/// Returns a group for each leader with a valid index. `waiting` holds the leaders whose groups
+/// have yet to stay ready for `minReadySeconds`.
+pub(crate) fn groups(
+    snapshot: &Snapshot,
+    revision_key: &str,
+    waiting: &BTreeSet<Uid>,
+) -> Vec<Group> {
     let sts = template_source(snapshot, revision_key);
     snapshot
         .leaders
         .iter()
-        .filter_map(|leader| group(snapshot, leader, revision_key, sts))
+        .filter_map(|leader| group(snapshot, leader, revision_key, sts, waiting))
         .collect()
 }
 
@@ -88,8 +97,14 @@ pub(crate) fn states(groups: &[Group], replicas: u32) -> GroupStates {
         .map(|group| {
             // Old workers under a new leader are about to be replaced, so do not rely on them.
             let is_mixed = group.has_updated_leader && !group.is_updated;
+            // An old group needs no waiting period: deleting it costs capacity once it is ready.
+            let counts = if group.has_updated_leader {
+                group.is_available
+            } else {
+                group.is_ready
+            };
             let state = GroupState {
-                is_ready: group.is_ready && !group.is_terminating && !is_mixed,
+                is_ready: counts && !group.is_terminating && !is_mixed,
                 is_updated: group.has_updated_leader,
             };
             (group.index, state)
@@ -102,6 +117,7 @@ fn group(
     leader: &Pod,
     revision_key: &str,
     leader_sts: Option<&StatefulSet>,
+    waiting: &BTreeSet<Uid>,
 ) -> Option<Group> {
     let index = leader.meta.group_index()?;
     let has_workers = size_of(snapshot, leader) > 1;
@@ -113,14 +129,16 @@ fn group(
     let is_current = |sts: &StatefulSet| sts.meta.label(label::REVISION) == revision_key;
     let has_updated_leader = leader.meta.label(label::REVISION) == revision_key
         && leader_sts.is_none_or(|sts| !sts.supersedes(&leader.meta));
+    let is_ready = leader.is_running_and_ready()
+        && (!has_workers || worker_sts.is_some_and(StatefulSet::is_ready));
     Some(Group {
         index,
         matches_index,
         is_complete,
         has_updated_leader,
         is_recreating: leader.meta.is_terminating() && !leader.is_exhausted(),
-        is_ready: leader.is_running_and_ready()
-            && (!has_workers || worker_sts.is_some_and(StatefulSet::is_ready)),
+        is_ready,
+        is_available: is_ready && !waiting.contains(&leader.meta.uid),
         is_terminating: leader.meta.is_terminating()
             || worker_sts.is_some_and(|sts| sts.meta.is_terminating()),
         is_updated: has_updated_leader && (!has_workers || worker_sts.is_some_and(is_current)),

@@ -6,6 +6,7 @@
 
 pub(crate) mod baseline;
 mod leaders;
+mod min_ready;
 mod plan;
 mod replacement;
 mod restart_counts;

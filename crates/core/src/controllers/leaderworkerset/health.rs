@@ -163,7 +163,10 @@ pub(super) fn set_conditions(
         let is_updating = state.conditions.contains(&UPDATING);
         let activity = if is_updating { UPDATING } else { PROGRESSING };
         let (ready, updated, desired) = (state.ready, state.updated, state.desired);
-        let counts = format!("Groups: {desired} desired, {updated} updated, {ready} ready");
+        let mut counts = format!("Groups: {desired} desired, {updated} updated, {ready} ready");
+        if state.available < ready {
+            counts.push_str(&format!(", {} available", state.available));
+        }
         state
             .failure
             .clone()

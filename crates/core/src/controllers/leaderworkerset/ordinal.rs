@@ -38,7 +38,7 @@ pub(super) fn plan(snapshot: &Snapshot, now: Timestamp) -> Result<LwsPlan, Block
     let limits = RolloutLimits::from_spec(&snapshot.lws.spec)?;
     let sts = sts.filter(|_| found.owned().is_some());
     let builder = PlanBuilder::new(snapshot, Kind::StatefulSet, found);
-    Ok(OrdinalPlanner::new(builder, sts, limits).plan(now))
+    Ok(OrdinalPlanner::new(builder, sts, limits, now).plan(now))
 }
 
 struct OrdinalPlanner<'a> {
@@ -52,8 +52,14 @@ struct OrdinalPlanner<'a> {
 }
 
 impl<'a> OrdinalPlanner<'a> {
-    fn new(builder: PlanBuilder<'a>, sts: Option<&'a StatefulSet>, limits: RolloutLimits) -> Self {
-        let groups = groups::groups(builder.snapshot, &builder.revision.key);
+    fn new(
+        builder: PlanBuilder<'a>,
+        sts: Option<&'a StatefulSet>,
+        limits: RolloutLimits,
+        now: Timestamp,
+    ) -> Self {
+        let waiting = builder.snapshot.availability.waiting(now);
+        let groups = groups::groups(builder.snapshot, &builder.revision.key, &waiting);
         let current =
             sts.map(|sts| sts_state(builder.snapshot, sts, limits, &builder.revision.key));
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);

@@ -16,6 +16,7 @@ use super::snapshot::Snapshot;
 use super::{hash, ordinal};
 use crate::model::{Kind, Lws, StatefulSet, Target, Uid};
 use crate::plan::batch::truncate_messages;
+use crate::plan::progress::time_left;
 use crate::plan::{Intent, OnError, Plan, PlanError, Propagation, Reason, Step, Subresource};
 use crate::resources::status::lws_status_patch;
 
@@ -104,7 +105,8 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
         }
         .into();
     }
-    let planned = super::template_check::plan(snapshot, now);
+    let planned = super::template_check::plan(snapshot, now)
+        .map(|planned| with_timers(planned, snapshot, now));
     planned.unwrap_or_else(|blocked| match blocked {
         Blocked::Leftover => Plan {
             requeue_after: Some(LEFTOVER_REQUEUE_DELAY),
@@ -121,6 +123,24 @@ pub fn plan(snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
         }
         .into(),
     })
+}
+
+/// Requeues the LWS for when a group becomes available or the progress deadline passes.
+///
+/// The stored deadline is enough, because writing a new one triggers another reconcile.
+fn with_timers(mut planned: LwsPlan, snapshot: &Snapshot, now: Timestamp) -> LwsPlan {
+    let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
+    let delays = [
+        planned.plan.requeue_after,
+        snapshot.availability.requeue_after(now),
+        time_left(
+            status.rollout_progress.as_ref(),
+            spec.progress_deadline_seconds,
+            now,
+        ),
+    ];
+    planned.plan.requeue_after = delays.into_iter().flatten().min();
+    planned
 }
 
 /// Sets the condition that names the undecodable field, and keeps the rest of the status.

@@ -89,7 +89,7 @@ pub fn placement_of(
     leader: Option<&CompactMap>,
 ) -> Option<GroupPlacement> {
     let recorded = revision.data.pointer("/spec/placementPolicy");
-    if recorded.is_some() || revision.meta.annotation(annotation::PLACEMENT_RECORDED) == "true" {
+    if recorded.is_some() || records_placement(revision) {
         let policy = GroupPlacement::deserialize(recorded?).ok()?;
         return GroupPlacement::exclusive(policy.group_topology(), policy.subgroup_topology());
     }
@@ -113,6 +113,12 @@ pub fn placement_of(
             lws.spec.subgroup_topology(),
         ),
     )
+}
+
+/// Returns whether a revision is newer than upstream v1.0.0 and release 0.1.0, so that its data
+/// includes any placement.
+pub(super) fn records_placement(revision: &Revision) -> bool {
+    revision.meta.annotation(annotation::PLACEMENT_RECORDED) == "true"
 }
 
 /// Returns the revisions that the LWS controls or can adopt.
@@ -231,6 +237,22 @@ pub fn current(
             key: key.to_owned(),
             template_changed: false,
             object: RevisionObject::Existing(stored.clone()),
+        };
+    }
+    // A rollback must return to the key that the remaining groups have. That is not the hash of the
+    // spec if their revision was serialized differently.
+    let earlier = revisions
+        .iter()
+        .filter(|revision| revision.meta.is_controlled_by(&lws.meta.uid))
+        .filter(|revision| !revision.key().is_empty() && revision.key() != key)
+        .filter(|revision| same_placement || records_placement(revision))
+        .filter(|revision| desired.semantic_eq(lws, revision))
+        .max_by_key(|revision| revision.number);
+    if let Some(earlier) = earlier {
+        return CurrentRevision {
+            key: earlier.key().to_owned(),
+            template_changed: true,
+            object: RevisionObject::Existing(earlier.clone()),
         };
     }
     desired.get_or_create(

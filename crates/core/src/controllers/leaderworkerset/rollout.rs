@@ -179,7 +179,7 @@ pub struct RolloutStep {
 /// The state of an existing group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupState {
-    /// All of its pods are ready, and it is not being deleted.
+    /// All of its pods are ready, for `minReadySeconds` if it is updated. It is not being deleted.
     pub is_ready: bool,
     /// Its leader was created from the current template.
     pub is_updated: bool,

@@ -4,6 +4,7 @@
 mod tests;
 
 use jiff::Timestamp;
+use lws_api::names::label;
 
 use super::plan_builder::PlanBuilder;
 use super::revision::{by_key, eligible, restore};
@@ -35,6 +36,16 @@ impl PlanBuilder<'_> {
                 .map_err(|error| SchedulingError::new(SchedulingReason::Invalid, error.to_string()))
         };
         let workload = self.workload.owned();
+        // After a complete rollout the other revisions are only history, and no leader gets them.
+        let is_rolled_out = !self.revision.template_changed
+            && snapshot
+                .leader_sts
+                .as_ref()
+                .is_some_and(|sts| sts.is_rollout_complete())
+            && snapshot
+                .leaders
+                .iter()
+                .all(|leader| leader.meta.label(label::REVISION) == current);
         let input = LwsInput {
             lws,
             gangs: &snapshot.gangs,
@@ -49,7 +60,7 @@ impl PlanBuilder<'_> {
                 partition: rollout.partition,
                 revision: current,
                 previous_revision: eligible(&snapshot.revisions, &lws.meta.uid)
-                    .filter(|revision| revision.key() != current)
+                    .filter(|revision| revision.key() != current && !is_rolled_out)
                     .max_by_key(|revision| revision.number)
                     .map_or(current, |revision| revision.key()),
                 spec_at: &spec_at,

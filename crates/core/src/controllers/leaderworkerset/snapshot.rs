@@ -7,6 +7,7 @@ use lws_api::failure::RecentFailure;
 
 use super::CreateFailure;
 use super::adoption::Orphans;
+use super::availability::Availability;
 use super::claims::Retention;
 use super::leader_workload::Applied;
 use super::node_loss::NodeLoss;
@@ -47,6 +48,8 @@ pub struct Snapshot {
     pub budgets: Option<Budgets>,
     /// Leader pods, by name.
     pub leaders: Vec<Arc<Pod>>,
+    /// The effect of `minReadySeconds` on the groups.
+    pub availability: Availability,
     /// StatefulSets that have the name label of the LWS, by name.
     pub stateful_sets: BTreeMap<Arc<str>, Arc<StatefulSet>>,
     /// ControllerRevisions that have the name label of the LWS, by name.
@@ -104,6 +107,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Snapshot> {
         retention: Retention::observe(&lws, cache),
         budgets: Budgets::for_lws(&lws, cache),
         orphans: Orphans::observe(key, cache),
+        availability: Availability::observe(&lws, &leaders, cache),
         leaders,
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),

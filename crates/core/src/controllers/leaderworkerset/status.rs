@@ -3,7 +3,10 @@
 //! A changed status is written even if an earlier write failed, so that it never goes stale.
 //! Cleanup requires a reconcile without failures.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
+use lws_api::names::label;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -11,21 +14,22 @@ use super::leader_workload::LeaderWorkload;
 use super::plan::{GroupStatusInput, LwsPlan, StatusInput};
 use super::plan_builder::write_counts;
 use super::snapshot::Snapshot;
-use super::{Applied, hash, health, status_builder};
+use super::{Applied, hash, health, progress, revision, status_builder};
 use crate::controllers::disruption;
 use crate::model::restart_counts::RestartCounts;
 use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, recent_failures, wire};
 use crate::plan::conditions::Cause;
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
-use crate::plan::{Intent, Propagation, Reason, Step, Subresource};
+use crate::plan::{Intent, Reason, Step, Subresource, history};
 use crate::resources::dry_run;
+use crate::resources::revision::canonical;
 use crate::resources::status::lws_status_patch;
 
 /// The writes that conclude a reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StatusPlan {
-    /// The status patch, then the removal of obsolete revisions and restart counts.
+    /// The status patch, then updates of the revision history and the restart counts.
     pub steps: Vec<Step>,
     /// The last apply of the leader workload, if its result is known.
     pub applied: Option<Applied>,
@@ -56,6 +60,7 @@ pub fn plan_status(
             group_input,
             &status_input.revision_key,
             response.and_then(deployment),
+            now,
         ),
     };
     let error = dry_run::server_error(&plan.plan.steps, outcome);
@@ -73,14 +78,20 @@ pub fn plan_status(
     );
     // Deployment tools read `Stalled` only for an observed generation.
     let is_observed = succeeded || rejection.is_some();
+    let is_applied = succeeded && rejection.is_none();
     state.is_update_done &= plan.rejection.is_none();
     if let Some(message) = rejection {
         state.stalled = Some(Cause::new(dry_run::TEMPLATE_REJECTED, message));
+    } else {
+        state.progress = progress::track(snapshot, status_input, &state, now);
     }
     let error = error
         .map(|message| Event::warning(&*snapshot.lws, "FailedUpdate", Action::Update, message));
     let events = error.iter().chain(&plan.plan.events).chain(&outcome.events);
     health::diagnose(&mut state, snapshot, &status_input.revision_key, events);
+    if state.stalled.is_none() {
+        state.stalled = state.missed_deadline(&snapshot.lws, now);
+    }
     let mut update = status_builder::build_status(&snapshot.lws, &state, is_observed, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
@@ -109,14 +120,14 @@ pub fn plan_status(
         update,
         warnings,
     ));
+    let writes_status = !steps.is_empty();
+    if is_applied {
+        steps.extend(promote_revision(snapshot, &status_input.revision_key));
+    }
     if is_update_done {
         // A status write changes the resource version, so this patch would conflict. The reconcile
         // that the status write triggers prunes the counts instead.
-        let counts = if steps.is_empty() {
-            obsolete_counts(snapshot, status_input)
-        } else {
-            None
-        };
+        let counts = obsolete_counts(snapshot, status_input).filter(|_| !writes_status);
         if can_delete_old_revisions(snapshot, status_input, response) {
             steps.extend(obsolete_revisions(snapshot, status_input));
         }
@@ -193,33 +204,34 @@ fn can_delete_old_revisions(
     }
 }
 
-fn obsolete_revisions(
-    snapshot: &Snapshot,
-    status_input: &StatusInput,
-) -> impl Iterator<Item = Step> {
-    let lws_uid = &snapshot.lws.meta.uid;
-    let obsolete = move |revision: &&Revision| {
-        revision.meta.is_controlled_by(lws_uid) && revision.key() != status_input.revision_key
-    };
-    snapshot
-        .revisions
+/// Updates the number and the change cause of the current revision.
+fn promote_revision(snapshot: &Snapshot, revision_key: &str) -> Option<Step> {
+    let (revisions, lws) = (&snapshot.revisions, &snapshot.lws.meta);
+    let current = revision::by_key(revisions, &lws.uid, revision_key)?;
+    history::promote(revisions, current, lws).filter(|_| is_patchable(current))
+}
+
+/// Returns whether a patch leaves the immutable data of a revision unchanged. The API server
+/// escapes `<`, `>` and `&` when it applies one, and release 0.1.0 stored them unescaped.
+fn is_patchable(revision: &Revision) -> bool {
+    revision::records_placement(revision)
+        || canonical(&revision.data).len() == revision.data.to_string().len()
+}
+
+/// Deletes the unused revisions beyond `revisionHistoryLimit`.
+fn obsolete_revisions(snapshot: &Snapshot, status_input: &StatusInput) -> Vec<Step> {
+    let lws = &snapshot.lws;
+    let in_use: BTreeSet<&str> = snapshot
+        .leaders
         .iter()
-        .map(|revision| &**revision)
-        .filter(obsolete)
-        .map(|revision| {
-            let target = Target {
-                kind: Kind::ControllerRevision,
-                key: revision.meta.key.clone(),
-            };
-            let intent = Intent::Delete {
-                target,
-                uid: revision.meta.uid.clone(),
-                resource_version: None,
-                propagation: Propagation::Background,
-                grace_period_seconds: None,
-            };
-            Step::new(Reason::RevisionObsolete, intent)
-        })
+        .filter(|leader| !leader.meta.is_terminating())
+        .map(|leader| leader.meta.label(label::REVISION))
+        .chain([status_input.revision_key.as_str()])
+        .collect();
+    let limit = lws.spec.revision_history_limit;
+    history::prune(&snapshot.revisions, &lws.meta.uid, limit, |revision| {
+        in_use.contains(revision.key())
+    })
 }
 
 /// Drops the restart counts of old revisions.

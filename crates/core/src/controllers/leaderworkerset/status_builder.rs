@@ -7,12 +7,14 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
+use lws_api::progress::RolloutProgress;
 
 use super::groups::Group;
 use super::rollout::RolloutLimits;
 use crate::model::Lws;
 use crate::plan::conditions::{Cause, put, set_or_remove};
 use crate::plan::events::{Action, Event};
+use crate::plan::progress::{DEADLINE_EXCEEDED, exceeded, set_not_progressing};
 
 pub(super) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const UNSCHEDULABLE: &str = "GroupUnschedulable";
@@ -27,15 +29,17 @@ struct GroupCounts {
     exhausted_desired: u32,
     /// Ready groups, surge included.
     ready: u32,
+    /// Available groups, surge included.
+    available: u32,
     /// Updated groups, surge included.
     updated: u32,
-    /// Desired groups that are ready and not exhausted.
+    /// Desired groups that are available and not exhausted.
     serving: u32,
     /// Desired groups at or above the user's partition.
     to_update: u32,
     /// The groups in `to_update` that are updated.
     to_update_updated: u32,
-    /// The groups in `to_update` that are updated and ready.
+    /// The groups in `to_update` that are updated and available.
     to_update_done: u32,
 }
 
@@ -55,11 +59,12 @@ impl GroupCounts {
         }
         let is_in_rollout = is_desired && group.index >= limits.user_partition;
         self.ready += u32::from(group.is_ready);
+        self.available += u32::from(group.is_available);
         self.updated += u32::from(group.is_updated);
-        self.serving += u32::from(is_desired && group.is_ready && !group.is_exhausted);
+        self.serving += u32::from(is_desired && group.is_available && !group.is_exhausted);
         self.to_update += u32::from(is_in_rollout);
         self.to_update_updated += u32::from(is_in_rollout && group.is_updated);
-        self.to_update_done += u32::from(is_in_rollout && group.is_updated && group.is_ready);
+        self.to_update_done += u32::from(is_in_rollout && group.is_updated && group.is_available);
         self
     }
 
@@ -221,7 +226,7 @@ fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now:
             _ => continue,
         };
         message.clone_into(&mut condition.message);
-        if condition.reason == UNSCHEDULABLE {
+        if [UNSCHEDULABLE, DEADLINE_EXCEEDED].contains(&condition.reason.as_str()) {
             PROGRESSING.reason.clone_into(&mut condition.reason);
         }
         if condition.status != "False" {
@@ -238,6 +243,8 @@ pub(super) struct StatusSummary {
     pub replicas: i32,
     /// Groups that are ready.
     pub ready: i32,
+    /// Groups that have been ready for `minReadySeconds`.
+    pub available: i32,
     /// Groups of the current revision.
     pub updated: i32,
     /// `spec.replicas`.
@@ -254,6 +261,19 @@ pub(super) struct StatusSummary {
     pub failure: Option<Cause>,
     /// The reason that the desired state cannot be reached without user action.
     pub stalled: Option<Cause>,
+    /// The next `status.rolloutProgress`.
+    pub progress: Option<RolloutProgress>,
+}
+
+impl StatusSummary {
+    /// Returns the cause to report if the rollout has exceeded its progress deadline.
+    pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<Cause> {
+        exceeded(
+            self.progress.as_ref(),
+            lws.spec.progress_deadline_seconds,
+            now,
+        )
+    }
 }
 
 /// Summarizes Ordinal groups. `replicas` is `status.replicas` of the leader StatefulSet.
@@ -266,6 +286,7 @@ pub(super) fn summarize_groups(
     StatusSummary {
         replicas,
         ready: saturating_i32(counts.ready),
+        available: saturating_i32(counts.available),
         updated: saturating_i32(counts.updated),
         desired: limits.desired_replicas,
         is_degraded: counts.exhausted > 0,
@@ -274,6 +295,7 @@ pub(super) fn summarize_groups(
         unschedulable: 0,
         failure: None,
         stalled: None,
+        progress: None,
     }
 }
 
@@ -283,7 +305,7 @@ pub(super) struct StatusUpdate {
     pub status: LeaderWorkerSetStatus,
     /// Reason and message of the event about changed conditions.
     pub event: Option<(&'static str, String)>,
-    /// The event about a changed number of unschedulable groups.
+    /// The event about a missed deadline or a changed number of unschedulable groups.
     pub warning: Option<Event>,
 }
 
@@ -300,7 +322,12 @@ pub(super) fn build_status(
     let mut changed = false;
     let mut warning = None;
     for condition in &state.conditions {
-        if *condition == PROGRESSING && state.unschedulable > 0 {
+        if condition.kind == PROGRESSING.kind
+            && let Some(cause) = state.missed_deadline(lws, now)
+        {
+            warning = set_not_progressing(&mut conditions, &cause, generation, now)
+                .then(|| Event::warning(lws, DEADLINE_EXCEEDED, Action::Update, cause.message));
+        } else if *condition == PROGRESSING && state.unschedulable > 0 {
             warning = set_unschedulable(&mut conditions, lws, state.unschedulable, now);
         } else {
             changed |= set_condition(&mut conditions, *condition, generation, now);
@@ -323,10 +350,10 @@ pub(super) fn build_status(
         .filter(|_| changed)
         .map(|condition| (condition.reason, format!("{}{suffix}", condition.message)));
     let status = LeaderWorkerSetStatus {
-        available_replicas: lws.status.available_replicas,
+        available_replicas: state.available,
         recent_failures: lws.status.recent_failures.clone(),
         conditions,
-        rollout_progress: None,
+        rollout_progress: state.progress.clone(),
         ready_replicas: state.ready,
         updated_replicas: state.updated,
         replicas: state.replicas,

@@ -2,9 +2,11 @@
 
 mod blocked;
 pub(crate) mod fixture;
+mod history;
 mod malformed_objects;
 mod missing_revision;
 mod ownership;
+mod progress;
 mod reconcile;
 mod revisions;
 mod rollouts;

@@ -321,3 +321,31 @@ fn reports_undecodable_values_at_their_field_path() {
         assert_eq!(create(&object), [format!("{path}: Invalid value")]);
     }
 }
+
+#[test]
+fn validates_rollout_timing_and_history() {
+    let deadline = Some("progressDeadlineSeconds");
+    for (fields, invalid) in [
+        (
+            json!({"minReadySeconds": 0, "revisionHistoryLimit": 0}),
+            None,
+        ),
+        (
+            json!({"minReadySeconds": 30, "progressDeadlineSeconds": 31}),
+            None,
+        ),
+        (
+            json!({"minReadySeconds": 30, "progressDeadlineSeconds": 30}),
+            deadline,
+        ),
+        (json!({"progressDeadlineSeconds": 0}), deadline),
+        (json!({"minReadySeconds": -1}), Some("minReadySeconds")),
+        (
+            json!({"revisionHistoryLimit": -1}),
+            Some("revisionHistoryLimit"),
+        ),
+    ] {
+        let expected = invalid.map(|field| format!("spec.{field}: Invalid value"));
+        assert_eq!(create(&spec(fields)), Vec::from_iter(expected));
+    }
+}

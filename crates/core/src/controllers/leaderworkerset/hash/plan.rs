@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use lws_api::names::{annotation, label};
 
 use super::baseline::{apply_baseline, baseline};
+use super::min_ready;
 use super::replacement::{GateDecision, ReplacementInput, decide};
 use super::restart_counts::{inherit, prune};
 use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
@@ -49,6 +50,7 @@ pub(in crate::controllers::leaderworkerset) fn plan(
     let builder = PlanBuilder::new(snapshot, Kind::Deployment, found);
     let hash = HashPlanner {
         baseline: baseline(snapshot, limits, &builder.revision).or(builder.pending_baseline()),
+        unconfirmed: min_ready::unconfirmed(snapshot, &builder.revision.key, now),
         builder,
         limits,
     };
@@ -59,6 +61,8 @@ struct HashPlanner<'a> {
     builder: PlanBuilder<'a>,
     limits: RolloutLimits,
     baseline: Option<u32>,
+    /// Number of new groups that have a ready leader but are not available yet.
+    unconfirmed: usize,
 }
 
 impl<'a> HashPlanner<'a> {
@@ -102,6 +106,8 @@ impl<'a> HashPlanner<'a> {
             pod_group,
         });
         apply_baseline(&mut desired, self.limits, self.baseline);
+        let awaits_confirmation = self.baseline.is_some() && self.unconfirmed > 0;
+        min_ready::apply(&mut desired, &self.builder.lws.spec, awaits_confirmation);
         let workload = self.builder.write_workload(desired, Vec::new());
         self.builder.ensure_service();
         workload
@@ -118,7 +124,8 @@ impl<'a> HashPlanner<'a> {
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
             replicas: groups(self.limits.desired_replicas),
             max_groups: groups(self.limits.burst_replicas()),
-            min_ready: groups(self.limits.floor(self.baseline)),
+            // The Deployment keeps its minimum in addition to the groups that it cannot count yet.
+            min_ready: groups(self.limits.floor(self.baseline)).saturating_add(self.unconfirmed),
             policy: lws.spec.group_replacement_policy(),
         });
         let mut admitted = Vec::new();

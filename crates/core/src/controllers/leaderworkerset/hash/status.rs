@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::leaders::{LeaderState, in_revision};
@@ -23,6 +24,7 @@ pub(in crate::controllers::leaderworkerset) fn state(
     group_input: &HashStatusInput,
     revision_key: &str,
     written: Option<Deployment>,
+    now: Timestamp,
 ) -> StatusSummary {
     let stored = snapshot
         .deployment
@@ -34,6 +36,8 @@ pub(in crate::controllers::leaderworkerset) fn state(
     progress.is_current &=
         deployment.is_some_and(|found| found.meta.label(label::REVISION) == revision_key);
     let counts = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
+    let available = available(snapshot, counts.ready, now);
+    progress.awaits_min_ready = available < counts.ready;
     // The Deployment counts against the template that it last observed, which may be an old one.
     let old = snapshot
         .leaders
@@ -45,6 +49,7 @@ pub(in crate::controllers::leaderworkerset) fn state(
     StatusSummary {
         replicas: counts.replicas,
         ready: counts.ready,
+        available,
         updated: counts.updated.min(others.max(0)),
         desired: group_input.replicas,
         is_degraded: progress.is_degraded(),
@@ -53,7 +58,20 @@ pub(in crate::controllers::leaderworkerset) fn state(
         unschedulable: 0,
         failure: None,
         stalled: None,
+        progress: None,
     }
+}
+
+/// Counts how many of the Deployment's `ready` groups have been ready for `minReadySeconds`.
+fn available(snapshot: &Snapshot, ready: i32, now: Timestamp) -> i32 {
+    if snapshot.lws.spec.min_ready_seconds() == 0 {
+        return ready;
+    }
+    let waiting = snapshot.availability.waiting(now);
+    let available = snapshot.leaders.iter().filter(|leader| {
+        leader.ready && !leader.meta.is_terminating() && !waiting.contains(&leader.meta.uid)
+    });
+    ready.min(i32::try_from(available.count()).unwrap_or(i32::MAX))
 }
 
 /// The observations that determine the conditions.
@@ -70,6 +88,8 @@ struct Progress {
     is_rolling: bool,
     /// The Deployment's status describes the current spec.
     is_current: bool,
+    /// A ready group is not available yet.
+    awaits_min_ready: bool,
 }
 
 impl Progress {
@@ -95,6 +115,7 @@ impl Progress {
             exhausted_ready: number(exhausted().filter(still_ready).count()),
             is_rolling,
             is_current: is_observed && !is_rolling && is_complete,
+            awaits_min_ready: false,
         }
     }
 
@@ -114,12 +135,14 @@ impl Progress {
             self.counts.updated.into(),
         ];
         self.is_current
+            && !self.awaits_min_ready
             && !self.is_degraded()
             && counts.into_iter().all(|count| count == self.desired)
     }
 
     fn is_progressing(&self) -> bool {
         (self.is_rolling && !self.is_degraded())
+            || self.awaits_min_ready
             || self.ready() + self.exhausted < self.desired.max(self.counts.replicas.into())
     }
 

@@ -51,6 +51,7 @@ pub(crate) fn without_children(lws: Lws) -> Snapshot {
         budgets: None,
         orphans: Default::default(),
         leaders: Vec::new(),
+        availability: Default::default(),
         stateful_sets: Default::default(),
         revisions: Vec::new(),
         applied: None,
@@ -86,23 +87,20 @@ pub(crate) fn converged(lws: Lws, current: (u32, u32), groups: &str) -> Snapshot
     let mut snapshot = running(lws, current, groups);
     let result = reconcile(&snapshot);
     snapshot.applied = result.status_plan.applied.clone();
-    let mut updated = (*snapshot.lws).clone();
-    updated.status = status_of(&updated, &result.status_plan);
-    snapshot.lws = Arc::new(updated);
+    store_status(&mut snapshot, &result);
     snapshot
 }
 
-fn status_of(
-    lws: &Lws,
-    status_plan: &StatusPlan,
-) -> lws_api::leaderworkerset::LeaderWorkerSetStatus {
+/// Applies the status patch of a reconcile to the snapshot.
+pub(crate) fn store_status(snapshot: &mut Snapshot, result: &Reconciled) {
+    let lws = Arc::make_mut(&mut snapshot.lws);
     let mut object = json!({"status": lws.status});
-    for step in &status_plan.steps {
+    for step in &result.status_plan.steps {
         if let crate::plan::Intent::Patch { body, .. } = &step.intent {
             json_patch::merge(&mut object, body);
         }
     }
-    serde_json::from_value(object["status"].clone()).unwrap()
+    lws.status = serde_json::from_value(object["status"].clone()).unwrap();
 }
 
 pub(crate) fn leader_sts(

@@ -135,7 +135,7 @@ fn after_rollout(partition: u32) -> Snapshot {
     foreign.meta.controller_ref = None;
     snapshot
         .revisions
-        .extend([revision(&other, "old", 2), Arc::new(foreign)]);
+        .extend([revision(&other, "old", 0), Arc::new(foreign)]);
     snapshot
 }
 
@@ -151,7 +151,7 @@ fn completed_rollout_removes_old_revisions_and_counts() {
     );
     assert_eq!(
         &*done.status_plan.steps[0].intent.target().key.name,
-        "demo-old-2"
+        "demo-old-0"
     );
     assert_eq!(
         body(&done.status_plan.steps[1].intent)["metadata"]["annotations"][COUNTS],

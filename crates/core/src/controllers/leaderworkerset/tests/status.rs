@@ -65,7 +65,7 @@ fn group_state_depends_on_leader_and_workers() {
         let mut snapshot = running(demo_with(json!({})), (1, 1), "N");
         change(&mut snapshot);
         let key = key_of(&snapshot.lws);
-        let groups = super::super::groups::groups(&snapshot, &key);
+        let groups = super::super::groups::groups(&snapshot, &key, &Default::default());
         assert_eq!(
             (groups[0].is_ready, groups[0].is_updated),
             expected,
@@ -80,7 +80,8 @@ fn group_state_depends_on_leader_and_workers() {
         pod.meta.annotations =
             crate::model::Meta::filtered(&serde_json::from_value(meta).unwrap()).annotations;
     });
-    let groups = super::super::groups::groups(&snapshot, &key_of(&snapshot.lws));
+    let groups =
+        super::super::groups::groups(&snapshot, &key_of(&snapshot.lws), &Default::default());
     assert!(groups[0].is_ready && groups[0].is_updated && groups[0].is_complete);
 }
 
@@ -96,7 +97,8 @@ fn mislabeled_leaders_are_ignored_and_logged() {
         let labels = json!({"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/group-index": index});
         snapshot.leaders.push(Arc::new(leader(name, labels, false)));
     }
-    let groups = super::super::groups::groups(&snapshot, &key_of(&snapshot.lws));
+    let groups =
+        super::super::groups::groups(&snapshot, &key_of(&snapshot.lws), &Default::default());
     assert_eq!(
         super::super::groups::states(&groups, 2)
             .keys()
@@ -248,7 +250,7 @@ fn groups_beyond_the_replica_count_are_ignored() {
         for index in indexes {
             add_group(&mut snapshot, index, "old", true);
         }
-        let groups = super::super::groups::groups(&snapshot, "old");
+        let groups = super::super::groups::groups(&snapshot, "old", &Default::default());
         let states = super::super::groups::states(&groups, 4);
         assert_eq!(states.into_keys().collect::<Vec<_>>(), placed);
     }

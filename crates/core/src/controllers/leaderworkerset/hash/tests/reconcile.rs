@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::leaderworkerset::Snapshot;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    as_stored, body, demo_with, key_of, reconcile, reconcile_with, rejecting, revision, service,
-    without_children,
+    NOW, as_stored, body, demo_with, key_of, reconcile, reconcile_with, rejecting, revision,
+    service, without_children,
 };
 use crate::model::{Deployment, Lws};
 use crate::resources::leader_deployment::{LeaderDeployment, leader_deployment};
@@ -410,5 +410,44 @@ fn rejected_spec_does_not_widen_the_budget() {
             2
         );
         snapshot.deployment = Some(Arc::new(parsed_deployment(as_stored(written))));
+    }
+}
+
+/// Returns a rollout with `minReadySeconds` whose new group is ready and available in `seconds`.
+fn with_new_group(min_ready: i32, seconds: u64, others: Vec<Arc<Pod>>) -> Snapshot {
+    let mut new = admitted("new");
+    Arc::make_mut(&mut new).ready = true;
+    let lws = hash_lws(json!({"spec": {"minReadySeconds": min_ready}}));
+    let mut snapshot = running(lws, [vec![new], others].concat());
+    let time = NOW + std::time::Duration::from_secs(seconds);
+    snapshot.availability.0.insert("new".into(), Some(time));
+    snapshot
+}
+
+#[test]
+fn deployment_waits_until_the_controller_confirms_a_new_group() {
+    for (min_ready, seconds, other, expected) in [
+        (30, 5, "r0", 150),
+        (30, 0, "r0", 30),
+        (30, 5, REVISION, 30),
+        (900, 0, "r0", 900),
+        (i32::MAX, 5, "r0", i32::MAX - 1),
+    ] {
+        let other = labeled(admitted("other"), label::REVISION, other);
+        let result = reconcile(&with_new_group(min_ready, seconds, vec![other]));
+        let spec = &result.body("Deployment")["spec"];
+        assert_eq!(spec["minReadySeconds"], expected);
+        assert!(spec["progressDeadlineSeconds"].as_i64() > Some(expected.into()));
+        assert_eq!(result.status()["availableReplicas"] == 1, seconds == 0);
+        assert!(!is_available(&result));
+    }
+}
+
+#[test]
+fn failed_old_group_is_replaced_while_the_new_one_is_not_available() {
+    for (seconds, is_admitted) in [(5, true), (0, false)] {
+        let old = labeled(gated("old", 1), label::REVISION, "r0");
+        let writes = reconcile(&with_new_group(30, seconds, vec![old])).writes();
+        assert_eq!(writes[0] == "patch Pod gate_removed", is_admitted);
     }
 }

@@ -53,7 +53,7 @@ fn conditions(snapshot: &Snapshot, before: &[&str]) -> Vec<Condition> {
         .map(|kind| json!({"type": kind, "status": "True", "reason": "Old", "message": "old", "lastTransitionTime": "2026-01-01T00:00:00Z"}))
         .collect();
     lws.status.conditions = serde_json::from_value(json!(stored)).unwrap();
-    let state = state(snapshot, &group_input, REVISION, None);
+    let state = state(snapshot, &group_input, REVISION, None, NOW);
     build_status(&lws, &state, true, NOW).status.conditions
 }
 
@@ -202,7 +202,7 @@ fn counts_are_zero_without_an_owned_deployment() {
     let none = snapshot(2, None, Vec::new());
     let foreign = snapshot(2, Some(deployment("2/2/2", true)), Vec::new());
     for (snapshot, is_owned) in [(none, true), (foreign, false)] {
-        let state = state(&snapshot, &group_input(is_owned), REVISION, None);
+        let state = state(&snapshot, &group_input(is_owned), REVISION, None, NOW);
         assert_eq!((state.replicas, state.ready, state.updated), (0, 0, 0));
         assert!(!state.is_update_done);
     }
@@ -215,7 +215,7 @@ fn write_response_overrides_the_cached_deployment() {
         replicas: 2,
         owns_deployment: true,
     };
-    assert!(state(&snapshot, &group_input, REVISION, None).is_update_done);
+    assert!(state(&snapshot, &group_input, REVISION, None, NOW).is_update_done);
     let written = deployment("2/2/2", false);
-    assert!(!state(&snapshot, &group_input, REVISION, Some(written)).is_update_done);
+    assert!(!state(&snapshot, &group_input, REVISION, Some(written), NOW).is_update_done);
 }

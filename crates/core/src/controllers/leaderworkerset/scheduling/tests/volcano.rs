@@ -121,6 +121,9 @@ fn pod_groups_below_the_partition_keep_their_revision() {
     assert_revisions(&snapshot, 0, [&current, &current, &current]);
     assert_revisions(&snapshot, 2, ["old", &current, &current]);
     assert_revisions(&snapshot, 3, ["old", &current, "second"]);
+    let mut rolled_out = snapshot.clone();
+    rolled_out.leaders.remove(0);
+    assert_revisions(&rolled_out, 3, [&current, &current, &current]);
     snapshot.revisions = vec![revision(&snapshot.lws, &current, 3)];
     assert_revisions(&snapshot, 3, ["old", &current, &current]);
 }

@@ -1,0 +1,81 @@
+//! Describes the rollout of a LeaderWorkerSet for `progressDeadlineSeconds`.
+
+use jiff::Timestamp;
+use lws_api::names::label;
+use lws_api::progress::RolloutProgress;
+
+use super::groups::Group;
+use super::ordinal::OrdinalStatusInput;
+use super::plan::{GroupStatusInput, StatusInput};
+use super::snapshot::Snapshot;
+use super::status_builder::StatusSummary;
+use crate::plan::progress::Rollout;
+
+/// Returns the next `status.rolloutProgress`.
+pub(super) fn track(
+    snapshot: &Snapshot,
+    input: &StatusInput,
+    state: &StatusSummary,
+    now: Timestamp,
+) -> Option<RolloutProgress> {
+    let lws = &snapshot.lws;
+    let deadline = lws.spec.progress_deadline_seconds?;
+    let rollout = match &input.group_input {
+        GroupStatusInput::Ordinal(groups) => ordinal(snapshot, groups, &input.revision_key),
+        GroupStatusInput::Hash(_) => hash(snapshot, state, &input.revision_key, now),
+    };
+    rollout.track(lws.status.rollout_progress.as_ref(), Some(deadline), now)
+}
+
+/// Describes the rollout down to the user's partition. Moving the partition starts a new one.
+fn ordinal(snapshot: &Snapshot, input: &OrdinalStatusInput, revision_key: &str) -> Rollout {
+    let (partition, desired) = (input.limits.user_partition, input.limits.desired_replicas);
+    let sts = snapshot.leader_sts.as_ref();
+    let replicas = sts
+        .map_or(0, |sts| sts.replicas.unsigned_abs())
+        .max(desired);
+    let below = |end: u32, matches: fn(&Group) -> bool| {
+        let groups = input.groups.iter();
+        count(groups.filter(|group| (partition..end).contains(&group.index) && matches(group)))
+    };
+    let is_done = |group: &Group| group.is_updated && group.is_available;
+    Rollout {
+        target: format!("{revision_key}/{partition}"),
+        replicas,
+        outdated: below(desired, |group| !group.has_updated_leader),
+        updated: below(replicas, |group| group.has_updated_leader),
+        ready: below(replicas, |group| group.is_updated && group.is_ready),
+        available: below(replicas, is_done),
+        is_complete: below(desired, is_done) >= desired.saturating_sub(partition),
+    }
+}
+
+fn hash(snapshot: &Snapshot, state: &StatusSummary, revision_key: &str, now: Timestamp) -> Rollout {
+    let waiting = snapshot.availability.waiting(now);
+    let (new, old): (Vec<_>, Vec<_>) = snapshot
+        .leaders
+        .iter()
+        .filter(|leader| !leader.meta.is_terminating())
+        .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
+    let ready = new.iter().filter(|leader| leader.ready);
+    let available = ready
+        .clone()
+        .filter(|leader| !waiting.contains(&leader.meta.uid));
+    // After `kubectl rollout restart` of the Deployment, leaders of this revision are outdated too.
+    let old = count(old.iter());
+    let reported = u32::try_from(state.replicas.saturating_sub(state.updated)).unwrap_or(0);
+    let superseded = reported.saturating_sub(old);
+    Rollout {
+        target: revision_key.to_owned(),
+        replicas: state.desired,
+        outdated: old.max(reported),
+        updated: count(new.iter()).saturating_sub(superseded),
+        ready: count(ready).saturating_sub(superseded),
+        available: count(available).saturating_sub(superseded),
+        is_complete: state.is_update_done,
+    }
+}
+
+fn count(items: impl Iterator) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,126 @@
+//! `revisionHistoryLimit`, revision numbers, change causes and undo.
+
+use std::sync::Arc;
+
+use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
+use serde_json::{Value, json};
+
+use super::fixture::{add_group, body, converged, demo_with, key_of, reconcile, revision, running};
+use crate::controllers::leaderworkerset::history::{entries, undo_patch};
+use crate::model::Lws;
+use crate::plan::Reason;
+use crate::resources::tests::{demo, lws};
+
+fn sized(size: i64) -> Lws {
+    demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": size}}}))
+}
+
+#[test]
+fn oldest_unused_revisions_are_pruned() {
+    for (limit, in_use, expected) in [
+        (None, None, "demo-c-1 demo-a-2 demo-b-3"),
+        (Some(1), None, "demo-c-1 demo-a-2"),
+        (Some(1), Some("c"), "demo-a-2"),
+        (Some(3), None, ""),
+    ] {
+        let lws = demo_with(json!({"spec": {"revisionHistoryLimit": limit}}));
+        let mut snapshot = converged(lws, (2, 0), "NN");
+        for (key, number) in [("a", 2), ("b", 3), ("c", 1)] {
+            snapshot.revisions.push(revision(&sized(9), key, number));
+        }
+        if let Some(key) = in_use {
+            add_group(&mut snapshot, 2, key, true);
+        }
+        let steps = reconcile(&snapshot).status_plan.steps;
+        let deleted: Vec<_> = steps
+            .iter()
+            .filter(|step| step.reason == Reason::RevisionObsolete)
+            .map(|step| &*step.intent.target().key.name)
+            .collect();
+        assert_eq!(deleted.join(" "), expected);
+    }
+}
+
+#[test]
+fn current_revision_gets_the_highest_number_and_the_change_cause() {
+    for (other, cause, expected) in [
+        (0, None, None),
+        (4, None, Some(5)),
+        (0, Some("why"), Some(1)),
+    ] {
+        let metadata = json!({"annotations": {CHANGE_CAUSE: cause}});
+        let lws = demo_with(json!({"metadata": metadata, "spec": {"revisionHistoryLimit": 1}}));
+        let mut snapshot = converged(lws.clone(), (2, 0), "NN");
+        snapshot.revisions = vec![
+            revision(&sized(3), &key_of(&lws), 1),
+            revision(&sized(9), "old", other),
+        ];
+        let steps = reconcile(&snapshot).status_plan.steps;
+        assert_eq!(
+            steps.first().map(|step| body(&step.intent)),
+            expected.map(|number| json!({"revision": number, "metadata": metadata}))
+        );
+    }
+}
+
+/// Upstream serializes templates differently, so its keys are not the hash of the restored spec.
+#[test]
+fn rollback_keeps_the_key_of_an_equivalent_revision() {
+    let mut snapshot = running(sized(9), (2, 1), "On");
+    snapshot.revisions.push(revision(&sized(3), "old", 0));
+    snapshot.lws = Arc::new(sized(3));
+    let written = reconcile(&snapshot).body("StatefulSet");
+    assert_eq!(
+        written["metadata"]["labels"][lws_api::names::label::REVISION],
+        "old"
+    );
+}
+
+#[test]
+fn undo_restores_the_revision_and_keeps_other_fields() {
+    let object = |patch: &Value| {
+        let mut object = demo();
+        json_patch::merge(&mut object, patch);
+        object
+    };
+    let variants = [
+        json!({"metadata": {"annotations": null}}),
+        json!({"metadata": {"annotations": {EXCLUSIVE_TOPOLOGY: "rack", CHANGE_CAUSE: "racks"}}}),
+        json!({"spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": "zone"}}}),
+        json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}),
+        json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": null, "size": 2}}}),
+    ];
+    for from in &variants {
+        for to in variants.iter().filter(|to| *to != from) {
+            let mut stored = object(from);
+            stored["spec"]["replicas"] = json!(7);
+            stored["spec"]["leaderWorkerTemplate"]["maxGroupRestarts"] = json!(5);
+            let (live, old) = (lws(stored.clone()), lws(object(to)));
+            let history = entries(
+                &live,
+                &[revision(&live, "b", 2), revision(&old, "a", 1)],
+                &[],
+            );
+            assert!(!history[0].is_current && history[1].is_current);
+
+            let patch: json_patch::Patch =
+                serde_json::from_value(undo_patch(&live, &history[0])).unwrap();
+            json_patch::patch(&mut stored, &patch).unwrap();
+            let undone = lws(stored.clone());
+            assert_eq!(key_of(&undone), key_of(&old), "{from} to {to}");
+            assert_eq!(
+                undone.meta.annotation(CHANGE_CAUSE),
+                old.meta.annotation(CHANGE_CAUSE)
+            );
+            assert_eq!(undone.spec.replicas(), 7);
+            assert_eq!(
+                undone.spec.leader_worker_template.max_group_restarts,
+                Some(5)
+            );
+
+            let mut edited = object(from);
+            edited["metadata"]["generation"] = json!(2);
+            assert!(json_patch::patch(&mut edited, &patch).is_err());
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! `minReadySeconds` and `progressDeadlineSeconds` with Ordinal identity.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::fixture::{NOW, converged, demo_with, reconcile, running, store_status};
+use crate::controllers::leaderworkerset::Snapshot;
+
+/// Makes a group become available `seconds` from now.
+fn available_in(mut snapshot: Snapshot, group: usize, seconds: u64) -> Snapshot {
+    let leader = snapshot.leaders[group].meta.uid.clone();
+    let time = NOW + Duration::from_secs(seconds);
+    snapshot.availability.0.insert(leader, Some(time));
+    snapshot
+}
+
+fn condition(status: &Value, kind: &str) -> Option<String> {
+    let mut conditions = status["conditions"].as_array()?.iter();
+    let found = conditions.find(|condition| condition["type"] == kind)?;
+    Some(format!(
+        "{} {}",
+        found["status"].as_str()?,
+        found["reason"].as_str()?
+    ))
+}
+
+#[test]
+fn new_group_releases_an_old_one_only_once_it_is_available() {
+    let lws = demo_with(json!({"spec": {"replicas": 3, "minReadySeconds": 30}}));
+    for (group, seconds, partition, available) in [(2, 7, 2, 2), (2, 0, 1, 3), (0, 7, 1, 2)] {
+        let snapshot = available_in(running(lws.clone(), (3, 2), "OON"), group, seconds);
+        let result = reconcile(&snapshot);
+        assert_eq!(result.partition_and_replicas(), (partition, 3));
+        assert_eq!(result.status()["readyReplicas"], 3);
+        assert_eq!(result.status()["availableReplicas"], available);
+        let delay = (seconds > 0).then(|| Duration::from_secs(seconds));
+        assert_eq!(result.plan.plan.requeue_after, delay);
+    }
+}
+
+#[test]
+fn rollout_is_incomplete_until_its_last_group_is_available() {
+    let lws = demo_with(json!({"spec": {"minReadySeconds": 30}}));
+    for (seconds, is_done) in [(1, false), (0, true)] {
+        let snapshot = available_in(running(lws.clone(), (2, 0), "NN"), 0, seconds);
+        let status = reconcile(&snapshot).status();
+        assert_eq!(condition(&status, "Available").is_some(), is_done);
+        assert_eq!(condition(&status, "Reconciling").is_none(), is_done);
+    }
+}
+
+#[test]
+fn missed_deadline_is_reported_once_and_cleared_by_progress() {
+    let lws = demo_with(json!({"spec": {"progressDeadlineSeconds": 60}}));
+    let mut snapshot = converged(lws, (2, 1), "On");
+    let deadline = Duration::from_secs(60);
+    assert_eq!(reconcile(&snapshot).plan.plan.requeue_after, Some(deadline));
+
+    let progress = Arc::make_mut(&mut snapshot.lws)
+        .status
+        .rollout_progress
+        .as_mut();
+    progress.unwrap().last_progress_time.as_mut().unwrap().0 -= deadline;
+    let stalled = reconcile(&snapshot);
+    let status = stalled.status();
+    assert_eq!(
+        condition(&status, "Progressing").unwrap(),
+        "False ProgressDeadlineExceeded"
+    );
+    assert_eq!(
+        condition(&status, "Stalled").unwrap(),
+        "True ProgressDeadlineExceeded"
+    );
+    assert_eq!(condition(&status, "Reconciling"), None);
+    let events = stalled.status_plan.steps[0].on_success.iter();
+    assert_eq!(
+        Vec::from_iter(events.map(|event| event.reason)),
+        ["ProgressDeadlineExceeded"]
+    );
+
+    store_status(&mut snapshot, &stalled);
+    let again = reconcile(&snapshot);
+    assert!(again.status_writes().is_empty());
+    assert_eq!(again.plan.plan.requeue_after, None);
+
+    for groups in ["ON", "NN"] {
+        let status = reconcile(&running((*snapshot.lws).clone(), (2, 0), groups)).status();
+        assert!(!status.to_string().contains("Deadline"), "{status}");
+    }
+}
+
+#[test]
+fn clock_stops_once_the_rollout_reaches_its_partition() {
+    for (partition, groups, runs) in [
+        (2, "OO", false),
+        (1, "ON", false),
+        (1, "oN", false),
+        (1, "On", true),
+        (0, "ON", true),
+    ] {
+        let strategy = json!({"rollingUpdateConfiguration": {"partition": partition}});
+        let spec = json!({"progressDeadlineSeconds": 60, "rolloutStrategy": strategy});
+        let snapshot = running(demo_with(json!({"spec": spec})), (2, partition), groups);
+        let status = reconcile(&snapshot).status();
+        let since = &status["rolloutProgress"]["lastProgressTime"];
+        assert_eq!(since.is_string(), runs, "{groups} at {partition}");
+    }
+}
