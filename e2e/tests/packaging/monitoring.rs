@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::documents::{run, tool};
 
 /// Each metric that is used, with its labels.
-const METRICS: [(&str, &str); 33] = [
+const METRICS: [(&str, &str); 34] = [
     ("controller_runtime_reconcile_total", "controller result"),
     ("controller_runtime_reconcile_errors_total", "controller"),
     ("controller_runtime_reconcile_panics_total", "controller"),

@@ -65,6 +65,18 @@ pub fn undo_patch(lws: &Lws, entry: &Entry) -> Value {
     if spec.subdomain_policy() != lws.spec.subdomain_policy() {
         patch.push(add("/spec/networkConfig", json!(spec.network_config)));
     }
+    // A disruption policy can add a readiness gate, and with a different one the remaining groups
+    // would restart. A revision does not store the policy's limit, so a cautious one is used.
+    let mut with_live_policy = spec.clone();
+    with_live_policy
+        .disruption_policy
+        .clone_from(&lws.spec.disruption_policy);
+    if with_live_policy.adds_leader_gate() != spec.adds_leader_gate() {
+        let policy = spec
+            .adds_leader_gate()
+            .then(|| json!({"maxUnavailable": 1}));
+        patch.push(add("/spec/disruptionPolicy", json!(policy)));
+    }
     let mut annotations = vec![(CHANGE_CAUSE, entry.revision.change_cause())];
     if spec.placement_policy != lws.spec.placement_policy {
         // Keep the notation of the user's manifest, or applying it again could be denied because

@@ -87,6 +87,7 @@ fn undo_restores_the_revision_and_keeps_other_fields() {
         json!({"metadata": {"annotations": null}}),
         json!({"metadata": {"annotations": {EXCLUSIVE_TOPOLOGY: "rack", CHANGE_CAUSE: "racks"}}}),
         json!({"spec": {"placementPolicy": {"type": "ExclusiveTopology", "topology": "zone"}}}),
+        json!({"spec": {"disruptionPolicy": {"minAvailable": 1}}}),
         json!({"spec": {"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}}),
         json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": null, "size": 2}}}),
     ];
