@@ -6,7 +6,7 @@ use lws_api::names::ds_label;
 
 use super::prelude::*;
 use crate::actors::is_leader;
-use crate::actors::kubelet::{BROKEN as UNSTABLE, BROKEN as UNSTABLE_WORKERS, is_condition_true};
+use crate::actors::kubelet::{UNSTABLE, UNSTABLE_WORKERS, is_condition_true};
 use crate::invariants::updated::IMAGE;
 
 pub fn scenarios() -> Vec<Scenario> {
