@@ -73,6 +73,8 @@ enum Suite {
     OlderKubernetes,
     /// Admission of groups by a real Kueue.
     Kueue,
+    /// Installation with cert-manager, including a certificate renewal.
+    CertManager,
     /// The alerts and the dashboard, evaluated by promtool.
     Monitoring,
     /// All simulator seeds and mutants, and its comparison with a real control plane.
@@ -150,6 +152,11 @@ impl Suite {
             Self::Kueue => report.step("Kueue", |report| {
                 Tools::ensure_one(Tool::Kueue, Progress::stderr())?;
                 on_own_clusters(report, &["--ignored", "kueue::"])
+            }),
+            Self::CertManager => report.step("cert-manager", |report| {
+                Tools::ensure(&Cache::from_env()?, newest, Progress::stderr())?;
+                Tools::ensure_one(Tool::CertManager, Progress::stderr())?;
+                report.tests(e2e(&["packaging"])?.args(["--ignored", "cert_manager::"]))
             }),
             Self::Monitoring => report.step("monitoring", |report| {
                 Tools::ensure_one(Tool::Promtool, Progress::stderr())?;

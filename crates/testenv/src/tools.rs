@@ -56,6 +56,8 @@ pub enum Tool {
     NodeNetwork,
     /// Kueue's controller manager.
     Kueue,
+    /// cert-manager's controllers and CA injector.
+    CertManager,
     /// mdBook, which builds the documentation.
     Mdbook,
     /// The linter for GitHub workflows.
@@ -92,6 +94,7 @@ impl Tool {
             Self::Kubelet => "kubelet",
             Self::NodeNetwork => "node-network",
             Self::Kueue => "kueue",
+            Self::CertManager => "cert-manager",
             Self::Mdbook => "mdbook",
             Self::Actionlint => "actionlint",
             Self::CargoDeny => "cargo-deny",
@@ -136,6 +139,9 @@ impl Tool {
             Self::Promtool => command("promtool", "github.com/prometheus/prometheus"),
             Self::Glua => command("glua", "github.com/yuin/gopher-lua"),
             Self::Kueue => command("kueue", "sigs.k8s.io/kueue"),
+            Self::CertManager => {
+                Module::new("cert-manager", "github.com/cert-manager/cert-manager", ".")
+            }
             Self::Etcd => Module::new("etcd", "go.etcd.io/etcd/server/v3", "."),
             Self::NodeNetwork => Module::new("node-network", "github.com/coredns/coredns", "."),
             Self::Mdbook | Self::Actionlint | Self::CargoDeny => bail!(
@@ -347,7 +353,13 @@ mod tests {
     #[test]
     fn every_go_tool_can_be_built_from_a_committed_module() {
         let cache = Cache::from_env().unwrap();
-        let others = [Tool::Helm, Tool::Promtool, Tool::Glua, Tool::Kueue];
+        let others = [
+            Tool::Helm,
+            Tool::Promtool,
+            Tool::Glua,
+            Tool::Kueue,
+            Tool::CertManager,
+        ];
         for tool in Tool::CLUSTER.into_iter().chain(Tool::NODE).chain(others) {
             for version in Kubernetes::ALL
                 .into_iter()

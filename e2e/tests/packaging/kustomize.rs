@@ -542,12 +542,17 @@ fn provides_the_directories_that_overlays_refer_to() {
     );
 }
 
-#[test]
-fn cert_manager_can_be_enabled() {
-    let documents = render_edited(|text| {
+/// Renders `config/default` after following its comments on cert-manager.
+pub fn with_cert_manager() -> Documents {
+    render_edited(|text| {
         let text = text.replace("- ../internalcert", "- ../certmanager");
         uncomment(text, "# [CERTMANAGER]")
-    });
+    })
+}
+
+#[test]
+fn cert_manager_can_be_enabled() {
+    let documents = with_cert_manager();
     assert_eq!(
         documents.config()["internalCertManagement"],
         json!({"enable": false})

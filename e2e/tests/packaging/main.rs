@@ -1,5 +1,6 @@
 //! Tests of the Helm chart, the kustomization, the image and `cargo xtask deploy`.
 
+mod cert_manager;
 mod chart;
 mod chart_parity;
 mod deploy;
