@@ -11,6 +11,7 @@ use crate::repository;
 use version::Version;
 
 mod artifacts;
+mod krew;
 mod notes;
 mod version;
 
@@ -34,6 +35,9 @@ pub struct Arguments {
     /// A new or empty directory for the artifacts [default: target/release-VERSION, replaced].
     #[arg(long, value_name = "DIRECTORY")]
     output: Option<PathBuf>,
+    /// The URL under which the artifacts will be published, for the krew manifest.
+    #[arg(long, value_name = "URL")]
+    download_url: Option<String>,
 }
 
 /// Runs the command.
@@ -42,6 +46,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         version,
         target,
         output,
+        download_url,
     } = arguments;
     let root = repository::root();
     let default = root.join(format!("target/release-{version}"));
@@ -65,6 +70,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     for build in &builds {
         artifacts::copy_binaries(build, &directory)?;
     }
+    krew::write(&directory, &builds, version, download_url.as_deref())?;
     fs::write(directory.join("notes.md"), notes).context("failed to write the notes")?;
     fs::copy(root.join(manifests::FILE), directory.join(manifests::FILE))
         .context("failed to copy the manifests")?;
